@@ -15,10 +15,10 @@ import json
 import re
 from typing import Final
 
-from adapters.answers import JsonObject, NoReply, Reply, Unreadable, parse_object, text, undocumented
-from adapters.http import CONNECT_S, READ_S, HttpSystem
 from adapters.public_pages import PublicPages
-from execution.core.failures import Answer, FailureClass, Landed, Lost, Present, Receipt, Refused, Sighting, Unprepared
+from adapters.transport.http import CONNECT_S, READ_S, HttpSystem
+from adapters.transport.responses import JsonObject, NoReply, Reply, Unreadable, parse_object, text, undocumented
+from execution.core.outcomes import Answer, FailureClass, Landed, Lost, Present, Receipt, Refused, Sighting, Unprepared
 from execution.core.quiescence import Bounds
 from execution.core.request import Prepared
 from execution.ports import Severity, Symptom

@@ -20,9 +20,9 @@ from collections.abc import Awaitable, Callable
 from typing import Final
 from urllib.parse import urlsplit
 
-from adapters.addresses import below, is_public
-from adapters.http import MALFORMED, HttpSystem
-from execution.core.failures import Refused, Unsent
+from adapters.transport.addresses import below, is_public
+from adapters.transport.http import MALFORMED, HttpSystem
+from execution.core.outcomes import Refused, Unsent
 from execution.core.quiescence import Bounds
 
 ASKED_MAX: Final = 50

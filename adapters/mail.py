@@ -34,7 +34,7 @@ from aiosmtplib import (
     SMTPResponseException,
 )
 
-from execution.core.failures import Answer, FailureClass, Landed, Lost, Receipt, Refused, Unprepared, Unsent
+from execution.core.outcomes import Answer, FailureClass, Landed, Lost, Receipt, Refused, Unprepared, Unsent
 from execution.core.quiescence import Bounds
 from execution.core.request import Prepared
 from execution.ports import Message, Severity, Symptom

@@ -22,12 +22,12 @@ from datetime import datetime, timedelta
 from enum import Enum, auto
 from typing import Final
 
-from adapters.addresses import below
-from adapters.answers import NoReply, Reply, http_date
-from adapters.http import CONNECT_S, READ_S, HttpSystem
-from execution.core.failures import Absent, CannotTell, Present, Receipt, Sighting
+from adapters.transport.addresses import below
+from adapters.transport.http import CONNECT_S, READ_S, HttpSystem
+from adapters.transport.responses import NoReply, Reply, http_date
+from execution.core.outcomes import Absent, CannotTell, Present, Receipt, Sighting
 from execution.core.quiescence import Bounds
-from execution.sagas.purging import origin
+from execution.sagas.publishing.purge_urls import origin
 
 LOOKED_AT_MAX: Final = 5
 """Of one purge; the article's own address comes first."""

@@ -29,10 +29,10 @@ from collections.abc import Callable
 from typing import Final
 from urllib.parse import urlsplit
 
-from adapters.addresses import below
-from adapters.answers import Reply, undocumented
-from adapters.http import CONNECT_S, READ_S, HttpSystem
-from execution.core.failures import Answer, FailureClass, Landed, Lost, Receipt, Refused, Unprepared, Unsent
+from adapters.transport.addresses import below
+from adapters.transport.http import CONNECT_S, READ_S, HttpSystem
+from adapters.transport.responses import Reply, undocumented
+from execution.core.outcomes import Answer, FailureClass, Landed, Lost, Receipt, Refused, Unprepared, Unsent
 from execution.core.quiescence import Bounds
 from execution.core.request import Prepared
 from execution.ports import Event, Severity, Symptom

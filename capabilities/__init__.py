@@ -11,3 +11,5 @@ callers. The only input it fetches itself are key files (`keyfile`).
     grant        revocation                  from a Capability to lasting authority, and what ends it
     credential                               finds tokens where none may be
 """
+
+import remit._moved  # noqa: F401 - installs the aliases for old import paths

@@ -19,10 +19,10 @@ from cryptography.hazmat.primitives.asymmetric.ed25519 import Ed25519PublicKey
 
 from capabilities import base64url, strict_json
 from capabilities.errors import KeyFileCode, KeyFileError
+from capabilities.file_cache import stamp
 from capabilities.identifiers import is_segment
 from capabilities.keyfile import PUBLIC_MODE, read_public_file, replace_file
 from capabilities.keys import Algorithm, VerificationKey, is_strong_ed25519
-from capabilities.rereading import stamp
 from capabilities.strict_json import JsonValue
 
 JWKS_BYTES_MAX: Final = 65_536

@@ -25,9 +25,9 @@ from cryptography.hazmat.primitives.asymmetric.ed25519 import Ed25519PrivateKey,
 
 from capabilities import base64url
 from capabilities.errors import ApprovalSignatureError, KeyFileCode, KeyFileError
+from capabilities.file_cache import when_changed
 from capabilities.identifiers import is_segment
 from capabilities.keyfile import create_private_file, read_private_file, read_public_file
-from capabilities.rereading import when_changed
 
 APPROVAL_DOMAIN: Final = b"remit-approval-v1\x00"
 ACT_DOMAIN: Final = b"remit-act-v1\x00"

@@ -14,9 +14,9 @@ from typing import Any
 from execution.core.command import Command, params_of
 from execution.core.definition import SagaDefinition, UnsafeDefinition
 from execution.core.identity import ARTICLE
+from execution.policy.risk import NOTHING, Least
 from execution.ports import Ports
 from execution.proposal import Proposal
-from execution.risk import NOTHING, Least
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)

@@ -132,8 +132,8 @@ class IntakeRefused(Exception):
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class StepView:
-    """One step as people and agents see it. state: of the registry, or NOT_RUN or CANCELLED (`execution.folding`).
-    key_strategy: by what its object is known as ours, where there are ways."""
+    """One step as people and agents see it. state: of the registry, or NOT_RUN or CANCELLED
+    (`execution.views.summary`). key_strategy: by what its object is known as ours, where there are ways."""
 
     name: str
     kind: str

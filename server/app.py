@@ -22,29 +22,29 @@ from typing import TYPE_CHECKING, Final
 from capabilities.jwks import KeySource
 from capabilities.token import Verifier
 from execution.catalog import Catalog
-from execution.pace import Pace, Rules
+from execution.engine.throttle import Pace, Rules
 from execution.ports import Ports
 from execution.settings import EngineSettings, Quotas
-from execution.status import StatusReader
 from execution.store.errors import StoreUnusable
-from execution.store.meta import Identity, establish, has_changed
-from execution.store.meta import identity as stored_identity
+from execution.store.incarnation import Identity, establish, has_changed
+from execution.store.incarnation import identity as stored_identity
 from execution.store.opening import open_store
 from execution.store.writer import Store
-from server.config import CONFIG_NAME, Config, ConfigError
-from server.settings import Paced, Settings
-from server.windows import windows_of
+from execution.views.status import StatusReader
+from server.configuration.loader import CONFIG_NAME, Config, ConfigError
+from server.configuration.settings import Paced, Settings
+from server.configuration.windows import windows_of
 
 if TYPE_CHECKING:
+    from execution.admin.inbox import Inbox
+    from execution.admin.operations import Operations
+    from execution.admission.intake import Intake
     from execution.bus.memory import MemoryBus
     from execution.core.command import Due
-    from execution.inbox import Inbox
-    from execution.intake import Intake
-    from execution.looking import Looker
-    from execution.operations import Operations
-    from execution.worker import Worker
-    from server.callers import TokenFile
-    from server.tools import Tools
+    from execution.engine.observer import Looker
+    from execution.engine.worker import Worker
+    from server.agent_api.callers import TokenFile
+    from server.agent_api.tools import Tools
 
 log = logging.getLogger("remit.app")
 
@@ -108,25 +108,25 @@ class Installation:
 
     def operations(self) -> Operations:
         """What operators do. Workers notice within a sweep."""
-        from execution.operations import Operations
+        from execution.admin.operations import Operations
 
         return Operations(self.store, self.clock)
 
     def intake(self, wake: Callable[[Due], None] | None = None) -> Intake:
         """Acceptance. `wake` tells a worker in this process of what was accepted."""
-        from execution.intake import Intake
+        from execution.admission.intake import Intake
 
         return Intake(self.store, self.catalog, self.clock, self.ids, self.engine, wake=wake, offload=asyncio.to_thread)
 
     def inbox(self) -> Inbox:
         """Facts from outside. Whoever hands one over has authenticated its source."""
-        from execution.inbox import Inbox
+        from execution.admin.inbox import Inbox
 
         return Inbox(self.store, self.clock, self.ids, self.tenant)
 
     def worker(self, ports: Ports, bus: MemoryBus) -> Worker:
         """A worker of this process; `bus` is where this process says what was accepted."""
-        from execution.worker import Worker
+        from execution.engine.worker import Worker
         from server.operators import AsConfigured, approvers_of, known_operators
 
         return Worker(
@@ -148,8 +148,8 @@ class Installation:
 
     def looker(self, ports: Ports, pace: Pace, patience_s: float = 0.0) -> Looker:
         """Whoever looks at reality without owning anything."""
-        from execution.looking import Looker
-        from execution.performer import Performer
+        from execution.engine.observer import Looker
+        from execution.engine.performer import Performer
 
         performer = Performer(ports=ports, observe_deadline_s=self.engine.observe_deadline_s)
         installation = self.identity.installation
@@ -165,7 +165,7 @@ class Installation:
 
     def token_file(self) -> TokenFile:
         """The caller of a gateway on stdin and stdout. Raises KeyFileError."""
-        from server.callers import TokenFile
+        from server.agent_api.callers import TokenFile
 
         return TokenFile(path=self.config.token_file, verifier=self.verifier(), clock=self.clock)
 
@@ -173,10 +173,10 @@ class Installation:
         """The agent's tools behind their gateway. `wake` tells a worker in this process of what was accepted; `stop`
         ends all waiting."""
         from capabilities.details import Intent
-        from server.gateway import Gateway
-        from server.preview import PlanPreview
-        from server.records import StoreRecords
-        from server.tools import Tools
+        from server.agent_api.gateway import Gateway
+        from server.agent_api.preview import PlanPreview
+        from server.agent_api.records import StoreRecords
+        from server.agent_api.tools import Tools
 
         settings, intake = self.config.settings, self.intake(wake)
         gateway = Gateway(
@@ -212,7 +212,7 @@ async def looked_into(config: Config) -> AsyncIterator[Installation]:
 
 @asynccontextmanager
 async def _joined(config: Config, identify: Identify) -> AsyncIterator[Installation]:
-    from server.publishing import catalog_of
+    from server.intents.registry import catalog_of
 
     clock, ids = SystemClock(), Ulids()
     store = open_store(config.database)
@@ -241,7 +241,7 @@ async def _identity(config: Config, store: Store, clock: SystemClock, ids: Ulids
         _check_identity(config, known)
     incarnation = ids.new("inc")
     if await has_changed(store):
-        from execution.recovery import distrust
+        from execution.engine.after_restore import distrust
 
         log.warning(
             "this journal is a copy or was restored: %d unfinished commands are in doubt, older tokens are refused, "
@@ -258,9 +258,9 @@ async def _identity(config: Config, store: Store, clock: SystemClock, ids: Ulids
 
 async def _erase_again(config: Config, store: Store, clock: SystemClock) -> None:
     """What was erased stays erased, whatever a backup brings back."""
-    from execution.erasing import erase_again
-    from execution.store.condition import empty_log
-    from server.archiving import erase_in_archives
+    from execution.admin.erasure import erase_again
+    from execution.store.diagnostics import empty_log
+    from server.jobs.archive import erase_in_archives
 
     if again := await erase_again(store, clock):
         emptied = empty_log(config.database)

@@ -15,10 +15,10 @@ from pathlib import Path
 from types import MappingProxyType
 from typing import Any, Final
 
+from capabilities.file_cache import stamp
 from capabilities.keys import OperatorKey, decode_operator_key, load_operator_key
-from capabilities.rereading import stamp
-from execution.approvers import Approver, Approvers, others
-from server.config import (
+from execution.policy.approvers import Approver, Approvers, others
+from server.configuration.loader import (
     CONFIG_NAME,
     OPERATOR_KEY_VARIABLE,
     Config,
@@ -26,9 +26,9 @@ from server.config import (
     load_config,
     operator_key_from_environment,
 )
+from server.configuration.roles import ROLES, Role, Verb
+from server.configuration.settings import Settings
 from server.exits import CommandFailed, Exit
-from server.roles import ROLES, Role, Verb
-from server.settings import Settings
 
 KEYS_FOLDER: Final = "operators"
 KEY_SUFFIX: Final = ".pem"

@@ -15,7 +15,7 @@ from contextlib import asynccontextmanager
 from pathlib import Path
 from typing import Final
 
-from server.config import Config, ConfigError, child_environment
+from server.configuration.loader import Config, ConfigError, child_environment
 
 START_MAX_S: Final = 15.0
 END_MAX_S: Final = 3.0

@@ -8,13 +8,13 @@ from cryptography.hazmat.primitives.asymmetric.ed25519 import Ed25519PrivateKey
 
 from capabilities import base64url
 from capabilities.keys import OperatorKey, sign_approval
-from execution import acts
-from execution.approvers import Approver, approval_statement
 from execution.core.command import Approval, Review
 from execution.core.events import canonical
 from execution.core.states import Verdict
+from execution.policy import signed_acts
+from execution.policy.approvers import Approver, approval_statement
 from execution.store.acts import Act
-from server.roles import Verb
+from server.configuration.roles import Verb
 
 NAMES = ("olivia", "pat")
 
@@ -32,8 +32,10 @@ def signed(approval: Approval, operator: str) -> str:
 def ruled(review: Review, verdict: Verdict, name: str, reason: str, at_ms: int, key: OperatorKey | None = None) -> Any:
     """What a person who rules says, with their signature."""
     by = f"operator:{name}"
-    act = acts.ruling(review.review_id, by=by, at_ms=at_ms, **acts.answer(review, verdict=verdict, reason=reason))
-    signature = acts.signed(act, key or key_of(name)).signature
+    act = signed_acts.ruling(
+        review.review_id, by=by, at_ms=at_ms, **signed_acts.answer(review, verdict=verdict, reason=reason)
+    )
+    signature = signed_acts.signed(act, key or key_of(name)).signature
     return {"verdict": verdict, "operator": by, "reason": reason, "at_ms": at_ms, "signature": signature}
 
 
@@ -44,7 +46,7 @@ def acting(name: str, verb: str, now_ms: int) -> Callable[..., Act]:
         text = canonical(what)
         act_id = "act_" + hashlib.sha256(f"{name} {verb} {subject} {now_ms} {text}".encode()).hexdigest()[:26]
         act = Act(act_id=act_id, verb=verb, subject=subject, by=f"operator:{name}", at_ms=now_ms, what=text)
-        return acts.signed(act, key_of(name))
+        return signed_acts.signed(act, key_of(name))
 
     return sign
 

@@ -13,7 +13,7 @@ from collections.abc import Iterable, Mapping
 from dataclasses import asdict, dataclass, replace
 from typing import Final
 
-from adapters.github_objects import Entry, object_sha, tree_body
+from adapters.github.git_objects import Entry, object_sha, tree_body
 from capabilities.strict_json import JsonValue
 
 SCHEMA: Final = """

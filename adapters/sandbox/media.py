@@ -29,7 +29,7 @@ from adapters.sandbox.rest import (
 from adapters.sandbox.state import SandboxState, StoredImage
 from adapters.sandbox.wire import Request, Response
 from capabilities.strict_json import JsonValue
-from execution.images import EXTENSIONS, image_type
+from execution.sagas.publishing.images import EXTENSIONS, image_type
 
 UPLOADS: Final = "/wp-content/uploads/"
 _FILENAME: Final = re.compile(r'filename="?([^";]+)"?')

@@ -15,14 +15,14 @@ from dataclasses import dataclass, replace
 from typing import Final
 
 from execution.audit.effects import Effects
-from execution.audit.filing import Files, question_about
+from execution.audit.findings import Files, question_about
 from execution.audit.orphans import Orphans
 from execution.audit.report import AuditReport, Finding, Kind, Wanted
-from execution.audit.waiting import forgotten
+from execution.audit.stalled import forgotten
 from execution.catalog import Catalog
 from execution.core.auditing import Oddity
 from execution.core.states import TERMINAL, ReviewKind
-from execution.looking import Looker
+from execution.engine.observer import Looker
 from execution.ports import Clock, Ports
 from execution.store import registry
 from execution.store.connection import Connection

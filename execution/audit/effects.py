@@ -12,8 +12,8 @@ from execution.audit.report import Finding, Kind, Wanted
 from execution.catalog import Catalog
 from execution.core.auditing import Oddity, asked_before, in_motion, odd, subjects
 from execution.core.command import Saga
-from execution.core.failures import CannotTell
-from execution.looking import Look, Looker
+from execution.core.outcomes import CannotTell
+from execution.engine.observer import Look, Looker
 from execution.store import registry
 from execution.store.connection import Connection
 from execution.store.writer import Store

@@ -11,17 +11,17 @@ from collections.abc import Iterator, Mapping
 from dataclasses import dataclass, fields
 from typing import Any, Final
 
-from execution.audit.filing import Files
+from execution.admin.orphans import Seen
+from execution.audit.findings import Files
 from execution.audit.report import Finding, Kind
 from execution.catalog import Catalog
-from execution.core.failures import CannotTell
 from execution.core.identity import BusinessKey, marker
 from execution.core.orphan import CODE, Ended, Orphan, facts_of
+from execution.core.outcomes import CannotTell
 from execution.ports import Clock, Listing, Lists, Ports
 from execution.store import orphans, registry
 from execution.store.registry import Named
 from execution.store.writer import Store
-from execution.unclaimed import Seen
 
 LISTED_MAX: Final = 2_000
 KEYS_BATCH: Final = 5_000

@@ -5,8 +5,8 @@ from __future__ import annotations
 import asyncio
 from typing import Final
 
+from execution.bus.fair_queue import Rotation
 from execution.core.command import Due
-from execution.rotation import Rotation
 
 WAITING_MAX: Final = 20_000
 """Of each tenant; what does not fit is dropped, because the sweep finds it."""

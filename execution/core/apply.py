@@ -8,9 +8,10 @@ from typing import Any, Final
 from execution.core.command import Approval, Attempt, Command, Saga, receipt_json, receipt_of
 from execution.core.decide import Decision, Standing
 from execution.core.definition import Action, ApprovalGate, CheckGate, OnRefused, P, SagaDefinition, Step
-from execution.core.draft import Draft
+from execution.core.duplicates import is_beside
 from execution.core.events import Fact, canonical
-from execution.core.failures import (
+from execution.core.next_action import Horizon, open_review
+from execution.core.outcomes import (
     Absent,
     Answer,
     CannotTell,
@@ -24,11 +25,10 @@ from execution.core.failures import (
     Sighting,
     Unsent,
 )
-from execution.core.horizon import Horizon, open_review
 from execution.core.retry import RetryPolicy
 from execution.core.states import ApprovalState, Blocker, EffectClass, Kind, Phase, Settlement, State
-from execution.core.surplus import is_beside
 from execution.core.transitions import Trigger
+from execution.core.unit_of_work import Draft
 
 RULED_ABSENT: Final = "ruled_absent"
 """Why an attempt is over of which a person said that it did nothing."""

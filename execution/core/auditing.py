@@ -14,10 +14,10 @@ from enum import StrEnum
 from typing import Any, Final
 
 from execution.core.command import Command, Review, Saga
+from execution.core.duplicates import counted, stands
 from execution.core.events import canonical
-from execution.core.failures import Absent, Foreign, Present, Receipt, Sighting
+from execution.core.outcomes import Absent, Foreign, Present, Receipt, Sighting
 from execution.core.states import CompensationState, Kind, Phase, ReviewKind, Settlement, State
-from execution.core.surplus import counted, stands
 
 STANDING_STILL: Final = frozenset({ReviewKind.STUCK, ReviewKind.GHOST_RUNNING})
 

@@ -19,7 +19,7 @@ from functools import lru_cache
 from itertools import takewhile, zip_longest
 from typing import Any, Final, NamedTuple, TypeAlias
 
-from execution.core.failures import Receipt
+from execution.core.outcomes import Receipt
 from execution.core.states import (
     TERMINAL,
     ApprovalState,

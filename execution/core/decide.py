@@ -20,7 +20,8 @@ from dataclasses import dataclass, field, replace
 from typing import Any, assert_never
 
 from execution.core.definition import OnRefused
-from execution.core.failures import (
+from execution.core.duplicates import counted
+from execution.core.outcomes import (
     Absent,
     Answer,
     CannotTell,
@@ -36,7 +37,6 @@ from execution.core.failures import (
 )
 from execution.core.retry import RetryPolicy
 from execution.core.states import EffectClass, Repeat, ReviewKind
-from execution.core.surplus import counted
 from execution.core.transitions import Trigger as T
 
 

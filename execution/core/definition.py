@@ -23,8 +23,8 @@ from enum import StrEnum
 from typing import Any, Final, Generic, TypeVar
 
 from execution.core.command import Context
-from execution.core.duty import FollowUp
-from execution.core.failures import CannotTell, Receipt, Sighting
+from execution.core.follow_up import FollowUp
+from execution.core.outcomes import CannotTell, Receipt, Sighting
 from execution.core.request import Prepared
 from execution.core.retry import RetryPolicy
 from execution.core.states import EffectClass, Repeat

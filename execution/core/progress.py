@@ -12,10 +12,10 @@ from typing import Any, Final
 
 from execution.core.apply import gate_of, landed_receipt, pace_of
 from execution.core.command import Command, Saga
+from execution.core.compensation import abandon, remove, unwind
 from execution.core.definition import ApprovalGate, CheckGate, SagaDefinition, Step
-from execution.core.draft import Draft
 from execution.core.events import Fact
-from execution.core.horizon import (
+from execution.core.next_action import (
     UNSTARTED,
     WAITING,
     AskApproval,
@@ -36,7 +36,8 @@ from execution.core.horizon import (
     given_up,
     open_review,
 )
-from execution.core.overtaking import is_overtaken, pass_over, pivot_done, pivot_first
+from execution.core.recheck import watch, watch_waiting
+from execution.core.stale_gates import is_overtaken, pass_over, pivot_done, pivot_first
 from execution.core.states import (
     IN_DOUBT,
     ApprovalState,
@@ -49,8 +50,7 @@ from execution.core.states import (
     State,
 )
 from execution.core.transitions import Trigger
-from execution.core.unwinding import abandon, remove, unwind
-from execution.core.watching import watch, watch_waiting
+from execution.core.unit_of_work import Draft
 from execution.core.windows import HELD, Closed, Windows
 
 _PROVEN: Final = frozenset({Settlement.UNSENT, Settlement.REFUSED, Settlement.LANDED})

@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Callable
 from typing import Protocol, TypeGuard
 
-from execution.core.failures import Answer
+from execution.core.outcomes import Answer
 from execution.core.quiescence import Bounds
 
 

@@ -9,7 +9,8 @@ from types import MappingProxyType
 from typing import Final, assert_never
 
 from execution.core.command import Command, Review, Saga
-from execution.core.horizon import to_compensate
+from execution.core.duplicates import removable, stands
+from execution.core.next_action import to_compensate
 from execution.core.states import (
     CompensationState,
     EffectClass,
@@ -19,7 +20,6 @@ from execution.core.states import (
     State,
     Verdict,
 )
-from execution.core.surplus import removable, stands
 
 FINDINGS: Final = frozenset(
     {ReviewKind.DRIFT, ReviewKind.DUPLICATE, ReviewKind.LATE_FACT, ReviewKind.STUCK, ReviewKind.GHOST_RUNNING}

@@ -17,7 +17,7 @@ from execution.core.command import Command
 from execution.core.definition import SagaDefinition
 from execution.core.quiescence import SEND_BUDGET_S
 from execution.core.states import EffectClass
-from execution.moments import on_the_clock, shown_in
+from execution.text.timestamps import on_the_clock, shown_in
 
 HELD: Final = frozenset({EffectClass.PIVOT, EffectClass.IRREVERSIBLE})
 """What a window can hold: what cannot be taken back."""

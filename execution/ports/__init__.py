@@ -13,7 +13,7 @@ from __future__ import annotations
 from collections.abc import Mapping
 from dataclasses import dataclass, field
 
-from execution.core.failures import Receipt
+from execution.core.outcomes import Receipt
 from execution.ports.artifacts import Artifacts
 from execution.ports.cache import Cache
 from execution.ports.links import Links
@@ -22,7 +22,7 @@ from execution.ports.machine import Chance, Clock, Ids
 from execution.ports.mail import Mail, Message
 from execution.ports.media import Image, MediaLibrary
 from execution.ports.monitoring import Check, Monitoring
-from execution.ports.probing import Probed, Severity, Symptom
+from execution.ports.probes import Probed, Severity, Symptom
 from execution.ports.publications import Incident, PublicationRecord, Publications
 from execution.ports.repository import BRANCHES, ArchivedFile, ContentVersion, PullRequest, Repository
 from execution.ports.services import Application, Service, Services

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from typing import Protocol
 
-from execution.core.failures import Receipt, Sighting
+from execution.core.outcomes import Receipt, Sighting
 from execution.core.quiescence import Bounds
 from execution.core.request import Prepared
 

@@ -5,7 +5,7 @@ from __future__ import annotations
 from dataclasses import dataclass
 from typing import Protocol, runtime_checkable
 
-from execution.core.failures import CannotTell
+from execution.core.outcomes import CannotTell
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)

@@ -5,7 +5,7 @@ from __future__ import annotations
 from dataclasses import dataclass
 from typing import Protocol
 
-from execution.core.failures import Sighting
+from execution.core.outcomes import Sighting
 from execution.core.request import Prepared
 
 

@@ -7,7 +7,7 @@ from dataclasses import dataclass
 from typing import Final, Protocol
 
 from execution.core.events import canonical
-from execution.core.failures import Sighting
+from execution.core.outcomes import Sighting
 from execution.core.quiescence import Bounds
 from execution.core.request import Prepared
 

@@ -6,7 +6,7 @@ from collections.abc import Mapping
 from dataclasses import dataclass
 from typing import Protocol
 
-from execution.core.failures import CannotTell, Sighting
+from execution.core.outcomes import CannotTell, Sighting
 from execution.core.quiescence import Bounds
 from execution.core.request import Prepared
 

@@ -6,9 +6,10 @@
    and verify it, and its compensation. A definition whose order could leave something that nothing can undo or
    finish, or that has nothing to say to one of the ten blocks of `remit card`, is refused when it is constructed.
 3. Write its planner: the pure function from a proposal to frozen parameters (`freezing`).
-4. Offer it in `server/publishing.py`'s catalog. Nothing in the engine changes.
-5. Let somebody propose it: operators with a command (`server/proposing.py`), agents with a tool of its own: its
-   arguments (`server/arguments.py`), what they ask for (`server/asked.py`), and its text (`server/tools.py`).
+4. Offer it in `server/intents/registry.py`'s catalog. Nothing in the engine changes.
+5. Let somebody propose it: operators with a command (`server/admin/proposals.py`), agents with a tool of its own: its
+   arguments (`server/agent_api/arguments.py`), what they ask for (`server/agent_api/request.py`), and its text
+   (`server/agent_api/tools.py`).
 
 `provision_service` is the shortest that has a step of every kind: begin with a copy of it, and of its tests
 (`tests/integration/test_services.py`), which lose every answer once.

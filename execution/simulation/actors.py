@@ -9,21 +9,21 @@ from datetime import UTC, datetime
 from functools import partial
 from typing import TYPE_CHECKING, Any, Final
 
+from execution.admin.operations import OperationRefused
 from execution.core.command import Saga
-from execution.operations import OperationRefused
 from execution.proposal import Accepted, CommandView, IntakeRefused, Proposal, Proposer
-from execution.sagas.publish_params import artifact_ref
-from execution.simulation.chance import EPOCH_MS, seeded
-from execution.simulation.edge import HOOK
+from execution.sagas.publishing.params import artifact_ref
+from execution.simulation.fakes.git_cache_webhook import HOOK
 from execution.simulation.fleet import Gateway
-from execution.simulation.people import OPERATOR, People
-from execution.simulation.questions import Asked
+from execution.simulation.invariants.status import Asked
+from execution.simulation.operators import OPERATOR, People
 from execution.simulation.scenario import ARTICLE, BLOG, IMAGE, OTHER, TENANT, Act, Fault, Offer
-from execution.simulation.withdrawing import is_publication, withdraw
-from execution.status import view_of
+from execution.simulation.seeded_machine import EPOCH_MS, seeded
+from execution.simulation.withdrawals import is_publication, withdraw
 from execution.store import authority, registry
 from execution.store.connection import Connection
 from execution.store.errors import StoreError
+from execution.views.status import view_of
 
 if TYPE_CHECKING:
     from execution.simulation.run import Schedule

@@ -8,25 +8,25 @@ from functools import partial
 from random import Random
 from typing import TYPE_CHECKING, Final
 
+from execution.admin.operations import Operations
+from execution.admission.intake import Intake
 from execution.bus.memory import MemoryBus
 from execution.catalog import Catalog
 from execution.core.command import Due, Saga
-from execution.intake import Intake
-from execution.operations import Operations
-from execution.recovery import distrust
-from execution.simulation.chance import SeededChance, VirtualClock, seeded
-from execution.simulation.disk import Disk, Side, store_of
+from execution.engine.after_restore import distrust
+from execution.engine.worker import Worker
+from execution.simulation.fakes.network import STALLS_S
+from execution.simulation.journal_io import Disk, Side, store_of
 from execution.simulation.loop import Process, VirtualLoop
-from execution.simulation.people import APPROVERS
-from execution.simulation.wire import STALLS_S
-from execution.status import StatusReader
+from execution.simulation.operators import APPROVERS
+from execution.simulation.seeded_machine import SeededChance, VirtualClock, seeded
 from execution.store import registry
 from execution.store.connection import Connection
 from execution.store.writer import Store
-from execution.worker import Worker
+from execution.views.status import StatusReader
 
 if TYPE_CHECKING:
-    from execution.simulation.hunting import Hunt
+    from execution.simulation.invariants.late_effects import Hunt
     from execution.simulation.run import Schedule
 
 BACK_S: Final = 1.0

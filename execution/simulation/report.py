@@ -14,11 +14,11 @@ from importlib.metadata import version
 from pathlib import Path
 from typing import Any, Final
 
+from execution.simulation.fault_profiles import scenario
+from execution.simulation.invariants.online import Law, Violation
 from execution.simulation.run import Bench, run
 from execution.simulation.scenario import Kind, Scenario
-from execution.simulation.shrinking import remaining, smallest
-from execution.simulation.witness import Law, Violation
-from execution.simulation.worlds import scenario
+from execution.simulation.shrinker import remaining, smallest
 
 ALL: Final = "all"
 """Every world: the mixed one has most of the schedules."""

@@ -23,28 +23,28 @@ from execution.core.command import Command
 from execution.core.retry import RetryPolicy
 from execution.core.states import IN_DOUBT, Blocker, Kind
 from execution.core.windows import Dated, Window, Windows
-from execution.sagas import withdraw_article
-from execution.sagas.publish_article import intent
-from execution.sagas.publish_plan import PublishSettings, SiteRules
+from execution.sagas.publishing.plan import PublishSettings, SiteRules
+from execution.sagas.publishing.saga import intent
+from execution.sagas.withdrawal import saga
 from execution.settings import EngineSettings, Quotas
 from execution.simulation.actors import Actors
-from execution.simulation.chance import EPOCH_MS, SeededIds, VirtualClock, Wall, seeded
-from execution.simulation.disk import DiskTrouble
-from execution.simulation.edge import HOOK, Branches, Copies, Edge, Receiver
-from execution.simulation.ending import OVERDUE_MS
+from execution.simulation.fakes.database_mail import Relay, Table
+from execution.simulation.fakes.git_cache_webhook import HOOK, Branches, Copies, Edge, Receiver
+from execution.simulation.fakes.media import Library
+from execution.simulation.fakes.monitoring import Checks
+from execution.simulation.fakes.network import Limits, Log, Trouble, Wire
+from execution.simulation.fakes.wordpress import Site
+from execution.simulation.fakes.world import World
 from execution.simulation.fleet import Fleet
-from execution.simulation.hunting import Hunt
-from execution.simulation.laws import judge
-from execution.simulation.library import Library
+from execution.simulation.invariants.final_state import judge
+from execution.simulation.invariants.late_effects import Hunt
+from execution.simulation.invariants.liveness import OVERDUE_MS
+from execution.simulation.invariants.online import Law, Violation, Witness
+from execution.simulation.journal_io import DiskTrouble
 from execution.simulation.loop import Deadlock, TooManySteps, VirtualLoop
-from execution.simulation.monitoring import Checks
-from execution.simulation.release import next_release
+from execution.simulation.next_release import next_release
 from execution.simulation.scenario import BLOG, IMAGE, SHOP, Act, Scenario
-from execution.simulation.site import Site
-from execution.simulation.systems import Relay, Table
-from execution.simulation.wire import Limits, Log, Trouble, Wire
-from execution.simulation.witness import Law, Violation, Witness
-from execution.simulation.world import World
+from execution.simulation.seeded_machine import EPOCH_MS, SeededIds, VirtualClock, Wall, seeded
 from execution.store import artifacts, authority, journal, schema
 from execution.store.connection import Connection
 from execution.store.engine import READING
@@ -150,7 +150,7 @@ class Schedule:
         offered = intent(_settings(scenario))
         upgraded = any(fault.act is Act.UPGRADE for fault in scenario.faults)
         down = any(fault.act is Act.WITHDRAW for fault in scenario.faults)
-        intents = [offered, *([withdraw_article.intent(_settings(scenario))] if down else [])]
+        intents = [offered, *([saga.intent(_settings(scenario))] if down else [])]
         self.releases: tuple[Catalog, ...] = (Catalog(intents), *((next_release(offered),) if upgraded else ()))
         quotas = QUOTAS if scenario.is_shared else None
         self.settings = replace(SETTINGS, windows=_windows(scenario), quotas=quotas)

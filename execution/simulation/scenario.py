@@ -7,9 +7,9 @@ from enum import StrEnum
 from random import Random
 from typing import Final
 
-from execution.simulation.chance import seeded
-from execution.simulation.disk import Side
-from execution.simulation.wire import Limits, Trouble
+from execution.simulation.fakes.network import Limits, Trouble
+from execution.simulation.journal_io import Side
+from execution.simulation.seeded_machine import seeded
 
 TENANT: Final = "acme"
 OTHER: Final = "umbrella"

@@ -25,8 +25,8 @@ _RECORD: Final = Query(insert(schema.ACTS).inline().values({name: bindparam(name
 class Act:
     """One thing that an operator asked for. `act_id` makes it this one and no other (that of issuing a token is the
     token's id); what: canonical JSON of the verb's own particulars; signature: base64url over
-    `execution.acts.statement`. used_by: digest of the request that it let through, where it is for one, or the
-    revocation that took it back."""
+    `execution.policy.signed_acts.statement`. used_by: digest of the request that it let through, where it is for one,
+    or the revocation that took it back."""
 
     act_id: str
     verb: str

@@ -20,7 +20,7 @@ from sqlalchemy import ColumnElement, Connection, Table, delete, func, insert, s
 from execution.core.states import TERMINAL, EffectClass, State
 from execution.store import artifacts, leaves, schema
 from execution.store.artifacts import Artifact
-from execution.store.failing import damaged
+from execution.store.driver_errors import damaged
 from execution.store.leaves import Leaf
 from execution.store.registry import ROOTS, C
 
@@ -164,7 +164,8 @@ def _is_archived() -> Any:
 
 
 def _stands() -> ColumnElement[bool]:
-    """Whether it made something public, or took it down, and no command came after it (`execution.history`)."""
+    """Whether it made something public, or took it down, and no command came after it
+    (`execution.admission.history`)."""
     later, pivot = schema.COMMANDS.alias("later"), schema.COMMANDS.alias("pivot")
     same_place = (later.c.tenant == C.tenant, later.c.workflow_id == C.workflow_id, later.c.parent_id.is_(None))
     order = [tuple_(each.object_version, each.created_at_ms, each.command_id) for each in (later.c, C)]

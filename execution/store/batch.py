@@ -18,10 +18,10 @@ from typing import Any, Final, Protocol
 from sqlalchemy import Connection, Engine
 from sqlalchemy.exc import DBAPIError, IntegrityError
 
-from execution.core.draft import Unit
+from execution.core.unit_of_work import Unit
+from execution.store.driver_errors import damaged, failure, unanswered
 from execution.store.engine import READING
 from execution.store.errors import Duplicate, StoreError
-from execution.store.failing import damaged, failure, unanswered
 from execution.store.statements import one
 from execution.store.units import apply_unit, apply_wave, waves
 

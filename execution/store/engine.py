@@ -19,8 +19,8 @@ from sqlalchemy.ext.asyncio import AsyncEngine, create_async_engine
 from sqlalchemy.pool import StaticPool
 
 from execution.store import statements
+from execution.store.driver_errors import damaged
 from execution.store.errors import StoreUnavailable, StoreUnusable
-from execution.store.failing import damaged
 
 BUSY_TIMEOUT: Final = "PRAGMA busy_timeout=30000"
 """How long a process waits for another one's write; the worst wait measured with four writers was 1.2 s."""

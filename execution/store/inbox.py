@@ -1,4 +1,4 @@
-"""What reached us from outside: each delivery once, for good. `execution.inbox` judges it."""
+"""What reached us from outside: each delivery once, for good. `execution.admin.inbox` judges it."""
 
 from __future__ import annotations
 

@@ -22,8 +22,8 @@ from execution.core.events import GENESIS, Event, EventType, Fact, chain_hash
 from execution.core.states import State
 from execution.core.transitions import IllegalMove, Trigger, replay
 from execution.store import leaves, schema
+from execution.store.driver_errors import damaged
 from execution.store.errors import NotFound
-from execution.store.failing import damaged
 from execution.store.leaves import Leaf
 from execution.store.rows import EVENT_COLUMNS, load_event
 from execution.store.statements import Query

@@ -15,7 +15,7 @@ from sqlalchemy import Connection, bindparam, delete, func, select, update
 
 from execution.core.merkle import HASH_BYTES
 from execution.store import schema
-from execution.store.failing import damaged
+from execution.store.driver_errors import damaged
 from execution.store.statements import Query, insert_new
 
 T = TypeVar("T")

@@ -14,9 +14,9 @@ from alembic.config import Config
 from sqlalchemy import Connection, inspect
 from sqlalchemy.exc import DatabaseError
 
+from execution.store.driver_errors import failure
 from execution.store.engine import ANOTHER, OURS, database_url, writer_engine
 from execution.store.errors import StoreTooNew, StoreUnusable
-from execution.store.failing import failure
 from execution.store.opening import HEAD, NEWER, REVISIONS, checked, read_as_it_is, stored_version
 
 SCRIPTS: Final = Path(__file__).with_name("migrations")

@@ -15,11 +15,11 @@ from sqlalchemy import URL, Column, Connection, MetaData, PrimaryKeyConstraint, 
 from sqlalchemy.exc import DatabaseError
 
 from execution.store import schema
+from execution.store.driver_errors import failure, not_writable, shut
 from execution.store.engine import ANOTHER, OURS, database_path, database_url, reader_engine, writer_engine
 from execution.store.errors import StoreError, StoreTooNew, StoreTooOld, StoreUnusable
 from execution.store.executors import Executor, ThreadExecutor
-from execution.store.failing import failure, not_writable, shut
-from execution.store.meta import is_lost
+from execution.store.incarnation import is_lost
 from execution.store.writer import Store
 
 T = TypeVar("T")

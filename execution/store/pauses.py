@@ -7,7 +7,7 @@ from typing import Final
 
 from sqlalchemy import Connection, bindparam, select, update
 
-from execution.pace import Closed
+from execution.engine.throttle import Closed
 from execution.store import schema
 from execution.store.statements import Query, insert_new
 

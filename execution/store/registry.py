@@ -10,8 +10,8 @@ from typing import Any, Final, TypeVar
 from sqlalchemy import ColumnElement, Connection, and_, bindparam, func, literal, literal_column, or_, select
 
 from execution.core.command import Approval, Attempt, Command, Due, Review, Saga
-from execution.core.horizon import UNSTARTED
 from execution.core.identity import generation_suffix
+from execution.core.next_action import UNSTARTED
 from execution.core.states import IN_DOUBT, TERMINAL, ApprovalState, Blocker, Settlement, State
 from execution.store import schema, statements
 from execution.store.errors import NotFound

@@ -28,7 +28,7 @@ from execution.core.states import (
 )
 from execution.core.transitions import Trigger
 from execution.store import schema
-from execution.store.failing import damaged
+from execution.store.driver_errors import damaged
 
 T = TypeVar("T")
 Values = tuple[Any, ...]

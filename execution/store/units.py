@@ -21,9 +21,9 @@ from sqlalchemy.exc import IntegrityError
 
 from capabilities.scope import still_permits
 from execution.core.command import Command
-from execution.core.draft import Fence, Unit
 from execution.core.states import ApprovalState
-from execution.store import acts, releases, rows, schema, statements
+from execution.core.unit_of_work import Fence, Unit
+from execution.store import acts, rows, schema, spacing, statements
 from execution.store.errors import Duplicate, FenceRefused, LocksHeld, Refusal, Stale, StoreError
 from execution.store.statements import Statements, fetch, fetch_in, many
 
@@ -150,7 +150,7 @@ def _spent(conn: Connection, fence: Fence) -> FenceRefused | None:
 
 def _turn(conn: Connection, fence: Fence) -> FenceRefused | None:
     """Asked last: whoever takes a turn is let through."""
-    until_ms = None if fence.spacing is None else releases.take(conn, fence.spacing, fence.now_ms)
+    until_ms = None if fence.spacing is None else spacing.take(conn, fence.spacing, fence.now_ms)
     return None if until_ms is None else FenceRefused(Refusal.NOT_ITS_TURN, until_ms=until_ms)
 
 

@@ -15,10 +15,10 @@ from sqlalchemy import Connection, Engine
 from sqlalchemy.exc import DBAPIError
 from sqlalchemy.ext.asyncio import AsyncEngine
 
-from execution.core.draft import Unit
+from execution.core.unit_of_work import Unit
 from execution.store.batch import Job
+from execution.store.driver_errors import damaged, failure
 from execution.store.executors import Executor
-from execution.store.failing import damaged, failure
 
 T = TypeVar("T")
 

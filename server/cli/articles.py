@@ -6,12 +6,12 @@ from typing import TYPE_CHECKING, Any
 
 from rich.console import RenderableType
 
+from server.agent_api.results import moment
 from server.cli.output import line, table
 from server.exits import CommandFailed, Exit
-from server.results import moment
 
 if TYPE_CHECKING:
-    from execution.articles import Article
+    from execution.views.objects import Article
     from server.app import Installation
 
 _COLUMNS = ("site", "article", "is", "version", "since", "address", "under way")

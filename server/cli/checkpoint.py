@@ -8,16 +8,16 @@ from typing import TYPE_CHECKING, Annotated, TypeVar
 
 import typer
 
+from server.cli.help_text import group
 from server.cli.options import HomeOption, JsonOption, OperatorOption, acting, with_installation
 from server.cli.output import Output, document, line, table
-from server.cli.verbs import group
+from server.configuration.roles import Verb
 from server.exits import CommandFailed
-from server.roles import Verb
 
 if TYPE_CHECKING:
     from collections.abc import Awaitable
 
-    from execution.inclusion import Proven
+    from execution.integrity.inclusion import Proven
     from server.app import Installation
 
 T = TypeVar("T")
@@ -45,7 +45,7 @@ def write(
         return
 
     async def work(at: Installation) -> None:
-        from server import checkpoints
+        from server.jobs import checkpoints
 
         if restart:
             await acting(at, operator, Verb.CHECKPOINT).signs("journal", restart=True)
@@ -70,10 +70,10 @@ def prove(
     as_json: JsonOption = False,
 ) -> None:
     """Prove what happened to whoever has only the public key. The proof shows those events whole."""
-    from server.lookup import find
+    from server.admin.lookup import find
 
     async def work(at: Installation) -> None:
-        from server import checkpoints
+        from server.jobs import checkpoints
 
         root_id = (await find(at, command)).command_id
         document = await _signing(checkpoints.prove(at, root_id))
@@ -96,9 +96,9 @@ def check(
 ) -> None:
     """Check a proof. Needs no home and no journal."""
     from capabilities.errors import NoteError
-    from execution.inclusion import ProofRefused
-    from execution.inclusion import check as checked
-    from server.checkpoints import read_checking_key
+    from execution.integrity.inclusion import ProofRefused
+    from execution.integrity.inclusion import check as checked
+    from server.jobs.checkpoints import read_checking_key
 
     try:
         proven = checked(file.read_bytes(), read_checking_key(key))
@@ -113,7 +113,7 @@ def check(
 
 
 def _show(output: Output, proven: Proven, *, listed: bool) -> None:
-    from server.results import moment
+    from server.agent_api.results import moment
 
     said = proven.checkpoint
     events = [
@@ -128,7 +128,7 @@ def _show(output: Output, proven: Proven, *, listed: bool) -> None:
 
 
 async def _signing(work: Awaitable[T]) -> T:
-    from server.checkpoints import JournalContradicts
+    from server.jobs.checkpoints import JournalContradicts
 
     try:
         return await work

@@ -9,19 +9,19 @@ from typing import TYPE_CHECKING, Annotated, Any
 
 import typer
 
+from server.cli.help_text import group
 from server.cli.options import HomeOption, JsonOption, OperatorOption, acting, with_installation
 from server.cli.output import Output, document, line, table
-from server.cli.verbs import group
+from server.configuration.roles import Verb
 from server.exits import CommandFailed, Exit
-from server.roles import Verb
 
 if TYPE_CHECKING:
     from capabilities.details import Intent
     from capabilities.issuer import RiskClass
     from execution.store.authority import Decision
-    from server.acting import Acting
+    from server.admin.signing import Acting
+    from server.admin.tokens import Wanted
     from server.app import Installation
-    from server.issuing import Wanted
 
 decisions = group("Who allowed what, on which evidence.")
 
@@ -62,7 +62,7 @@ def open_(
     as_json: JsonOption = False,
 ) -> None:
     """Decide that an agent may propose something."""
-    from server.issuing import Wanted
+    from server.admin.tokens import Wanted
 
     wanted = Wanted(
         agent=agent_named(agent),
@@ -134,7 +134,7 @@ def close(
 async def decide(who: Acting, wanted: Wanted, *, tokens: int, uses: int, days: float) -> Decision:
     """Record a decision, signed by its opener as it stands there."""
     from execution.store import authority
-    from server.issuing import decided, particulars
+    from server.admin.tokens import decided, particulars
 
     decision = decided(who.at, wanted, by=who.by, tokens=tokens, uses=uses, days=days)
     opening = replace(who, verb=Verb.DECISION_OPEN)
@@ -158,9 +158,9 @@ def check_approvers(at: Installation, wanted: Wanted, deciding: Collection[str],
     """Whether so many could approve what the agent proposes. deciding: who allows it; at high risk they approve nothing
     of it."""
     from capabilities.issuer import RiskClass
-    from server.issuing import places
+    from server.admin.tokens import places
+    from server.configuration.policy import least_within
     from server.operators import check_others_approve
-    from server.policy import least_within
 
     least = least_within(at.config.settings, places(at.config.settings, wanted))
     high = RiskClass.HIGH in (wanted.risk, least.risk)

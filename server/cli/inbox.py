@@ -7,11 +7,11 @@ from typing import TYPE_CHECKING, Annotated, Any
 
 import typer
 
+from server.cli.help_text import group
 from server.cli.options import HomeOption, JsonOption, OperatorOption, acting, with_installation
 from server.cli.output import Output, line, table
-from server.cli.verbs import group
+from server.configuration.roles import Verb
 from server.exits import WHICH_COMMAND, CommandFailed, Exit
-from server.roles import Verb
 
 if TYPE_CHECKING:
     from execution.store.inbox import Delivery
@@ -61,8 +61,8 @@ def add(
     as_json: JsonOption = False,
 ) -> None:
     """Note what you saw of an effect. What contradicts how it ended becomes a question."""
+    from execution.admin.inbox import Inbound, InboxRefused
     from execution.core.inbound import Says
-    from execution.inbox import Inbound, InboxRefused
 
     if says not in set(Says):
         said = f"What was seen is said as there or as gone, not as {says}."
@@ -101,7 +101,7 @@ def ls(
     as_json: JsonOption = False,
 ) -> None:
     """What reached us, newest first."""
-    from execution.inbox import UNMATCHED
+    from execution.admin.inbox import UNMATCHED
     from execution.store import inbox as stored
 
     async def work(at: Installation) -> None:
@@ -137,7 +137,7 @@ def _told(delivery: Delivery, *, again: bool) -> str:
 
 
 def _document(delivery: Delivery) -> dict[str, Any]:
-    from server.results import moment
+    from server.agent_api.results import moment
 
     return {
         "source": delivery.source,

@@ -7,16 +7,16 @@ from typing import TYPE_CHECKING, Annotated, Any, Final
 
 import typer
 
+from server.cli.help_text import group
 from server.cli.options import HomeOption, JsonOption, OperatorOption, acting, with_installation
 from server.cli.output import Output, document, line, table
-from server.cli.verbs import group
+from server.configuration.roles import Verb
 from server.exits import CommandFailed, Exit
-from server.roles import Verb
 
 if TYPE_CHECKING:
+    from server.admin.key_rotation import KnownKey
     from server.app import Installation
-    from server.config import Config
-    from server.rotating import KnownKey
+    from server.configuration.loader import Config
 
 keys = group("Keys that sign tokens, and a new one for an operator.")
 _SECTION: Final = """\
@@ -34,8 +34,8 @@ def register(app: typer.Typer) -> None:
 def list_keys(home: HomeOption = None, as_json: JsonOption = False) -> None:
     """Which key signs, and until when older ones are accepted. The digest of this public set stands in the journal
     with every command that was accepted under it."""
-    from server.results import moment
-    from server.rotating import key_set_digest
+    from server.admin.key_rotation import key_set_digest
+    from server.agent_api.results import moment
 
     async def work(at: Installation) -> None:
         found = [await _shown(at, key) for key in _known(at.config)]
@@ -57,12 +57,12 @@ def list_keys(home: HomeOption = None, as_json: JsonOption = False) -> None:
 @keys.command("rotate")
 def rotate(operator: OperatorOption = None, home: HomeOption = None, as_json: JsonOption = False) -> None:
     """Sign with a new key from now on. Tokens of the old one are accepted until they have expired."""
-    from server import rotating
-    from server.results import moment
+    from server.admin import key_rotation
+    from server.agent_api.results import moment
 
     async def work(at: Installation) -> None:
         by, now_s = await acting(at, operator, Verb.KEYS_ROTATE).signs("keys"), at.clock.now_ms() // 1000
-        done = rotating.rotate(at.config.home, now_s, by=by)
+        done = key_rotation.rotate(at.config.home, now_s, by=by)
         data = {
             "kid": done.kid,
             "replaced": done.replaced,
@@ -89,13 +89,13 @@ def retire(
     as_json: JsonOption = False,
 ) -> None:
     """Take an old key out of the set. After a compromise also: `remit revoke key`, which holds what it allowed."""
-    from server import rotating
+    from server.admin import key_rotation
 
     async def work(at: Installation) -> None:
         await acting(at, operator, Verb.KEYS_RETIRE).signs(kid, at_once=now)
         try:
-            rotating.retire(at.config.home, kid, at.clock.now_ms() // 1000, at_once=now)
-        except rotating.RotationRefused as error:
+            key_rotation.retire(at.config.home, kid, at.clock.now_ms() // 1000, at_once=now)
+        except key_rotation.RotationRefused as error:
             raise CommandFailed(error.code, error.message, error.fix, Exit.AUTH) from None
         Output(as_json).show({"kid": kid, "retired": True}, line(f"{kid} is not accepted any more."))
 
@@ -126,7 +126,7 @@ def operator_key(
 
 
 def _known(config: Config) -> tuple[KnownKey, ...]:
-    from server.rotating import known_keys
+    from server.admin.key_rotation import known_keys
 
     return known_keys(config)
 

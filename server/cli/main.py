@@ -14,32 +14,32 @@ import typer
 from capabilities.errors import CapabilityError, CredentialError, IssueCode, IssueError, KeyFileError
 from execution.store.errors import NotFound, StoreError
 from server.cli import (
-    acted,
-    archiving,
-    authority,
+    acts,
+    approve,
+    archive,
+    artifact,
     checkpoint,
-    commands,
-    content,
-    deciding,
     decisions,
-    examining,
+    doctor,
+    freeze,
     inbox,
     keys,
-    planning,
+    plan,
     processes,
     proofs,
-    proposing,
-    reviewing,
-    revoking,
+    repeat_withdraw,
+    review,
+    revoke,
     setup,
-    stopping,
-    watching,
+    status,
+    token,
+    watch,
 )
+from server.cli.help_text import Verbs, explained
 from server.cli.output import Output
-from server.cli.verbs import Verbs, explained
-from server.config import ConfigError
+from server.configuration.loader import ConfigError
+from server.configuration.private_files import told
 from server.exits import NEW_TOKEN, CommandFailed, Exit
-from server.private_files import told
 
 app = typer.Typer(
     cls=Verbs,
@@ -53,23 +53,23 @@ app = typer.Typer(
 for module in (
     setup,
     processes,
-    authority,
+    token,
     decisions,
     keys,
-    revoking,
-    commands,
-    watching,
-    content,
-    deciding,
-    stopping,
-    proposing,
-    planning,
+    revoke,
+    status,
+    watch,
+    artifact,
+    approve,
+    freeze,
+    repeat_withdraw,
+    plan,
     inbox,
-    reviewing,
-    examining,
-    acted,
+    review,
+    doctor,
+    acts,
     checkpoint,
-    archiving,
+    archive,
     proofs,
 ):
     module.register(app)

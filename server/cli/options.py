@@ -10,9 +10,9 @@ from typing import TYPE_CHECKING, Annotated, Any, Final, TypeVar
 import typer
 
 if TYPE_CHECKING:
-    from server.acting import Acting
+    from server.admin.signing import Acting
     from server.app import Installation
-    from server.roles import Verb
+    from server.configuration.roles import Verb
 
 T = TypeVar("T")
 
@@ -41,8 +41,8 @@ OperatorOption = Annotated[
 def with_installation(home: Path | None, work: Callable[[Installation], Awaitable[T]]) -> T:
     """Open the home's journal, do the work, close it. Nothing of MCP is imported, and no credential is read."""
     from server.app import opened
-    from server.config import load_config
-    from server.telemetry import start_logging
+    from server.configuration.loader import load_config
+    from server.observability.logs import start_logging
 
     config = load_config(home)
     start_logging("warning" if config.log_level == "info" else config.log_level)
@@ -70,13 +70,13 @@ def duration_s(text: str) -> int:
 
 def acting(at: Installation, named: str | None, verb: Verb) -> Acting:
     """The operator who acts, by their key; and may they do that?"""
-    from server.acting import acting_with_key
+    from server.admin.signing import acting_with_key
 
     return acting_with_key(at, named, verb)
 
 
 async def does(who: Acting, subject: str, /, **what: Any) -> bool:
     """Sign it and do it; whether that changed anything."""
-    from server.deeds import carry_out
+    from server.admin.apply_act import carry_out
 
     return await carry_out(who.at, await who.signed(subject, **what))

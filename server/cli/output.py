@@ -20,8 +20,8 @@ from rich.console import Console, ConsoleOptions, RenderableType, RenderResult
 from rich.table import Table
 from rich.text import Text
 
-from execution.hidden import visible
-from execution.moments import spelt
+from execution.text.invisible_chars import visible
+from execution.text.timestamps import spelt
 from server.exits import CommandFailed, Exit
 
 _GAP: Final = 2

@@ -47,9 +47,9 @@ def serve(
     as_json: JsonOption = False,
 ) -> None:
     """Serve agents (MCP) over HTTP, or one over stdin and stdout."""
-    from server.config import load_config
-    from server.running import over_http, over_stdio, run_gateway
-    from server.telemetry import start_logging
+    from server.configuration.loader import load_config
+    from server.observability.logs import start_logging
+    from server.processes import over_http, over_stdio, run_gateway
 
     config = load_config(home, token_file=token_file, http_host=host, http_port=port)
     section = config.settings.http
@@ -66,7 +66,7 @@ def serve(
         listener = _listening(section.host, section.port)
         front = over_http(listener, installed(), with_worker=not no_worker, metrics=metrics)
     else:
-        from server.mcp_stdio import take_wire
+        from server.transport.mcp_stdio import take_wire
 
         if sys.stdin.isatty():
             Output(as_json).note("This waits for MCP messages on its stdin. For agents: `remit serve --http`.")
@@ -77,7 +77,7 @@ def serve(
 
 def _listening(host: str, port: int) -> socket.socket:
     """A socket for agents, or for whoever reads figures."""
-    from server.listening import bind
+    from server.transport.http_server import bind
 
     try:
         return bind(host, port)
@@ -97,10 +97,10 @@ def connect(
     as_json: JsonOption = False,
 ) -> None:
     """Connect an agent's host to a gateway. For hosts that start processes: it speaks MCP over stdin and stdout."""
-    from server.config_rules import is_safe_url
-    from server.mcp_stdio import take_wire
-    from server.running import run_connect
-    from server.telemetry import start_logging
+    from server.configuration.validation import is_safe_url
+    from server.observability.logs import start_logging
+    from server.processes import run_connect
+    from server.transport.mcp_stdio import take_wire
 
     if not is_safe_url(url):
         fix = "Use https://…; http:// only for an address of this machine (127.0.0.1, localhost). No query or password."
@@ -115,9 +115,9 @@ def connect(
 
 def worker(home: HomeOption = None, as_json: JsonOption = False) -> None:
     """Carry out what was accepted, until a signal."""
-    from server.config import load_config
-    from server.running import run_worker
-    from server.telemetry import start_logging
+    from server.configuration.loader import load_config
+    from server.observability.logs import start_logging
+    from server.processes import run_worker
 
     config = load_config(home)
     asyncio.run(run_worker(config, start_logging(config.log_level)))
@@ -126,9 +126,9 @@ def worker(home: HomeOption = None, as_json: JsonOption = False) -> None:
 def issuer(home: HomeOption = None, as_json: JsonOption = False) -> None:
     """Issue tokens to programs that prove their own key. They are registered as [client.NAME] (OAuth 2.1 client
     credentials)."""
-    from server.config import load_config
-    from server.running import run_issuer
-    from server.telemetry import start_logging
+    from server.configuration.loader import load_config
+    from server.observability.logs import start_logging
+    from server.processes import run_issuer
 
     config = load_config(home)
     section = config.settings.token_endpoint
@@ -143,9 +143,9 @@ def issuer(home: HomeOption = None, as_json: JsonOption = False) -> None:
 def console(home: HomeOption = None, as_json: JsonOption = False) -> None:
     """Show operators in a browser what needs them. What they do there they sign with their own key."""
     from server.cli.output import line
-    from server.config import load_config
-    from server.running import run_console
-    from server.telemetry import start_logging
+    from server.configuration.loader import load_config
+    from server.observability.logs import start_logging
+    from server.processes import run_console
 
     config = load_config(home)
     section = config.settings.console
@@ -164,7 +164,7 @@ def sandbox(home: HomeOption = None, as_json: JsonOption = False) -> None:
     """Run the home's sandbox in the foreground."""
     import os
 
-    from server.config import child_environment, load_config
+    from server.configuration.loader import child_environment, load_config
     from server.sandbox_process import command, is_listening
 
     config = load_config(home)

@@ -17,8 +17,8 @@ from server.exits import CommandFailed, Exit
 if TYPE_CHECKING:
     from execution.store.journal import Finding
     from server.app import Installation
-    from server.archiving import Examined
-    from server.checkpoints import Compared
+    from server.jobs.archive import Examined
+    from server.jobs.checkpoints import Compared
 
 
 def register(app: typer.Typer) -> None:
@@ -39,7 +39,7 @@ def verify(
     as_json: JsonOption = False,
 ) -> None:
     """Check the journal: every chain, registry, checkpoint, archive. Exit code 1: something does not agree."""
-    from server.archiving import examine
+    from server.jobs.archive import examine
 
     async def work(at: Installation) -> int:
         chains, said, kept = await _chains(at), await _said(at, checkpoints, key), await examine(at)
@@ -81,7 +81,7 @@ async def _chains(at: Installation) -> _Chains:
 
 
 async def _said(at: Installation, file: Path | None, key: Path | None) -> Compared:
-    from server.checkpoints import Compared, compare, export_file, public_file, read_checking_key, read_exported
+    from server.jobs.checkpoints import Compared, compare, export_file, public_file, read_checking_key, read_exported
 
     if file is None and at.config.settings.checkpoints.file is None:
         return Compared()
@@ -92,7 +92,7 @@ async def _said(at: Installation, file: Path | None, key: Path | None) -> Compar
 
 
 def _rendered(chains: _Chains, said: Compared) -> Iterator[RenderableType]:
-    from server.results import moment
+    from server.agent_api.results import moment
 
     if chains.findings:
         rows = [(f.command_id, f.kind.value, f.seq, f.detail) for f in chains.findings]
@@ -153,7 +153,7 @@ def prove(
     as_json: JsonOption = False,
 ) -> None:
     """Check the protocol for one key in every order of events. With all laws, and without each. Needs no home."""
-    from execution.simulation.proof import cases
+    from execution.simulation.model_cases import cases
 
     output, searched = Output(as_json), []
     for case in cases(long=long):

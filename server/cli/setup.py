@@ -30,9 +30,9 @@ def init(
 ) -> None:
     """Make a home that works at once against the sandbox."""
     from capabilities.identifiers import is_segment
+    from server.admin.init_home import HomeExists, HomeUnusable, create_home
     from server.app import SystemClock, Ulids
-    from server.config import CONFIG_NAME, find_home
-    from server.home import HomeExists, HomeUnusable, create_home
+    from server.configuration.loader import CONFIG_NAME, find_home
 
     if not all(is_segment(name) for name in (tenant, operator or "x")):
         fix = "Use 1 to 64 characters out of a-z, 0-9, '.', '_' and '-', the first a letter or digit."
@@ -77,8 +77,8 @@ def upgrade(
 ) -> None:
     """Look whether this release may replace the one that runs. Which unfinished commands can it finish? Changes
     nothing, and the release that is there may go on working. Exit code 1: some would be stranded."""
-    from server.config import load_config
-    from server.upgrading import outlook
+    from server.admin.upgrade import outlook
+    from server.configuration.loader import load_config
 
     if not check:
         fix = "Install the new release beside the one that runs, and let it look: `remit upgrade --check`."
@@ -111,9 +111,9 @@ def migrate(home: HomeOption = None, as_json: JsonOption = False) -> None:
     are missing."""
     from execution.store.migrate import check
     from execution.store.migrate import migrate as bring
-    from server.archiving import folder
-    from server.config import load_config
-    from server.outside import make_tables
+    from server.configuration.loader import load_config
+    from server.intents.ports import make_tables
+    from server.jobs.archive import folder
 
     config = load_config(home)
     archives = sorted(folder(config).glob("*.db"))

@@ -20,19 +20,19 @@ from starlette.routing import Route, Router
 from starlette.types import ASGIApp, Message, Receive, Scope, Send
 
 from execution.store.errors import StoreError
+from server.agent_api.errors import Refusal
 from server.app import Installation, new_secret
-from server.config import ConfigError, load_config
+from server.configuration.listeners import CONSOLE_NAME, LOOPBACK
+from server.configuration.loader import ConfigError, load_config
 from server.console import pages, signing
 from server.console.login import ATTEMPTS_MAX, Challenges, login_message, signer_of
 from server.console.preview import picture, preview
+from server.console.rendering import Visit, rendered, static
 from server.console.sessions import Sessions
-from server.console.visit import Visit, rendered, static
-from server.errors import Refusal
 from server.exits import CommandFailed
-from server.forms import BadForm, form_of
-from server.http_door import Guard, HttpRefused, bounded, document, security_of
-from server.listeners import CONSOLE_NAME, LOOPBACK
-from server.rates import Rates
+from server.rate_limit import Rates
+from server.transport.forms import BadForm, form_of
+from server.transport.http_guard import Guard, HttpRefused, bounded, document, security_of
 
 COOKIE: Final = "__Host-remit"
 FORM_BYTES_MAX: Final = 16_384

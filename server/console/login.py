@@ -14,8 +14,8 @@ from typing import Final
 from capabilities import base64url
 from capabilities.keys import LOGIN_DOMAIN, is_login_of
 from execution.ports import Clock
+from server.configuration.settings import Settings
 from server.operators import known_operators
-from server.settings import Settings
 
 CHALLENGE_S: Final = 600
 ATTEMPTS_MAX: Final = 30

@@ -10,26 +10,26 @@ from urllib.parse import urlencode
 
 from starlette.responses import Response
 
-from execution.case import Option, open_case
 from execution.core.orphan import BY_HAND, OPTIONS
 from execution.core.states import TERMINAL, State
 from execution.store import authority, orphans
 from execution.store.acts import recent
 from execution.store.registry import Cursor, Filter
-from server import approving
-from server.acting import as_document as act_document
-from server.archiving import journal_of
-from server.comparing import read_compared
+from execution.views.review_case import Option, open_case
+from server.admin import approvals
+from server.admin.apply_act import freezable
+from server.admin.diff import read_compared
+from server.admin.event_text import gist, is_told, told
+from server.admin.freezes import in_words, stopping
+from server.admin.lookup import find, question_of
+from server.admin.signing import as_document as act_document
+from server.configuration.roles import ROLES, Role, Verb
 from server.console import signing
-from server.console.needs import needs_of
-from server.console.visit import Visit, rendered
+from server.console.pending import needs_of
+from server.console.rendering import Visit, rendered
 from server.console.wording import STATES
-from server.deeds import freezable
-from server.frozen import in_words, stopping
-from server.lookup import find, question_of
+from server.jobs.archive import journal_of
 from server.operators import having, known_operators
-from server.roles import ROLES, Role, Verb
-from server.telling import gist, is_told, told
 
 LISTED_MAX: Final = 100
 ACTS_MAX: Final = 100
@@ -98,19 +98,19 @@ async def command(visit: Visit) -> Response:
 async def approval(visit: Visit) -> Response:
     """Exactly what would be done, and where to say yes or no to it."""
     command_id = visit.request.path_params["command_id"]
-    shown = await approving.pending(visit.at, command_id)
+    shown = await approvals.pending(visit.at, command_id)
     view = await find(visit.at, shown.approval.root_id)
-    statement = approving.statement(shown, visit.operator)
+    statement = approvals.statement(shown, visit.operator)
     return rendered(
         "approval.html",
         visit,
         shown=shown,
         view=view,
         subject={**dict.fromkeys(_SOMETIMES), **shown.subject},
-        held=approving.held_until(visit.at, shown),
+        held=approvals.held_until(visit.at, shown),
         stops=await stopping(visit.at, shown.saga),
         whole="full" in visit.request.query_params,
-        named=approving.named,
+        named=approvals.named,
         statement=statement.decode(),
         message=signing.approval_message(statement),
         may=_may(visit),

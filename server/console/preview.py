@@ -15,12 +15,12 @@ from typing import Final
 
 from starlette.responses import HTMLResponse, Response
 
-from execution.content import ContentRefused, inert
-from execution.hidden import visible
-from execution.images import image_type
+from execution.sagas.publishing.content import ContentRefused, inert
+from execution.sagas.publishing.images import image_type
 from execution.store import artifacts
-from server import approving
-from server.console.visit import Visit
+from execution.text.invisible_chars import visible
+from server.admin import approvals
+from server.console.rendering import Visit
 from server.exits import CommandFailed
 
 STYLE: Final = """
@@ -47,7 +47,7 @@ _TANGLED: Final = "This is too tangled to be shown as readers would see it. Its 
 
 async def preview(visit: Visit) -> Response:
     """The article of one request for approval."""
-    shown = await approving.pending(visit.at, visit.request.path_params["command_id"])
+    shown = await approvals.pending(visit.at, visit.request.path_params["command_id"])
     page = await asyncio.to_thread(page_of, shown.proposed)
     return HTMLResponse(page, 200, {"Content-Security-Policy": POLICY, "X-Frame-Options": "SAMEORIGIN"})
 
@@ -64,7 +64,7 @@ def page_of(html: str) -> str:
 
 async def picture(visit: Visit) -> Response:
     """Its lead image, as it was stored here."""
-    shown = await approving.pending(visit.at, visit.request.path_params["command_id"])
+    shown = await approvals.pending(visit.at, visit.request.path_params["command_id"])
     digest = str(shown.subject.get("featured_image") or "").rpartition("/")[2]
     found = await visit.at.store.read(lambda conn: artifacts.get(conn, digest)) if digest else None
     kind = image_type(found.content) if found is not None and found.content is not None else None

@@ -13,7 +13,7 @@ from typing import Final
 
 from execution.ports import Clock
 from execution.store.acts import Act
-from server.settings import Settings
+from server.configuration.settings import Settings
 
 IDLE_S: Final = 15 * 60.0
 WHOLE_S: Final = 8 * 3_600.0

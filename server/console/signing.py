@@ -1,5 +1,6 @@
 """What operators do at the console: a form says what is wanted, the next page says it in words beside the exact text
-that will be signed, the operator's browser signs, and the signed act goes the way of the command line (`server.deeds`).
+that will be signed, the operator's browser signs, and the signed act goes the way of the command line
+(`server.admin.apply_act`).
 
 An approval is asked for on the page that shows what would be done; what it is about is typed there.
 """
@@ -16,18 +17,18 @@ from starlette.responses import Response
 
 from capabilities import base64url
 from capabilities.keys import ACT_DOMAIN, APPROVAL_DOMAIN
-from execution import acts
 from execution.core.states import Because, ReviewKind, Verdict
+from execution.policy import signed_acts
 from execution.store.acts import Act
-from server import approving
-from server.acting import OPERATOR, asked, following_ms
-from server.console.visit import Visit, rendered
-from server.deeds import carry_out
+from server.admin import approvals
+from server.admin.apply_act import carry_out
+from server.admin.freezes import in_words
+from server.admin.lookup import question_of
+from server.admin.signing import OPERATOR, asked, following_ms
+from server.configuration.roles import Verb
+from server.console.rendering import Visit, rendered
 from server.exits import CommandFailed, Exit
-from server.frozen import in_words
-from server.lookup import question_of
 from server.operators import named_operator
-from server.roles import Verb
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -97,7 +98,7 @@ async def show(visit: Visit) -> Response:
     act = visit.session.asked.get(visit.request.path_params["act_id"])
     if act is None:
         raise CommandFailed("unknown_act", "Nothing waits for your signature here.")
-    statement = acts.statement(act)
+    statement = signed_acts.statement(act)
     return rendered(
         "sign.html",
         visit,
@@ -130,13 +131,13 @@ async def perform(visit: Visit, form: Mapping[str, str]) -> str:
 async def approve(visit: Visit, form: Mapping[str, str]) -> str:
     """A signed yes to exactly what was shown, by somebody who typed what it is."""
     command_id = visit.request.path_params["command_id"]
-    shown = await approving.pending(visit.at, command_id)
+    shown = await approvals.pending(visit.at, command_id)
     if form.get("slug", "").strip() != shown.slug:
         raise CommandFailed("not_confirmed", "Nothing was approved: that is not what was to be typed.")
     if form.get("approval") != shown.approval.approval_id:
         raise CommandFailed("asked_anew", "Nothing was approved: it was asked for anew since. Look at it again.")
     signature = form.get("signature", "")
-    decided = await approving.approve(visit.at, shown, form.get("hash", ""), visit.operator, signature)
+    decided = await approvals.approve(visit.at, shown, form.get("hash", ""), visit.operator, signature)
     follows = (
         "A worker carries it out." if decided.enough else f"{decided.progress}: somebody else must approve it too."
     )

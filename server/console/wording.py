@@ -12,7 +12,7 @@ from typing import Final
 from markupsafe import Markup, escape
 
 from execution.core.states import Because
-from execution.hidden import visible
+from execution.text.invisible_chars import visible
 
 _HIDDEN: Final = re.compile(r"&lt;U\+([0-9A-F]{4,6})&gt;")
 _STEP: Final = re.compile(r"\b[A-Z]+(?:_[A-Z]+)+\b")

@@ -17,7 +17,7 @@ from mcp import StdioServerParameters
 from mcp.client.client import Client
 from mcp.client.stdio import stdio_client
 
-from server.config import child_environment
+from server.configuration.loader import child_environment
 
 
 async def converse(server: Sequence[str]) -> None:

@@ -13,7 +13,7 @@ from pathlib import Path
 from types import TracebackType
 from typing import Any, Final, Self
 
-from server.config import child_environment
+from server.configuration.loader import child_environment
 from server.exits import CommandFailed
 
 PYTHON: Final = (sys.executable, "-m")

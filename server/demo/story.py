@@ -15,14 +15,14 @@ from execution.core.events import canonical
 from execution.core.states import TERMINAL, State
 from execution.core.transitions import Trigger
 from server.cli.output import Output
+from server.configuration.settings import EngineSection
 from server.demo import sandbox as sandboxes
-from server.demo.play import Agent, Play, article, must
+from server.demo.context import Agent, Play, article, must
+from server.demo.narration import Teller, replayed
 from server.demo.processes import PYTHON, Child, Stage
 from server.demo.sandbox import Sandbox
 from server.demo.scoreboard import EXPECTED, Counts, count, differences, drawn
-from server.demo.telling import Teller, replayed
 from server.exits import CommandFailed, Exit
-from server.settings import EngineSection
 
 TIME_SCALE: Final = 0.25
 CALLS: Final = EXPECTED.calls

@@ -1,6 +1,6 @@
 """`remit doctor`: is this installation fit to be trusted with production, and if not, what is to be done?
 
-Each module looks at one thing and answers with symptoms (`execution.ports.probing`), the good ones too, so that a
+Each module looks at one thing and answers with symptoms (`execution.ports.probes`), the good ones too, so that a
 report says what was looked at. Nothing is mended, nothing is written that outlives the look, and no secret is shown.
 What cannot be looked at because something else is broken is left out; the broken thing is in the report.
 
@@ -21,8 +21,20 @@ from typing import Final
 from execution.ports import Severity, Symptom
 from execution.store.errors import StoreError
 from server.app import Installation, SystemClock, looked_into
-from server.config import Config, ConfigError, load_config
-from server.doctor import clock, decisions, disk, exported, files, issuance, journal, key_sets, keys, packages, systems
+from server.configuration.loader import Config, ConfigError, load_config
+from server.doctor import (
+    checkpoints,
+    clock,
+    decisions,
+    disk,
+    files,
+    issuance,
+    journal,
+    key_sets,
+    keys,
+    packages,
+    systems,
+)
 from server.doctor.report import Bound, Checked, Lookup, Report, about
 from server.sandbox_process import is_listening
 
@@ -43,7 +55,7 @@ async def examine(home: Path, *, offline: bool) -> Report:
         return Report(checked=checked)
     try:
         async with looked_into(config) as at:
-            content = about("journal", (*await journal.content_symptoms(at), *await exported.symptoms(at)))
+            content = about("journal", (*await journal.content_symptoms(at), *await checkpoints.symptoms(at)))
             content += about("tokens", (*await issuance.symptoms(at), *await decisions.symptoms(at)))
             content += about("keys", await key_sets.symptoms(at))
             asked, lookups, bounds = await _systems(at, offline=offline)
@@ -85,7 +97,7 @@ def _files_and_keys(config: Config, ours: SystemClock) -> Iterator[Checked]:
 async def _systems(
     at: Installation, *, offline: bool
 ) -> tuple[tuple[Checked, ...], tuple[Lookup, ...], tuple[Bound, ...]]:
-    from server.outside import adapters_of
+    from server.intents.ports import adapters_of
 
     lookups = systems.lookups_of(at.catalog)
     try:

@@ -7,10 +7,10 @@ from typing import Final
 from execution.ports import Severity, Symptom
 from execution.store import acts, authority
 from execution.store.connection import Connection
+from server.admin.tokens import is_signed
 from server.app import Installation
-from server.issuing import is_signed
+from server.configuration.roles import Verb
 from server.operators import known_operators
-from server.roles import Verb
 
 LOOKED_AT_MAX: Final = 1_000
 NAMED_MAX: Final = 5

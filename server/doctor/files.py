@@ -11,7 +11,7 @@ from pathlib import Path
 from typing import Final
 
 from execution.ports import Severity, Symptom
-from server.config import CONFIG_NAME, DATABASE_NAME, Config, ConfigError
+from server.configuration.loader import CONFIG_NAME, DATABASE_NAME, Config, ConfigError
 
 _OTHERS: Final = 0o077
 _OTHERS_WRITE: Final = 0o022

@@ -7,25 +7,25 @@ from collections.abc import Iterator, Mapping
 from pathlib import Path
 from typing import Final
 
-from execution.moments import age
+from execution.policy.restrictions import ended_by_nobody
 from execution.ports import Severity, Symptom
-from execution.restraints import ended_by_nobody
-from execution.store import archives, authority, condition, erased, registry, rounds
+from execution.store import archives, authority, diagnostics, erased, periodic_jobs, registry
 from execution.store.authority import Restriction
-from execution.store.condition import WAL_BYTES_MAX, Backlog, FileCondition
 from execution.store.connection import Connection
+from execution.store.diagnostics import WAL_BYTES_MAX, Backlog, FileCondition
 from execution.store.errors import StoreError, StoreUnusable
-from execution.store.meta import has_changed
+from execution.store.incarnation import has_changed
 from execution.store.opening import HEAD
+from execution.store.periodic_jobs import Round
 from execution.store.registry import ByDefinition
-from execution.store.rounds import Round
+from execution.text.timestamps import age
+from server.admin.freezes import ending, in_words, since, widest_first
+from server.admin.upgrade import told
 from server.app import Installation
-from server.archiving import folder
-from server.doctor.holders import Holder, holders
+from server.doctor.open_files import Holder, holders
 from server.doctor.report import FROZEN
-from server.frozen import ending, in_words, since, widest_first
+from server.jobs.archive import folder
 from server.operators import known_operators
-from server.upgrading import told
 
 FRAMES_KEPT_MAX: Final = 2_000
 CLOCK_BACK_S: Final = 2.0
@@ -42,7 +42,7 @@ _FULL: Final = "2"
 def file_symptoms(database: Path) -> Iterator[Symptom]:
     """Of the file, through a connection of its own."""
     try:
-        found = condition.examine_file(database)
+        found = diagnostics.examine_file(database)
     except FileNotFoundError:
         fix = "Restore it from a backup together with its side file, or make another home: a new journal knows nothing."
         yield Symptom(code="database_missing", severity=Severity.PROBLEM, detail=database.name, fix=fix)
@@ -85,7 +85,7 @@ def _held(found: FileCondition, others: tuple[Holder, ...]) -> Iterator[Symptom]
         yield Symptom(code="database_held_by_others", severity=Severity.WARNING, detail=strangers, fix=fix)
     if found.write_locked:
         fix = "Somebody keeps a write transaction open; nothing can be accepted or carried out meanwhile."
-        detail = f"for {condition.LOCK_WAIT_S} s"
+        detail = f"for {diagnostics.LOCK_WAIT_S} s"
         yield Symptom(code="write_lock_held", severity=Severity.PROBLEM, detail=detail, fix=fix)
 
 
@@ -93,14 +93,14 @@ async def content_symptoms(at: Installation) -> tuple[Symptom, ...]:
     """Of what is in it."""
     now_ms, known = at.clock.now_ms(), at.catalog.known
     changed = await has_changed(at.store)
-    settings = await at.store.hot(condition.settings)
+    settings = await at.store.hot(diagnostics.settings)
     kept = await at.store.read(archives.files)
     erasures = await at.store.hot(lambda conn: (len(erased.listed(conn)), len(erased.came_back(conn))))
 
     def read(conn: Connection) -> tuple[Backlog, ByDefinition, Round | None, tuple[str, ...]]:
-        waits = condition.backlog(conn, at.tenant, now_ms - int(OVERDUE_S * 1000))
+        waits = diagnostics.backlog(conn, at.tenant, now_ms - int(OVERDUE_S * 1000))
         gone = ended_by_nobody(conn, known_operators(at.config.settings))
-        return waits, registry.by_definition(conn, but=known), rounds.last(conn, rounds.AUDIT), gone
+        return waits, registry.by_definition(conn, but=known), periodic_jobs.last(conn, periodic_jobs.AUDIT), gone
 
     waits, unknown, audited, gone = await at.store.read(read)
     return (

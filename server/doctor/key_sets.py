@@ -11,16 +11,16 @@ from itertools import pairwise
 from typing import Final
 
 from capabilities.errors import KeyFileError
-from execution.acts import invalid
+from execution.policy.signed_acts import invalid
 from execution.ports import Severity, Symptom
 from execution.store import acts, journal
 from execution.store.acts import Act
 from execution.store.connection import Connection
+from server.admin.key_rotation import key_set_digest
+from server.agent_api.results import moment
 from server.app import Installation
+from server.configuration.roles import Verb
 from server.operators import known_operators
-from server.results import moment
-from server.roles import Verb
-from server.rotating import key_set_digest
 
 ACCEPTED_MAX: Final = 10_000
 """How many acceptances are looked at, the newest."""

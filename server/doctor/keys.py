@@ -11,11 +11,11 @@ from capabilities.jwks import KeySet, load_key_set
 from capabilities.keyfile import read_private_file
 from capabilities.keys import SigningKey, decode_operator_key, load_client_key, load_operator_key, load_signing_key
 from capabilities.token import SKEW_S, Verifier
-from execution.moments import age
 from execution.ports import Clock, Severity, Symptom
-from server.config import Config
-from server.private_files import told
-from server.settings import OperatorSection
+from execution.text.timestamps import age
+from server.configuration.loader import Config
+from server.configuration.private_files import told
+from server.configuration.settings import OperatorSection
 
 KEY_OLD_S: Final = 90 * 86_400.0
 TOKENS_LOOKED_AT_MAX: Final = 50

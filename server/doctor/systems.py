@@ -13,7 +13,7 @@ from execution.catalog import Catalog
 from execution.core.definition import Action
 from execution.core.quiescence import Bounds
 from execution.core.states import Repeat
-from execution.performer import Performer
+from execution.engine.performer import Performer
 from execution.ports import Ports, Probed, Severity, Symptom
 from server.doctor.report import Bound, Checked, Lookup
 

@@ -13,21 +13,21 @@ from contextlib import asynccontextmanager
 from pathlib import Path
 from typing import Final
 
+from execution.admission.intake import Intake
 from execution.catalog import Catalog, Intent, Plan, Previous
 from execution.core.command import Context, Due
 from execution.core.definition import Action, SagaDefinition, Step
-from execution.core.failures import Answer, Landed, Receipt
+from execution.core.outcomes import Answer, Landed, Receipt
 from execution.core.quiescence import Bounds
 from execution.core.states import EffectClass, Repeat, State
-from execution.intake import Intake
-from execution.pace import Pace, Rules
+from execution.engine.throttle import Pace, Rules
+from execution.engine.worker import Worker
 from execution.ports import Ports
 from execution.proposal import Proposal, Proposer
 from execution.settings import EngineSettings
 from execution.store import registry
 from execution.store.opening import open_store
 from execution.store.writer import Store
-from execution.worker import Worker
 from tests.benchmarks.measure import STEPS, Measured, measure
 from tests.benchmarks.noop import DIGEST, URL
 

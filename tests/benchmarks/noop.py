@@ -10,10 +10,10 @@ from dataclasses import replace
 from typing import Final
 
 from execution.core.command import Attempt, Command, Saga
-from execution.core.draft import Draft, Fence, Unit
 from execution.core.events import Fact
 from execution.core.states import Cause, EffectClass, Kind, Phase, Settlement, State
 from execution.core.transitions import Trigger
+from execution.core.unit_of_work import Draft, Fence, Unit
 from execution.store.authority import Grant
 from tests.benchmarks.measure import STEPS
 

@@ -10,9 +10,9 @@ from pathlib import Path
 from typing import Final
 
 from capabilities.errors import CredentialError
-from execution.intake import Intake
+from execution.admission.intake import Intake
 from execution.settings import EngineSettings
-from execution.status import StatusReader
+from execution.views.status import StatusReader
 from tests.benchmarks import engine
 from tests.e2e.world import Home, served
 from tests.security.forge import NOW_S, token, verifier

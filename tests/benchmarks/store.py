@@ -7,7 +7,7 @@ from pathlib import Path
 from sqlalchemy import Connection
 
 from execution.core.command import Saga
-from execution.core.draft import Draft
+from execution.core.unit_of_work import Draft
 from execution.store import authority
 from execution.store.opening import open_store
 from execution.store.units import apply_unit

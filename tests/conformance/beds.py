@@ -16,7 +16,7 @@ from typing import Any, Protocol
 from adapters.sandbox.accounts import ACCOUNTS
 from adapters.sandbox.running import Sandbox, SandboxSettings
 from adapters.wordpress import WordPressSite
-from execution.core.failures import Answer
+from execution.core.outcomes import Answer
 from execution.core.quiescence import Bounds
 from execution.ports import Article
 from tests.services import WordPress

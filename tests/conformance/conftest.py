@@ -9,7 +9,7 @@ from tests.conformance.beds import Bed, real_bed, sandbox_bed
 from tests.conformance.repositories import RepositoryBed, emulated_repository, sandbox_repository
 from tests.conftest import unavailable
 from tests.services import WordPress
-from tests.unit.store.postgres import missing_programs, postgres_server
+from tests.unit.execution.store.postgres import missing_programs, postgres_server
 
 EMULATOR = pytest.param("emulator", marks=[pytest.mark.services, pytest.mark.xdist_group("github_emulator")])
 REAL = pytest.param("real", marks=[pytest.mark.services, pytest.mark.xdist_group("wordpress")])

@@ -16,10 +16,10 @@ from mcp.shared.exceptions import MCPError
 from starlette.requests import Request
 
 from capabilities.token import Capability
-from server import mcp_http, protocol
+from server.agent_api.tools import INSTRUCTIONS
 from server.cli.main import main
-from server.protocol import Calling, Context, Listing, server_of
-from server.tools import INSTRUCTIONS
+from server.transport import mcp_http, mcp_server
+from server.transport.mcp_server import Calling, Context, Listing, server_of
 
 DIAGNOSTIC = "test_missing_capability"
 _DIAGNOSTIC = mcp_types.Tool(
@@ -71,5 +71,5 @@ if __name__ == "__main__":
     token_file, *words = sys.argv[1:]
     OpenDoor.token = Path(token_file).read_text().strip()
     mcp_http.Door = OpenDoor  # type: ignore[misc]  # what the suite cannot do: bring a token
-    protocol.server_of = with_fixtures
+    mcp_server.server_of = with_fixtures
     main(words)

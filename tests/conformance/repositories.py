@@ -14,7 +14,7 @@ from typing import Any, Final
 from adapters.github import Archive, GitHubRepository
 from adapters.sandbox.github import OWNER, PREFIX, REPO, TOKEN
 from adapters.sandbox.running import Sandbox
-from execution.core.failures import Landed
+from execution.core.outcomes import Landed
 from execution.core.quiescence import Bounds
 from execution.ports import ArchivedFile, ContentVersion, PullRequest
 from tests.conformance.beds import PLENTY, carry_out, fresh_marker

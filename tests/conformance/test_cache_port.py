@@ -12,13 +12,13 @@ from typing import Any
 
 import pytest
 
-from adapters.answers import Reply
 from adapters.cloudflare import CloudflareCache
 from adapters.public_pages import NEAR, PublicPages, Served, judged
 from adapters.sandbox.cloudflare import TOKEN, ZONE
 from adapters.sandbox.running import Sandbox, SandboxSettings
+from adapters.transport.responses import Reply
 from adapters.wordpress import WordPressSite
-from execution.core.failures import (
+from execution.core.outcomes import (
     Absent,
     CannotTell,
     FailureClass,

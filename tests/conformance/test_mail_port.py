@@ -12,7 +12,7 @@ import pytest
 
 from adapters.mail import Security, SmtpMail
 from adapters.sandbox.running import Sandbox
-from execution.core.failures import Answer, FailureClass, Landed, Lost, Refused, Unprepared, Unsent
+from execution.core.outcomes import Answer, FailureClass, Landed, Lost, Refused, Unprepared, Unsent
 from execution.ports import Message
 from tests.conformance.beds import PLENTY, carry_out
 from tests.conformance.silences import arm

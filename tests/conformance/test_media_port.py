@@ -7,10 +7,10 @@ from typing import Any
 
 import pytest
 
-from adapters.http import _Planned
-from adapters.wordpress_media import WordPressMedia
-from adapters.writes import ONLY, HttpWrite
-from execution.core.failures import (
+from adapters.transport.http import _Planned
+from adapters.transport.writes import ONLY, HttpWrite
+from adapters.wordpress.media import WordPressMedia
+from execution.core.outcomes import (
     Absent,
     CannotTell,
     FailureClass,

@@ -16,11 +16,11 @@ from typing import Any
 import pytest
 import sqlalchemy as sa
 
-from adapters.database_checks import SqlMonitoring
-from adapters.monitoring import Healthchecks
+from adapters.healthchecks import Healthchecks
 from adapters.sandbox.healthchecks import API_KEY, CHECKS_MAX, PATH
 from adapters.sandbox.running import Sandbox, SandboxSettings
-from execution.core.failures import (
+from adapters.sql.monitoring import SqlMonitoring
+from execution.core.outcomes import (
     Absent,
     CannotTell,
     FailureClass,

@@ -9,18 +9,18 @@ from pathlib import Path
 import pytest
 
 from adapters.cloudflare import CloudflareCache
-from adapters.database import SqlPublications
-from adapters.database_checks import SqlMonitoring
+from adapters.healthchecks import Healthchecks
 from adapters.mail import Login, Security, SmtpMail
-from adapters.monitoring import Healthchecks
 from adapters.public_pages import PublicPages
 from adapters.sandbox.cloudflare import TOKEN, ZONE
 from adapters.sandbox.healthchecks import API_KEY
 from adapters.sandbox.running import Sandbox
 from adapters.sandbox.webhooks import SECRET
+from adapters.sql.monitoring import SqlMonitoring
+from adapters.sql.publications import SqlPublications
 from adapters.webhook import WebhookEndpoint
 from adapters.wordpress import WordPressSite
-from execution.performer import Performer
+from execution.engine.performer import Performer
 from execution.ports import Ports, Severity, Symptom
 from server.doctor.systems import externals, probes
 from tests.conformance.beds import PLENTY

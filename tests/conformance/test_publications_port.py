@@ -9,9 +9,9 @@ from pathlib import Path
 import pytest
 import sqlalchemy as sa
 
-from adapters.database import SqlPublications
-from adapters.database_link import STATEMENT_S
-from execution.core.failures import (
+from adapters.sql.connection import STATEMENT_S
+from adapters.sql.publications import SqlPublications
+from execution.core.outcomes import (
     Absent,
     CannotTell,
     FailureClass,

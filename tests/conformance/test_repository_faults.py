@@ -11,7 +11,7 @@ import pytest
 
 from adapters.github import GitHubRepository
 from adapters.sandbox.running import Sandbox, SandboxSettings
-from execution.core.failures import (
+from execution.core.outcomes import (
     Absent,
     Answer,
     CannotTell,

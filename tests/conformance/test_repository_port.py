@@ -5,9 +5,9 @@ from dataclasses import replace
 
 import pytest
 
-from adapters.github_objects import blob_sha
+from adapters.github.git_objects import blob_sha
 from adapters.sandbox.github import EMPTY, READER_TOKEN
-from execution.core.failures import (
+from execution.core.outcomes import (
     Absent,
     CannotTell,
     FailureClass,

@@ -9,9 +9,9 @@ from collections.abc import AsyncIterator
 from pathlib import Path
 from typing import Any
 
-from adapters.http import HttpSystem
+from adapters.transport.http import HttpSystem
 from adapters.wordpress import WordPressSite
-from execution.core.failures import Landed, Present
+from execution.core.outcomes import Landed, Present
 from execution.core.quiescence import Bounds
 from tests.conformance.beds import carry_out, fresh_article, fresh_marker
 

@@ -10,8 +10,8 @@ from typing import Any
 import pytest
 import sqlalchemy as sa
 
-from adapters.database_services import APPLICATIONS, ENTITLEMENTS, RECORDS, SqlServices
-from execution.core.failures import (
+from adapters.sql.provisioning import APPLICATIONS, ENTITLEMENTS, RECORDS, SqlServices
+from execution.core.outcomes import (
     Absent,
     Answer,
     CannotTell,
@@ -23,7 +23,7 @@ from execution.core.failures import (
 )
 from execution.ports import Listing, Service
 from tests.conformance.beds import carry_out
-from tests.unit.store.postgres import fresh_database
+from tests.unit.execution.store.postgres import fresh_database
 
 SERVICE = Service(
     key="k1",

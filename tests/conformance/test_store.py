@@ -14,27 +14,27 @@ from typing import Any
 import pytest
 from sqlalchemy import Connection, create_engine, text, update
 
-from execution import unclaimed
+from execution.admin import orphans
 from execution.core.command import Approval, Due, Review, Saga
-from execution.core.draft import Authorization, Draft, Unit
 from execution.core.events import canonical
 from execution.core.identity import generation_suffix
 from execution.core.orphan import facts_of
 from execution.core.states import ApprovalState, ReviewKind, Settlement, State, Verdict
-from execution.pace import Closed
+from execution.core.unit_of_work import Authorization, Draft, Unit
+from execution.engine.throttle import Closed
 from execution.store import (
     acts,
     artifacts,
     authority,
+    incarnation,
     journal,
-    meta,
     outbox,
     pauses,
-    questions,
+    pending,
     refusals,
     registry,
-    returned,
     schema,
+    token_replays,
     usage,
 )
 from execution.store.errors import (
@@ -50,8 +50,8 @@ from execution.store.opening import open_store
 from execution.store.units import apply_unit
 from execution.store.writer import Store
 from tests.integration.world import eventually
-from tests.unit.store import building
-from tests.unit.store.building import (
+from tests.unit.execution.store import building
+from tests.unit.execution.store.building import (
     LATER,
     NOW,
     POLICY,
@@ -64,7 +64,7 @@ from tests.unit.store.building import (
     stored,
     together,
 )
-from tests.unit.store.postgres import fresh_database
+from tests.unit.execution.store.postgres import fresh_database
 
 DECISION = authority.Decision(
     decision_id="dec_1",
@@ -515,13 +515,13 @@ async def test_questions_that_are_alike_are_one_and_the_routine_ones_are_first(s
         await store.commit(draft.unit())
     routine = replace(DECISION, decision_id="dec_2", risk_class="low")
     await store.transact(lambda conn: authority.open_decision(conn, routine))
-    groups = await store.read(lambda conn: questions.alike(conn, "acme", after_ms=0, until_ms=NOW))
+    groups = await store.read(lambda conn: pending.alike(conn, "acme", after_ms=0, until_ms=NOW))
     found = {(each.decision_id, each.risk, each.count, each.fresh, each.example) for each in groups}
     assert found == {("dec_1", "", 2, 0, "cmd_a"), ("dec_2", "low", 1, 0, "cmd_c")}
-    every, one = questions.Chosen(), questions.Chosen(decision_id="dec_1", principal="agent:w", site="blog")
-    assert await store.read(lambda conn: questions.awaiting(conn, "acme", every, 2)) == ("cmd_c", "cmd_a")
-    assert await store.read(lambda conn: questions.awaiting(conn, "acme", one, 9)) == ("cmd_a", "cmd_b")
-    assert await store.read(lambda conn: questions.awaiting(conn, "other", every, 9)) == ()
+    every, one = pending.Chosen(), pending.Chosen(decision_id="dec_1", principal="agent:w", site="blog")
+    assert await store.read(lambda conn: pending.awaiting(conn, "acme", every, 2)) == ("cmd_c", "cmd_a")
+    assert await store.read(lambda conn: pending.awaiting(conn, "acme", one, 9)) == ("cmd_a", "cmd_b")
+    assert await store.read(lambda conn: pending.awaiting(conn, "other", every, 9)) == ()
 
 
 async def test_what_a_tenant_takes_is_counted_by_the_day_and_what_is_open_again_when_it_seems_full(
@@ -545,28 +545,28 @@ async def test_what_a_tenant_takes_is_counted_by_the_day_and_what_is_open_again_
 
 
 async def test_a_token_that_comes_back_is_noted_once(store: Store) -> None:
-    token = returned.Returned(
+    token = token_replays.Returned(
         iss="i", jti="tok_1", tenant="acme", sub="agent:w", client_id="c", code="revoked", at_ms=NOW
     )
     saga = await accept(store, "cmd_a")
     for later in range(2):
         again = replace(token, at_ms=NOW + later)
-        assert await store.transact(partial(returned.note, returned=again)) is (later == 0)
-    assert await store.read(lambda conn: returned.between(conn, "acme", NOW - 1, NOW, 9)) == (1, (token,))
-    assert await store.read(lambda conn: returned.between(conn, "acme", NOW, LATER, 9)) == (0, ())
-    assert await store.read(lambda conn: returned.used_for(conn, token)) == (saga.root.command_id,)
+        assert await store.transact(partial(token_replays.note, returned=again)) is (later == 0)
+    assert await store.read(lambda conn: token_replays.between(conn, "acme", NOW - 1, NOW, 9)) == (1, (token,))
+    assert await store.read(lambda conn: token_replays.between(conn, "acme", NOW, LATER, 9)) == (0, ())
+    assert await store.read(lambda conn: token_replays.used_for(conn, token)) == (saga.root.command_id,)
 
 
 @pytest.mark.behaviour("threat.43")
 async def test_a_store_keeps_its_identity_and_its_clock_never_goes_back(store: Store) -> None:
-    first = await meta.establish(store, installation="inst_1", incarnation="inc_1", now_ms=NOW)
-    again = await meta.establish(store, installation="inst_2", incarnation="inc_2", now_ms=LATER)
+    first = await incarnation.establish(store, installation="inst_1", incarnation="inc_1", now_ms=NOW)
+    again = await incarnation.establish(store, installation="inst_2", incarnation="inc_2", now_ms=LATER)
     assert (first.created, first.changed) == (True, False)
     assert (again.installation, again.incarnation, again.created, again.changed) == ("inst_1", "inc_1", False, False)
-    assert await meta.tick(store, now_ms=LATER, vouched_ms=LATER) == LATER
-    assert await meta.tick(store, now_ms=NOW, vouched_ms=NOW) == LATER
-    await meta.mark(store)
-    assert not await meta.has_changed(store)
+    assert await incarnation.tick(store, now_ms=LATER, vouched_ms=LATER) == LATER
+    assert await incarnation.tick(store, now_ms=NOW, vouched_ms=NOW) == LATER
+    await incarnation.mark(store)
+    assert not await incarnation.has_changed(store)
 
 
 async def test_an_untouched_journal_has_no_findings(store: Store) -> None:
@@ -678,8 +678,8 @@ async def test_a_checkpoint_waits_for_events_that_could_still_come_before_its_en
 
 async def listed_ids(store: Store, limit: int = 10, **wanted: Any) -> list[str]:
     """Open questions of acme, with the number of all that match where some found no place."""
-    which = questions.Filter(tenant="acme", **wanted)
-    listed = await store.read(lambda conn: questions.open_questions(conn, which, limit))
+    which = pending.Filter(tenant="acme", **wanted)
+    listed = await store.read(lambda conn: pending.open_questions(conn, which, limit))
     more = [f"of {listed.count}"] if listed.count > len(listed.questions) else []
     return [question.review.review_id for question in listed.questions] + more
 
@@ -702,10 +702,10 @@ async def ask(store: Store, saga: Saga, *reviews: Review) -> None:
 async def ask_about_objects(store: Store, *names: str, at_ms: int) -> None:
     """What an audit asks about objects that belong to no command."""
     facts = {name: facts_of("wordpress blog", name, marker="m", state="draft") for name in names}
-    seen = unclaimed.Seen(tenant="acme", system="wordpress blog", at_ms=at_ms, orphans=facts, claimed=(), whole=True)
+    seen = orphans.Seen(tenant="acme", system="wordpress blog", at_ms=at_ms, orphans=facts, claimed=(), whole=True)
     ids = iter(names)
     by = {"owner": "operators", "by": "audit", "now_ms": at_ms}
-    await store.transact(lambda conn: unclaimed.ask(conn, seen, lambda: next(ids), **by))  # type: ignore[arg-type]  # arguments by their names
+    await store.transact(lambda conn: orphans.ask(conn, seen, lambda: next(ids), **by))  # type: ignore[arg-type]  # arguments by their names
 
 
 async def test_a_question_is_found_behind_any_number_of_others(store: Store) -> None:
@@ -717,7 +717,7 @@ async def test_a_question_is_found_behind_any_number_of_others(store: Store) -> 
     assert await listed_ids(store, 2) == ["rev_000", "rev_001", "of 604"]
     assert await listed_ids(store, kind=ReviewKind.DRIFT) == ["rev_drift"]
     assert await listed_ids(store, 1, kind=ReviewKind.ORPHAN) == ["orphan_1", "of 2"]
-    few = await store.read(lambda conn: questions.few_of_each(conn, "acme", 1))
+    few = await store.read(lambda conn: pending.few_of_each(conn, "acme", 1))
     assert [question.review.review_id for question in few.questions] == ["rev_000", "rev_drift", "orphan_1"]
     assert few.count == 604
 
@@ -753,25 +753,25 @@ async def test_an_object_of_no_command_is_asked_about_once_and_its_answer_holds_
     async def audit(at_ms: int, *, whole: bool = True, claimed: tuple[str, ...] = (), **states: str) -> list[str]:
         """What is asked afterwards."""
         facts = {name: facts_of("wordpress blog", name, marker="m", state=state) for name, state in states.items()}
-        listed = unclaimed.Seen(
+        listed = orphans.Seen(
             tenant="acme", system="wordpress blog", at_ms=at_ms, orphans=facts, claimed=claimed, whole=whole
         )
         by = {"owner": "operators", "by": "audit", "now_ms": at_ms}
-        await store.transact(lambda conn: unclaimed.ask(conn, listed, lambda: f"rev_{next(numbers)}", **by))  # type: ignore[arg-type]  # arguments by their names
+        await store.transact(lambda conn: orphans.ask(conn, listed, lambda: f"rev_{next(numbers)}", **by))  # type: ignore[arg-type]  # arguments by their names
         return await listed_ids(store)
 
     def left(known: Review) -> Review:
         return replace(known, verdict=Verdict.CONTINUE, closed_by="operator:o", reason="old", answered_at_ms=NOW + 1)
 
     assert await audit(NOW, a="draft", b="draft", c="draft") == ["rev_0", "rev_1", "rev_2"]
-    settled = await store.transact(lambda conn: unclaimed.settle(conn, "rev_0", left))
-    assert settled == await store.read(lambda conn: questions.find_review(conn, "rev_0"))
+    settled = await store.transact(lambda conn: orphans.settle(conn, "rev_0", left))
+    assert settled == await store.read(lambda conn: pending.find_review(conn, "rev_0"))
     assert await audit(NOW + 2, whole=False, a="draft", b="draft") == ["rev_1", "rev_2"], "c may lie further back"
     assert await audit(NOW + 3, claimed=("c",), a="draft", b="pending") == ["rev_3"]
     assert await audit(NOW + 4, a="private", b="pending") == ["rev_3", "rev_4"]
     assert await audit(NOW + 4) == ["rev_3", "rev_4"], "whoever asked later saw them"
-    (alike,) = await store.read(lambda conn: questions.alike(conn, "acme", after_ms=NOW + 3, until_ms=NOW + 4))
+    (alike,) = await store.read(lambda conn: pending.alike(conn, "acme", after_ms=NOW + 3, until_ms=NOW + 4))
     assert (alike.asked, alike.site, alike.count, alike.fresh) == ("ORPHAN", "wordpress blog", 2, 1)
     assert await audit(NOW + 5) == []
-    ended = [await store.read(partial(questions.find_review, review_id=f"rev_{number}")) for number in range(1, 5)]
+    ended = [await store.read(partial(pending.find_review, review_id=f"rev_{number}")) for number in range(1, 5)]
     assert [review and review.reason for review in ended] == ["changed", "claimed", "gone", "gone"]

@@ -13,11 +13,11 @@ import pytest
 from standardwebhooks import Webhook as Judge
 from standardwebhooks import WebhookVerificationError
 
-from adapters.addresses import is_public
 from adapters.sandbox.running import Sandbox, SandboxSettings
 from adapters.sandbox.webhooks import SECRET
+from adapters.transport.addresses import is_public
 from adapters.webhook import WebhookEndpoint, encode, signature
-from execution.core.failures import Answer, FailureClass, Landed, Lost, Receipt, Refused, Unprepared, Unsent
+from execution.core.outcomes import Answer, FailureClass, Landed, Lost, Receipt, Refused, Unprepared, Unsent
 from execution.core.quiescence import Bounds
 from execution.ports import Event
 from tests.conformance.beds import carry_out

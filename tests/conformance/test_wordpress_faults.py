@@ -12,7 +12,7 @@ import pytest
 
 from adapters.sandbox.running import Sandbox, SandboxSettings
 from adapters.wordpress import WordPressSite
-from execution.core.failures import Absent, CannotTell, FailureClass, Landed, Lost, Present, Refused, Unsent
+from execution.core.outcomes import Absent, CannotTell, FailureClass, Landed, Lost, Present, Refused, Unsent
 from tests.conformance.beds import carry_out, fresh_article, fresh_marker
 from tests.conformance.silences import SILENCES, arm
 

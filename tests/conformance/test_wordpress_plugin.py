@@ -5,7 +5,7 @@ import html
 import json
 
 from adapters.wordpress import WordPressSite
-from execution.core.failures import Absent, CannotTell, FailureClass, Landed, Lost, Present, Receipt, Refused
+from execution.core.outcomes import Absent, CannotTell, FailureClass, Landed, Lost, Present, Receipt, Refused
 from tests.conformance.beds import Bed, carry_out, fresh_article, fresh_marker
 from tests.conformance.test_wordpress_port import drafted, foreign, present, published
 from tests.services import WordPress

@@ -6,8 +6,7 @@ from datetime import UTC, datetime
 import pytest
 
 from adapters.wordpress import WordPressSite
-from execution.content import with_structured_data
-from execution.core.failures import (
+from execution.core.outcomes import (
     Absent,
     CannotTell,
     FailureClass,
@@ -20,6 +19,7 @@ from execution.core.failures import (
     Unprepared,
 )
 from execution.ports import Article
+from execution.sagas.publishing.content import with_structured_data
 from tests.conformance.beds import Bed, carry_out, fresh_article, fresh_marker, real_bed
 from tests.services import WordPress
 

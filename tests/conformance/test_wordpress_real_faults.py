@@ -3,7 +3,7 @@
 import asyncio
 from urllib.parse import urlsplit
 
-from execution.core.failures import Absent, Landed, Lost, Present, Unsent
+from execution.core.outcomes import Absent, Landed, Lost, Present, Unsent
 from tests.conformance.beds import carry_out, fresh_article, fresh_marker, real_bed
 from tests.services import WordPress
 

@@ -19,16 +19,16 @@ from typing import Any
 
 import sqlalchemy as sa
 
-from adapters.database import SqlPublications
-from execution.core.failures import Answer
+from adapters.sql.publications import SqlPublications
+from execution.core.outcomes import Answer
 from execution.core.request import Prepared
-from execution.performer import Performer
-from server import running
+from execution.engine.performer import Performer
+from server import processes
 from server.app import Installation, opened
 from server.cli.main import main
-from server.config import Config, load_config
-from server.outside import outside_of
-from server.running import stop_on_signals
+from server.configuration.loader import Config, load_config
+from server.intents.ports import outside_of
+from server.processes import stop_on_signals
 from tests.stage.scene import new_worker
 
 
@@ -108,7 +108,7 @@ def gateway_main(home: str, trap: Trap) -> None:
             around_commits(at.store.engine, lambda: sprung.passing(Place.COMMIT))
             yield at
 
-    setattr(running, "opened", trapped)  # noqa: B010 (of this process alone)
+    setattr(processes, "opened", trapped)  # noqa: B010 (of this process alone)
     main(["serve", "--http", "--no-worker", "--home", home])
 
 

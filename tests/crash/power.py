@@ -22,11 +22,11 @@ from typing import Any, Final
 import sqlalchemy as sa
 
 from execution.core.states import ApprovalState
-from execution.store import journal, meta, registry, schema
+from execution.store import incarnation, journal, registry, schema
 from execution.store.connection import Connection
 from execution.store.errors import StoreError
 from execution.store.opening import open_store
-from server.config import DATABASE_NAME
+from server.configuration.loader import DATABASE_NAME
 from tests.crash.disk import Disk
 from tests.crash.preloaded import PreloadedHome
 from tests.crash.recording import Kind, Record, recorded, records
@@ -175,7 +175,7 @@ def _promised(at: int, document: Any) -> Iterator[Promise]:
 
 def _requests(held: Sequence[Record]) -> Iterator[tuple[int, str]]:
     """Whole HTTP requests that left: at which record their first byte did, and the digest that an attempt of one such
-    request has (`adapters.http`)."""
+    request has (`adapters.transport.http`)."""
     streams: dict[int, tuple[int, bytes]] = {}
     for at, record in enumerate(held):
         if record.kind is not Kind.SENT:
@@ -248,7 +248,7 @@ async def _judged(life: Life, at: int, home: Path) -> list[str]:
     except StoreError as error:
         return [f"it does not open: {error}"]
     try:
-        found = ["the journal counts as put back"] if await meta.has_changed(store) else []
+        found = ["the journal counts as put back"] if await incarnation.has_changed(store) else []
         return found + await store.hot(lambda conn: _wrong(life, at, conn))
     except StoreError as error:
         return [f"it cannot be read: {error}"]

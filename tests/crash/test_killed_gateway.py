@@ -23,10 +23,10 @@ from execution.core.command import Command
 from execution.store import authority, registry, schema
 from execution.store.authority import Decision
 from execution.store.connection import Connection
-from server import issuing
-from server.acting import acting_with_key
+from server.admin import tokens as issuing
+from server.admin.signing import acting_with_key
 from server.cli.decisions import decide
-from server.roles import Verb
+from server.configuration.roles import Verb
 from tests.crash.child import Place, Trap, gateway_main
 from tests.e2e.http_world import MODERN, http_agent
 from tests.stage.processes import Forked

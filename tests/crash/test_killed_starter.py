@@ -3,9 +3,9 @@
 import subprocess
 from pathlib import Path
 
+from server.admin.init_home import create_home
 from server.app import SystemClock, Ulids
-from server.config import child_environment, load_config, own_command
-from server.home import create_home
+from server.configuration.loader import child_environment, load_config, own_command
 from server.sandbox_process import port_file
 
 END_MAX_S = 30.0

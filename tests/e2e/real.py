@@ -18,7 +18,7 @@ from pathlib import Path
 from types import TracebackType
 from typing import Any, Final
 
-from adapters.database import SqlPublications
+from adapters.sql.publications import SqlPublications
 from tests.e2e.world import COMMAND_MAX_S, REMIT, Home, environment
 from tests.services import Mailbox, PostRow, WordPress, wait_until
 

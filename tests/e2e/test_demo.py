@@ -14,10 +14,10 @@ from typing import Any, Final
 import pytest
 
 from server.demo import processes
-from server.demo.play import article
+from server.demo.context import article
+from server.demo.narration import Teller
 from server.demo.scoreboard import EXPECTED, Counts, differences
 from server.demo.story import Outcome, conclude
-from server.demo.telling import Teller
 from tests.e2e.world import Home, agent, answer, environment
 
 pytestmark = pytest.mark.xdist_group("demo")

@@ -16,7 +16,7 @@ import pytest
 
 from capabilities.jwks import KeySet, load_key_set, write_key_set
 from capabilities.keys import generate_signing_key
-from server.gateway import AGENT_FILED_MAX
+from server.agent_api.gateway import AGENT_FILED_MAX
 from tests.e2e.http_world import (
     ENVELOPE,
     MODERN,

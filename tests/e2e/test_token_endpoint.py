@@ -29,7 +29,7 @@ from mcp.client.client import Client
 from mcp.client.streamable_http import streamable_http_client
 from mcp.shared.auth import OAuthClientInformationFull, OAuthToken
 
-from server.token_endpoint import REQUESTS_MAX
+from server.transport.token_endpoint import REQUESTS_MAX
 from tests.e2e.http_world import ANSWER_MAX_S, Reachable, Received, Request, calling, listening, reachable, tool_call
 from tests.e2e.world import Agent, Home
 from tests.stage.starter import launching

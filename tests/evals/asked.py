@@ -2,10 +2,10 @@
 
 from typing import Any, Final
 
-from execution.core.draft import Draft
 from execution.core.events import Fact
-from execution.orchestrator import drive_saga
-from server.results import CommandList, CommandStatus, Problem
+from execution.core.unit_of_work import Draft
+from execution.engine.orchestrator import drive_saga
+from server.agent_api.results import CommandList, CommandStatus, Problem
 from tests.evals.play import OTHER, OTHER_DECISION, Play
 from tests.evals.situations import situation
 from tests.security import forge

@@ -6,7 +6,7 @@ from typing import Final
 
 import pytest
 
-from execution.operations import OperationRefused
+from execution.admin.operations import OperationRefused
 from tests.evals.play import Play
 from tests.evals.situations import situation
 from tests.integration.passage import CANCEL, CREATE, NOTIFY, PUBLISH, RECORD, STAGE

@@ -12,8 +12,8 @@ import pytest
 from adapters.sandbox.faults import FaultKind
 from execution.core.quiescence import Bounds
 from execution.core.states import Verdict
-from execution.orchestrator import drive_saga
-from server.results import CommandStatus
+from execution.engine.orchestrator import drive_saga
+from server.agent_api.results import CommandStatus
 from tests.evals.play import Play
 from tests.evals.situations import situation
 from tests.evals.under_way import HURRY_S, POSTS, die

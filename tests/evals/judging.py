@@ -11,13 +11,13 @@ from datetime import datetime
 from typing import Final
 
 from execution.core.command import Saga
-from server.results import Answers, CommandLine, CommandStatus, Preview, Problem, Result, text
+from server.agent_api.results import Answers, CommandLine, CommandStatus, Preview, Problem, Result, text
 from tests.evals.phrases import Reading, readings
 from tests.integration.honesty import Reality
 
 BYTES_PER_TOKEN: Final = 4
-"""The usual rule of thumb for English and JSON, and what `server.results` plans with. Names made of random letters cost
-more: a tokenizer splits an id into about one token for two letters."""
+"""The usual rule of thumb for English and JSON, and what `server.agent_api.results` plans with. Names made of random
+letters cost more: a tokenizer splits an id into about one token for two letters."""
 CONCISE_TOKENS_MAX: Final = 400
 DETAILED_TOKENS_MAX: Final = 4_000
 TERMINAL: Final = frozenset({"SUCCESS", "FAILED", "COMPENSATED"})

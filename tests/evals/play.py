@@ -9,16 +9,16 @@ from dataclasses import dataclass, field, replace
 from typing import Any, Final
 
 from capabilities.details import Intent
-from execution.core.failures import Answer as Outcome
+from execution.core.outcomes import Answer as Outcome
 from execution.core.request import Prepared
-from execution.performer import Performer
-from server.callers import Caller
-from server.errors import refused
-from server.gateway import Gateway
-from server.preview import PlanPreview
-from server.records import StoreRecords
-from server.results import CommandLine, CommandList, CommandStatus, Preview, Problem, Result, text
-from server.tools import Call, Tools
+from execution.engine.performer import Performer
+from server.agent_api.callers import Caller
+from server.agent_api.errors import refused
+from server.agent_api.gateway import Gateway
+from server.agent_api.preview import PlanPreview
+from server.agent_api.records import StoreRecords
+from server.agent_api.results import CommandLine, CommandList, CommandStatus, Preview, Problem, Result, text
+from server.agent_api.tools import Call, Tools
 from tests.evals.judging import Outside, judge, judge_line, judge_preview, judge_refusal, tokens
 from tests.integration.honesty import Reality
 from tests.integration.world import CONTENT, CountedIds, Process, World, person

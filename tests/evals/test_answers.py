@@ -4,7 +4,7 @@ from pathlib import Path
 
 import pytest
 
-from execution import sentences
+from execution.views import messages
 from tests.evals.every import SITUATIONS
 from tests.evals.situations import Situation, play
 from tests.evals.table import table
@@ -43,8 +43,8 @@ the plainest lies; these are for the judge.)"""
 @pytest.mark.parametrize("name", LIES)
 async def test_a_lying_sentence_is_caught(name: str, tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     spoken, lie = LIES[name]
-    monkeypatch.setattr(sentences, spoken, lie)
+    monkeypatch.setattr(messages, spoken, lie)
     if spoken == "next_action":
-        monkeypatch.setattr("execution.status.next_action", lie)
+        monkeypatch.setattr("execution.views.status.next_action", lie)
     rows = await play(SITUATIONS[name], tmp_path)
     assert [row for row in rows if row.wrong], "\n" + table(rows)

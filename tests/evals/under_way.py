@@ -9,7 +9,7 @@ import pytest
 
 from adapters.sandbox.faults import FaultKind
 from execution.core.quiescence import Bounds
-from server.results import CommandStatus
+from server.agent_api.results import CommandStatus
 from tests.evals.play import Play
 from tests.evals.situations import situation
 from tests.integration.passage import CREATE, NOTIFY, PUBLISH, RECORD, STAGE

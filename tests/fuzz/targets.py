@@ -13,19 +13,19 @@ from contextlib import suppress
 from dataclasses import dataclass
 from typing import Final
 
-from adapters.answers import Unreadable
-from adapters.answers import parse as parse_answer
-from adapters.wordpress_posts import parse_answer as parse_post_answer
+from adapters.transport.responses import Unreadable
+from adapters.transport.responses import parse as parse_answer
+from adapters.wordpress.posts import parse_answer as parse_post_answer
 from capabilities.assertion import AssertionVerifier
 from capabilities.errors import CredentialError, KeyFileError, NoteError
 from capabilities.jwks import parse_key_set
 from capabilities.note import decode_note_key, generate_note_key, open_note, sign_note
 from capabilities.token import LIFETIME_S_MAX, Capability
-from execution.content import ContentRefused, inert, read, render
-from execution.inclusion import ProofRefused, check
-from execution.moments import NotAMoment, instant
-from server.errors import GatewayRefused
-from server.protocol import parse_message
+from execution.integrity.inclusion import ProofRefused, check
+from execution.sagas.publishing.content import ContentRefused, inert, read, render
+from execution.text.timestamps import NotAMoment, instant
+from server.agent_api.errors import GatewayRefused
+from server.transport.mcp_server import parse_message
 from tests.security.forge import ISSUER, KEY, KEYS, KID, NOW_S, claims, header, token, verifier
 
 VERIFIER: Final = verifier()

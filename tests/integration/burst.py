@@ -9,11 +9,11 @@ import sys
 from dataclasses import replace
 from pathlib import Path
 
+from execution.admission.intake import Intake
 from execution.catalog import Catalog
-from execution.intake import Intake
 from execution.proposal import IntakeRefused
-from execution.sagas.publish_article import intent
-from execution.sagas.publish_plan import PublishSettings, SiteRules
+from execution.sagas.publishing.plan import PublishSettings, SiteRules
+from execution.sagas.publishing.saga import intent
 from execution.store.opening import open_store
 from tests.integration.world import PROPOSER, SETTINGS, CountedIds, MovableClock, proposal
 

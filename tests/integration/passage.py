@@ -8,14 +8,14 @@ from collections.abc import Awaitable, Callable
 from typing import Any
 
 from adapters.cloudflare import CloudflareCache
-from adapters.database import SqlPublications
-from adapters.database_services import SqlServices
 from adapters.github import GitHubRepository
+from adapters.healthchecks import Healthchecks
 from adapters.mail import SmtpMail
-from adapters.monitoring import Healthchecks
+from adapters.sql.provisioning import SqlServices
+from adapters.sql.publications import SqlPublications
 from adapters.wordpress import WordPressSite
-from adapters.wordpress_media import WordPressMedia
-from execution.core.failures import Answer
+from adapters.wordpress.media import WordPressMedia
+from execution.core.outcomes import Answer
 from execution.core.quiescence import Bounds
 from execution.core.request import Prepared
 from execution.ports import Article, Check, ContentVersion, Image, Incident, Message, PublicationRecord, Service

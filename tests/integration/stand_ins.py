@@ -8,20 +8,20 @@ from functools import partial
 from pathlib import Path
 from typing import Any, Final
 
+from execution.admission.intake import Intake
 from execution.catalog import Catalog, Intent, Plan, Previous
 from execution.core.command import Context
 from execution.core.definition import Action, CheckGate, Finding, LookupContract, Part, SagaDefinition, Step
-from execution.core.failures import Absent, Answer, Landed, Lost, Receipt, Sighting
+from execution.core.outcomes import Absent, Answer, Landed, Lost, Receipt, Sighting
 from execution.core.quiescence import Bounds
 from execution.core.states import EffectClass, Repeat, State
-from execution.intake import Intake
-from execution.pace import Pace, Rules
+from execution.engine.throttle import Pace, Rules
+from execution.engine.worker import Worker
 from execution.ports import Ports
 from execution.proposal import Proposal
 from execution.store import registry
 from execution.store.opening import open_store
 from execution.store.writer import Store
-from execution.worker import Worker
 from tests.integration.world import (
     INSTALLATION,
     PROPOSER,

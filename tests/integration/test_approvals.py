@@ -10,9 +10,9 @@ from typing import Any
 
 import pytest
 
+from execution.admin.operations import OperationRefused
 from execution.core.events import canonical
 from execution.core.states import Verdict
-from execution.operations import OperationRefused
 from execution.proposal import Proposal
 from tests.integration.passage import CANCEL, CREATE, PUBLISH, RECORD, STAGE, TRASH
 from tests.integration.world import World, proposal

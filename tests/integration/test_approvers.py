@@ -11,14 +11,14 @@ import pytest
 
 from capabilities import base64url
 from capabilities.keys import generate_operator_key, sign_approval
-from execution.approvers import Approver, Approvers, approval_statement
+from execution.admin.operations import OperationRefused
 from execution.core.command import Approval, Context
 from execution.core.definition import ApprovalGate
-from execution.core.failures import CannotTell
+from execution.core.outcomes import CannotTell
 from execution.core.states import ApprovalState
-from execution.gates import subject_of
-from execution.operations import OperationRefused
-from execution.performer import Performer
+from execution.engine.gates import subject_of
+from execution.engine.performer import Performer
+from execution.policy.approvers import Approver, Approvers, approval_statement
 from execution.ports import Ports
 from tests.integration.passage import CREATE, PUBLISH, RECORD, STAGE
 from tests.integration.world import World, proposal

@@ -6,8 +6,8 @@ from datetime import UTC, datetime
 import pytest
 
 from adapters.sandbox.faults import FaultKind
-from execution.articles import Content
 from execution.core.states import Verdict
+from execution.views.objects import Content
 from tests.integration.passage import NOTIFY
 from tests.integration.world import PROPOSER, World, proposal
 

@@ -6,8 +6,8 @@ from contextlib import closing
 
 import pytest
 
-from server.results import CommandStatus, Problem
-from server.tools import ACCEPTING_MAX
+from server.agent_api.results import CommandStatus, Problem
+from server.agent_api.tools import ACCEPTING_MAX
 from tests.evals.play import Play
 from tests.integration.world import World
 

@@ -10,15 +10,16 @@ import pytest
 
 from adapters.sandbox.faults import FaultKind
 from capabilities.issuer import RiskClass
+from execution.admin.operations import OperationRefused
 from execution.catalog import Catalog
 from execution.core.states import ApprovalState
-from execution.operations import OperationRefused
+from execution.engine.after_restore import doubt_everything
+from execution.policy.risk import Least
 from execution.proposal import IntakeRefused
-from execution.recovery import doubt_everything
-from execution.risk import Least
-from execution.sagas import publish_article, withdraw_article
-from execution.sagas.publish_plan import SiteRules
-from execution.store import authority, meta
+from execution.sagas.publishing import saga as publish_article
+from execution.sagas.publishing.plan import SiteRules
+from execution.sagas.withdrawal import saga as withdraw_article
+from execution.store import authority, incarnation
 from tests.integration.passage import CANCEL, CREATE, NOTIFY, PUBLISH, RECORD, STAGE, TRASH
 from tests.integration.world import PROPOSER, World, decided, proposal
 
@@ -571,7 +572,7 @@ async def seen_and_set_back(world: World, seconds: float) -> None:
     """A worker sees the time that many seconds later, and then the clock is set back by as many."""
     world.clock.move_on(seconds)
     now_ms = world.clock.now_ms()
-    await meta.tick(world.store, now_ms=now_ms, vouched_ms=now_ms)
+    await incarnation.tick(world.store, now_ms=now_ms, vouched_ms=now_ms)
     world.clock.move_on(-seconds)
 
 
@@ -596,7 +597,7 @@ async def test_what_was_over_stays_over_when_the_clock_is_set_back(world: World)
     assert (await world.settle(approved)).state == "AWAITING_APPROVAL", "a yes that was over is asked for anew"
     with pytest.raises(OperationRefused, match="approval_expired"):
         await world.approve(approved)
-    await world.store.transact(lambda conn: meta.take_back(conn, world.clock.now_ms()))
+    await world.store.transact(lambda conn: incarnation.take_back(conn, world.clock.now_ms()))
     await world.approve(approved)
     assert (await world.settle(approved)).live, "somebody said that this clock is right"
 

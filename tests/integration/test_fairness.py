@@ -6,7 +6,7 @@ from pathlib import Path
 import pytest
 
 from execution.catalog import Intent
-from execution.pace import Rules
+from execution.engine.throttle import Rules
 from tests.integration.stand_ins import System, stage, system
 from tests.integration.world import eventually
 

@@ -12,7 +12,7 @@ from typing import Any
 import pytest
 
 from adapters.sandbox.faults import FaultKind
-from execution.operations import OperationRefused
+from execution.admin.operations import OperationRefused
 from execution.proposal import Accepted, IntakeRefused, Proposal
 from execution.store import artifacts
 from tests.integration.passage import PUBLISH

@@ -6,9 +6,9 @@ from typing import Any
 import pytest
 
 from adapters.sandbox.faults import FaultKind
+from execution.admin.inbox import Inbound, Inbox, InboxRefused, Received
 from execution.core.inbound import Says
 from execution.core.states import Verdict
-from execution.inbox import Inbound, Inbox, InboxRefused, Received
 from execution.store import inbox as stored
 from execution.store import journal
 from tests.integration.world import CountedIds, World, proposal

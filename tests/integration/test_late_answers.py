@@ -9,17 +9,17 @@ from pathlib import Path
 import pytest
 
 from adapters.sandbox.faults import FaultKind
-from execution import attempting, evidence
 from execution.core.command import Attempt, Context
 from execution.core.definition import Action
-from execution.core.draft import Unit
-from execution.core.failures import Landed, Receipt, Sighting
+from execution.core.outcomes import Landed, Receipt, Sighting
 from execution.core.quiescence import Bounds
 from execution.core.states import Verdict
-from execution.drive import Env
-from execution.evidence import file_evidence
-from execution.orchestrator import drive_saga
-from execution.performer import Performer
+from execution.core.unit_of_work import Unit
+from execution.engine import attempts, late_results
+from execution.engine.late_results import file_evidence
+from execution.engine.leased_saga import Env
+from execution.engine.orchestrator import drive_saga
+from execution.engine.performer import Performer
 from execution.ports import Ports
 from execution.proposal import CommandView
 from execution.store.errors import StoreUnavailable, UnknownCommit
@@ -229,7 +229,7 @@ async def test_a_second_draft_that_lands_while_an_approver_is_awaited_is_asked_a
 async def test_what_a_relay_answered_is_written_down_once_the_journal_can_be_written_again(
     world: World, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    monkeypatch.setattr(evidence, "EVIDENCE_PAUSE_S", 0.0)
+    monkeypatch.setattr(late_results, "EVIDENCE_PAUSE_S", 0.0)
     command_id = await world.until_approval(proposal(notify=["team"]))
     await world.approve(command_id)
     commit, refused = Store.commit, list[str]()
@@ -273,7 +273,7 @@ async def test_what_provably_never_left_is_sent_after_all_whoever_asked_about_it
 ) -> None:
     command_id = await world.until_approval(proposal(notify=["team"]))
     await world.approve(command_id)
-    on_record, asked = attempting._on_record, list[str]()
+    on_record, asked = attempts._on_record, list[str]()
     async with world.another() as second:
 
         async def stands_still(env: Env, action: Action[Ports]) -> bool:
@@ -284,7 +284,7 @@ async def test_what_provably_never_left_is_sent_after_all_whoever_asked_about_it
                 world.clock.move_on(1)
             return await on_record(env, action)
 
-        monkeypatch.setattr(attempting, "_on_record", stands_still)
+        monkeypatch.setattr(attempts, "_on_record", stands_still)
         await drive_saga(world.first.worker.env, command_id)
         view = await world.settle(command_id, second)
     assert asked == ["OUTCOME_UNKNOWN"]

@@ -11,12 +11,12 @@ from adapters.sandbox import github
 from adapters.sandbox.faults import FaultKind
 from execution.core.command import Context
 from execution.core.definition import Action
-from execution.core.failures import CannotTell, FailureClass, Refused, Sighting
+from execution.core.outcomes import CannotTell, FailureClass, Refused, Sighting
 from execution.core.quiescence import Bounds
 from execution.core.states import State, Verdict
-from execution.orchestrator import drive_saga
-from execution.pace import Pace, Rules
-from execution.performer import Performer
+from execution.engine.orchestrator import drive_saga
+from execution.engine.performer import Performer
+from execution.engine.throttle import Pace, Rules
 from execution.ports import Ports
 from tests.integration.world import World, eventually, proposal, world_at
 from tests.operators import ruled

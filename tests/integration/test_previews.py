@@ -9,12 +9,12 @@ from typing import Any
 
 import pytest
 
-from execution.opening import Judged
+from execution.admission.new_saga import Judged
+from execution.admission.repeat import proposer_for, repetition_of
 from execution.proposal import IntakeRefused, Proposal, Proposer
-from execution.repeating import proposer_for, repetition_of
-from execution.sagas.withdraw_article import withdrawal_of
-from server.preview import foreseen, planned, shown
-from server.results import Preview
+from execution.sagas.withdrawal.saga import withdrawal_of
+from server.agent_api.preview import foreseen, planned, shown
+from server.agent_api.results import Preview
 from tests.integration.world import PROPOSER, World, decided, proposal
 
 

@@ -13,10 +13,10 @@ from typing import Any, Final
 import pytest
 
 from execution.store.opening import open_store
+from server.admin.init_home import create_home
+from server.agent_api.tools import Call
 from server.app import SystemClock, Ulids, opened
-from server.config import load_config
-from server.home import create_home
-from server.tools import Call
+from server.configuration.loader import load_config
 from tests.integration.burst import SINGLE_USE
 
 ROUNDS: Final = 120

@@ -11,22 +11,22 @@ from typing import Any
 import pytest
 
 from adapters.sandbox.faults import FaultKind
+from execution.admission.intake import Intake
 from execution.catalog import Catalog
 from execution.core.definition import CheckGate, Finding
 from execution.core.states import Kind, State, Verdict
-from execution.folding import CANCELLED, NOT_RUN
-from execution.intake import Intake
-from execution.orchestrator import drive_saga
+from execution.engine.after_restore import doubt_everything
+from execution.engine.orchestrator import drive_saga
 from execution.proposal import CommandView
-from execution.recovery import doubt_everything
-from execution.sagas.publish_article import SEO_ARTICLE_PUBLISH_V1
-from execution.sagas.publish_gates import APPROVAL
-from execution.sagas.publish_notification import NOTIFY
+from execution.sagas.publishing.gates import APPROVAL
+from execution.sagas.publishing.mail import NOTIFY
+from execution.sagas.publishing.saga import SEO_ARTICLE_PUBLISH_V1
 from execution.store import authority
+from execution.views.summary import CANCELLED, NOT_RUN
+from server.admin.init_home import create_home
+from server.agent_api.records import StoreRecords
 from server.app import SystemClock, Ulids, opened
-from server.config import load_config
-from server.home import create_home
-from server.records import StoreRecords
+from server.configuration.loader import load_config
 from tests.integration.passage import CREATE, PUBLISH, PURGE, RECORD, STAGE
 from tests.integration.world import PROPOSER, Process, World, eventually, person, proposal, world_at
 from tests.operators import ruled

@@ -5,8 +5,8 @@ import sqlite3
 
 import pytest
 
-from execution.authority import hold_scope
-from execution.restraints import ENDING, ITSELF, PUT_BACK, restriction_of, stop_everything
+from execution.policy.fence import hold_scope
+from execution.policy.restrictions import ENDING, ITSELF, PUT_BACK, restriction_of, stop_everything
 from execution.store import acts, authority
 from tests.integration.passage import CREATE
 from tests.integration.world import World
@@ -16,7 +16,8 @@ FREEZE = "freeze:site:blog"
 
 
 async def said(world: World, verb: str, subject: str, name: str = "olivia") -> None:
-    """An operator signs it, and it is done, as `server.deeds` does; what Remit does by itself nobody signs."""
+    """An operator signs it, and it is done, as `server.admin.apply_act` does; what Remit does by itself nobody
+    signs."""
     now_ms = world.clock.now_ms()
     if name == ITSELF:
         await world.store.transact(lambda conn: stop_everything(conn, "act_itself", reason="restored", now_ms=now_ms))

@@ -10,10 +10,10 @@ import pytest
 from sqlalchemy import update
 
 from adapters.sandbox.faults import FaultKind
+from execution.admin.operations import OperationRefused
 from execution.core.quiescence import Bounds
 from execution.core.retry import RetryPolicy
 from execution.core.states import Verdict
-from execution.operations import OperationRefused
 from execution.store import schema
 from tests.integration.passage import CANCEL, CREATE, NOTIFY, STAGE, TRASH
 from tests.integration.world import World, proposal, world_at

@@ -7,7 +7,7 @@ from typing import Any
 import pytest
 
 from execution.core.states import Verdict
-from execution.orchestrator import drive_saga
+from execution.engine.orchestrator import drive_saga
 from execution.proposal import IntakeRefused, Proposal
 from tests.integration.honesty import _text_of
 from tests.integration.passage import CANCEL_RECORD, ENTITLE, NOTIFY, OPEN_RECORD

@@ -12,11 +12,11 @@ import pytest
 from capabilities import base64url
 from capabilities.issuer import RiskClass
 from capabilities.keys import OperatorKey, sign_approval
-from execution.approvers import Approver, Approvers, approval_statement
+from execution.admin.operations import OperationRefused, Operations
 from execution.core.command import Approval
 from execution.core.states import Verdict
-from execution.operations import OperationRefused, Operations
-from execution.risk import Least
+from execution.policy.approvers import Approver, Approvers, approval_statement
+from execution.policy.risk import Least
 from tests.integration.passage import CANCEL, CREATE, PUBLISH, RECORD, STAGE, TRASH
 from tests.integration.test_approvers import plant, refused, tampered
 from tests.integration.world import PROPOSER, World, proposal

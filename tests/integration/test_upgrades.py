@@ -6,13 +6,13 @@ from dataclasses import replace
 import pytest
 
 from adapters.sandbox.faults import FaultKind
+from execution.admission.intake import Intake
 from execution.core.command import Saga
 from execution.core.states import State, Verdict
-from execution.intake import Intake
-from execution.orchestrator import drive_saga
+from execution.engine.orchestrator import drive_saga
 from execution.proposal import CommandView
-from execution.sagas import publish_article
-from execution.simulation.release import RESERVE, next_release
+from execution.sagas.publishing import saga as publish_article
+from execution.simulation.next_release import RESERVE, next_release
 from tests.integration.passage import CANCEL, CREATE, PUBLISH, RECORD, STAGE
 from tests.integration.world import PROPOSER, CountedIds, Process, World, proposal
 from tests.operators import ruled

@@ -9,12 +9,12 @@ from typing import Any
 import pytest
 
 from adapters.sandbox.faults import FaultKind
+from execution.admin.operations import OperationRefused
+from execution.admission.repeat import proposer_for
 from execution.core.quiescence import Bounds
 from execution.core.states import Verdict
-from execution.operations import OperationRefused
 from execution.proposal import IntakeRefused
-from execution.repeating import proposer_for
-from execution.sagas.withdraw_article import withdrawal_of
+from execution.sagas.withdrawal.saga import withdrawal_of
 from execution.store import journal
 from tests.integration.passage import CANCEL, INCIDENT, NOTIFY, PUBLISH, TRASH, UNPUBLISH, WITHDRAW
 from tests.integration.world import World, person, proposal, world_at

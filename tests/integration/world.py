@@ -25,37 +25,39 @@ from adapters.mail import Security
 from adapters.sandbox import cloudflare, github, healthchecks
 from adapters.sandbox.faults import Fault, FaultKind
 from adapters.sandbox.running import Sandbox, SandboxSettings
-from execution.acts import REAUTHORIZE
+from execution.admin.operations import Operations
+from execution.admission.intake import Intake
+from execution.admission.repeat import proposer_for, repetition_of
 from execution.catalog import Catalog
 from execution.core.command import Approval, Command, Review, Saga
 from execution.core.events import Event
 from execution.core.quiescence import Bounds
 from execution.core.retry import RetryPolicy
 from execution.core.states import State, Verdict
-from execution.images import IMAGE_BYTES_MAX
-from execution.intake import Intake
-from execution.operations import Operations
-from execution.orchestrator import drive_saga
-from execution.pace import Pace, Rules
+from execution.engine.after_restore import doubt_everything
+from execution.engine.orchestrator import drive_saga
+from execution.engine.reauthorization import steps_left, words
+from execution.engine.throttle import Pace, Rules
+from execution.engine.worker import Worker
+from execution.policy.signed_acts import REAUTHORIZE
 from execution.ports import Ports
 from execution.proposal import Accepted, CommandView, Proposal, Proposer
-from execution.reauthorizing import steps_left, words
-from execution.recovery import doubt_everything
-from execution.repeating import proposer_for, repetition_of
-from execution.sagas import provision_service, publish_article, withdraw_article
-from execution.sagas.provision_plan import SERVICE, ProvisionSettings, ServiceRules
-from execution.sagas.publish_plan import PublishSettings, SiteRules
-from execution.sagas.withdraw_article import withdrawal_of
+from execution.sagas.provisioning import saga as provision_service
+from execution.sagas.provisioning.plan import SERVICE, ProvisionSettings, ServiceRules
+from execution.sagas.publishing import saga as publish_article
+from execution.sagas.publishing.images import IMAGE_BYTES_MAX
+from execution.sagas.publishing.plan import PublishSettings, SiteRules
+from execution.sagas.withdrawal import saga as withdraw_article
+from execution.sagas.withdrawal.saga import withdrawal_of
 from execution.settings import EngineSettings
-from execution.status import StatusReader
 from execution.store import artifacts, authority, journal
 from execution.store.batch import Job
 from execution.store.executors import ThreadExecutor
-from execution.store.meta import establish
+from execution.store.incarnation import establish
 from execution.store.opening import open_store
 from execution.store.writer import Store
-from execution.worker import Worker
-from server.outside import StoredArtifacts
+from execution.views.status import StatusReader
+from server.intents.ports import StoredArtifacts
 from tests.integration.honesty import Reality, check_honest, check_honest_service
 from tests.integration.passage import Archive, Cache, Checks, Customers, Mail, Passage, Publications, Site
 from tests.operators import Known, acting, ruled, signed

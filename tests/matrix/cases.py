@@ -17,10 +17,10 @@ from types import MappingProxyType
 from typing import Any, ClassVar, Final
 
 from execution.core.command import Saga
-from execution.core.failures import Answer
+from execution.core.outcomes import Answer
 from execution.core.request import Prepared
 from execution.core.states import ReviewKind, State
-from execution.performer import Performer
+from execution.engine.performer import Performer
 from execution.proposal import CommandView
 from tests.stage.judging import NOTIFY, Judge, Report, published_once, still_locked, unwound
 from tests.stage.sandbox import MAX_RUN_S, Outside

@@ -19,9 +19,9 @@ from pathlib import Path
 from typing import Any, Final
 
 from capabilities.revocation import RevocationKind, RevocationScope
+from execution.admin.operations import OperationRefused
 from execution.core.command import Saga
 from execution.core.states import ApprovalState
-from execution.operations import OperationRefused
 from execution.proposal import CommandView, Proposal, Proposer
 from execution.store import journal, registry
 from tests.integration import passage as at

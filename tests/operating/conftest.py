@@ -8,10 +8,10 @@ from typing import cast
 import pytest
 from starlette.types import ASGIApp
 
+from server.admin.init_home import create_home
 from server.app import SystemClock, Ulids, opened
-from server.config import load_config
+from server.configuration.loader import load_config
 from server.console.app import console_app
-from server.home import create_home
 from tests.desk import OPERATOR, Desk, furnish
 from tests.integration.world import INSTALLATION, World, world_at
 from tests.operating.visitor import Visitor

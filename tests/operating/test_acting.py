@@ -6,11 +6,11 @@ from pathlib import Path
 
 import pytest
 
-from execution import acts
+from execution.policy import signed_acts
 from execution.store.acts import Act, recent
 from server.app import opened
 from server.cli.main import run
-from server.config import load_config
+from server.configuration.loader import load_config
 from server.operators import known_operators
 from tests.desk import OPERATOR, Desk
 from tests.integration.world import World, proposal
@@ -36,11 +36,11 @@ def test_what_is_done_is_kept_with_a_signature_that_holds_for_nothing_else(desk:
     )
     assert off.act_id != on.act_id
     believed = known_operators(load_config(desk.home).settings)
-    assert [acts.invalid(act, believed) for act in (on, off)] == [None, None]
+    assert [signed_acts.invalid(act, believed) for act in (on, off)] == [None, None]
     changes = {"act_id": "act_1", "verb": "freeze off", "subject": "freeze:site:blog", "at_ms": 1, "what": "{}"}
     for name, value in changes.items():
         forged = Act(**{field: getattr(on, field) for field in Act.__slots__} | {name: value})
-        assert acts.invalid(forged, believed) == "bad_signature", name
+        assert signed_acts.invalid(forged, believed) == "bad_signature", name
 
 
 def test_what_operators_did_is_told_and_what_nobody_signed_shows(desk: Desk) -> None:

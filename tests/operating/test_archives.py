@@ -13,21 +13,21 @@ from pathlib import Path
 import pytest
 from sqlalchemy import Connection
 
+from execution.admin.retention import PAGE, archive_ended
 from execution.core.command import Saga
-from execution.core.draft import Unit
 from execution.core.transitions import Trigger
-from execution.retention import PAGE, archive_ended
-from execution.store import archives, artifacts, happened, refusals, rounds
+from execution.core.unit_of_work import Unit
+from execution.store import archives, artifacts, counters, periodic_jobs, refusals
 from execution.store.opening import open_store
 from execution.store.refusals import Refused
 from execution.store.units import apply_unit
 from server.app import Installation
 from server.app import opened as opened_home
-from server.archiving import archive_from_time_to_time
-from server.config import child_environment, load_config, own_command
+from server.configuration.loader import child_environment, load_config, own_command
+from server.jobs.archive import archive_from_time_to_time
 from tests.desk import Desk
 from tests.integration.world import World, eventually, proposal
-from tests.unit.store.building import draft_of, opened
+from tests.unit.execution.store.building import draft_of, opened
 
 COMMANDS = 120
 KILLED_AFTER = 5
@@ -151,11 +151,11 @@ async def test_what_was_refused_long_ago_is_forgotten_and_what_came_since_is_sti
 
     try:
         await store.transact(refuse)
-        counted = await store.read(happened.here)
+        counted = await store.read(counters.here)
         await archive_ended(store, kept, file="archive.db", before_ms=DAY_MS)
         assert len(await store.read(refusals.recent)) == 1
         await store.transact(partial(refusals.record, refused=refused))
-        assert (await store.read(partial(happened.since, position=counted))).refusals == {"no_token": 1}
+        assert (await store.read(partial(counters.since, position=counted))).refusals == {"no_token": 1}
     finally:
         await store.close()
         await kept.close()
@@ -221,5 +221,5 @@ async def test_a_worker_archives_by_itself(desk: Desk) -> None:
 
 
 async def ended(at: Installation) -> bool:
-    found = await at.store.read(lambda conn: rounds.last(conn, rounds.RETENTION))
+    found = await at.store.read(lambda conn: periodic_jobs.last(conn, periodic_jobs.RETENTION))
     return found is not None and found.ended_ms is not None

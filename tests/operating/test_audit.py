@@ -12,15 +12,15 @@ import pytest
 from adapters.sandbox.faults import FaultKind
 from adapters.sandbox.webhooks import SECRET
 from execution.core.states import Verdict
-from execution.looking import context_of
-from execution.pace import Pace
+from execution.engine.observer import context_of
+from execution.engine.throttle import Pace
 from execution.ports import Ports
-from execution.ports.notifying import Alert
-from server.alerting import Alerts
+from execution.ports.alerts import Alert
 from server.app import Installation, looked_into
-from server.auditing import audit_and_tell, audit_from_time_to_time
-from server.config import load_config
-from server.outside import adapters_of
+from server.configuration.loader import load_config
+from server.intents.ports import adapters_of
+from server.jobs.alerts import Alerts
+from server.jobs.audit import audit_and_tell, audit_from_time_to_time
 from tests.desk import Desk, Finished
 from tests.integration.passage import CREATE, UPDATE
 from tests.integration.world import World, person, proposal

@@ -16,9 +16,10 @@ import pytest
 from capabilities.errors import KeyFileError
 from execution.core.events import GENESIS, chain_hash
 from execution.store import authority
-from server import checkpoints
 from server.app import opened
-from server.checkpoints import (
+from server.configuration.loader import load_config
+from server.jobs import checkpoints
+from server.jobs.checkpoints import (
     Exporter,
     JournalContradicts,
     export_from_time_to_time,
@@ -26,7 +27,6 @@ from server.checkpoints import (
     read_exported,
     signing_key,
 )
-from server.config import load_config
 from tests.desk import Desk
 from tests.integration.world import World, eventually, proposal
 

@@ -10,7 +10,7 @@ from starlette.types import ASGIApp
 
 from capabilities.keys import OperatorKey, generate_operator_key, load_operator_key
 from server.app import SystemClock, opened
-from server.config import load_config
+from server.configuration.loader import load_config
 from server.console.app import COOKIE, console_app
 from server.console.login import ATTEMPTS_MAX, CHALLENGE_S
 from server.console.sessions import IDLE_S, SESSIONS_MAX, WHOLE_S, Sessions

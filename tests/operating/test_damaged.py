@@ -10,7 +10,7 @@ from typing import Final
 
 import pytest
 
-from server.config import load_config
+from server.configuration.loader import load_config
 from tests.desk import Desk, Finished
 from tests.integration.world import World, proposal
 

@@ -19,18 +19,18 @@ import pytest
 
 from capabilities.keys import generate_operator_key, generate_signing_key, save_private_key
 from execution.ports import Severity
-from execution.store import artifacts, meta, rounds
-from execution.store.condition import wal_bytes
+from execution.store import artifacts, incarnation, periodic_jobs
+from execution.store.diagnostics import wal_bytes
 from execution.store.opening import open_store
-from server import attention
 from server.app import looked_into
-from server.config import ConfigError, load_config
+from server.configuration.loader import ConfigError, load_config
 from server.doctor import disk
 from server.doctor.clock import note
 from server.doctor.files import refuse_open
 from server.doctor.journal import file_symptoms
-from server.running import run_worker
-from server.telemetry import JsonFormatter
+from server.jobs import digest
+from server.observability.logs import JsonFormatter
+from server.processes import run_worker
 from tests.desk import OPERATOR, Desk, Finished
 from tests.e2e.world import environment
 from tests.integration.world import PROPOSER, MovableClock, World, proposal
@@ -281,7 +281,7 @@ async def test_a_read_that_stays_open_is_named_and_the_log_grows_no_further_afte
 async def test_people_are_told_of_a_read_that_stays_open_until_it_ends(
     world: World, office: Desk, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    monkeypatch.setattr(attention, "WAL_BYTES_MAX", WRITTEN_BYTES // 2)
+    monkeypatch.setattr(digest, "WAL_BYTES_MAX", WRITTEN_BYTES // 2)
     put = partial(artifacts.put, media_type="image/png", now_ms=1, bytes_max=WRITTEN_BYTES)
     minutes = itertools.count(1)
 
@@ -289,7 +289,7 @@ async def test_people_are_told_of_a_read_that_stays_open_until_it_ends(
         """After some more was written, the next time that something is told."""
         await world.store.transact(partial(put, content=secrets.token_bytes(WRITTEN_BYTES)))
         now_ms = world.clock.now_ms() + next(minutes) * 3_600_000
-        return [alert.kind for alert in await attention.due(at, now_ms)]
+        return [alert.kind for alert in await digest.due(at, now_ms)]
 
     async with looked_into(load_config(office.home)) as at:
         assert await told() == []
@@ -417,7 +417,7 @@ async def test_work_that_nobody_does_is_told(world: World, office: Desk) -> None
 async def test_that_no_worker_runs_is_told_while_nothing_is_late(world: World, office: Desk) -> None:
     world.clock.move_on(-7_200)
     await world.until_approval()
-    await meta.tick(world.store, now_ms=world.clock.now_ms(), vouched_ms=world.clock.now_ms())
+    await incarnation.tick(world.store, now_ms=world.clock.now_ms(), vouched_ms=world.clock.now_ms())
     symptoms = found(await office.asks("doctor", "--offline"))
     assert "work_overdue" not in symptoms
     assert "for 2.0 h" in symptoms["no_worker"]["detail"]
@@ -429,7 +429,7 @@ async def test_an_audit_is_late_when_it_has_not_ended_and_not_while_it_runs(worl
     for began_h, ended_h in ((1, None), (13, None), (47, 47), (49, 49)):
         now_ms = world.clock.now_ms()
         began_ms, ended_ms = (None if h is None else now_ms - h * 3_600_000 for h in (began_h, ended_h))
-        await world.store.transact(partial(rounds.note, name=rounds.AUDIT, now_ms=began_ms or 0))
+        await world.store.transact(partial(periodic_jobs.note, name=periodic_jobs.AUDIT, now_ms=began_ms or 0))
         with sqlite3.connect(world.database) as database:
             database.execute("UPDATE rounds SET ended_ms = ? WHERE name = 'audit'", (ended_ms,))
         database.close()

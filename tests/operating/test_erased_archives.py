@@ -12,8 +12,8 @@ from typing import Any
 
 import pytest
 
-from execution.erasing import erase
-from execution.retention import archive_ended
+from execution.admin.erasure import erase
+from execution.admin.retention import archive_ended
 from execution.store import archives, artifacts
 from execution.store.opening import open_store
 from execution.store.writer import Store

@@ -10,12 +10,13 @@ from typing import Any
 import pytest
 import typer
 
-from execution.store.returned import Returned, note
-from server import attention, gateway
+from execution.store.token_replays import Returned, note
+from server.agent_api import gateway
+from server.agent_api.tools import Call
 from server.app import looked_into, opened
-from server.cli import many_approvals
-from server.config import load_config
-from server.tools import Call
+from server.cli import bulk_approvals
+from server.configuration.loader import load_config
+from server.jobs import digest
 from tests.desk import OPERATOR, Desk
 from tests.integration.world import PROPOSER, World, decided, proposal
 
@@ -96,35 +97,35 @@ async def test_people_get_one_message_about_many_questions_and_the_next_only_aft
     world: World, office: Desk
 ) -> None:
     def now(later_ms: int = 0) -> int:
-        return world.clock.now_ms() + attention.WRITTEN_WITHIN_MS + later_ms
+        return world.clock.now_ms() + digest.WRITTEN_WITHIN_MS + later_ms
 
     async with looked_into(load_config(office.home)) as one, looked_into(load_config(office.home)) as two:
-        assert await attention.due(one, now()) == ()
+        assert await digest.due(one, now()) == ()
         await flood(world, 3)
         told_at = now(1)
-        (alert,) = await attention.due(one, told_at)
+        (alert,) = await digest.due(one, told_at)
         assert (alert.kind, alert.summary) == ("questions.open", "3 questions for people, 3 new")
         (line,) = alert.lines
         assert "3 × APPROVAL" in line
         assert PROPOSER.decision_id in line
         await flood(world, 2, first=3)
         for worker in (one, two):
-            assert await attention.due(worker, told_at + PERIOD_MS - 1) == ()
-        (alert,) = await attention.due(two, told_at + PERIOD_MS)
+            assert await digest.due(worker, told_at + PERIOD_MS - 1) == ()
+        (alert,) = await digest.due(two, told_at + PERIOD_MS)
         assert alert.summary == "5 questions for people, 2 new"
-        assert await attention.due(one, told_at + 3 * PERIOD_MS) == (), "what was told is not told again"
+        assert await digest.due(one, told_at + 3 * PERIOD_MS) == (), "what was told is not told again"
 
 
 @pytest.mark.behaviour("questions.told")
 async def test_a_clock_that_was_ahead_silences_nobody(world: World, office: Desk) -> None:
     async with looked_into(load_config(office.home)) as at:
         await flood(world, 1)
-        assert len(await attention.due(at, world.clock.now_ms() + 365 * 86_400_000)) == 1
+        assert len(await digest.due(at, world.clock.now_ms() + 365 * 86_400_000)) == 1
         await flood(world, 1, first=1)
-        now_ms = world.clock.now_ms() + attention.WRITTEN_WITHIN_MS
-        (alert,) = await attention.due(at, now_ms)
+        now_ms = world.clock.now_ms() + digest.WRITTEN_WITHIN_MS
+        (alert,) = await digest.due(at, now_ms)
         assert alert.summary == "2 questions for people, 2 new"
-        assert await attention.due(at, now_ms + 1) == (), "once"
+        assert await digest.due(at, now_ms + 1) == (), "once"
 
 
 @pytest.mark.behaviour("incident.71")
@@ -164,7 +165,7 @@ async def test_what_changes_while_a_person_reads_the_list_is_not_approved(
         asked_anew(world, changed)
         return "2"
 
-    monkeypatch.setattr(many_approvals, "on_terminal", lambda: True)
+    monkeypatch.setattr(bulk_approvals, "on_terminal", lambda: True)
     monkeypatch.setattr(typer, "prompt", reading)
     done = await office.asks("approve", "--many", *key_of_olivia(office), as_json=False)
     assert (done.code, "1 approved" in done.stdout, "hash differs" in done.stdout) == (1, True, True), done
@@ -224,7 +225,7 @@ async def test_a_token_that_comes_back_spent_or_revoked_is_told_once_and_never_b
 
     async def told() -> list[str]:
         async with opened(load_config(desk.home)) as at:
-            alerts = await attention.due(at, at.clock.now_ms() + attention.WRITTEN_WITHIN_MS)
+            alerts = await digest.due(at, at.clock.now_ms() + digest.WRITTEN_WITHIN_MS)
             return [line for alert in alerts for line in alert.lines]
 
     issue = ("token", "issue", "--agent", "writer", "--uses", "1", "--open", "9", "--out", str(file))
@@ -250,7 +251,7 @@ async def test_a_token_that_comes_back_spent_or_revoked_is_told_once_and_never_b
 async def test_of_many_tokens_that_come_back_the_number_is_told_at_once_and_each_is_named_once(
     desk: Desk, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    monkeypatch.setattr(attention, "TOKENS_MAX", 3)
+    monkeypatch.setattr(digest, "TOKENS_MAX", 3)
     async with opened(load_config(desk.home)) as at:
         now_ms = at.clock.now_ms()
         for number in range(8):
@@ -264,7 +265,7 @@ async def test_of_many_tokens_that_come_back_the_number_is_told_at_once_and_each
                 at_ms=now_ms + number // 4,  # four in one millisecond
             )
             await at.store.transact(partial(note, returned=token))
-        told = [await attention.due(at, now_ms + turn * PERIOD_MS) for turn in range(1, 4)]
+        told = [await digest.due(at, now_ms + turn * PERIOD_MS) for turn in range(1, 4)]
     first, second = (alert for alerts in told for alert in alerts)
     assert first.summary.startswith("8 tokens came back after being spent or revoked; 4 of them")
     assert [line.split()[0] for line in (*first.lines, *second.lines)] == [f"tok_{number}" for number in range(8)]

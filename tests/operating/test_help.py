@@ -5,8 +5,8 @@ from pathlib import Path
 
 import pytest
 
+from server.cli.help_text import EXAMPLES, WANTED, each
 from server.cli.main import parser, run
-from server.cli.verbs import EXAMPLES, WANTED, each
 
 VERBS = dict(each(parser))
 LEAVES = [words for words, verb in VERBS.items() if not hasattr(verb, "commands")]

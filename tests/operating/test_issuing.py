@@ -18,9 +18,9 @@ from cryptography.hazmat.primitives import serialization
 from cryptography.hazmat.primitives.asymmetric.ed25519 import Ed25519PrivateKey
 
 from server.app import opened
-from server.config import load_config
-from server.http_door import Guard, security_of
-from server.token_endpoint import ASSERTION_TYPE, issuer_app
+from server.configuration.loader import load_config
+from server.transport.http_guard import Guard, security_of
+from server.transport.token_endpoint import ASSERTION_TYPE, issuer_app
 from tests.desk import Desk
 from tests.operating.test_roles import PAT, staffed
 

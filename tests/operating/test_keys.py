@@ -11,12 +11,12 @@ import pytest
 
 from capabilities.jwks import load_key_set
 from capabilities.token import LIFETIME_S_MAX, SKEW_S
-from execution.moments import spelt
+from execution.text.timestamps import spelt
+from server.admin.key_rotation import OVERLAP_S, known_keys, rotate
+from server.admin.tokens import ISSUED_NAME
 from server.app import SystemClock
-from server.cli.authority import renewed_after_s
-from server.config import load_config
-from server.issuing import ISSUED_NAME
-from server.rotating import OVERLAP_S, known_keys, rotate
+from server.cli.token import renewed_after_s
+from server.configuration.loader import load_config
 from tests.desk import Desk
 from tests.integration.world import World
 

@@ -7,14 +7,14 @@ import pytest
 
 from adapters.sandbox import github
 from adapters.sandbox.faults import FaultKind
-from execution.acts import TAKING
 from execution.audit import Wanted
-from execution.audit.waiting import forgotten
+from execution.audit.stalled import forgotten
+from execution.policy.signed_acts import TAKING
 from execution.store import acts
-from server import attention
 from server.app import looked_into, opened
-from server.config import load_config
+from server.configuration.loader import load_config
 from server.console.app import console_app
+from server.jobs import digest
 from tests.conformance.beds import carry_out
 from tests.conformance.repositories import archived, asking_for, fresh_version, standing_in
 from tests.conformance.test_media_port import picture, uploaded
@@ -170,7 +170,7 @@ async def test_people_are_told_that_it_waits_and_that_nobody_has_touched_it(worl
     await office.asks(*ASKING)
     (asked,) = await questions(office)
     async with looked_into(load_config(office.home)) as at:
-        (alert,) = await attention.due(at, at.clock.now_ms() + attention.WRITTEN_WITHIN_MS + 1)
+        (alert,) = await digest.due(at, at.clock.now_ms() + digest.WRITTEN_WITHIN_MS + 1)
         assert (await office.asks("review", "take", str(asked["review_id"]))).code == 0
         taken_ms = await at.store.read(lambda conn: acts.newest_ms(conn, (str(asked["review_id"]),), TAKING))
         wanted = Wanted(tenant=at.tenant, review_old_s=86_400.0)

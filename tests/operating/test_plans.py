@@ -8,8 +8,8 @@ from typing import Any
 
 import pytest
 
-from server.config import load_config
-from server.windows import windows_of
+from server.configuration.loader import load_config
+from server.configuration.windows import windows_of
 from tests.desk import Desk
 from tests.integration.world import World, proposal
 from tests.pictures import png

@@ -7,10 +7,10 @@ import sqlite3
 import pytest
 
 from adapters.sandbox.faults import FaultKind
-from execution.core.horizon import VERDICTS
+from execution.admin.operations import OperationRefused
+from execution.core.next_action import VERDICTS
 from execution.core.states import ReviewKind, Verdict
 from execution.core.verdicts import would
-from execution.operations import OperationRefused
 from tests.desk import Desk
 from tests.integration.passage import CREATE, NOTIFY
 from tests.integration.world import World, proposal

@@ -9,8 +9,8 @@ from pathlib import Path
 
 import pytest
 
+from server.admin.init_home import create_home
 from server.app import SystemClock, Ulids
-from server.home import create_home
 from tests.desk import OPERATOR, Desk, Finished
 from tests.e2e.world import environment
 

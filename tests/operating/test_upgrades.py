@@ -6,14 +6,14 @@ from contextlib import closing
 
 import pytest
 
-from execution.intake import Intake
-from execution.ports.notifying import Alert
-from execution.sagas import publish_article
-from execution.simulation.release import next_release
+from execution.admission.intake import Intake
+from execution.ports.alerts import Alert
+from execution.sagas.publishing import saga
+from execution.simulation.next_release import next_release
 from execution.store.opening import HEAD, REVISIONS
+from server.admin.upgrade import tell_of_left
 from server.app import opened
-from server.config import load_config
-from server.upgrading import tell_of_left
+from server.configuration.loader import load_config
 from tests.desk import Desk
 from tests.integration.world import PROPOSER, CountedIds, World, proposal
 
@@ -22,7 +22,7 @@ NAME = "SEO_ARTICLE_PUBLISH"
 
 async def of_the_next_release(world: World) -> str:
     """A command that this release cannot finish."""
-    catalog = next_release(publish_article.intent(world.publish))
+    catalog = next_release(saga.intent(world.publish))
     intake = Intake(world.store, catalog, world.clock, CountedIds("n"), world.settings)
     return (await intake.propose(proposal(article="article-new", slug="new"), PROPOSER)).command_id
 

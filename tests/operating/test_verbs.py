@@ -9,9 +9,9 @@ from typing import Any
 import pytest
 import typer
 
-from execution.moments import spelt
-from server.cli import deciding
-from server.results import status
+from execution.text.timestamps import spelt
+from server.agent_api.results import status
+from server.cli import approve as deciding
 from tests.desk import OPERATOR, Desk, Finished
 from tests.integration.passage import PUBLISH, UNPUBLISH
 from tests.integration.world import PROPOSER, World, proposal

@@ -13,9 +13,9 @@ from typing import Any
 
 import pytest
 
-from execution.following import Follower
 from execution.store.journal import last_position
-from server.cli.watching import EVENTS_SHOWN
+from execution.views.event_tail import Follower
+from server.cli.watch import EVENTS_SHOWN
 from tests.desk import Desk, Finished
 from tests.e2e.world import environment
 from tests.integration.world import World, proposal

@@ -6,11 +6,11 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from execution.core.command import Saga
-from execution.core.draft import Draft
 from execution.core.events import GENESIS, Event, Fact, chain_hash
 from execution.core.states import State
 from execution.core.transitions import TRANSITIONS, Trigger, replay
-from tests.unit.core.rows import row, saga
+from execution.core.unit_of_work import Draft
+from tests.unit.execution.core.rows import row, saga
 
 IDS = ("cmd_root", "cmd_1", "cmd_2")
 

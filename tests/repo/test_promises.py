@@ -4,7 +4,7 @@ from pathlib import Path
 
 import pytest
 
-from execution.simulation.witness import Law
+from execution.simulation.invariants.online import Law
 
 README = Path(__file__).parents[2] / "README.md"
 

@@ -9,7 +9,7 @@ import pytest
 
 from tests.repo.tree import PRODUCT, dotted, modules, parsed
 
-ALLOWED: Final = ("execution/store/", "adapters/database", "adapters/sandbox/")
+ALLOWED: Final = ("execution/store/", "adapters/sql/", "adapters/sandbox/")
 STATEMENT: Final = re.compile(
     r"\s*(SELECT\s+(\S+,|\S+\s+FROM\b|\*|1\b|count)|INSERT\s+(OR\s+\w+\s+)?INTO\s|UPDATE\s+\S+\s+SET\s|DELETE\s+FROM\s"
     r"|CREATE\s+(UNIQUE\s+)?(TABLE|INDEX|VIEW|TRIGGER)\s|ALTER\s+TABLE\s|DROP\s+(TABLE|INDEX)\s|PRAGMA\s+\w|BEGIN\s+IMMEDIATE)",

@@ -16,7 +16,7 @@ from typing import Any, Final
 
 import pytest
 
-from server.mcp_http import CALLS_MAX
+from server.transport.mcp_http import CALLS_MAX
 from tests.e2e.http_world import Reachable, calling, reachable, receive, token_of, tool_call
 from tests.e2e.world import ARTICLE, Home
 from tests.security.hostile_requests import Row, rows

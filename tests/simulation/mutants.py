@@ -9,31 +9,16 @@ from typing import Any, Final
 
 import pytest
 
-from execution import (
-    approvers,
-    attempting,
-    doubts,
-    drive,
-    evidence,
-    finding_out,
-    gates,
-    intake,
-    operations,
-    orchestrator,
-    reauthorizing,
-    recovery,
-    rulings,
-    worker,
-)
-from execution import authority as engine_authority
-from execution.authority import fence_for, scopes_of
+from execution.admin import operations
+from execution.admission import intake
 from execution.core import apply as core_apply
-from execution.core import command, decide, progress, quiescence, unwinding, watching
-from execution.core import draft as drafts
+from execution.core import command, compensation, decide, progress, quiescence, recheck
+from execution.core import unit_of_work as drafts
 from execution.core.definition import Step
-from execution.core.draft import Draft
 from execution.core.events import GENESIS, link
-from execution.core.failures import (
+from execution.core.identity import BusinessKey
+from execution.core.next_action import Wait
+from execution.core.outcomes import (
     Absent,
     Answer,
     FailureClass,
@@ -45,20 +30,35 @@ from execution.core.failures import (
     Refused,
     Unsent,
 )
-from execution.core.horizon import Wait
-from execution.core.identity import BusinessKey
 from execution.core.request import Prepared
 from execution.core.states import Kind, Phase, Repeat, Settlement, State, Verdict
 from execution.core.transitions import Trigger
-from execution.performer import Performer
-from execution.sagas import publish_article
+from execution.core.unit_of_work import Draft
+from execution.engine import (
+    after_restore,
+    gates,
+    orchestrator,
+    quiescence_timer,
+    reauthorization,
+    reconciliation,
+    rulings,
+    worker,
+)
+from execution.engine import attempts as attempting
+from execution.engine import late_results as evidence
+from execution.engine import leased_saga as drive
+from execution.engine.performer import Performer
+from execution.policy import approvers
+from execution.policy import fence as engine_authority
+from execution.policy.fence import fence_for, scopes_of
+from execution.sagas.publishing import saga as publish_article
 from execution.simulation import actors
+from execution.simulation.invariants.online import Law
 from execution.simulation.scenario import Kind as World
-from execution.simulation.witness import Law
-from execution.status import view_of
 from execution.store import authority, units
 from execution.store.errors import LocksHeld
 from execution.store.registry import load_saga, locks_of, newest_generation
+from execution.views.status import view_of
 
 Patch = pytest.MonkeyPatch
 SEEDS_MAX: Final = 2_000
@@ -148,7 +148,7 @@ def queues_what_is_unknown(patch: Patch) -> None:
 
 
 def waits_for_no_quiescence(patch: Patch) -> None:
-    patch.setattr(doubts.Doubts, "remaining_s", lambda self, attempts: 0.0)
+    patch.setattr(quiescence_timer.Doubts, "remaining_s", lambda self, attempts: 0.0)
 
 
 def forgets_the_way_to_the_server(patch: Patch) -> None:
@@ -192,7 +192,7 @@ def believes_the_wall_clock(patch: Patch) -> None:
     def seen_forever(**given: Any) -> quiescence.Doubt:
         return quiescence.Doubt(**{**given, "seen_awake_s": 1e9})
 
-    patch.setattr(doubts, "Doubt", seen_forever)
+    patch.setattr(quiescence_timer, "Doubt", seen_forever)
 
 
 def trashes_without_looking(patch: Patch) -> None:
@@ -206,7 +206,7 @@ def trashes_without_looking(patch: Patch) -> None:
 
 
 def gives_up_a_retry_without_a_read(patch: Patch) -> None:
-    patch.setattr(unwinding, "_may_exist", lambda draft, row: False)
+    patch.setattr(compensation, "_may_exist", lambda draft, row: False)
 
 
 def rules_before_quiescence(patch: Patch) -> None:
@@ -229,7 +229,7 @@ def sweeps_nothing(patch: Patch) -> None:
 
 
 def fails_and_unwinds_in_two_transactions(patch: Patch) -> None:
-    begin, run = unwinding.start_unwinding, orchestrator.drive_saga
+    begin, run = compensation.start_unwinding, orchestrator.drive_saga
 
     def fail_only(draft: Any, reason: str, at: Any) -> None:
         draft.move(draft.root.command_id, Trigger.REFUSED, {"reason": reason}, ending=draft.root.ending or reason)
@@ -255,7 +255,7 @@ def fails_and_unwinds_in_two_transactions(patch: Patch) -> None:
         await env.store.commit(draft.unit())
         return draft.now_ms
 
-    patch.setattr(unwinding, "start_unwinding", fail_only)
+    patch.setattr(compensation, "start_unwinding", fail_only)
     patch.setattr(worker, "drive_saga", in_two_steps)
 
 
@@ -310,7 +310,7 @@ def sends_while_frozen(patch: Patch) -> None:
 
 
 def settles_nothing_after_the_end(patch: Patch) -> None:
-    patch.setattr(finding_out, "_watched", lambda *given: None)
+    patch.setattr(reconciliation, "_watched", lambda *given: None)
 
 
 def counts_nothing_before_the_end(patch: Patch) -> None:
@@ -377,8 +377,9 @@ def keys_by_whoever_proposes(patch: Patch) -> None:
 
 def supersedes_nothing(patch: Patch) -> None:
     """Two guards keep versions of one article apart, and either would do: an earlier one gives way before its pivot and
-    is waited for after it (`execution.precedence`), and a lock on the article. Without the lock alone nothing shows;
-    without both, expected versions keep anything from being written over, and the sagas are in each other's way."""
+    is waited for after it (`execution.admission.precedence`), and a lock on the article. Without the lock alone nothing
+    shows; without both, expected versions keep anything from being written over, and the sagas are in each other's
+    way."""
     patch.setattr(Draft, "take_locks", lambda self, resources: None)
     patch.setattr(intake.Intake, "_supersede", lambda self, conn, pending, incoming: None)
 
@@ -414,7 +415,7 @@ def forgets_what_it_counted(patch: Patch) -> None:
 
 def holds_what_is_unknown(patch: Patch) -> None:
     """A freeze overwrites the doubt; what is released is sent again."""
-    found_out = finding_out.reconcile
+    found_out = reconciliation.reconcile
 
     async def held(work: drive.Drive, command_id: str) -> Any:
         row, scopes = work.saga.member(command_id), scopes_of(work.saga.root, None)
@@ -495,7 +496,7 @@ def believes_a_journal_that_went_back(patch: Patch) -> None:
     async def nothing(*given: Any) -> int:
         return 0
 
-    patch.setattr(recovery, "doubt_everything", nothing)
+    patch.setattr(after_restore, "doubt_everything", nothing)
 
 
 def keys_without_the_site(patch: Patch) -> None:
@@ -591,12 +592,12 @@ def claims_what_it_has_no_definition_for(patch: Patch) -> None:
 
 
 def takes_a_word_for_every_step(patch: Patch) -> None:
-    terms = reauthorizing._terms
+    terms = reauthorization._terms
 
     def of_any(root: command.Command, step: str, **what: Any) -> dict[str, Any]:
         return {name: value for name, value in terms(root, step, **what).items() if name != "step"}
 
-    patch.setattr(reauthorizing, "_terms", of_any)
+    patch.setattr(reauthorization, "_terms", of_any)
 
 
 def sends_into_a_window_that_begins(patch: Patch) -> None:
@@ -648,7 +649,7 @@ def keeps_what_came_late_to_itself(patch: Patch) -> None:
 
 def takes_what_is_shared_for_its_own(patch: Patch) -> None:
     """What another command writes under the same key is let go while an earlier request may still write over it."""
-    patch.setattr(progress, "watch", lambda draft, at: watching.watch(draft, replace(at, shared=lambda step: False)))
+    patch.setattr(progress, "watch", lambda draft, at: recheck.watch(draft, replace(at, shared=lambda step: False)))
 
 
 def _of(breaks: Callable[[Patch], None], *laws: Law, world: World = World.MIXED, first: int = 0) -> Mutant:

@@ -2,8 +2,8 @@
 
 import pytest
 
-from execution.simulation.model import Bounds, Drop, Promise, check
-from execution.simulation.proof import LAWFUL, PATIENT, TIGHT, without
+from execution.simulation.model_cases import LAWFUL, PATIENT, TIGHT, without
+from execution.simulation.protocol_model import Bounds, Drop, Promise, check
 
 SLOW = frozenset({Drop.ALL_ATTEMPTS})
 """Shown by `remit prove`; here it would cost a quarter of a minute."""

@@ -7,13 +7,13 @@ from dataclasses import replace
 
 import pytest
 
-from execution.simulation.disk import Side
+from execution.simulation.fault_profiles import scenario
+from execution.simulation.invariants.online import Law
+from execution.simulation.journal_io import Side
 from execution.simulation.report import ALL, examine, examine_all, lines, shares, shrunk
 from execution.simulation.run import Bench, Result, run
 from execution.simulation.scenario import Death, Kind, calm
-from execution.simulation.shrinking import remaining
-from execution.simulation.witness import Law
-from execution.simulation.worlds import scenario
+from execution.simulation.shrinker import remaining
 from tests.simulation.mutants import MUTANTS
 
 SCHEDULES = 360
@@ -45,7 +45,7 @@ QUICK = (
 """The mutants that are noticed at once; `python -m tests.soak mutants` hunts all of them."""
 TRACES = (
     "from execution.simulation.run import Bench, run\n"
-    "from execution.simulation.worlds import scenario\n"
+    "from execution.simulation.fault_profiles import scenario\n"
     "bench = Bench()\n"
     "print([run(scenario(seed), bench).trace for seed in range(40, 60)])\n"
 )

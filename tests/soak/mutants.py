@@ -8,9 +8,9 @@ from typing import Final
 
 import pytest
 
+from execution.simulation.fault_profiles import scenario
+from execution.simulation.invariants.online import Law
 from execution.simulation.run import Bench, run
-from execution.simulation.witness import Law
-from execution.simulation.worlds import scenario
 from tests.simulation.mutants import MUTANTS
 from tests.soak.keeping import Kept
 

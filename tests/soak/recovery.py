@@ -20,7 +20,7 @@ from execution.bus.memory import MemoryBus
 from execution.core.command import Due
 from execution.core.quiescence import Bounds
 from execution.core.states import State
-from execution.pace import Rules
+from execution.engine.throttle import Rules
 from execution.settings import EngineSettings
 from execution.store import schema
 from execution.store.connection import Connection

@@ -17,25 +17,25 @@ from typing import Any, Final
 from adapters.sandbox.healthchecks import API_KEY
 from capabilities.keyfile import create_private_file
 from capabilities.keys import load_operator_key
+from execution.admission.intake import Intake
 from execution.bus.memory import MemoryBus
 from execution.core.command import Review, Saga
 from execution.core.states import ApprovalState, CompensationState, Verdict
-from execution.images import IMAGE_BYTES_MAX
-from execution.intake import Intake
-from execution.performer import Performer
+from execution.engine.performer import Performer
+from execution.engine.worker import Worker
 from execution.ports import Ports
 from execution.proposal import CommandView, Proposal, Proposer
+from execution.sagas.publishing.images import IMAGE_BYTES_MAX
 from execution.settings import EngineSettings
-from execution.status import view_of
 from execution.store import artifacts, journal
-from execution.worker import Worker
-from server import approving
+from execution.views.status import view_of
+from server.admin import approvals
+from server.admin.init_home import create_home
 from server.app import Installation, SystemClock, Ulids, opened
-from server.config import CONFIG_NAME, Config, load_config
-from server.home import create_home
+from server.configuration.loader import CONFIG_NAME, Config, load_config
+from server.intents.ports import outside_of
+from server.intents.registry import catalog_of
 from server.operators import approvers_of, known_operators
-from server.outside import outside_of
-from server.publishing import catalog_of
 from tests.operators import ruled
 from tests.pictures import png
 from tests.stage.processes import TooSlow
@@ -181,9 +181,9 @@ class Scene:
     async def approve(self, command_id: str) -> None:
         """A person says yes, with a key, to what is asked now."""
         key = await asyncio.to_thread(load_operator_key, self.home / "operators" / f"{OPERATOR}.pem")
-        shown = await approving.pending(self.at, command_id)
-        signature = approving.signed(shown, key)
-        await approving.approve(self.at, shown, shown.approval.content_hash, key.name, signature)
+        shown = await approvals.pending(self.at, command_id)
+        signature = approvals.signed(shown, key)
+        await approvals.approve(self.at, shown, shown.approval.content_hash, key.name, signature)
 
     async def reject(self, command_id: str, reason: str = "not yet") -> None:
         await self.at.operations().reject(command_id, operator=f"operator:{OPERATOR}", reason=reason)

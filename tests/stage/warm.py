@@ -5,10 +5,10 @@ import server.app
 import server.cli.main
 import server.console.app
 import server.doctor
-import server.mcp_http
-import server.mcp_stdio
-import server.metrics
-import server.outside
+import server.intents.ports
+import server.observability.metrics
+import server.transport.mcp_http
+import server.transport.mcp_stdio
 import tests.crash.child
 import tests.stage.sandbox
 import tests.stage.scene

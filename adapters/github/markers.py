@@ -1,0 +1,71 @@
+"""What carries a marker of ours in a repository: the branches of versions, and open pull requests.
+
+A branch carries it in the message of the commit at its head, which has to be read for each. A commit never changes, so
+what its message says is asked for once; and not of all at once, for the service counts requests, and work needs them.
+"""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Iterable
+from typing import Final
+
+from adapters.github.git_objects import marker_in
+from adapters.github.rest import GitHubReader, Pull
+from execution.core.outcomes import CannotTell
+from execution.ports import BRANCHES, Listing, Marked
+
+COMMITS_READ_MAX: Final = 500
+"""A tenth of what a token may ask for in an hour."""
+_COMMENT: Final = re.compile(r"<!-- remit-marker: ([a-z2-7]{16,52}) -->")
+
+
+def comment(marker: str) -> str:
+    """The marker as a pull request carries it in its body, where readers do not see it."""
+    return f"<!-- remit-marker: {marker} -->"
+
+
+class Marks:
+    """Those of one repository. It remembers the markers of commits."""
+
+    def __init__(self, read: GitHubReader) -> None:
+        self._read = read
+        self._markers: dict[str, str] = {}
+
+    async def listed(self, limit: int) -> Listing | CannotTell:
+        """At most so many branches and as many pull requests."""
+        unseen = await self._read.authority()
+        heads = unseen or await self._read.heads(BRANCHES, limit)
+        if isinstance(heads, CannotTell):
+            return heads
+        pulls = await self._requests(limit)
+        if isinstance(pulls, CannotTell):
+            return pulls
+        unread = await self._learn(sha for _, sha in heads)
+        if isinstance(unread, CannotTell):
+            return unread
+        branches = [(self._markers.get(sha, ""), name, "standing") for name, sha in heads]
+        requests = [(self._marker_of(pull), f"#{pull.number}", pull.state) for pull in pulls]
+        marked = (Marked(marker=m, resource_id=name, state=state) for m, name, state in (*branches, *requests) if m)
+        return Listing(marked=tuple(marked), whole=not unread and max(len(heads), len(pulls)) < limit)
+
+    async def _requests(self, limit: int) -> tuple[Pull, ...] | CannotTell:
+        """Open pull requests. A token that may not see them has opened none."""
+        found = await self._read.open_pulls(limit)
+        return () if isinstance(found, CannotTell) and found.code == "not_permitted" else found
+
+    def _marker_of(self, pull: Pull) -> str:
+        """Empty without one, and for what comes from a fork: there anybody could write one."""
+        found = _COMMENT.search(pull.body)
+        own = pull.head_repository.lower() == self._read.full_name.lower()
+        return found[1] if found and own else ""
+
+    async def _learn(self, commits: Iterable[str]) -> int | CannotTell:
+        """Read what these commits say; how many are left for another time."""
+        unknown = list(set(commits) - self._markers.keys())  # in another order in each process, so that all get read
+        for sha in unknown[:COMMITS_READ_MAX]:
+            commit = await self._read.commit(sha)
+            if isinstance(commit, CannotTell):
+                return commit
+            self._markers[sha] = marker_in(commit.message)
+        return max(0, len(unknown) - COMMITS_READ_MAX)

@@ -1,0 +1,1 @@
+"""Adapters for business tables in the user's own SQL database."""

@@ -1,0 +1,91 @@
+"""Checks as rows of the customer's own database: the port `Monitoring` where no monitoring service is used.
+
+One row per article, which whatever watches the pages reads. How a transaction is made, and what it proves, stands in
+`adapters.sql.connection`.
+"""
+
+from __future__ import annotations
+
+from typing import Final
+
+import sqlalchemy as sa
+
+from adapters.sql.connection import Database, holds, put, receipt_of, row_of
+from execution.core.outcomes import (
+    Absent,
+    Answer,
+    CannotTell,
+    Present,
+    Sighting,
+)
+from execution.core.quiescence import Bounds
+from execution.core.request import Prepared
+from execution.ports import Check, Symptom
+
+_METADATA: Final = sa.MetaData()
+CHECKS: Final = sa.Table(
+    "remit_checks",
+    _METADATA,
+    sa.Column("key", sa.String(100), primary_key=True),
+    sa.Column("site", sa.String(128), nullable=False),
+    sa.Column("article_id", sa.String(128), nullable=False),
+    sa.Column("version", sa.Integer, nullable=False),
+    sa.Column("name", sa.Text, nullable=False),
+    sa.Column("url", sa.Text, nullable=False),
+    sa.Column("tags", sa.Text, nullable=False),
+    sa.Column("revision", sa.Integer, nullable=False),
+    sa.Column("changed_at", sa.DateTime, nullable=False, server_default=sa.func.now()),
+)
+
+
+class SqlMonitoring:
+    """The table of checks in that database."""
+
+    system: Final = "monitoring"
+
+    def __init__(self, url: str, *, bounds: Bounds | None = None) -> None:
+        self.database = Database(url, bounds=bounds)
+
+    @property
+    def bounds(self) -> Bounds:
+        return self.database.bounds
+
+    def create_table(self) -> None:
+        """Make it where it is missing; for setting up. Raises Unprepared when the database does not let us."""
+        self.database.create(CHECKS)
+
+    def register(self, check: Check) -> Prepared:
+        fields = _fields(check)
+        return self.database.prepared("register", fields, lambda connection: _register(connection, fields))
+
+    async def observe(self, check: Check) -> Sighting:
+        row = await self.database.read(lambda connection: row_of(connection, CHECKS, check.key))
+        if isinstance(row, CannotTell):
+            return row
+        if row is None:
+            return Absent()
+        receipt = receipt_of(row.key, row.revision)
+        return Present(receipt=receipt) if holds(row, _fields(check)) else Absent(receipt=receipt)
+
+    async def probe(self) -> tuple[Symptom, ...]:
+        return await self.database.probe(CHECKS, "monitoring")
+
+    async def aclose(self) -> None:
+        """Let running transactions end."""
+        await self.database.aclose()
+
+
+def _fields(check: Check) -> dict[str, str | int]:
+    return {
+        "key": check.key,
+        "site": check.site,
+        "article_id": check.article_id,
+        "version": check.version,
+        "name": check.name,
+        "url": check.url,
+        "tags": " ".join(check.tags),
+    }
+
+
+def _register(connection: sa.Connection, fields: dict[str, str | int]) -> Answer:
+    return put(connection, CHECKS, row_of(connection, CHECKS, str(fields["key"]), locked=True), fields)

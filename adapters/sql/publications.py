@@ -1,0 +1,193 @@
+"""The customer's own tables of publications and incidents: the port `Publications`.
+
+A publication is one row per key, staged → published → withdrawn, or staged → cancelled; neither end ever comes back (a
+deliberate repetition and a later version have keys of their own). An incident is written once and never changed. How a
+transaction is made, and what it proves, stands in `adapters.sql.connection`.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Mapping
+from dataclasses import asdict
+from typing import Final
+
+import sqlalchemy as sa
+
+from adapters.sql.connection import Database, Row, holds, put, receipt_of, row_of
+from execution.core.outcomes import (
+    Absent,
+    Answer,
+    CannotTell,
+    FailureClass,
+    Foreign,
+    Landed,
+    Present,
+    Refused,
+    Sighting,
+)
+from execution.core.quiescence import Bounds
+from execution.core.request import Prepared
+from execution.ports import Incident, Listing, Marked, PublicationRecord, Symptom
+
+STAGED: Final = "staged"
+PUBLISHED: Final = "published"
+CANCELLED: Final = "cancelled"
+WITHDRAWN: Final = "withdrawn"
+OPEN: Final = "open"
+EARLIER: Final[Mapping[str, tuple[str, ...]]] = {
+    STAGED: (),
+    PUBLISHED: (STAGED,),
+    CANCELLED: (STAGED,),
+    WITHDRAWN: (STAGED, PUBLISHED),
+}
+"""From which statuses a row may still become that one."""
+
+_METADATA: Final = sa.MetaData()
+PUBLICATIONS: Final = sa.Table(
+    "remit_publications",
+    _METADATA,
+    sa.Column("key", sa.String(512), primary_key=True),
+    sa.Column("site", sa.String(128), nullable=False),
+    sa.Column("article_id", sa.String(128), nullable=False),
+    sa.Column("version", sa.Integer, nullable=False),
+    sa.Column("status", sa.String(16), nullable=False),
+    sa.Column("title", sa.Text, nullable=False),
+    sa.Column("content_hash", sa.String(80), nullable=False),
+    sa.Column("post_id", sa.String(64), nullable=False),
+    sa.Column("url", sa.Text, nullable=False),
+    sa.Column("command_id", sa.String(64), nullable=False),
+    sa.Column("revision", sa.Integer, nullable=False),
+    sa.Column("changed_at", sa.DateTime, nullable=False, server_default=sa.func.now()),
+)
+
+INCIDENTS: Final = sa.Table(
+    "remit_incidents",
+    _METADATA,
+    sa.Column("key", sa.String(512), primary_key=True),
+    sa.Column("publication_key", sa.String(512), nullable=False),
+    sa.Column("site", sa.String(128), nullable=False),
+    sa.Column("article_id", sa.String(128), nullable=False),
+    sa.Column("version", sa.Integer, nullable=False),
+    sa.Column("post_id", sa.String(64), nullable=False),
+    sa.Column("url", sa.Text, nullable=False),
+    sa.Column("reason", sa.Text, nullable=False),
+    sa.Column("command_id", sa.String(64), nullable=False),
+    sa.Column("revision", sa.Integer, nullable=False),
+    sa.Column("opened_at", sa.DateTime, nullable=False, server_default=sa.func.now()),
+)
+
+
+class SqlPublications:
+    """The tables in that database."""
+
+    system: Final = "publications"
+
+    def __init__(self, url: str, *, bounds: Bounds | None = None) -> None:
+        self.database = Database(url, bounds=bounds)
+
+    @property
+    def bounds(self) -> Bounds:
+        return self.database.bounds
+
+    def create_table(self) -> None:
+        """Make them where they are missing; for setting up. Raises Unprepared when the database does not let us."""
+        self.database.create(PUBLICATIONS)
+        self.database.create(INCIDENTS)
+
+    def stage(self, record: PublicationRecord) -> Prepared:
+        return self.database.prepared("stage", asdict(record), lambda connection: _stage(connection, record))
+
+    def cancel(self, *, key: str) -> Prepared:
+        return self.database.prepared("cancel", {"key": key}, lambda connection: _cancel(connection, key))
+
+    def record(self, record: PublicationRecord) -> Prepared:
+        return self.database.prepared("record", asdict(record), lambda connection: _record(connection, record))
+
+    def withdraw(self, *, key: str) -> Prepared:
+        return self.database.prepared("withdraw", {"key": key}, lambda connection: _withdraw(connection, key))
+
+    def open_incident(self, incident: Incident) -> Prepared:
+        return self.database.prepared("incident", asdict(incident), lambda connection: _open(connection, incident))
+
+    async def observe_incident(self, incident: Incident) -> Sighting:
+        return await self.database.read(lambda connection: _incident(connection, incident))
+
+    async def observe(self, *, key: str, status: str) -> Sighting:
+        row = await self.database.read(lambda connection: row_of(connection, PUBLICATIONS, key))
+        return row if isinstance(row, CannotTell) else _sighting(row, status)
+
+    async def marked(self, limit: int) -> Listing | CannotTell:
+        """Every row carries a marker of ours: it is its key."""
+        newest = sa.select(PUBLICATIONS).order_by(PUBLICATIONS.c.changed_at.desc()).limit(limit)
+        rows = await self.database.read(lambda connection: list(connection.execute(newest)))
+        if isinstance(rows, CannotTell):
+            return rows
+        marked = tuple(Marked(marker=row.key, resource_id=row.key, state=row.status) for row in rows)
+        return Listing(marked=marked, whole=len(rows) < limit)
+
+    async def probe(self) -> tuple[Symptom, ...]:
+        found = [await self.database.probe(table, "publications") for table in (PUBLICATIONS, INCIDENTS)]
+        return tuple(dict.fromkeys(symptom for symptoms in found for symptom in symptoms))
+
+    async def aclose(self) -> None:
+        """Let running transactions end."""
+        await self.database.aclose()
+
+
+def _stage(connection: sa.Connection, record: PublicationRecord) -> Answer:
+    row = row_of(connection, PUBLICATIONS, record.key, locked=True)
+    if row is not None and row.status != STAGED:
+        return Refused(failure=FailureClass.CONFLICT, code=f"already_{row.status}")
+    return put(connection, PUBLICATIONS, row, {**asdict(record), "status": STAGED})
+
+
+def _record(connection: sa.Connection, record: PublicationRecord) -> Answer:
+    row = row_of(connection, PUBLICATIONS, record.key, locked=True)
+    if row is not None and row.status in (CANCELLED, WITHDRAWN):
+        return Refused(failure=FailureClass.CONFLICT, code=f"already_{row.status}")
+    return put(connection, PUBLICATIONS, row, {**asdict(record), "status": PUBLISHED})
+
+
+def _cancel(connection: sa.Connection, key: str) -> Answer:
+    return _end(connection, key, STAGED, CANCELLED)
+
+
+def _withdraw(connection: sa.Connection, key: str) -> Answer:
+    return _end(connection, key, PUBLISHED, WITHDRAWN)
+
+
+def _end(connection: sa.Connection, key: str, before: str, after: str) -> Answer:
+    row = row_of(connection, PUBLICATIONS, key, locked=True)
+    if row is None or row.status not in (before, after):
+        return Refused(failure=FailureClass.CONFLICT, code=f"not_{before}")
+    return put(connection, PUBLICATIONS, row, {"key": key, "status": after})
+
+
+def _open(connection: sa.Connection, incident: Incident) -> Answer:
+    known = _incident(connection, incident)
+    if isinstance(known, Foreign):
+        return Refused(failure=FailureClass.CONFLICT, code=known.code)
+    if isinstance(known, Absent):
+        connection.execute(sa.insert(INCIDENTS).values(**asdict(incident), revision=1))
+    return Landed(receipt=receipt_of(incident.key, 1, status=OPEN))
+
+
+def _incident(connection: sa.Connection, incident: Incident) -> Sighting:
+    row = row_of(connection, INCIDENTS, incident.key)
+    if row is None:
+        return Absent()
+    receipt = receipt_of(row.key, row.revision, status=OPEN)
+    if holds(row, asdict(incident)):
+        return Present(receipt=receipt)
+    return Foreign(code="incident_differs", receipt=receipt)
+
+
+def _sighting(row: Row | None, status: str) -> Sighting:
+    if row is None:
+        return Absent()
+    receipt = receipt_of(row.key, row.revision, status=row.status)
+    if row.status == status:
+        return Present(receipt=receipt, unedited=(receipt,))
+    if row.status in EARLIER.get(status, ()):
+        return Absent(receipt=receipt)
+    return Foreign(code=f"already_{row.status}", receipt=receipt)

@@ -1,0 +1,1 @@
+"""The HTTP client that all HTTP adapters share."""

@@ -1,0 +1,1 @@
+"""Operator actions on the journal: approve, cancel, rule, erase and archive."""

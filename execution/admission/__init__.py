@@ -1,0 +1,1 @@
+"""Admission: turns a proposal into a journaled command, or refuses it."""

@@ -1,0 +1,271 @@
+"""What comes next for a saga, as a closed union, and the few things that every direction of progress needs."""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Collection, Mapping
+from dataclasses import dataclass, field, replace
+from typing import Any, Final
+
+from execution.core.command import Command, Review, Saga
+from execution.core.events import Fact, canonical
+from execution.core.outcomes import NO_BASE
+from execution.core.states import Blocker, EffectClass, ReviewKind, State, Verdict
+from execution.core.transitions import Trigger
+from execution.core.unit_of_work import Draft
+from execution.core.windows import NONE, Windows
+
+WAITING: Final = frozenset({State.NEEDS_REVIEW, State.CONFLICT})
+UNSTARTED: Final = frozenset({State.AUTHORIZED, State.QUEUED, State.RETRY_PENDING})
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class Execute:
+    """DISPATCHING: look, connect, fence, send."""
+
+    command_id: str
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class VerifyReceipt:
+    """RUNNING with a receipt on record: compare what was asked with what is there."""
+
+    command_id: str
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class Reconcile:
+    """OUTCOME_UNKNOWN and due: find out."""
+
+    command_id: str
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class CheckNow:
+    """A check gate is to be evaluated."""
+
+    command_id: str
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class AskApproval:
+    """An approval request is to be made for what the guarded step would send."""
+
+    command_id: str
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class Watch:
+    """The saga ended or waits, and attempts that were in doubt are quiescent: count our objects once more."""
+
+    command_ids: tuple[str, ...]
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class Wait:
+    """Nothing to do until then (Unix ms); None: until somebody else acts."""
+
+    until_ms: int | None
+
+
+Next = Execute | VerifyReceipt | Reconcile | CheckNow | AskApproval | Watch | Wait
+
+
+def no_evidence(command_id: str) -> Mapping[str, str]:
+    return {}
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class Horizon:
+    """What the pure part must be told of time and the observer.
+
+    quiet_at_ms: when every open attempt of a command is quiescent by the store's clock and the observer's awake time;
+    absent from the mapping when it has none, None when nobody knows. closed: systems, by the name of their pace, that
+    take nothing before that time; full: those for which nothing new need be begun before it, and crowded: about which
+    nothing need be found out. windows: those that such a
+    saga heeds; excepted: steps that an operator lets through them, by command id. evidence: what a person looks for who
+    is asked about a step, by its command id; expects: whether that step writes over a version that a ruling may move;
+    shared: whether other commands write what it writes.
+    """
+
+    now_ms: int
+    quiet_at_ms: dict[str, int | None]
+    new_id: Callable[[str], str]
+    claims_max: int
+    review_owner: str
+    closed: Mapping[str, int] = field(default_factory=dict)
+    full: Mapping[str, int] = field(default_factory=dict)
+    crowded: Mapping[str, int] = field(default_factory=dict)
+    windows: Windows = NONE
+    excepted: Collection[str] = ()
+    evidence: Callable[[str], Mapping[str, str]] = no_evidence
+    expects: Callable[[str], bool] = bool
+    shared: Callable[[str], bool] = bool
+
+    def paused_until(self, pace: str | None, *, new: bool) -> int | None:
+        """Until when there is no turn to be had for something new, or for finding out; None when there is."""
+        if pace is None:
+            return None
+        until = max(self.closed.get(pace, 0), (self.full if new else self.crowded).get(pace, 0))
+        return until if until > self.now_ms else None
+
+
+def asking(now_ms: int, new_id: Callable[[str], str], review_owner: str) -> Horizon:
+    """For whoever only asks a person and drives nothing."""
+    return Horizon(
+        now_ms=now_ms,
+        quiet_at_ms={},
+        new_id=new_id,
+        claims_max=0,
+        review_owner=review_owner,
+    )
+
+
+def claimed_too_often(row: Command, at: Horizon) -> bool:
+    """Whether it lost so many owners without progress that a person must look."""
+    return row.claim_count - row.attempt_count >= at.claims_max
+
+
+def begin(draft: Draft, command_id: str, at: Horizon, body: dict[str, Any] | None = None) -> bool:
+    """Claim a step: … → DISPATCHING. False when it was claimed too often without progress and a person must look."""
+    row = draft.row(command_id)
+    if claimed_too_often(row, at):
+        return False
+    if row.state is State.AUTHORIZED:
+        draft.move(command_id, Trigger.ENQUEUED)
+    elif row.state is State.RETRY_PENDING:
+        draft.move(command_id, Trigger.DUE)
+    draft.move(
+        command_id,
+        Trigger.CLAIMED,
+        body,
+        claim_count=row.claim_count + 1,
+        started_at_ms=row.started_at_ms or at.now_ms,
+        lease_epoch=draft.root.lease_epoch,
+        next_retry_at_ms=None,
+        next_check_at_ms=None,
+    )
+    return True
+
+
+def let_go(draft: Draft) -> None:
+    """Nothing holds it any more: what was refused at its fence is tried at once."""
+    for row in draft.saga.members:
+        if row.state is State.QUEUED and row.next_retry_at_ms is not None:
+            draft.set(row.command_id, next_retry_at_ms=draft.now_ms)
+
+
+def ended(draft: Draft) -> None:
+    """What held a saga up does not outlive it; only questions do."""
+    for blocker in sorted(draft.root.blocked_by - {Blocker.FINDING_OPEN}):
+        draft.unblock(blocker)
+
+
+def open_review(draft: Draft, command_id: str, kind: ReviewKind, facts: dict[str, Any], at: Horizon) -> None:
+    """Ask a person. Verdicts depend on what is asked; an identical open question is not asked twice, and one that
+    comes back says what was answered before."""
+    if any(r.command_id == command_id and r.kind is kind and r.closed_at_ms is None for r in draft.saga.reviews):
+        return
+    facts = {**at.evidence(command_id), **facts} if kind is ReviewKind.OUTCOME_UNKNOWN else facts
+    facts = {**facts, **_answered_before(draft, command_id, kind)}
+    review = Review(
+        review_id=at.new_id("rev"),
+        root_id=draft.root.command_id,
+        command_id=command_id,
+        kind=kind,
+        facts=canonical(facts),
+        verdicts=",".join(_offered(draft.row(command_id), kind, facts, at)),
+        opened_at_ms=at.now_ms,
+        owner=at.review_owner,
+    )
+    draft.put_review(review)
+    draft.set(command_id, human_review_required=True)
+    draft.set(draft.root.command_id, human_review_required=True)
+    draft.note(command_id, Fact.REVIEW_OPENED, {"review_id": review.review_id, "kind": kind, "facts": facts})
+
+
+def close_reviews(draft: Draft, command_id: str, reason: str) -> None:
+    """What a person was asked about that command has answered itself."""
+    for review in draft.saga.reviews:
+        if review.command_id == command_id and review.closed_at_ms is None:
+            closed = replace(review, closed_at_ms=draft.now_ms, closed_by="remit", verdict=Verdict.ABANDON)
+            draft.put_review(replace(closed, reason=reason))
+    draft.set(command_id, human_review_required=False)
+    if all(review.closed_at_ms is not None for review in draft.saga.reviews):
+        draft.set(draft.root.command_id, human_review_required=False)
+        draft.unblock(Blocker.FINDING_OPEN)
+
+
+def ruled(draft: Draft, review: Review, **found: Any) -> None:
+    """A person's answer, and what came of it, as the journal keeps them."""
+    body = {"review_id": review.review_id, "verdict": review.verdict, "by": review.closed_by, "reason": review.reason}
+    told = {"at_ms": review.answered_at_ms, "signature": review.signature}
+    draft.note(review.command_id, Fact.RULED, body | told | found)
+
+
+def turn_down(draft: Draft, review: Review, code: str, **found: Any) -> None:
+    """That answer does not hold: the question stays open, and may be answered otherwise."""
+    ruled(draft, review, **found, refused=code)
+    asked = replace(review, verdict=None, closed_by=None, answered_at_ms=None, signature=None)
+    draft.put_review(replace(asked, reason=f"refused: {code}"))
+
+
+def _answered_before(draft: Draft, command_id: str, kind: ReviewKind) -> dict[str, str]:
+    """What people said to the same question, which has led back to it. What is only noted holds nobody up."""
+    same = [r for r in draft.saga.reviews if r.command_id == command_id and r.kind is kind and r.signature]
+    said = [str(review.verdict) for review in same]
+    return {"answered_before": ", ".join(said)} if said and kind not in NOTED else {}
+
+
+def _offered(row: Command, kind: ReviewKind, facts: Mapping[str, Any], at: Horizon) -> tuple[str, ...]:
+    """Of what is one too many a person may have removed what the facts name, where its step can be undone. What stands
+    there may become what is expected, where the step expects anything and something of ours stands there."""
+    if kind is ReviewKind.CONFLICT and (facts.get("code") in NO_BASE or not at.expects(row.command_id)):
+        return tuple(verdict for verdict in VERDICTS[kind] if verdict != Verdict.REBASE)
+    may_go = kind is ReviewKind.DUPLICATE and facts.get("extra") and row.effect_class is EffectClass.COMPENSABLE
+    return ("compensate", *VERDICTS[kind]) if may_go else VERDICTS[kind]
+
+
+NOTED: Final = frozenset({ReviewKind.DRIFT, ReviewKind.DUPLICATE, ReviewKind.LATE_FACT})
+"""Questions about what stays as it is; they hold nobody up."""
+
+VERDICTS: Final[dict[ReviewKind, tuple[str, ...]]] = {
+    ReviewKind.VALIDATION_FINDINGS: ("continue", "abandon"),
+    ReviewKind.CONFLICT: ("rebase", "continue", "abandon"),
+    ReviewKind.OUTCOME_UNKNOWN: ("present", "absent", "abandon"),
+    ReviewKind.PERMANENT_FAILURE: ("continue", "abandon"),
+    ReviewKind.DEAD_LETTER: ("continue", "abandon"),
+    ReviewKind.COMPENSATION_FAILED: ("present", "continue", "abandon"),
+    ReviewKind.POISON: ("continue", "abandon"),
+    ReviewKind.DRIFT: ("continue",),
+    ReviewKind.DUPLICATE: ("continue",),
+    ReviewKind.STUCK: ("continue", "abandon"),
+    ReviewKind.GHOST_RUNNING: ("continue", "abandon"),
+    ReviewKind.LATE_FACT: ("continue",),
+    ReviewKind.REVOKED_AFTER_PIVOT: ("continue", "abandon"),
+}
+
+
+def forward_rows(saga: Saga) -> tuple[Command, ...]:
+    return tuple(row for row in saga.members if row.compensates is None)
+
+
+def to_compensate(saga: Saga) -> tuple[Command, ...]:
+    """Finished compensable steps, newest first. What no attempt of the saga can have made is not its to undo: it was
+    there before, and another command, which a restored journal may have forgotten, still needs it."""
+    done = [
+        row
+        for row in forward_rows(saga)
+        if row.effect_class is EffectClass.COMPENSABLE
+        and row.state is State.SUCCESS
+        and saga.attempts_of(row.command_id)
+    ]
+    return tuple(reversed(done))
+
+
+def given_up(row: Command) -> bool:
+    return row.state is State.FAILED
+
+
+def earliest(times: list[int | None]) -> int | None:
+    known = [time for time in times if time is not None]
+    return min(known) if known else None

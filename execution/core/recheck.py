@@ -1,0 +1,89 @@
+"""Attempts that were in doubt stay on the watch list until they are settled: what they made is counted again.
+
+Once, after the end of the saga. And now and then while it waits for a person or for its time: what comes later than its
+system declares is found before somebody decides about one of two.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Mapping
+from dataclasses import replace
+
+from execution.core.command import Attempt, Command, Saga
+from execution.core.duplicates import stands
+from execution.core.next_action import Horizon, Next, Wait, Watch, earliest, open_review
+from execution.core.states import Blocker, Cause, EffectClass, ReviewKind, Settlement, State
+from execution.core.unit_of_work import Draft
+
+
+def watch(draft: Draft, at: Horizon) -> Next:
+    """After the end: locks are freed when every attempt is settled or quiescent and was counted once more.
+
+    When nobody can know how long an attempt may still take effect, a person says when that is over.
+    """
+    for row in draft.saga.members:
+        if _stands_under_its_key(draft.saga, row) and not at.shared(row.command_id):
+            settle_quiet(draft, row.command_id)
+    doubtful = [row for row in draft.saga.members if draft.saga.open_attempts(row.command_id)]
+    if not doubtful:
+        draft.free_locks()
+        return Wait(until_ms=None)
+    times = {row.command_id: _due(at.quiet_at_ms.get(row.command_id, at.now_ms), row) for row in doubtful}
+    for command_id, time in times.items():
+        if time is None:
+            facts = {"code": "quiescence_unknown", "attempts": len(draft.saga.open_attempts(command_id))}
+            open_review(draft, command_id, ReviewKind.LATE_FACT, facts, at)
+            draft.block(Blocker.FINDING_OPEN)
+    return _counted_at(times, at)
+
+
+def _stands_under_its_key(saga: Saga, row: Command) -> bool:
+    """What was sent again under the same key, and is to stay, is there once: whatever still arrives changes nothing.
+    Unless one of them is proven to have made something else."""
+    again = (a for a in saga.attempts_of(row.command_id) if a.cause is Cause.REPEAT_BY_KEY)
+    beside = any(attempt.receipt for attempt in saga.open_attempts(row.command_id))
+    return saga.root.state is State.SUCCESS and not beside and any(a.settlement is Settlement.LANDED for a in again)
+
+
+def settle_quiet(draft: Draft, command_id: str) -> None:
+    """Its open attempts leave the watch list."""
+    for attempt in draft.saga.open_attempts(command_id):
+        settlement = Settlement.LANDED if attempt.receipt else Settlement.QUIET
+        draft.put_attempt(replace(attempt, settlement=settlement, settled_at_ms=draft.now_ms))
+
+
+def watch_waiting(draft: Draft, at: Horizon) -> Next:
+    """The same while the saga waits. Its attempts stay on the list: something may come later still."""
+    return _counted_at(recounts(draft.saga, at.quiet_at_ms), at)
+
+
+def recounts(saga: Saga, quiet_at_ms: Mapping[str, int | None]) -> dict[str, int]:
+    """When to count what steps of a saga that goes forward have made, by command id; quiet_at_ms: see `Horizon`."""
+    if saga.root.state is not State.RUNNING or saga.root.ending is not None:
+        return {}
+    found: dict[str, int] = {}
+    for row in saga.members:
+        doubts = saga.open_attempts(row.command_id) if row.effect_class is EffectClass.COMPENSABLE else ()
+        quiet = [attempt.quiet_ms for attempt in doubts]
+        if not doubts or not stands(row) or None in quiet:
+            continue
+        since = row.next_check_at_ms or recount_ms(doubts, row.completed_at_ms or 0)
+        found[row.command_id] = max(since, quiet_at_ms.get(row.command_id) or 0, *(time or 0 for time in quiet))
+    return found
+
+
+def recount_ms(doubts: tuple[Attempt, ...], counted_ms: int) -> int:
+    """When to count again: as long after the last time as that was after the first of these attempts. So what came an
+    hour late is found within another hour, and few looks are made in days."""
+    return counted_ms + max(counted_ms - min(attempt.fenced_at_ms for attempt in doubts), 0)
+
+
+def _counted_at(times: Mapping[str, int | None], at: Horizon) -> Next:
+    ready = tuple(command_id for command_id, time in times.items() if time is not None and time <= at.now_ms)
+    return Watch(command_ids=ready) if ready else Wait(until_ms=earliest(list(times.values())))
+
+
+def _due(quiet_at_ms: int | None, row: Command) -> int | None:
+    """Once it is quiescent; later when the last look could not tell."""
+    again_ms = row.next_check_at_ms if row.look_count else None
+    return None if quiet_at_ms is None else max(quiet_at_ms, again_ms or 0)

@@ -1,0 +1,1 @@
+"""The engine: claims commands, sends their writes and reconciles unknown outcomes."""

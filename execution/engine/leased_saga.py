@@ -1,0 +1,283 @@
+"""One ownership of one saga: what every action on it shares.
+
+A `Drive` owns a saga by lease and epoch. Every change is a function over a `Draft`; `commit` applies it, folds in what
+needs only the journal, and writes one unit. When somebody else wrote in between (a late answer, an approval), the
+commit is `Stale`: the saga is loaded again and the change applied to what is true now. When the epoch moved on, this
+owner is out: what it still learns is filed as evidence and nothing else.
+"""
+
+from __future__ import annotations
+
+import asyncio
+from collections.abc import AsyncIterator, Awaitable, Callable, Collection, Mapping
+from contextlib import asynccontextmanager
+from dataclasses import dataclass
+from types import MappingProxyType
+from typing import Any, Final, TypeVar
+
+from execution.catalog import Catalog
+from execution.core.apply import action_of, pace_of, standing, step_of
+from execution.core.command import Command, Context, Saga, params_of
+from execution.core.decide import Standing
+from execution.core.definition import Action, SagaDefinition
+from execution.core.next_action import Horizon, Next, Wait, no_evidence
+from execution.core.outcomes import Answer, Sighting
+from execution.core.progress import advance
+from execution.core.states import Kind
+from execution.core.unit_of_work import Authorization, Draft
+from execution.core.windows import Windows
+from execution.engine.observer import context_of
+from execution.engine.performer import Performer
+from execution.engine.quiescence_timer import Doubts
+from execution.engine.throttle import Pace
+from execution.policy.approvers import Approvers
+from execution.policy.restrictions import Restraints
+from execution.ports import Chance, Clock, Ids, Ports
+from execution.settings import EngineSettings
+from execution.store.errors import Stale, StoreError
+from execution.store.registry import load_saga
+from execution.store.writer import Store
+
+T = TypeVar("T")
+Change = Callable[[Draft], None]
+COMMIT_TRIES: Final = 20
+"""How often one change is applied anew because somebody else wrote first."""
+
+
+class LeaseLost(Exception):
+    """Another owner drives this saga now."""
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class Env:
+    """What every drive of a worker shares."""
+
+    store: Store
+    catalog: Catalog
+    performer: Performer
+    clock: Clock
+    ids: Ids
+    chance: Chance
+    settings: EngineSettings
+    doubts: Doubts
+    pace: Pace
+    owner: str
+    installation: str
+    incarnation: str
+    approvers: Approvers
+    operators: Approvers
+    restraints: Restraints
+    slots: asyncio.Semaphore
+
+    def horizon(
+        self,
+        saga: Saga,
+        definition: SagaDefinition[Ports],
+        evidence: Callable[[str], Mapping[str, str]] = no_evidence,
+        excepted: Collection[str] = (),
+    ) -> Horizon:
+        """Time and observer, as the pure part is told them; `evidence`: what a person would look for, by command id;
+        `excepted`: steps that an operator lets through freeze windows."""
+        now_ms = self.clock.now_ms()
+        return Horizon(
+            now_ms=now_ms,
+            quiet_at_ms=self.doubts.quiet_at_ms(saga, now_ms),
+            new_id=self.ids.new,
+            claims_max=self.settings.claims_max,
+            review_owner=self.settings.review_owner,
+            closed=self._spread(self.pace.closed()),
+            full=self._spread(self.pace.full(saga.root.tenant, urgent=False)),
+            crowded=self._spread(self.pace.full(saga.root.tenant, urgent=True)),
+            windows=self.settings.windows.binding(definition),
+            excepted=excepted,
+            evidence=evidence,
+            expects=lambda command_id: action_of(definition, saga, saga.member(command_id)).expects,
+            shared=lambda command_id: action_of(definition, saga, saga.member(command_id)).shared,
+        )
+
+    def _spread(self, paused: dict[str, int]) -> dict[str, int]:
+        """Not all who wait for a system come back in the same moment."""
+        if not paused:
+            return paused
+        later_ms = int(self.chance.uniform() * self.settings.spread_s * 1000)
+        return {system: until + later_ms for system, until in paused.items()}
+
+
+class Drive:
+    """See the module. `saga` is what was last loaded or committed; `authorized`, by command id, what operators signed
+    for steps that the grant does not permit."""
+
+    def __init__(
+        self,
+        env: Env,
+        saga: Saga,
+        definition: SagaDefinition[Ports],
+        authorized: Mapping[str, Authorization] = MappingProxyType({}),
+    ) -> None:
+        self.env = env
+        self.saga = saga
+        self.definition = definition
+        self.epoch = saga.root.lease_epoch
+        self.params = params_of(saga.root.params)
+        self.authorized = dict(authorized)
+        self._renewing: asyncio.Task[None] | None = None
+
+    @property
+    def plan(self) -> dict[str, Any]:
+        """The frozen parameters that functions of definitions read."""
+        plan: dict[str, Any] = self.params["plan"]
+        return plan
+
+    @property
+    def windows(self) -> Windows:
+        """The freeze windows that the saga heeds."""
+        return self.env.settings.windows.binding(self.definition)
+
+    async def commit(self, change: Change, *, fold: bool = True) -> Next:
+        """Apply the change to what is true now and write it; `LeaseLost` when the saga is no longer ours.
+
+        With `fold`, everything that needs only the journal follows in the same commit, and the saga is released in it
+        when nothing is left to do but wait.
+        """
+        for _ in range(COMMIT_TRIES):
+            draft = Draft(self.saga, actor=self.env.owner, now_ms=self.env.clock.now_ms())
+            change(draft)
+            following = advance(draft, self.definition, self.horizon(draft.saga)) if fold else None
+            set_lease(draft, following, self.env)
+            try:
+                await self.env.store.commit(draft.unit())
+            except Stale:
+                await self._reload()
+                continue
+            self.saga = draft.committed()
+            return following or Wait(until_ms=None)
+        raise LeaseLost(self.saga.root.command_id)
+
+    async def _reload(self) -> None:
+        """What is true now, if it is still ours. Another owner's saga is never kept here: the next commit would fit."""
+        root_id = self.saga.root.command_id
+        saga = await self.env.store.hot(lambda conn: load_saga(conn, root_id))
+        if saga.root.lease_epoch != self.epoch or saga.root.lease_owner != self.env.owner:
+            raise LeaseLost(root_id)
+        self.saga = saga
+
+    async def keeping(self, work: Awaitable[T]) -> T:
+        """Await something slow while the lease is renewed; what happens to the lease never cuts the work short.
+
+        Nothing else of this drive commits meanwhile, so that a renewal has only strangers to race with. One that is cut
+        off may have been written all the same; the next commit is then stale and loads what is true.
+        """
+        timer = asyncio.get_running_loop().call_later(self.env.settings.renew_s, self._start_renewing)
+        try:
+            return await work
+        finally:
+            timer.cancel()
+            renewing, self._renewing = self._renewing, None
+            if renewing is not None:
+                renewing.cancel()
+                await asyncio.wait({renewing})
+
+    def _start_renewing(self) -> None:
+        self._renewing = asyncio.create_task(self._renew(), name="remit-renew")
+
+    async def _renew(self) -> None:
+        """Renew again and again until the work is done or the saga is no longer ours, or needs no owner any more."""
+        try:
+            while self.saga.root.lease_owner == self.env.owner:
+                await self.commit(lambda draft: None, fold=False)
+                await asyncio.sleep(self.env.settings.renew_s)
+        except (LeaseLost, StoreError):
+            return
+
+    @asynccontextmanager
+    async def turn(self, command_id: str, *, urgent: bool = True) -> AsyncIterator[None]:
+        """Hold a turn of the system that the row works on; what finds out or undoes goes before what is new.
+
+        Whoever waits for a turn or has one gives its slot to others: no system that is slow can take them all. Raises
+        Shut when the system takes nothing now.
+        """
+        row, pace = self.saga.member(command_id), self.env.pace
+        system = self._paced_as(row)
+        if system is None:
+            yield
+            return
+        self.env.slots.release()
+        try:
+            if not pace.enter(system):
+                urgent = urgent or row.compensates is not None
+                await self.keeping(pace.wait(system, tenant=row.tenant, urgent=urgent))
+            try:
+                yield
+            finally:
+                pace.leave(system)
+        finally:
+            await self.keeping(self.env.slots.acquire())
+
+    async def observe(self, command_id: str) -> Sighting | None:
+        """Read back; None when the system cannot be asked."""
+        seen = await self.keeping(self.env.performer.observe(self.action(command_id), self.context(command_id)))
+        self.learn(command_id, seen)
+        return seen
+
+    def learn(self, command_id: str, seen: Answer | Sighting | None) -> None:
+        """What an exchange shows about the system's load."""
+        system = self._paced_as(self.saga.member(command_id))
+        assert system is not None, "a gate tells nothing of it"
+        self.env.pace.learn(system, seen)
+
+    def _paced_as(self, row: Command) -> str | None:
+        return pace_of(self.definition, self.saga, row)
+
+    def horizon(self, saga: Saga) -> Horizon:
+        """Time and observer for that state of the saga."""
+        excepted = [command_id for command_id, word in self.authorized.items() if word.in_window]
+        return self.env.horizon(saga, self.definition, self.evidence, excepted)
+
+    def evidence(self, command_id: str) -> Mapping[str, str]:
+        """What a person looks for who is asked whether that step happened."""
+        row = self.saga.member(command_id)
+        if row.kind is not Kind.STEP:
+            return {}
+        return step_of(self.definition, self.saga, row).evidence(self.context(command_id))
+
+    def action(self, command_id: str) -> Action[Ports]:
+        """What is executed for that row."""
+        return action_of(self.definition, self.saga, self.saga.member(command_id))
+
+    def jitter(self) -> float:
+        """A number in [0, 1)."""
+        return self.env.chance.uniform()
+
+    def context(self, command_id: str) -> Context:
+        """What the functions of that row's definition may read."""
+        return context_of(self.saga, self.definition, command_id, installation=self.env.installation, plan=self.plan)
+
+    def standing(self, saga: Saga, command_id: str, *, but: str | None = None) -> Standing:
+        """Where a row stands in that state of the saga."""
+        row, looks = saga.member(command_id), self.env.settings.looks
+        return standing(self.definition, saga, row, looks_policy=looks, but=but)
+
+
+def set_lease(draft: Draft, following: Next | None, env: Env) -> None:
+    """Renew the lease when something is to be done, release it when the saga only waits."""
+    root_id, now = draft.root.command_id, draft.now_ms
+    if not isinstance(following, Wait):
+        until = now + int(env.settings.lease_s * 1000)
+        draft.set(root_id, lease_owner=env.owner, lease_until_ms=until, next_check_at_ms=until)
+        return
+    due = following.until_ms
+    if not draft.root.is_terminal and draft.root.deadline_at_ms is not None and draft.root.deadline_at_ms > now:
+        due = draft.root.deadline_at_ms if due is None else min(due, draft.root.deadline_at_ms)
+    ruled = [review for review in draft.saga.reviews if review.verdict is not None and review.closed_at_ms is None]
+    if ruled:  # while this was written, or its system takes nothing now
+        soon = min(_carried_out_ms(draft.saga, draft.row(review.command_id), now, env) for review in ruled)
+        due = soon if due is None else min(due, soon)
+    draft.set(root_id, lease_owner=None, lease_until_ms=None, next_check_at_ms=due)
+
+
+def _carried_out_ms(saga: Saga, row: Command, now_ms: int, env: Env) -> int:
+    """When a ruling about it can be carried out: it takes a look at its system, once nothing of it can still land."""
+    closed = env.pace.closed()
+    until_ms = max(closed.get(name, 0) for name in (row.target_system, f"{row.target_system}/{row.site}"))
+    left_s = env.doubts.remaining_s(saga.open_attempts(row.command_id)) or 0.0
+    return max(until_ms, now_ms + int(max(env.settings.lock_poll_s, left_s) * 1000))

@@ -1,0 +1,108 @@
+"""What ends its workers again and again is put before a person, whatever was being done with it.
+
+A worker that was lost at its work may have been lost by chance, or by what it read there. Claims of steps are counted
+where they are made (`core.horizon.begin`); here everything else is counted, by whoever takes over: evaluating a gate,
+finding out, verifying, counting once more, carrying out a ruling. The counts stand in the registry, so that a restart
+of the fleet forgets none, and quarantines nobody who was lost along with it a few times.
+"""
+
+from __future__ import annotations
+
+import math
+from collections.abc import Iterable
+from dataclasses import replace
+from typing import Any, Final
+
+from execution.core.apply import landed_receipt
+from execution.core.command import Command, Review, Saga
+from execution.core.events import Fact
+from execution.core.next_action import UNSTARTED, Horizon, open_review, turn_down
+from execution.core.recheck import recounts
+from execution.core.states import Blocker, EffectClass, Kind, ReviewKind, Settlement, State
+from execution.core.transitions import Trigger
+from execution.core.unit_of_work import Draft
+
+CODE: Final = "claimed_too_often"
+
+
+def count_loss(draft: Draft, left: Saga, at: Horizon) -> None:
+    """The owner of `left` was lost; `draft` is the takeover, in which what it left was judged."""
+    counted = _were_counted(left, draft.now_ms)
+    for row in left.members:
+        if row.kind is Kind.GATE and row.state is State.RUNNING:
+            if not counted and _too_often(draft, row, at):
+                draft.move(row.command_id, Trigger.REFUSED, {"code": CODE})
+                draft.move(row.command_id, Trigger.PERSON_NEEDED)
+                open_review(draft, row.command_id, ReviewKind.POISON, _facts(draft, row), at)
+        elif _was_asked_about(left, row):
+            draft.set(row.command_id, claim_count=row.claim_count + 1)
+        elif _was_looked_for(left, row) and _too_often(draft, row, at):
+            _stop_looking(draft, row, at)
+    if counted and _too_often(draft, left.root, at):
+        _stop_watching(draft, counted, at)
+
+
+def refuse_ruling(draft: Draft, review: Review, at: Horizon) -> bool:
+    """Whether carrying it out ended so many owners that it is refused; whoever ruled may rule something else."""
+    row = draft.row(review.command_id)
+    if not _too_often(draft, row, at):
+        return False
+    turn_down(draft, review, CODE, before=row.state)
+    draft.set(row.command_id, claim_count=row.attempt_count)
+    return True
+
+
+def _too_often(draft: Draft, row: Command, at: Horizon) -> bool:
+    """Count one more; what attempts were made of is progress."""
+    lost = draft.row(row.command_id).claim_count + 1
+    draft.set(row.command_id, claim_count=lost)
+    return lost - row.attempt_count > at.claims_max
+
+
+def _facts(draft: Draft, row: Command) -> dict[str, Any]:
+    return {"code": CODE, "claims": draft.row(row.command_id).claim_count}
+
+
+def _was_looked_for(left: Saga, row: Command) -> bool:
+    verified = row.state is State.RUNNING and landed_receipt(left, row) is not None
+    return row.kind is not Kind.GATE and (row.state is State.RECONCILING or verified)
+
+
+def _was_asked_about(left: Saga, row: Command) -> bool:
+    """It was the pivot's turn and nobody's yes is alive: a person was to be asked anew. `core.progress` stops that."""
+    earlier = (other for other in left.members if other.position < row.position)
+    turn = row.effect_class is EffectClass.PIVOT and row.state in UNSTARTED
+    return turn and left.approval_pending_or_given() is None and all(o.state is State.SUCCESS for o in earlier)
+
+
+def _were_counted(left: Saga, now_ms: int) -> tuple[str, ...]:
+    """Whose objects were counted once more, if nothing else was done: after the end, or while the saga waited. By the
+    store's clock: every owner that was lost had waited by its own as well before it looked."""
+    if left.root.is_terminal:
+        return tuple(row.command_id for row in left.members)
+    return tuple(command_id for command_id, time in recounts(left, {}).items() if time <= now_ms)
+
+
+def _stop_looking(draft: Draft, row: Command, at: Horizon) -> None:
+    if row.state is State.RUNNING:
+        draft.move(row.command_id, Trigger.OUTCOME_LOST, {"code": CODE})
+    draft.move(row.command_id, Trigger.PROBING)
+    draft.move(row.command_id, Trigger.PERSON_NEEDED, {"code": CODE})
+    open_review(draft, row.command_id, ReviewKind.OUTCOME_UNKNOWN, _facts(draft, row), at)
+    draft.set(row.command_id, claim_count=row.attempt_count, next_check_at_ms=None)
+
+
+def _stop_watching(draft: Draft, counted: Iterable[str], at: Horizon) -> None:
+    """These objects cannot be counted once more: the watch list is closed, and a person is told."""
+    facts = _facts(draft, draft.root)
+    for command_id in counted:
+        quiet = [a for a in draft.saga.open_attempts(command_id) if (a.quiet_ms or math.inf) <= draft.now_ms]
+        if not quiet:
+            continue
+        for attempt in quiet:
+            draft.put_attempt(replace(attempt, settlement=Settlement.QUIET, settled_at_ms=draft.now_ms, code=CODE))
+        draft.note(command_id, Fact.FINDING_ADDED, {"kind": ReviewKind.LATE_FACT, **facts})
+        open_review(draft, command_id, ReviewKind.LATE_FACT, facts, at)
+        draft.set(command_id, next_check_at_ms=None, look_count=0)
+        draft.block(Blocker.FINDING_OPEN)
+    draft.set(draft.root.command_id, claim_count=0)

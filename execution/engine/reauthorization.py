@@ -1,0 +1,137 @@
+"""Authority anew, where a grant gives none any more: it lapsed, was revoked, or was judged under other rules.
+
+An operator signs for each step that is left, bound to the command, the step, the article's version, everything that was
+frozen at acceptance, the rules in force and a time. The worker judges that signature before the fence; the fence uses
+the word up, for one request and for a proven resend of the same bytes. What the grant still permits needs none of it,
+a freeze stops all of it, and an approval is needed beside it as ever.
+"""
+
+from __future__ import annotations
+
+import hashlib
+import json
+from collections.abc import Collection, Iterable
+from dataclasses import dataclass
+from typing import Any, Final
+
+from execution.core.command import Command, Saga
+from execution.core.definition import SagaDefinition, Step
+from execution.core.next_action import UNSTARTED, forward_rows
+from execution.core.states import CompensationState, EffectClass, Kind, Phase, State
+from execution.core.unit_of_work import Authorization
+from execution.engine.leased_saga import Drive, Env
+from execution.policy import signed_acts as acts
+from execution.policy.fence import scopes_of
+from execution.store.acts import Act, about
+from execution.store.connection import Connection
+from execution.store.errors import FenceRefused, Refusal
+from execution.store.incarnation import judged_ms
+from execution.store.units import FREEZING
+
+IN_WINDOW: Final = "in_window"
+"""The member of a word that holds in a freeze window, too."""
+_STANDS_IN_FOR: Final = frozenset(
+    {Refusal.HELD, Refusal.REVOKED, Refusal.POLICY_CHANGED, Refusal.GRANT_LAPSED, Refusal.FREEZE_WINDOW}
+)
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class Given:
+    """Acts that give one command authority anew, and the time by which they are judged."""
+
+    acts: tuple[Act, ...]
+    now_ms: int
+
+
+def steps_left(saga: Saga, definition: SagaDefinition[Any]) -> tuple[str, ...]:
+    """What may still be sent: the steps ahead, or the undoing of what was done where the saga turns back."""
+    root = saga.root
+    if root.phase is Phase.UNWINDING or (root.phase is Phase.PRE_PIVOT and root.ending is not None):
+        return tuple(_undoing(saga, definition))
+    over = (State.SUCCESS, State.FAILED)
+    return tuple(row.command_type for row in forward_rows(saga) if row.kind is Kind.STEP and row.state not in over)
+
+
+def _undoing(saga: Saga, definition: SagaDefinition[Any]) -> list[str]:
+    done = [
+        row
+        for row in reversed(forward_rows(saga))
+        if row.effect_class is EffectClass.COMPENSABLE
+        and row.compensation_state is not CompensationState.DONE
+        and (row.state is State.SUCCESS or saga.effective_attempts(row.command_id))
+    ]
+    parts = [definition.part(row.command_type) for row in done]
+    return [part.compensation_type for part in parts if isinstance(part, Step) and part.compensation_type]
+
+
+def words(
+    root: Command, steps: Iterable[str], *, policy_hash: str, until_ms: int, reason: str, in_window: bool = False
+) -> tuple[dict[str, Any], ...]:
+    """What an operator signs for each of those steps. in_window: it holds in a freeze window, too."""
+    bound = (_terms(root, step, policy_hash=policy_hash, in_window=in_window) for step in steps)
+    return tuple({"until_ms": until_ms, "reason": reason, **each} for each in bound)
+
+
+def _terms(root: Command, step: str, *, policy_hash: str, in_window: bool) -> dict[str, Any]:
+    """What such a word is bound to, beside its time."""
+    frozen = hashlib.sha256(root.params.encode()).hexdigest()
+    terms = {"step": step, "version": root.object_version, "hash": frozen, "policy_hash": policy_hash}
+    return {**terms, IN_WINDOW: True} if in_window else terms
+
+
+async def authorized(drive: Drive, command_id: str, digest: str, refused: FenceRefused) -> Authorization | None:
+    """An operator's word that lets this request through although its grant does not; None when nobody gave one."""
+    if refused.reason not in _STANDS_IN_FOR or any(scope.startswith(FREEZING) for scope in refused.scopes):
+        return None
+    saga, now_ms = drive.saga, drive.env.clock.now_ms()
+    given = await drive.env.store.hot(lambda conn: words_about(conn, saga.root.command_id, now_ms))
+    in_window = refused.reason is Refusal.FREEZE_WINDOW
+    return word_for(drive.env, saga.root, saga.member(command_id), given, {digest}, in_window=in_window)
+
+
+async def let_through(env: Env, saga: Saga, definition: SagaDefinition[Any]) -> dict[str, Authorization]:
+    """Operators' words for steps that a freeze window holds now, by command id."""
+    windows, now_ms = env.settings.windows.binding(definition), env.clock.now_ms()
+    held = [row for row in saga.members if row.state in UNSTARTED and windows.holding(row).closed(now_ms)]
+    if not held:
+        return {}
+    given = await env.store.hot(lambda conn: words_about(conn, saga.root.command_id, now_ms))
+    words = {
+        row.command_id: word_for(env, saga.root, row, given, digests_of(saga, row), in_window=True) for row in held
+    }
+    return {command_id: word for command_id, word in words.items() if word is not None}
+
+
+def digests_of(saga: Saga, row: Command) -> frozenset[str]:
+    """Of every request that was made for that row."""
+    return frozenset(attempt.request_digest for attempt in saga.attempts_of(row.command_id))
+
+
+def words_about(conn: Connection, root_id: str, now_ms: int) -> Given:
+    """What the journal holds of them, believable or not."""
+    return Given(acts=about(conn, root_id, acts.REAUTHORIZE), now_ms=judged_ms(conn, now_ms))
+
+
+def word_for(
+    env: Env, root: Command, row: Command, given: Given, digests: Collection[str], *, in_window: bool = False
+) -> Authorization | None:
+    """Which of them speaks for that row now, and has let nothing through but requests of these digests. Whoever signed
+    meant nothing that was revoked later, whatever the journal says of its use. in_window: it has to hold in a freeze
+    window."""
+    revoked_ms = env.restraints.revoked_ms(scopes_of(root, None))
+    policy_hash = env.catalog.policy_hash(root)
+    wanted = _terms(root, row.command_type, policy_hash=policy_hash, in_window=in_window).items()
+    for act in sorted(given.acts, key=lambda act: act.used_by is None):
+        if act.at_ms < revoked_ms or act.used_by not in (None, *digests):
+            continue
+        if acts.refused(act, env.operators) is not None:
+            continue
+        said = json.loads(act.what)
+        if said["until_ms"] > given.now_ms and wanted <= said.items():
+            return Authorization(
+                act_id=act.act_id,
+                policy_hash=policy_hash,
+                until_ms=said["until_ms"],
+                in_window=said.get(IN_WINDOW, False),
+            )
+    return None

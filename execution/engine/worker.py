@@ -1,0 +1,227 @@
+"""A worker: the relay, the sweep and the slots in which sagas are driven.
+
+Recovery is level-triggered: the sweep finds whatever is due (expired leases, retries, doubts, approvals, schedules), at
+start and always, in bounded batches, from any worker. Local wake-ups and the bus only make it quicker; correctness
+never depends on them.
+"""
+
+from __future__ import annotations
+
+import asyncio
+import logging
+from collections import Counter
+from collections.abc import Awaitable, Callable
+from typing import Final
+
+from execution.bus.memory import MemoryBus
+from execution.catalog import Catalog
+from execution.core.command import Due
+from execution.engine.leased_saga import Env
+from execution.engine.orchestrator import drive_saga
+from execution.engine.performer import Performer
+from execution.engine.quiescence_timer import Doubts
+from execution.engine.throttle import Closed, Pace
+from execution.policy.approvers import Approvers
+from execution.policy.restrictions import Restraints, Seen
+from execution.ports import Chance, Clock, Ids, Ports
+from execution.settings import EngineSettings
+from execution.store import outbox, pauses
+from execution.store.connection import Connection
+from execution.store.errors import StoreError
+from execution.store.registry import due_roots, frozen
+from execution.store.writer import Store
+
+_LOG: Final = logging.getLogger("remit.worker")
+RELAY_BATCH: Final = 500
+TIMER_MAX_S: Final = 60.0
+"""A local wake-up is set for what is due within this; what is later is found by the sweep."""
+THAW_S: Final = 900.0
+"""How often a worker asks who waits for a freeze window that it does not know: at its start, and once more in case that
+one of the old configuration was quicker."""
+
+
+class Worker:
+    """Runs sagas until it is told to stop."""
+
+    def __init__(
+        self,
+        *,
+        store: Store,
+        catalog: Catalog,
+        ports: Ports,
+        clock: Clock,
+        ids: Ids,
+        chance: Chance,
+        settings: EngineSettings,
+        owner: str,
+        installation: str,
+        incarnation: str,
+        approvers: Approvers,
+        operators: Approvers,
+        bus: MemoryBus | None = None,
+        pace: Pace | None = None,
+    ) -> None:
+        self._settings = settings
+        self._clock = clock
+        self._store = store
+        self._bus = bus or MemoryBus()
+        self._driving: dict[str, asyncio.Task[None]] = {}
+        self._again: set[str] = set()
+        self._announced: dict[Due, float] = {}
+        self._timers: dict[str, asyncio.TimerHandle] = {}
+        self.env = Env(
+            store=store,
+            catalog=catalog,
+            performer=Performer(ports=ports, observe_deadline_s=settings.observe_deadline_s),
+            clock=clock,
+            ids=ids,
+            chance=chance,
+            settings=settings,
+            doubts=Doubts(clock),
+            pace=pace or Pace(clock),
+            owner=owner,
+            installation=installation,
+            incarnation=incarnation,
+            approvers=approvers,
+            operators=operators,
+            restraints=Restraints(operators),
+            slots=asyncio.Semaphore(settings.slots),
+        )
+
+    def wake(self, due: Due) -> None:
+        """Look at that saga soon."""
+        self._bus.publish(due)
+
+    async def run(self, stop: asyncio.Event, *, grace_s: float = 10.0) -> None:
+        """Work until `stop`; then finish what is being driven, at most `grace_s` longer."""
+        loops = [
+            asyncio.create_task(self._consume(), name="remit-consume"),
+            asyncio.create_task(self._every(self._settings.relay_s, self.relay), name="remit-relay"),
+            asyncio.create_task(self._every(self._settings.sweep_s, self.sweep), name="remit-sweep"),
+            asyncio.create_task(self._every(THAW_S, self.thaw), name="remit-thaw"),
+        ]
+        stopping = asyncio.create_task(stop.wait(), name="remit-stop")
+        try:
+            await asyncio.wait([*loops, stopping], return_when=asyncio.FIRST_COMPLETED)
+        finally:
+            await self._wind_down([*loops, stopping], grace_s)
+        for task in loops:
+            if not task.cancelled() and task.exception() is not None:
+                raise task.exception() or RuntimeError("a worker loop ended")
+
+    async def _wind_down(self, loops: list[asyncio.Task[None] | asyncio.Task[bool]], grace_s: float) -> None:
+        for task in loops:
+            task.cancel()
+        for timer in self._timers.values():
+            timer.cancel()
+        await asyncio.gather(*loops, return_exceptions=True)
+        driving = list(self._driving.values())
+        if driving:
+            await asyncio.wait(driving, timeout=grace_s)
+        for drive in driving:
+            drive.cancel()
+        await asyncio.gather(*driving, return_exceptions=True)
+
+    async def _every(self, seconds: float, work: Callable[[], Awaitable[None]]) -> None:
+        while True:
+            try:
+                await work()
+            except StoreError as error:
+                _LOG.warning("store_unavailable", extra={"code": error.code})
+            await asyncio.sleep(seconds)
+
+    async def _consume(self) -> None:
+        while True:
+            due = await self._bus.next()
+            self._announced.pop(due, None)
+            if due.root_id in self._driving:
+                self._again.add(due.root_id)
+                continue
+            await self.env.slots.acquire()
+            task = asyncio.create_task(self._drive(due), name=f"remit-{due.root_id}")
+            task.add_done_callback(_tell)
+            self._driving[due.root_id] = task
+
+    async def _drive(self, due: Due) -> None:
+        root_id, next_ms = due.root_id, None
+        try:
+            next_ms = await drive_saga(self.env, root_id)
+        except StoreError as error:
+            _LOG.warning("drive_interrupted", extra={"root_id": root_id, "code": error.code})
+        finally:
+            self.env.slots.release()
+            del self._driving[root_id]
+        if root_id in self._again:
+            self._again.discard(root_id)
+            self.wake(due)
+        self._set_timer(due, next_ms)
+
+    def _set_timer(self, due: Due, due_ms: int | None) -> None:
+        timer = self._timers.pop(due.root_id, None)
+        if timer is not None:
+            timer.cancel()
+        if due_ms is None:
+            return
+        delay_s = max(0.0, (due_ms - self._clock.now_ms()) / 1000.0)
+        if delay_s <= TIMER_MAX_S:
+            loop = asyncio.get_running_loop()
+            self._timers[due.root_id] = loop.call_later(delay_s + 0.001, self._timer_due, due)
+
+    def _timer_due(self, due: Due) -> None:
+        self._timers.pop(due.root_id, None)
+        self.wake(due)
+
+    async def relay(self) -> None:
+        """Say on the bus what the outbox holds unsent. Whoever drives a saga finds out at its next commit."""
+        messages = await self._store.hot(lambda conn: outbox.unsent(conn, RELAY_BATCH))
+        if not messages:
+            return
+        for message in messages:
+            if message.due.root_id not in self._driving:
+                self._bus.publish(message.due)
+        numbers = [message.outbox_id for message in messages]
+        await self._store.transact(lambda conn: outbox.mark_sent(conn, numbers, self._clock.now_ms()))
+
+    async def thaw(self) -> None:
+        """Wake what waits for the end of a freeze window that is configured otherwise by now."""
+        now, windows = self._clock.now_ms(), self._settings.windows
+        for row in await self._store.read(lambda conn: frozen(conn, now)):
+            closed = windows.holding(row).closed(now)
+            if closed is None or closed.until_ms != row.next_check_at_ms:
+                self.wake(Due(row.root_id, row.tenant))
+
+    async def sweep(self) -> None:
+        """Find whatever is due, all of it after a start, and learn which systems take no requests now and what is held.
+
+        What was announced and waits for a slot is not announced again before the bus may be taken to have lost it, and
+        while many of a tenant wait nothing more of it is looked for: a backlog is worked off at the pace of the slots.
+        """
+        lost_at = self._clock.awake_s() - self._settings.lease_s
+        self._announced = {due: at for due, at in self._announced.items() if at > lost_at}
+        batch, waiting = self._settings.sweep_batch, Counter(due.tenant for due in self._announced)
+        busy = [tenant for tenant, count in waiting.items() if count > batch // 2]
+        now, known = self._clock.now_ms(), self.env.catalog.known
+        news = self.env.pace.news()
+        if news:
+            await self._store.transact(lambda conn: pauses.note(conn, news))
+
+        restraints = self.env.restraints
+
+        def look(conn: Connection) -> tuple[tuple[Due, ...], dict[str, Closed], Seen]:
+            return due_roots(conn, now, batch, known, but=busy), pauses.in_force(conn, now), restraints.look(conn)
+
+        found, closed, seen = await self._store.hot(look)
+        self.env.pace.share(closed)
+        await restraints.learn(seen, self._store, now)
+        for due in found:
+            if due.root_id not in self._driving and due not in self._announced:
+                self._announced[due] = self._clock.awake_s()
+                self._bus.publish(due)
+
+
+def _tell(ended: asyncio.Task[None]) -> None:
+    """A drive that a fault of ours ended is told at once; its saga is taken up again when the lease is over."""
+    error = None if ended.cancelled() else ended.exception()
+    if error is not None:
+        told = {"message": f"{ended.get_name()} broke off", "exception": error, "task": ended}
+        ended.get_loop().call_exception_handler(told)

@@ -1,0 +1,272 @@
+"""Whose yes counts, judged where the effect is permitted.
+
+An approval in the journal is a row, and whoever can write the database can write a row. So the worker checks it again
+just before the pivot's fence, with what only its own configuration says: that whoever said yes is an operator who may
+approve; that this operator's key signed this very request, its hash, its bytes and its end; that the hash is of what
+was shown; that it is nobody who proposed it; and that so many different people said yes as it takes, which stands in
+the text that each of them signed; and that nobody took it back since, by the journal. What fails is no approval: it is
+voided, and people are asked anew.
+"""
+
+from __future__ import annotations
+
+import hashlib
+import json
+import logging
+from collections.abc import Collection, Iterable, Mapping
+from dataclasses import dataclass, replace
+from typing import Any, Final, TypeAlias
+
+from capabilities import base64url
+from capabilities.errors import ApprovalSignatureError
+from capabilities.issuer import RiskClass
+from capabilities.keys import OperatorPublicKey, verify_approval
+from execution.core.apply import gate_of, step_of
+from execution.core.command import Approval, Command, Saga, Yes, params_of
+from execution.core.definition import ApprovalGate, SagaDefinition
+from execution.core.events import Fact, canonical
+from execution.core.states import ApprovalState, EffectClass
+from execution.core.unit_of_work import Fence
+from execution.policy.risk import Least
+from execution.store.connection import Connection
+from execution.store.errors import FenceRefused, Refusal
+from execution.store.journal import of_types, verify_chain
+
+_LOG: Final = logging.getLogger("remit.approvers")
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class Approver:
+    """An operator whom a worker believes. aliases: agents they also act as. may: verbs that they may do."""
+
+    key: OperatorPublicKey
+    aliases: tuple[str, ...] = ()
+    may: frozenset[str] = frozenset()
+
+
+Approvers: TypeAlias = Mapping[str, Approver]
+"""By `operator:NAME`."""
+
+
+def approval_statement(approval: Approval, approver: str) -> bytes:
+    """What an operator's key signs: who approves which hash of which command, once, until when."""
+    body = {
+        "approval_id": approval.approval_id,
+        "command_id": approval.root_id,
+        "content_hash": approval.content_hash,
+        "request_digest": approval.request_digest,
+        "expires_at_ms": approval.expires_at_ms,
+        "approver": approver,
+    }
+    return canonical(body).encode()
+
+
+_SAID: Final = (Fact.APPROVED, Fact.APPROVAL_SIGNED, Fact.APPROVAL_WITHDRAWN, Fact.APPROVAL_VOIDED, Fact.REJECTED)
+TOO_FEW: Final = "too_few"
+"""Why an approval does not count yet: others have to say yes too."""
+
+
+def needed(saga: Saga) -> int:
+    """How many different people have to say yes: as it was accepted, or more where a worker has asked for more."""
+    required: int = params_of(saga.root.params or "{}").get("approvals_required", 1)
+    asked = saga.approval_pending_or_given()
+    return max(1, required, 1 if asked is None else _asked_of(asked))
+
+
+def _asked_of(approval: Approval) -> int:
+    """How many people the text says that each of them signs. One that was changed says nothing: no yes to it counts."""
+    try:
+        people = json.loads(approval.subject)["approvals"]
+    except (ValueError, KeyError, TypeError):
+        return 1
+    return people if isinstance(people, int) else 1
+
+
+def said_yes(approval: Approval) -> tuple[str, ...]:
+    """Who has said yes to it so far, where that may still count or has counted."""
+    counting = (ApprovalState.PENDING, ApprovalState.APPROVED, ApprovalState.CONSUMED)
+    return tuple(name for name, _ in approval.given) if approval.state in counting else ()
+
+
+def awaited(saga: Saga) -> str:
+    """Whose yes it waits for, in words."""
+    people = needed(saga)
+    if people == 1:
+        return "a person's approval"
+    given = len(said_yes(saga.approvals[-1])) if saga.approvals else 0
+    return f"the approval of {people} people" + (f", {given} of whom gave it" if given else "")
+
+
+def invalid(approval: Approval, saga: Saga, approvers: Approvers) -> str | None:
+    """Why what was said does not count: proposer_cannot_approve, unknown_approver, bad_signature, not_what_was_shown,
+    same_person or too_few; None when it does."""
+    refused = (_refused(approval, yes, saga, approvers) for yes in approval.given)
+    why = next((why for why in refused if why is not None), None)
+    if why is not None:
+        return why
+    if not _as_shown(approval):
+        return "not_what_was_shown"
+    said = [name for name, _ in approval.given]
+    if len(different(said, approvers)) < len(said):
+        return "same_person"
+    enough = len(said) >= max(needed(saga), _asked_of(approval))
+    return None if enough else TOO_FEW
+
+
+def joined(approval: Approval, yes: Yes, saga: Saga, approvers: Approvers) -> Approval | str:
+    """The request with one more yes beside those that still count, APPROVED once they are enough; else why it is none
+    (`invalid`)."""
+    counting = [known for known in approval.given if _refused(approval, known, saga, approvers) is None]
+    said = approval.giving((*counting, yes))
+    why = invalid(said, saga, approvers)
+    if why not in (None, TOO_FEW):
+        return why
+    return said if why else replace(said, state=ApprovalState.APPROVED)
+
+
+def different(names: Iterable[str], approvers: Approvers) -> tuple[str, ...]:
+    """Those of them who are approvers and different people. Who share a key, or any name that they go by, are one."""
+    found: dict[str, tuple[set[str], str]] = {}
+    for name in names:
+        known = approvers.get(name)
+        if known is None:
+            continue
+        goes_by, key = {_bare(each) for each in (name, *known.aliases)}, known.key.encode()
+        if not any(goes_by & others or key == theirs for others, theirs in found.values()):
+            found[name] = goes_by, key
+    return tuple(found)
+
+
+def _refused(approval: Approval, yes: Yes, saga: Saga, approvers: Approvers) -> str | None:
+    """Why that person's yes is none."""
+    name, signature = yes
+    approver = approvers.get(name)
+    if proposed(saga, _names_of(name, approvers)):
+        return "proposer_cannot_approve"
+    if approver is None:
+        return "unknown_approver"
+    try:
+        verify_approval(approver.key, approval_statement(approval, name), base64url.decode(signature) or b"")
+    except ApprovalSignatureError:
+        return "bad_signature"
+    return None
+
+
+def check_approval(
+    saga: Saga, definition: SagaDefinition[Any], row: Command, fence: Fence, approvers: Approvers, least: Least
+) -> None:
+    """What the store cannot judge: whether the yes that it finds is one, and where it looks for none, whether an
+    approver has seen what is sent. least: what this process's configuration asks for, whatever the database says was
+    asked. Raises FenceRefused; the store judges the rest."""
+    approval = next((a for a in saga.approvals if a.approval_id == fence.approval_id), None)
+    gate = gate_of(definition, row.command_type)
+    if approval is not None and gate is not None:
+        why, lax = _misled(approval, saga, gate, approvers), _too_lax(approval, saga, approvers, least)
+        if why is None and lax is not None and fence.authorization is None and _of_other_rules(saga, fence):
+            raise FenceRefused(Refusal.POLICY_CHANGED)  # people are asked anew once it is authorized anew
+        why = why or lax
+        if why is not None:
+            _LOG.warning("the approval %s of %s does not count: %s", approval.approval_id, approval.root_id, why)
+            raise FenceRefused(Refusal.APPROVAL_INVALID, (why,))
+    elif fence.approval_id is None and not _was_seen(saga, definition, row, fence.request_digest, approvers):
+        _LOG.warning("no approver has seen what %s of %s would send", row.command_type, row.root_id)
+        raise FenceRefused(Refusal.OUT_OF_SCOPE, ("not_approved",))
+
+
+def taken_back(conn: Connection, approval: Approval) -> bool:
+    """Whether the journal, whole as it is, says last of it anything but that yes: a signature is as good afterwards as
+    it was before it was taken back."""
+    said = [event for event in of_types(conn, approval.command_id, _SAID) if approval.approval_id in event.body]
+    return not said or said[-1].type != Fact.APPROVED or bool(verify_chain(conn, approval.command_id))
+
+
+def _too_lax(approval: Approval, saga: Saga, approvers: Approvers, least: Least) -> str | None:
+    """Why those who said yes are not the people whom a high risk asks for: too few, or among those who proposed it."""
+    if least.risk is not RiskClass.HIGH:
+        return None
+    if len(approval.given) < least.approvals:
+        return TOO_FEW
+    names = [each for name, _ in approval.given for each in _names_of(name, approvers)]
+    return "proposer_cannot_approve" if _is_among(names, _chain(saga)) else None
+
+
+def _of_other_rules(saga: Saga, fence: Fence) -> bool:
+    accepted: str = params_of(saga.root.params)["policy_hash"]
+    return accepted != fence.policy_hash
+
+
+def _was_seen(
+    saga: Saga, definition: SagaDefinition[Any], row: Command, request_digest: str, approvers: Approvers
+) -> bool:
+    """Whether an approver signed, whatever became of their yes since: for this very request where it is guarded (what
+    mends repeats it), for what it tells where nobody can take it back. Nothing else needs to be seen."""
+    gate = next((part for part in definition.parts if isinstance(part, ApprovalGate)), None)
+    step = step_of(definition, saga, row)
+    guarded = gate is not None and step.name == gate.guards
+    if gate is None or row.compensates is not None or not (guarded or step.effect is EffectClass.IRREVERSIBLE):
+        return True
+    meant = [given for given in saga.approvals if not guarded or given.request_digest == request_digest]
+    return any(_misled(given, saga, gate, approvers) is None for given in meant)
+
+
+def _misled(approval: Approval, saga: Saga, gate: ApprovalGate[Any], approvers: Approvers) -> str | None:
+    """`invalid`, and not_what_was_shown where the frozen plan says something else."""
+    return invalid(approval, saga, approvers) or (None if _as_planned(approval, saga, gate) else "not_what_was_shown")
+
+
+def _as_shown(approval: Approval) -> bool:
+    """Whether the hash, which is signed, is of the text that was shown, and that text about this request."""
+    if hashlib.sha256(approval.subject.encode()).hexdigest() != approval.content_hash:
+        return False
+    shown = json.loads(approval.subject)
+    return (shown["command_id"], shown["request_digest"]) == (approval.root_id, approval.request_digest)
+
+
+def _as_planned(approval: Approval, saga: Saga, gate: ApprovalGate[Any]) -> bool:
+    """Whether what was shown is what the frozen plan says. A request is signed for by its digest, in which nobody reads
+    what it would do. What a plan says nothing of need not be shown."""
+    plan = params_of(saga.root.params)["plan"]
+    shown, planned = json.loads(approval.subject), json.loads(canonical(gate.planned(plan)))
+    return all((_at(shown, place) or None) == (value or None) for place, value in planned.items())
+
+
+def _at(shown: Any, place: str) -> Any:
+    for name in place.split("."):
+        shown = shown.get(name) if isinstance(shown, dict) else None
+    return shown
+
+
+def proposed(saga: Saga, names: Iterable[str]) -> bool:
+    """Whether somebody of those names proposed it, acted for whoever did, or had it proposed in their name; never where
+    there is nobody else who could approve (`four_eyes`)."""
+    return _is_among(names, proposers(saga))
+
+
+def proposers(saga: Saga) -> tuple[str, ...]:
+    """Who may not approve it."""
+    return _chain(saga) if params_of(saga.root.params)["four_eyes"] else ()
+
+
+def _chain(saga: Saga) -> tuple[str, ...]:
+    return saga.root.principal, *params_of(saga.root.params)["chain"]
+
+
+def others(chain: Collection[str], approvers: Approvers) -> tuple[str, ...]:
+    """Those who may approve what comes of that chain, every person once."""
+    free = (name for name in approvers if not _is_among(_names_of(name, approvers), chain))
+    return different(free, approvers)
+
+
+def _names_of(name: str, approvers: Approvers) -> tuple[str, ...]:
+    """Every name that whoever goes by this one goes by."""
+    known = approvers.get(name)
+    return (name, *(known.aliases if known is not None else ()))
+
+
+def _is_among(names: Iterable[str], chain: Iterable[str]) -> bool:
+    return not {_bare(name) for name in names}.isdisjoint(map(_bare, chain))
+
+
+def _bare(name: str) -> str:
+    """A name without what it acts as: agent:anna, operator:Anna and anna are one person."""
+    return name.rpartition(":")[2].casefold()

@@ -1,0 +1,138 @@
+"""Freezes, holds and revocations: a worker goes on holding what no operator signed the end of.
+
+What is in force is a row, and whoever can write the database can delete one. So a worker remembers the acts behind such
+rows, holds each fence against its memory too, and puts back what is gone before an operator has signed for its end.
+Where Remit stops everything by itself, nobody signs for that, and somebody for its end all the same.
+"""
+
+from __future__ import annotations
+
+import logging
+from collections.abc import Collection, Iterable, Mapping
+from dataclasses import dataclass
+from typing import Final
+
+from execution.core.events import canonical
+from execution.policy import signed_acts
+from execution.policy.approvers import Approvers
+from execution.policy.fence import hold_scope
+from execution.store import authority, registry
+from execution.store.acts import Act, newest_ms, of_verbs, record
+from execution.store.connection import Connection
+from execution.store.units import FREEZING
+from execution.store.writer import Store
+
+_LOG: Final = logging.getLogger("remit.restraints")
+OF_ONE_COMMAND: Final = frozenset({"hold", "resume"})
+"""Verbs whose subject is the root of a command; that of the others is the restriction."""
+IMPOSING: Final = frozenset({"freeze on", "hold", "revoke", "token revoke"})
+ENDING: Final = frozenset({"freeze off", "resume", "reinstate"})
+ITSELF: Final = "remit"
+"""Who stops everything without anybody's word."""
+PUT_BACK: Final = "put back: it was gone, and no operator signed for its end"
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class Seen:
+    """What the journal says. signed: None when nothing has changed that could matter."""
+
+    revision: int
+    in_force: frozenset[str]
+    signed: tuple[Act, ...] | None
+
+
+def stop_everything(conn: Connection, act_id: str, *, reason: str, now_ms: int) -> None:
+    """Freeze all, until an operator has signed for the end of that."""
+    scope = authority.FROZEN_ALL
+    authority.restrict(conn, scope, reason=reason, by=ITSELF, now_ms=now_ms)
+    at_ms = max(now_ms, newest_ms(conn, (scope,), IMPOSING | ENDING) + 1)
+    what = canonical({"reason": reason})
+    record(conn, Act(act_id=act_id, verb="freeze on", subject=scope, by=ITSELF, at_ms=at_ms, what=what))
+
+
+def by_itself(act: Act) -> bool:
+    """Whether it needs nobody's signature."""
+    return act.by == ITSELF and act.verb in IMPOSING
+
+
+def restriction_of(act: Act) -> str:
+    """What such an act puts in force or ends."""
+    return hold_scope(act.subject) if act.verb in OF_ONE_COMMAND else act.subject
+
+
+def standing(signed: Iterable[Act], operators: Approvers, known: Mapping[str, Act]) -> dict[str, Act]:
+    """The acts, by restriction, that still stand. known: what stood before, whatever became of its record.
+
+    The end of something known counts when an operator who may end it signed for it. Of what is not known any end
+    counts: whoever ended it may have left since, and taken their key along.
+    """
+    every = tuple(signed)
+    begun = dict(known)
+    for act in every:
+        scope = restriction_of(act)
+        newer = scope not in begun or begun[scope].at_ms < act.at_ms
+        if act.verb in IMPOSING and newer and (by_itself(act) or signed_acts.refused(act, operators) is None):
+            begun[scope] = act
+    for act in every:
+        scope = restriction_of(act)
+        on = begun.get(scope)
+        if on is None or act.verb not in ENDING or act.at_ms < on.at_ms:
+            continue
+        if scope not in known or signed_acts.refused(act, operators) is None:
+            del begun[scope]
+    return begun
+
+
+def orders(conn: Connection) -> tuple[Act, ...]:
+    """Every act that put something in force or ended it. Whoever held what is no command held nothing: such a word was
+    refused, and may have been kept."""
+    every = of_verbs(conn, IMPOSING | ENDING)
+    return tuple(a for a in every if a.verb not in OF_ONE_COMMAND or registry.find(conn, a.subject) is not None)
+
+
+def ended_by_nobody(conn: Connection, operators: Approvers) -> tuple[str, ...]:
+    """Restrictions that operators put in force, that are gone, and whose end none of these operators signed."""
+    signed = orders(conn)
+    begun = standing((act for act in signed if act.verb in IMPOSING), operators, {})
+    in_force = {restriction.scope for restriction in authority.restrictions(conn)}
+    return tuple(sorted(standing(signed, operators, begun).keys() - in_force))
+
+
+class Restraints:
+    """See the module. One for each worker."""
+
+    def __init__(self, operators: Approvers) -> None:
+        self._operators = operators
+        self._standing: dict[str, Act] = {}
+        self._revision = -1
+
+    def among(self, scopes: Collection[str]) -> frozenset[str]:
+        """Which of these are in force as far as is remembered."""
+        return frozenset(self._standing.keys() & scopes)
+
+    def revoked_ms(self, scopes: Collection[str]) -> int:
+        """When authority was taken last by one of these that is remembered, 0 when none is."""
+        return max((self._standing[s].at_ms for s in self.among(scopes) if not s.startswith(FREEZING)), default=0)
+
+    def look(self, conn: Connection) -> Seen:
+        """Read what is in force, and the acts when that changed in whatever way."""
+        revision, there = authority.revision(conn), frozenset(r.scope for r in authority.restrictions(conn))
+        same = revision == self._revision and self._standing.keys() <= there
+        return Seen(revision=revision, in_force=there, signed=None if same else orders(conn))
+
+    async def learn(self, seen: Seen, store: Store, now_ms: int) -> None:
+        """Remember it, have looked again at what is held, and put back what is gone without a word."""
+        if seen.signed is None:
+            return
+        self._standing = standing(seen.signed, self._operators, self._standing)
+        self._revision = seen.revision
+        gone = [act for scope, act in self._standing.items() if scope not in seen.in_force]
+        if gone:
+            _LOG.error("restriction_gone", extra={"scopes": ", ".join(map(restriction_of, gone))})
+            await store.transact(lambda conn: _put_back(conn, gone, now_ms))
+        await store.transact(lambda conn: authority.look_again(conn, now_ms))
+
+
+def _put_back(conn: Connection, gone: Iterable[Act], now_ms: int) -> None:
+    for act in gone:
+        authority.restrict(conn, restriction_of(act), reason=PUT_BACK, by=act.by, now_ms=now_ms)

@@ -1,0 +1,85 @@
+"""What an operator does is signed with the operator's key: who does what, to what, when.
+
+A name at a command line says nothing about who typed it, and a row in the database nothing about who wrote it. So each
+act is signed where it is typed, kept with its signature, and judged again by the worker that carries a ruling out.
+"""
+
+from __future__ import annotations
+
+import hashlib
+from dataclasses import replace
+from typing import Any, Final
+
+from capabilities import base64url
+from capabilities.keys import OperatorKey, is_act_of, sign_act
+from execution.core.command import Review
+from execution.core.duplicates import named_extra
+from execution.core.events import canonical
+from execution.core.states import Verdict
+from execution.policy.approvers import Approvers
+from execution.store.acts import Act
+
+RULE: Final = "review rule"
+"""The verb of a ruling."""
+TAKING: Final = ("review assign", "review take")
+"""The verbs by which a question becomes somebody's."""
+REAUTHORIZE: Final = "reauthorize"
+"""The verb of authority that is given anew (`execution.engine.reauthorization`). Its subject is the command."""
+
+
+def statement(act: Act) -> bytes:
+    """The bytes that are signed. Workers of later releases compose them anew: what they hold already stays so."""
+    body = {
+        "act_id": act.act_id,
+        "verb": act.verb,
+        "subject": act.subject,
+        "by": act.by,
+        "at_ms": act.at_ms,
+        "what": act.what,
+    }
+    return canonical(body).encode()
+
+
+def signed(act: Act, key: OperatorKey) -> Act:
+    """The same with its signature."""
+    return replace(act, signature=base64url.encode(sign_act(key, statement(act))))
+
+
+def invalid(act: Act, believed: Approvers) -> str | None:
+    """Why nobody has to believe that this operator did that: unknown_operator or bad_signature; None when they did."""
+    known = believed.get(act.by)
+    if known is None:
+        return "unknown_operator"
+    signature = base64url.decode(act.signature) or b""
+    return None if is_act_of(known.key, statement(act), signature) else "bad_signature"
+
+
+def refused(act: Act, operators: Approvers) -> str | None:
+    """Why a worker does not do what that says: `invalid`, or role_missing; None when it does."""
+    return invalid(act, operators) or (None if act.verb in operators[act.by].may else "role_missing")
+
+
+def ruling(review_id: str, *, by: str, at_ms: int, signature: str = "", **what: Any) -> Act:
+    """A person's answer to one question. `at_ms`: when they had looked; it is part of what they sign, because what
+    nobody can read back is judged by it. what: of `answer`."""
+    said = canonical(what)
+    return Act(act_id=review_id, verb=RULE, subject=review_id, by=by, at_ms=at_ms, what=said, signature=signature)
+
+
+def answer(review: Review, *, verdict: str, reason: str) -> dict[str, Any]:
+    """What is said to that question, with the digest of what was asked: it answers no other. Who has something removed
+    says which objects, each by its id and version."""
+    asked = canonical({"command_id": review.command_id, "kind": review.kind, "facts": review.facts})
+    removes = {"removes": named_extra(review)} if verdict == Verdict.COMPENSATE else {}
+    return {"verdict": verdict, "reason": reason, "question": hashlib.sha256(asked.encode()).hexdigest(), **removes}
+
+
+def ruling_of(review: Review) -> Act:
+    """The one that stands on that question."""
+    return ruling(
+        review.review_id,
+        by=review.closed_by or "",
+        at_ms=review.answered_at_ms or 0,
+        signature=review.signature or "",
+        **answer(review, verdict=review.verdict or "", reason=review.reason or ""),
+    )

@@ -1,0 +1,1 @@
+"""The saga that provisions a customer's service."""

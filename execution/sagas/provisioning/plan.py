@@ -1,0 +1,106 @@
+"""From a proposal to open a service to its frozen parameters. Pure: configuration comes in as a value.
+
+What the company knows of the application is no part of it: that is read by the worker, and may change until the end.
+"""
+
+from __future__ import annotations
+
+import hashlib
+from collections.abc import Mapping
+from dataclasses import dataclass, field
+from typing import Any, Final
+
+from capabilities.identifiers import is_segment
+from execution.catalog import Plan, Previous
+from execution.core.events import canonical
+from execution.core.identity import resource_name
+from execution.policy.risk import NOTHING, Least
+from execution.proposal import IntakeRefused, Proposal
+from execution.sagas.frozen_params import digest_of, frozen_fields, frozen_json
+
+SERVICE: Final = "service"
+"""The kind of object that these sagas are about."""
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class ServiceRules:
+    """One service. subject, text: of the message to its customer; empty: nobody is told. database: as the configuration
+    names it. least: what is asked of opening it."""
+
+    subject: str = ""
+    text: str = ""
+    database: str = ""
+    least: Least = NOTHING
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class ProvisionSettings:
+    """What opening services needs of the configuration. mail_domain: right side of Message-IDs. The times are those of
+    the saga."""
+
+    services: Mapping[str, ServiceRules] = field(default_factory=dict)
+    mail_domain: str = "remit.invalid"
+    approval_ttl_s: float = 72 * 3_600.0
+    deadline_s: float = 7 * 86_400.0
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class Provision:
+    """The frozen parameters: which application in which version, for which service, and what its customer is told."""
+
+    service: str
+    application_id: str
+    version: int
+    subject: str
+    text: str
+    mail_domain: str
+
+    @property
+    def proposal_hash(self) -> str:
+        """SHA-256 of everything above."""
+        return digest_of(self)
+
+    @classmethod
+    def of(cls, params: Mapping[str, Any]) -> Provision:
+        """The typed view of stored parameters."""
+        return cls(**frozen_fields(cls, params))
+
+
+def resource(params: Mapping[str, Any]) -> str:
+    """The application's service, spelt as tokens spell it."""
+    return resource_name(SERVICE, params["service"], params["application_id"])
+
+
+def plan(settings: ProvisionSettings, proposal: Proposal, content_sha256: str, previous: Previous) -> Plan:
+    """The plan of opening one service. Raises IntakeRefused."""
+    if not is_segment(proposal.site) or not is_segment(proposal.object_id):
+        raise IntakeRefused("invalid_name", field="application_id" if is_segment(proposal.site) else "service")
+    rules = settings.services.get(proposal.site)
+    if rules is None:
+        raise IntakeRefused("unknown_service", field="service")
+    again = proposal.version == previous.version and proposal.repeat_of is not None
+    if proposal.version <= previous.version and not again:
+        raise IntakeRefused("already_opened", field="version", actual=previous.version)
+    frozen = Provision(
+        service=proposal.site,
+        application_id=proposal.object_id,
+        version=proposal.version,
+        subject=rules.subject,
+        text=rules.text,
+        mail_domain=settings.mail_domain,
+    )
+    params = frozen_json(frozen)
+    return Plan(params=params, resources=(resource(params),))
+
+
+def policy(settings: ProvisionSettings, params: Mapping[str, Any]) -> str:
+    """The hash of what the configuration says about such a plan, but for what was frozen with it."""
+    rules = settings.services.get(params["service"])
+    judged = None if rules is None else [rules.database, rules.least.risk.value, rules.least.approvals]
+    return hashlib.sha256(canonical(judged).encode()).hexdigest()
+
+
+def least(settings: ProvisionSettings, params: Mapping[str, Any]) -> Least:
+    """What the configuration asks of such a plan at least."""
+    rules = settings.services.get(params["service"])
+    return NOTHING if rules is None else rules.least

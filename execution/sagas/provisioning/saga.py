@@ -1,0 +1,303 @@
+"""Opening a customer's service: SERVICE_PROVISION, version 1.
+
+Whoever proposes names an application and its version, and nothing else: who the customer is, what they get and where
+they are written to is read from the company's own table. Only what was approved, signed, made ready and paid for in
+that one version is written down, as a record that can be cancelled. A person approves what that record says; the pivot
+lets the customer in by it, unless the application says something else by then; and by it they are told, last.
+
+It is the shortest saga: begin here to write one of your own.
+"""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Mapping
+from dataclasses import replace
+from functools import partial
+from typing import Any, Final
+
+from execution.catalog import Intent
+from execution.core.command import Context
+from execution.core.definition import (
+    Action,
+    ApprovalGate,
+    LookupContract,
+    OnRefused,
+    SagaDefinition,
+    Step,
+)
+from execution.core.outcomes import CannotTell, FailureClass, Foreign, Sighting, Unprepared, needed
+from execution.core.request import Prepared
+from execution.core.retry import RetryPolicy
+from execution.core.states import EffectClass, Repeat
+from execution.ports import Application, Message, Ports, Service, Services
+from execution.sagas.follow_ups import FINISH_BY_HAND, TAKE_AWAY_BY_HAND
+from execution.sagas.notifications import MAIL, message_id, once
+from execution.sagas.provisioning.plan import SERVICE, Provision, ProvisionSettings, least, plan, policy, resource
+
+PROVISION: Final = "propose_provisioning"
+SYSTEM: Final = "services"
+APPROVAL: Final = "PROVISIONING_APPROVAL"
+RECORD: Final = "CREATE_SERVICE_RECORD"
+CANCEL: Final = "CANCEL_SERVICE_RECORD"
+ENTITLE: Final = "ENTITLE_CUSTOMER"
+WELCOME: Final = "WELCOME_CUSTOMER"
+
+_PLACE: Final = re.compile(r"\{([a-z]+)\}")
+
+BY_ROW: Final = LookupContract(
+    strength="strong",
+    covers="every row with our key, and any other entitlement of the application",
+    authority="the query names the table: without the right to read it fails instead of finding nothing",
+    cache_bypass="a read of its own on the database that is written to",
+)
+
+
+def services_of(ports: Ports, context: Context) -> Services:
+    """The service's own tables. Raises Unprepared."""
+    return needed(ports.services.get(Provision.of(context.params).service), "service_not_configured")
+
+
+async def application_of(ports: Ports, context: Context) -> Application:
+    """The application as it stands now. Raises Unprepared when it cannot be read or is none."""
+    wanted = Provision.of(context.params)
+    found = await services_of(ports, context).application(wanted.application_id)
+    if isinstance(found, CannotTell):
+        lasting = FailureClass.BUSINESS if found.hopeless else FailureClass.TRANSIENT
+        raise Unprepared(lasting, found.code, found.retry_after_s)
+    if found is None:
+        raise Unprepared(FailureClass.BUSINESS, "application_unknown")
+    return found
+
+
+async def check(ports: Ports, context: Context, application: Application) -> None:
+    """Raises Unprepared with what keeps it from being opened: a person can put that right, and have it tried again."""
+    wanted = Provision.of(context.params)
+    standing = {
+        "not_approved": application.approved_version == wanted.version,
+        "not_signed": application.signed_version == wanted.version,
+        "material_differs": application.material_version == wanted.version,
+        "not_paid": application.paid,
+    }
+    for code, is_so in standing.items():
+        if not is_so:
+            raise Unprepared(FailureClass.BUSINESS, code)
+    services = services_of(ports, context)
+    entitled = await services.observe_entitlement(key="", application_id=wanted.application_id)
+    if isinstance(entitled, Foreign):
+        raise Unprepared(FailureClass.BUSINESS, entitled.code)
+    if wanted.text:
+        await told(ports, context, _service(context, application)).close()
+
+
+def _service(context: Context, application: Application) -> Service:
+    return Service(
+        key=context.marker,
+        application_id=application.application_id,
+        version=Provision.of(context.params).version,
+        customer=application.customer,
+        product=application.product,
+        email=application.email,
+        command_id=context.root_id,
+    )
+
+
+async def recorded(ports: Ports, context: Context) -> Service:
+    """What the record says. Raises Unprepared where there is none."""
+    record = needed(context.receipts.get(RECORD), "record_missing")
+    return _read(await services_of(ports, context).recorded(key=record.resource_id))
+
+
+def _read(found: Service | CannotTell | None) -> Service:
+    if isinstance(found, CannotTell):
+        raise Unprepared(FailureClass.TRANSIENT, found.code, found.retry_after_s)
+    return needed(found, "record_missing")
+
+
+async def _record(ports: Ports, context: Context) -> Prepared:
+    application = await application_of(ports, context)
+    await check(ports, context, application)
+    return services_of(ports, context).record(_service(context, application))
+
+
+async def _cancel(ports: Ports, context: Context) -> Prepared:
+    return services_of(ports, context).cancel(key=context.marker)
+
+
+async def _entitle(ports: Ports, context: Context) -> Prepared:
+    return services_of(ports, context).entitle(replace(await recorded(ports, context), key=context.marker))
+
+
+async def _find_record(ports: Ports, context: Context) -> Sighting:
+    return await services_of(ports, context).observe_record(key=context.marker, status="open")
+
+
+async def _find_cancelled(ports: Ports, context: Context) -> Sighting:
+    return await services_of(ports, context).observe_record(key=context.marker, status="cancelled")
+
+
+async def _find_entitlement(ports: Ports, context: Context) -> Sighting:
+    application_id = Provision.of(context.params).application_id
+    return await services_of(ports, context).observe_entitlement(key=context.marker, application_id=application_id)
+
+
+async def _welcome(ports: Ports, context: Context) -> Prepared:
+    """By what let the customer in: their address stands in no journal."""
+    entitlement = needed(context.receipts.get(ENTITLE), "entitlement_missing")
+    return told(ports, context, _read(await services_of(ports, context).entitled(key=entitlement.resource_id)))
+
+
+def told(ports: Ports, context: Context, service: Service) -> Prepared:
+    """The message to that customer. Raises Unprepared where it cannot be sent."""
+    wanted = Provision.of(context.params)
+    message = Message(
+        message_id=message_id(context),
+        recipients=(service.email,),
+        subject=filled(wanted.subject, service),
+        text=filled(wanted.text, service),
+    )
+    return needed(ports.mail, "mail_not_configured").send(message)
+
+
+def filled(text: str, service: Service) -> str:
+    """A text for that customer."""
+    said = {"customer": service.customer, "product": service.product, "application": service.application_id}
+    return _PLACE.sub(lambda place: said.get(place[1], place[0]), text)
+
+
+async def subject(ports: Ports, context: Context) -> Mapping[str, Any] | CannotTell:
+    """What a person approves: who gets what, and by which facts. The customer's address is told, not kept."""
+    wanted, service = Provision.of(context.params), await recorded(ports, context)
+    application = await application_of(ports, context)
+    name, _, domain = service.email.partition("@")
+    return {
+        **planned(context.params),
+        "title": f"{service.product} for {service.customer}",
+        "customer": service.customer,
+        "product": service.product,
+        "facts": {
+            "approved_version": application.approved_version,
+            "signed_version": application.signed_version,
+            "material_version": application.material_version,
+            "paid": application.paid,
+            "changed_at": application.changed_at,
+            "source": "remit_applications",
+        },
+        "recipients": [f"{name[:1]}…@{domain}"] if wanted.text else [],
+        "webhooks": [],
+        "message": filled(wanted.text, service),
+        "target": {"site": wanted.service, "slug": wanted.application_id, "url": "", "mode": "provision"},
+    }
+
+
+def planned(frozen: Mapping[str, Any]) -> Mapping[str, Any]:
+    """What of that follows from the frozen plan."""
+    wanted = Provision.of(frozen)
+    return {
+        "service": wanted.service,
+        "application_id": wanted.application_id,
+        "version": wanted.version,
+        "proposal_hash": wanted.proposal_hash,
+    }
+
+
+PROVISIONING_APPROVAL: Final[ApprovalGate[Ports]] = ApprovalGate(
+    name=APPROVAL,
+    guards=ENTITLE,
+    subject=subject,
+    planned=planned,
+    summary="a person says yes to this customer's getting exactly this",
+)
+
+CREATE_SERVICE_RECORD: Final[Step[Ports]] = Step(
+    name=RECORD,
+    effect=EffectClass.COMPENSABLE,
+    action=Action(
+        system=SYSTEM,
+        operation="record",
+        forward=_record,
+        observe=_find_record,
+        repeat=Repeat.BY_KEY,
+        lookup=BY_ROW,
+        per_site=True,
+    ),
+    compensation=Action(
+        system=SYSTEM,
+        operation="cancel",
+        forward=_cancel,
+        observe=_find_cancelled,
+        repeat=Repeat.BY_KEY,
+        retry=RetryPolicy(attempts_max=5, base_s=2.0),
+        lookup=BY_ROW,
+        per_site=True,
+    ),
+    compensation_type=CANCEL,
+    compensable_while="the customer has no entitlement by it",
+    resource=resource,
+    on_refused=OnRefused.REVIEW,
+    receipt_columns=("status",),
+    summary="write down what was approved, signed, made ready and paid for, in this very version",
+    manual="look up the record by its key; set its status to cancelled when the customer was not let in",
+)
+
+ENTITLE_CUSTOMER: Final[Step[Ports]] = Step(
+    name=ENTITLE,
+    effect=EffectClass.PIVOT,
+    action=Action(
+        system=SYSTEM,
+        operation="entitle",
+        forward=_entitle,
+        observe=_find_entitlement,
+        repeat=Repeat.BY_KEY,
+        lookup=BY_ROW,
+        per_site=True,
+    ),
+    resource=resource,
+    on_refused=OnRefused.UNWIND,
+    on_exhausted=OnRefused.REVIEW,
+    receipt_columns=("status",),
+    summary="let the customer in",
+    manual="look whether the application has an active entitlement",
+)
+
+WELCOME_CUSTOMER: Final[Step[Ports]] = Step(
+    name=WELCOME,
+    effect=EffectClass.IRREVERSIBLE,
+    action=once(MAIL, "welcome", _welcome),
+    resource=resource,
+    when=lambda params: bool(params["text"]),
+    on_refused=OnRefused.REVIEW,
+    on_exhausted=OnRefused.REVIEW,
+    receipt_columns=("accepted",),
+    evidence=lambda context: {"message_id": message_id(context)},
+    summary="tell the customer that their service is open",
+    manual="ask the customer whether the message with that Message-ID arrived before it is sent again",
+)
+
+SERVICE_PROVISION_V1: Final[SagaDefinition[Ports]] = SagaDefinition(
+    name="SERVICE_PROVISION",
+    version=1,
+    intent=PROVISION,
+    operation="provision",
+    past="opened",
+    summary="open the service that a customer applied for, as a person approved it",
+    target="service/{service}/{application_id}",
+    follow_ups=(FINISH_BY_HAND, TAKE_AWAY_BY_HAND),
+    parts=(CREATE_SERVICE_RECORD, PROVISIONING_APPROVAL, ENTITLE_CUSTOMER, WELCOME_CUSTOMER),
+)
+
+
+def intent(settings: ProvisionSettings) -> Intent:
+    """The intent `propose_provisioning` of an installation with that configuration."""
+    return Intent(
+        name=SERVICE_PROVISION_V1.intent,
+        operation=SERVICE_PROVISION_V1.operation,
+        system="remit",
+        object_kind=SERVICE,
+        definition=replace(
+            SERVICE_PROVISION_V1, deadline_s=settings.deadline_s, approval_ttl_s=settings.approval_ttl_s
+        ),
+        plan=partial(plan, settings),
+        policy=partial(policy, settings),
+        least=partial(least, settings),
+    )

@@ -1,0 +1,1 @@
+"""The saga that publishes an article."""

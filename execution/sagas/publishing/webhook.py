@@ -1,0 +1,42 @@
+"""Telling a program that an article is live: one signed request, after everything else succeeded."""
+
+from __future__ import annotations
+
+from typing import Final
+
+from execution.core.command import Context
+from execution.core.definition import Step
+from execution.ports import Event, Ports
+from execution.sagas.notifications import by_webhook, event_id, moment_of
+from execution.sagas.publishing.params import PublishParams
+from execution.sagas.publishing.purge_urls import live_address
+from execution.sagas.publishing.wordpress import publication_of
+
+SEND: Final = "SEND_WEBHOOK"
+KIND: Final = "article.published"
+
+
+def event_of(context: Context) -> Event:
+    """What the receiver is told. Raises Unprepared before the publication."""
+    params = PublishParams.of(context.params)
+    live = publication_of(context)
+    return Event(
+        event_id=event_id(context),
+        kind=KIND,
+        at=moment_of(live),
+        data={
+            "site": params.site,
+            "article_id": params.article_id,
+            "version": params.version,
+            "title": params.title,
+            "url": live_address(live.reference, params.url),
+        },
+    )
+
+
+SEND_WEBHOOK: Final[Step[Ports]] = by_webhook(
+    name=SEND,
+    operation="notify",
+    event=event_of,
+    summary="tell the approved receiver that the article is live",
+)

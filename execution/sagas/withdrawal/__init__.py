@@ -1,0 +1,1 @@
+"""The saga that unpublishes an article."""

@@ -1,0 +1,153 @@
+"""The media library of a modelled site, as `adapters.wordpress.media` sees the real one.
+
+Key-blind: the same upload twice makes two files, the second with `-2` behind its slug. The row is written first, then
+the smaller sizes and the text: a server that ends between them leaves half. Deleting asks nobody who uses the file.
+"""
+
+from __future__ import annotations
+
+import hashlib
+from collections.abc import Mapping
+from dataclasses import asdict, dataclass, replace
+from typing import Final
+
+from execution.core.outcomes import (
+    Absent,
+    Answer,
+    CannotTell,
+    FailureClass,
+    Foreign,
+    Landed,
+    Present,
+    Receipt,
+    Refused,
+    Sighting,
+    Unprepared,
+)
+from execution.core.request import Prepared
+from execution.ports import Image
+from execution.simulation.fakes.database_mail import note
+from execution.simulation.fakes.history import Past
+from execution.simulation.fakes.network import Request
+from execution.simulation.fakes.wordpress import Site
+
+FIRST_ID: Final = 100_001
+"""Files are numbered apart from posts, so that the two cannot be taken for each other."""
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class Medium:
+    """One file. whole: its sizes are made and its text is there."""
+
+    media_id: str
+    slug: str
+    media_type: str
+    whole: bool
+    revision: int = 1
+
+    def receipt(self) -> Receipt:
+        data: dict[str, str | int | bool | None] = {"slug": self.slug, "media_type": self.media_type}
+        reference = f"https://blog.example/uploads/{self.slug}"
+        return Receipt(resource_id=self.media_id, version=str(self.revision), reference=reference, data=data)
+
+
+class Library:
+    """The port `MediaLibrary`. It shares the connections of the site's posts."""
+
+    def __init__(self, site: Site) -> None:
+        self._site = site
+        self._wire = site.wire
+        self._made = 0
+        self._past: Past[Mapping[str, Medium]] = Past(site.wire.loop, {})
+
+    @property
+    def media(self) -> Mapping[str, Medium]:
+        """Every file by its number."""
+        return self._past.now
+
+    def is_shown(self, media_id: str) -> bool:
+        """Whether a post shows it now that is not in the trash."""
+        return self._site.shows(media_id, self._wire.loop.time())
+
+    def upload(self, *, marker: str, image: Image, content: bytes) -> Prepared:
+        if hashlib.sha256(content).hexdigest() != image.sha256:
+            raise Unprepared(FailureClass.PERMANENT, "artifact_altered")
+        name = _name(marker, image)
+        return self._wire.request("upload", name, asdict(image), lambda sent: self._upload(sent, name, image))
+
+    async def observe_image(self, *, marker: str, image: Image, known_id: str | None) -> Sighting:
+        def look(at_s: float) -> Sighting:
+            media, name = self._past.at(at_s), _name(marker, image)
+            if known_id is not None and known_id not in media:
+                return Foreign(code="gone")
+            ours = [one for one in media.values() if one.slug == name or one.slug.startswith(f"{name}-")]
+            if not ours:
+                return Absent()
+            first = media[known_id] if known_id is not None else ours[0]
+            return Present(
+                receipt=first.receipt(),
+                rows=len(ours),
+                unedited=tuple(one.receipt() for one in ours),
+                complete=first.whole,
+                mendable=not first.whole,
+                difference=() if first.whole else ("sizes", "alt"),
+            )
+
+        return await self._wire.read(look)
+
+    async def complete(self, *, media_id: str, image: Image) -> Prepared:
+        found = await self._wire.read(lambda at_s: self._past.at(at_s).get(media_id))
+        if not isinstance(found, Medium):
+            raise Unprepared(FailureClass.TRANSIENT, found.code if isinstance(found, CannotTell) else "gone")
+        fields = {"media_id": media_id, "alt": image.alt}
+        return self._wire.request("complete_image", f"media/{media_id}", fields, lambda r: self._complete(r, media_id))
+
+    def delete(self, *, media_id: str, expected_version: str) -> Prepared:
+        fields = {"media_id": media_id}
+        return self._wire.request(
+            "delete_image", f"media/{media_id}", fields, lambda sent: self._delete(sent, media_id)
+        )
+
+    async def observe_deleted(self, *, media_id: str, expected_version: str) -> Sighting:
+        def look(at_s: float) -> Sighting:
+            found = self._past.at(at_s).get(media_id)
+            if found is None:
+                return Present(receipt=_gone(media_id))
+            if found.receipt().version != expected_version:
+                return Foreign(code="changed", receipt=found.receipt())
+            used = self._site.shows(media_id, at_s)
+            return Foreign(code="in_use", receipt=found.receipt()) if used else Absent(receipt=found.receipt())
+
+        return await self._wire.read(look)
+
+    def _upload(self, sent: Request, name: str, image: Image) -> Answer:
+        taken = {one.slug for one in self.media.values()}
+        slug = next(free for free in (name, *(f"{name}-{n}" for n in range(2, len(taken) + 3))) if free not in taken)
+        made = Medium(media_id=str(FIRST_ID + self._made), slug=slug, media_type=image.media_type, whole=not sent.half)
+        self._made += 1
+        self._past.becomes({**self.media, made.media_id: made})
+        note(self._wire, sent, "", made.media_id)
+        return Landed(receipt=made.receipt())
+
+    def _complete(self, sent: Request, media_id: str) -> Answer:
+        found = self.media.get(media_id)
+        if found is None:
+            return Refused(failure=FailureClass.CONFLICT, code="gone")
+        made = replace(found, whole=not sent.half, revision=found.revision + 1)
+        self._past.becomes({**self.media, media_id: made})
+        note(self._wire, sent, found.receipt().version, made.receipt().version)
+        return Landed(receipt=made.receipt())
+
+    def _delete(self, sent: Request, media_id: str) -> Answer:
+        if media_id in self.media:
+            self._past.becomes({name: one for name, one in self.media.items() if name != media_id})
+            note(self._wire, sent, media_id, "")
+        return Landed(receipt=_gone(media_id))
+
+
+def _name(marker: str, image: Image) -> str:
+    return f"remit-{marker}-{image.sha256[:16]}"
+
+
+def _gone(media_id: str) -> Receipt:
+    return Receipt(resource_id=media_id, data={"status": "gone"})

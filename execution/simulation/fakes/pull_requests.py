@@ -1,0 +1,137 @@
+"""Pull requests of a modelled repository, as `adapters.github.pull_requests` sees the real ones.
+
+A branch has one open request at most: a second one is refused, and only a look tells whose the first is. Whoever
+deletes a branch closes what was to be merged from it.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Mapping
+from dataclasses import asdict, dataclass, replace
+
+from execution.core.outcomes import (
+    Absent,
+    Answer,
+    CannotTell,
+    FailureClass,
+    Foreign,
+    Landed,
+    Lost,
+    Present,
+    Receipt,
+    Refused,
+    Sighting,
+)
+from execution.core.request import Prepared
+from execution.ports import PullRequest
+from execution.simulation.fakes.database_mail import note, note_person
+from execution.simulation.fakes.history import Past
+from execution.simulation.fakes.network import Request, Wire
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class Pull:
+    """One request. state: open, closed or merged."""
+
+    number: str
+    branch: str
+    commit: str
+    marker: str
+    state: str = "open"
+
+    def receipt(self) -> Receipt:
+        page = f"https://git.example/pull/{self.number}"
+        return Receipt(resource_id=self.number, version=self.commit, reference=page, data={"state": self.state})
+
+
+class Pulls:
+    """The second half of the port `Repository`. `heads`: what stands at the end of each branch."""
+
+    def __init__(self, wire: Wire, heads: Past[Mapping[str, str]]) -> None:
+        self._wire = wire
+        self._heads = heads
+        self._past: Past[Mapping[str, Pull]] = Past(wire.loop, {})
+
+    @property
+    def all(self) -> Mapping[str, Pull]:
+        """Every request by its number."""
+        return self._past.now
+
+    def open(self, request: PullRequest) -> Prepared:
+        fields = asdict(request)
+        return self._wire.request("open_pull", request.branch, fields, lambda sent: self._open(sent, request))
+
+    async def observe(self, request: PullRequest) -> Sighting:
+        def look(at_s: float) -> Sighting:
+            from_there = [pull for pull in self._past.at(at_s).values() if pull.branch == request.branch]
+            ours = [pull for pull in from_there if pull.marker == request.marker]
+            standing = [pull for pull in ours if pull.state != "closed"]
+            if standing:
+                first = standing[0]
+                if first.commit != request.commit:
+                    return Foreign(code="pushed_to", receipt=first.receipt())
+                unedited = tuple(pull.receipt() for pull in standing if pull.state == "open")
+                return Present(receipt=first.receipt(), rows=len(standing), unedited=unedited)
+            if ours:
+                return Foreign(code="closed", receipt=ours[0].receipt())
+            others = [pull for pull in from_there if pull.state == "open"]
+            return Foreign(code="not_ours", receipt=others[0].receipt()) if others else Absent()
+
+        return await self._wire.read(look)
+
+    def close(self, number: str) -> Prepared:
+        return self._wire.request(
+            "close_pull", f"pull/{number}", {"number": number}, lambda sent: self._close(sent, number)
+        )
+
+    async def observe_closed(self, number: str, commit: str) -> Sighting:
+        def look(at_s: float) -> Sighting:
+            pull = self._past.at(at_s).get(number)
+            if pull is None:
+                return CannotTell(code="http_404")
+            if pull.state == "merged":
+                return Foreign(code="merged", receipt=pull.receipt())
+            if pull.state == "closed":
+                return Present(receipt=pull.receipt())
+            return Absent(receipt=pull.receipt()) if pull.commit == commit else Foreign(code="pushed_to")
+
+        return await self._wire.read(look)
+
+    def moved(self, branch: str, head: str | None) -> None:
+        """That branch ends elsewhere, or is gone."""
+        for pull in self.all.values():
+            if _is_open(pull, branch):
+                self._put(replace(pull, state="closed") if head is None else replace(pull, commit=head))
+
+    def person_ends(self, number: str, state: str) -> None:
+        """Somebody merges or closes it."""
+        pull = self.all[number]
+        if pull.state == "open":
+            self._put(replace(pull, state=state))
+            note_person(self._wire, state, f"pull/{number}")
+
+    def _open(self, sent: Request, request: PullRequest) -> Answer:
+        head = self._heads.now.get(request.branch)
+        if head is None:
+            return Refused(failure=FailureClass.TRANSIENT, code="not_yet_visible")
+        if any(_is_open(pull, request.branch) for pull in self.all.values()):
+            return Lost(code="already_exists")
+        made = Pull(number=str(len(self.all) + 1), branch=request.branch, commit=head, marker=request.marker)
+        self._put(made)
+        note(self._wire, sent, "", made.number)
+        return Landed(receipt=made.receipt())
+
+    def _close(self, sent: Request, number: str) -> Answer:
+        pull = self.all[number]
+        if pull.state == "open":
+            pull = replace(pull, state="closed")
+            self._put(pull)
+            note(self._wire, sent, "open", "closed")
+        return Landed(receipt=pull.receipt())
+
+    def _put(self, pull: Pull) -> None:
+        self._past.becomes({**self.all, pull.number: pull})
+
+
+def _is_open(pull: Pull, branch: str) -> bool:
+    return pull.state == "open" and pull.branch == branch

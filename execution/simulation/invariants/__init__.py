@@ -1,0 +1,1 @@
+"""The safety and liveness checks applied to every simulated schedule."""

@@ -1,0 +1,118 @@
+"""Ghost hunting in worlds that break their word: what landed after everybody had stopped looking is found by an audit,
+asked about, and removed on a person's word. Then one object is left, and it is the receipt's."""
+
+from __future__ import annotations
+
+from typing import TYPE_CHECKING, Final
+
+from execution.audit import Auditor, AuditReport, Files, Wanted
+from execution.core.command import Command, Saga
+from execution.core.duplicates import stands
+from execution.core.states import ReviewKind, Settlement, State, Verdict
+from execution.engine.observer import Looker
+from execution.engine.performer import Performer
+from execution.engine.throttle import Pace
+from execution.simulation.invariants.online import Law
+from execution.simulation.loop import Process
+from execution.simulation.scenario import TENANT, Act
+from execution.simulation.seeded_machine import EPOCH_MS, VirtualClock
+from execution.store.writer import Store
+
+if TYPE_CHECKING:
+    from execution.simulation.run import Schedule
+
+HUNTS_MAX: Final = 6
+DRAFT: Final = "CREATE_WORDPRESS_DRAFT"
+SLACK_S: Final = 40.0
+"""Within which a worker is back and has looked at everything that is due."""
+_FOR_EVER_S: Final = 1e12
+"""Nobody is asked about what only stands still: that is another law's."""
+
+
+class Hunt:
+    """Audits of one schedule, each when it has come to rest. clear: commands about which the last one found nothing
+    that nobody had been asked about."""
+
+    def __init__(self, schedule: Schedule) -> None:
+        self._at = schedule
+        self._hunts = 0
+        self.clear: frozenset[str] = frozenset()
+
+    async def finds(self, process: Process, store: Store) -> bool:
+        """Whether people have something new to answer."""
+        self._hunts += 1
+        reports = {root_id: await self._audited(process, store, root_id) for root_id in self._at.actors.roots}
+        self.clear = frozenset(root_id for root_id, report in reports.items() if _is_clear(report))
+        return self._hunts < HUNTS_MAX and any(report.fresh for report in reports.values())
+
+    async def _audited(self, process: Process, store: Store, root_id: str) -> AuditReport:
+        at = self._at
+        clock, ports = VirtualClock(at.loop, at.wall, process), at.world.ports(store)
+        performer = Performer(ports=ports, observe_deadline_s=at.settings.observe_deadline_s)
+        auditor = Auditor(
+            store=store,
+            catalog=at.releases[-1],
+            ports=ports,
+            looker=Looker(performer=performer, clock=clock, pace=Pace(clock), installation="inst_simulation"),
+            clock=clock,
+            files=Files(store=store, clock=clock, ids=at.ids, actor=process.name),
+        )
+        wanted = Wanted(tenant=TENANT, command_id=root_id, pace_s=0.0, stuck_s=_FOR_EVER_S, review_old_s=_FOR_EVER_S)
+        return await at.loop.spawn(process, auditor.audit(wanted))
+
+
+def _is_clear(report: AuditReport) -> bool:
+    return not report.fresh and not report.in_motion
+
+
+def one_is_left(at: Schedule, saga: Saga) -> None:
+    """Where a person had removed what was too many, nothing of ours is left beside the object of the receipt."""
+    row = saga.named(DRAFT)
+    if row is None or saga.root.command_id not in at.hunt.clear or not saga.root.is_terminal:
+        return
+    asked = [review for review in saga.reviews if review.command_id == row.command_id]
+    doubled = [review for review in asked if review.kind is ReviewKind.DUPLICATE]
+    open_ones = any(review.closed_at_ms is None for review in saga.reviews)
+    removed = all(removal.state is State.SUCCESS for removal in saga.removals)
+    if not doubled or open_ones or not removed or any(r.verdict != Verdict.COMPENSATE for r in doubled):
+        return
+    left = _standing(at, saga, row)
+    kept = {row.external_resource_id or ""} if stands(row) else set()
+    at.witness.expect(Law.ONE_IS_LEFT, left <= kept, f"posts {sorted(left)} are left, and {kept} should be")
+
+
+def found_waiting(at: Schedule, saga: Saga) -> None:
+    """While a yes was awaited two drafts may have stood beside each other: somebody was told, before the second was
+    twice as late as it came."""
+    row = saga.named(DRAFT)
+    if row is None or any(fault.act is Act.WALL for fault in at.scenario.faults):
+        return
+    attempts = saga.attempts_of(row.command_id)
+    doubted = [a for a in attempts if a.settlement in (Settlement.OPEN, Settlement.QUIET)]
+    quiet_s = [a.quiescent_after_s for a in doubted if a.quiescent_after_s is not None]
+    digests = at.witness.digests_of(saga, row)
+    made = [effect for effect in at.world.effects("create_draft") if effect.digest in digests]
+    if len(made) < 2 or not doubted or len(quiet_s) < len(doubted):
+        return
+    first_s = (min(attempt.fenced_at_ms for attempt in attempts) - EPOCH_MS) / 1000
+    told = [r for r in saga.reviews if r.command_id == row.command_id and r.kind is ReviewKind.DUPLICATE]
+    for approval in saga.approvals:
+        asked_s = at.witness.asked_at_s[approval.approval_id]
+        answered_ms = approval.decided_at_ms or approval.expires_at_ms
+        late_s = 2 * max(asked_s, made[1].at_s) - first_s
+        due_s = max(late_s, at.scenario.faults_until_s + max(quiet_s)) + SLACK_S
+        if due_s > asked_s + (answered_ms - approval.requested_at_ms) / 1000:
+            continue
+        gone = {effect.key for effect in at.world.log.effects if effect.now == "trash" and effect.at_s <= due_s}
+        stood = [effect for effect in made if effect.at_s <= due_s and effect.now not in gone]
+        in_time = any(at.witness.asked_at_s[review.review_id] <= due_s for review in told)
+        what = f"{len(stood)} drafts stood there at {due_s:.0f} s, and nobody was told"
+        at.witness.expect(Law.FOUND_WAITING, in_time or len(stood) < 2, what)
+
+
+def _standing(at: Schedule, saga: Saga, row: Command) -> set[str]:
+    """The posts that requests of that row made, that are not in the trash and that nobody else has written."""
+    digests = at.witness.digests_of(saga, row)
+    made = {effect.now for effect in at.world.effects("create_draft") if effect.digest in digests}
+    posts = [(number, at.world.post(number)) for number in made]
+    return {number for number, post in posts if post is not None and post.status != "trash" and post.owner == "remit"}

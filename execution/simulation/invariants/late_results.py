@@ -1,0 +1,33 @@
+"""What a worker that lives on has learned of its own requests is on record, whatever became of its lease."""
+
+from __future__ import annotations
+
+from typing import TYPE_CHECKING
+
+from execution.core.command import receipt_of
+from execution.simulation.fakes.network import Request
+from execution.simulation.invariants.online import Law
+
+if TYPE_CHECKING:
+    from execution.simulation.run import Schedule
+
+
+def told_by_senders(at: Schedule) -> None:
+    """That one left late, and what a system answered that had done what it was asked to."""
+    for request, attempt in at.witness.late:
+        filed = at.witness.attempts[attempt.attempt_id].sent_late
+        at.witness.expect(
+            Law.LATE_IS_FILED, filed or not _lives(request), f"{request.operation} left late and nothing says so"
+        )
+    for request, receipt in at.world.log.heard:
+        sent = at.witness.sender(request.number)
+        known = None if sent is None else at.witness.attempts.get(sent.attempt_id)
+        if known is None or not _lives(request):
+            continue  # it died before it could say so, or the journal was put back
+        kept = known.receipt is not None and receipt_of(known.receipt).resource_id == receipt.resource_id
+        what = f"{request.operation} {request.key} was answered with a receipt, and its attempt is {known.settlement}"
+        at.witness.expect(Law.RECEIPTS_KEPT, kept, what)
+
+
+def _lives(request: Request) -> bool:
+    return request.process is not None and request.process.alive

@@ -1,0 +1,104 @@
+"""What is true beside the site when a schedule is quiet: in the repository, in the cache, where pages are watched."""
+
+from __future__ import annotations
+
+from typing import TYPE_CHECKING
+
+from execution.core.command import Command, Saga
+from execution.core.states import CompensationState, ReviewKind, State
+from execution.sagas.publishing.cache_purge import PURGE
+from execution.sagas.publishing.git_archive import ARCHIVE, REQUEST
+from execution.sagas.publishing.monitoring import REGISTER
+from execution.sagas.publishing.params import IMAGE
+from execution.sagas.withdrawal.steps import INDEX
+from execution.simulation.fakes.git_cache_webhook import Edge
+from execution.simulation.fakes.world import World
+from execution.simulation.invariants.online import Law
+
+if TYPE_CHECKING:
+    from execution.simulation.run import Schedule
+
+
+def beside_the_site(at: Schedule, saga: Saga) -> None:
+    """What a step is said to have done is there once the saga has succeeded, and nothing is left once all is undone.
+    The cache forgot what stood there before the article went live."""
+    _watched(at, saga)
+    edge, ruled = at.world.edge, at.actors.people.ruled
+    if edge is None:
+        return
+    for row in saga.members:
+        if row.state is not State.SUCCESS or row.compensates is not None or row.command_id in ruled:
+            continue
+        if saga.root.state is State.SUCCESS:
+            at.witness.expect(
+                Law.SUCCESS_IS_TRUE, _stands(at.world, row), f"{row.command_type} is SUCCESS, and it is gone"
+            )
+        told = any(review.kind is ReviewKind.DRIFT for review in saga.reviews)
+        if row.command_type == IMAGE and not told and at.world.is_live(at.witness.digests(saga.root.command_id)):
+            shown = at.world.libraries[row.site].is_shown(row.external_resource_id or "")
+            at.witness.expect(
+                Law.SUCCESS_IS_TRUE, shown, "the article is live without the image that was uploaded for it"
+            )
+        if row.command_type.startswith(PURGE):
+            _purged(at, saga, {a.request_digest for a in saga.attempts_of(row.command_id)})
+    given_up = any(r.command_id in ruled or r.compensation_state is CompensationState.FAILED for r in saga.members)
+    if saga.root.state in (State.FAILED, State.COMPENSATED) and not given_up:
+        left = _left(at, saga, edge)
+        at.witness.expect(Law.UNWOUND_IS_TRUE, not left, f"{saga.root.state} {saga.root.ending}, and {left} are left")
+
+
+def _watched(at: Schedule, saga: Saga) -> None:
+    """The article has one check, and it says what that saga had it say, or another one since."""
+    row = saga.named(REGISTER) or saga.named(INDEX)
+    if row is None or row.state is not State.SUCCESS or row.command_id in at.actors.people.ruled:
+        return
+    assert at.world.checks is not None
+    digests = at.witness.digests_of(saga, row)
+    registered = at.world.effects("register")
+    keys = {effect.key for effect in registered if effect.digest in digests}
+    at.witness.expect(Law.SUCCESS_IS_TRUE, len(keys) == 1, f"{row.command_type} is SUCCESS, and nobody watches")
+    for key in keys:
+        last = at.witness.sender([effect for effect in registered if effect.key == key][-1].request)
+        since = last is not None and last.fenced_at_ms >= (row.completed_at_ms or 0)
+        true = since or (last is not None and last.command_id == row.command_id)
+        at.witness.expect(Law.SUCCESS_IS_TRUE, true, f"{row.command_type} is SUCCESS, and an earlier one wrote over it")
+        told = any(review.kind is ReviewKind.DUPLICATE for review in saga.reviews)
+        many = len(at.world.checks.with_key(key))
+        at.witness.expect(Law.NO_DUPLICATE, told or many == 1, f"{many} checks watch one article")
+
+
+def _stands(world: World, row: Command) -> bool:
+    """Whether what that step made is there, or a person has seen to it since."""
+    assert world.edge is not None
+    name, branches = row.external_resource_id or "", world.edge.branches
+    match row.command_type:
+        case command_type if command_type == ARCHIVE:
+            return name in branches.heads
+        case command_type if command_type == REQUEST:
+            return name in branches.pulls.all and (
+                branches.pulls.all[name].state != "closed" or world.touched(f"pull/{name}")
+            )
+        case command_type if command_type == IMAGE:
+            return any(name in library.media for library in world.libraries.values())
+        case _:
+            return True
+
+
+def _left(at: Schedule, saga: Saga, edge: Edge) -> list[str]:
+    """What this saga made and what stands there as it was made."""
+    digests = at.witness.digests(saga.root.command_id)
+    made = [effect for effect in at.world.log.effects if effect.digest in digests]
+    branches = [e.key for e in made if e.operation == "archive" and edge.branches.heads.get(e.key) == e.now]
+    pulls = [
+        f"pull/{e.now}" for e in made if e.operation == "open_pull" and edge.branches.pulls.all[e.now].state == "open"
+    ]
+    media = [e.now for e in made if e.operation == "upload" and e.now in at.world.libraries[saga.root.site].media]
+    return branches + pulls + media
+
+
+def _purged(at: Schedule, saga: Saga, digests: set[str]) -> None:
+    mine = at.witness.digests(saga.root.command_id)
+    live_s = max((e.at_s for e in at.world.effects("publish") if e.digest in mine), default=0.0)
+    purges = [effect.at_s for effect in at.world.effects("purge") if effect.digest in digests]
+    told = max(purges, default=-1.0) >= live_s
+    at.witness.expect(Law.SUCCESS_IS_TRUE, told, "the cache was purged, and not after the article went live")

@@ -1,0 +1,40 @@
+"""Two tenants of one installation: what is true for the one, whatever becomes of the other."""
+
+from __future__ import annotations
+
+from typing import TYPE_CHECKING, Final
+
+from execution.admission.history import History, history_of
+from execution.catalog import Previous
+from execution.core import identity
+from execution.core.command import Saga
+from execution.core.identity import workflow_id
+from execution.core.states import State
+from execution.simulation.invariants.online import Law
+from execution.simulation.scenario import ARTICLE, BLOG, OTHER, SHOP, TENANT
+from execution.store.connection import Connection
+
+if TYPE_CHECKING:
+    from execution.simulation.run import Schedule
+
+UNDISTURBED_S: Final = 45.0
+"""Within this long an article is published that nothing holds up."""
+
+
+def apart(conn: Connection, at: Schedule, sagas: list[Saga]) -> None:
+    """The one that nobody troubles is published as if it were alone, and neither finds what the other has."""
+    theirs = [offer for offer in at.scenario.offers if offer.tenant == OTHER]
+    if not theirs:
+        return
+    known = {id(offer): accepted.command_id for accepted, offer in at.actors.accepted}
+    by_id = {saga.root.command_id: saga.root for saga in sagas}
+    for offer in theirs:
+        root = by_id.get(known.get(id(offer), ""))
+        took_s = None if root is None else ((root.completed_at_ms or 0) - root.created_at_ms) / 1000
+        undisturbed = root is not None and root.state is State.SUCCESS and 0 <= (took_s or 0.0) <= UNDISTURBED_S
+        state = "refused" if root is None else f"{root.state} {root.blockers} after {took_s} s"
+        at.witness.expect(Law.TENANTS_APART, undisturbed, f"an article that nobody troubles is {state}")
+    for tenant, site in ((OTHER, BLOG), (TENANT, SHOP)):
+        found = history_of(conn, tenant, workflow_id(tenant, identity.ARTICLE, site, ARTICLE))
+        nothing = found == History(previous=Previous(), unfinished=())
+        at.witness.expect(Law.TENANTS_APART, nothing, f"{tenant} sees what another tenant has on {site}")

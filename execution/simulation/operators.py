@@ -1,0 +1,307 @@
+"""The operator, who approves and rules, and the people who work at the site with their own hands."""
+
+from __future__ import annotations
+
+import asyncio
+import json
+from collections import Counter
+from collections.abc import Sequence
+from functools import partial
+from typing import TYPE_CHECKING, Any, Final
+
+from cryptography.hazmat.primitives.asymmetric.ed25519 import Ed25519PrivateKey
+
+from capabilities import base64url
+from capabilities.keys import OperatorKey, sign_approval
+from execution.admin.operations import OperationRefused, Operations
+from execution.core.command import Approval, Review, Saga
+from execution.core.events import Event, Fact, canonical
+from execution.core.states import ApprovalState, Blocker, ReviewKind, Settlement, Verdict
+from execution.core.unit_of_work import Unit
+from execution.engine.reauthorization import steps_left, words
+from execution.policy import signed_acts
+from execution.policy.approvers import Approver, approval_statement
+from execution.policy.restrictions import ENDING, IMPOSING
+from execution.simulation.scenario import Act, Answer, Fault, Rules
+from execution.simulation.seeded_machine import seeded
+from execution.store.acts import Act as Signed
+from execution.store.acts import newest_ms, record
+from execution.store.connection import Connection
+from execution.store.registry import load_if
+
+if TYPE_CHECKING:
+    from execution.simulation.actors import Actors
+    from execution.simulation.run import Schedule
+
+OPERATOR: Final = "op:ann"
+SECOND: Final = "op:ben"
+"""Says yes too, where two people have to."""
+_KEYS: Final = {
+    name: OperatorKey(name=name, private=Ed25519PrivateKey.from_private_bytes(bytes(range(first, first + 32))))
+    for first, name in enumerate((OPERATOR, SECOND))
+}
+_KEY: Final = _KEYS[OPERATOR]
+_MAY: Final = frozenset({signed_acts.RULE, signed_acts.REAUTHORIZE}) | IMPOSING | ENDING
+APPROVERS: Final = {name: Approver(key=key.public_key(), may=_MAY) for name, key in _KEYS.items()}
+"""Whom the workers believe."""
+RULINGS_MAX: Final = 5
+"""How often the operator tries to answer one question."""
+PATIENCE: Final = 5
+"""How often somebody patient gives each answer before the question counts as one that no answer ends."""
+LOOKS_MAX: Final = 40
+
+
+class People:
+    """See the module. `ruled` holds commands about which a person decided; `in_vain` questions that no answer ends."""
+
+    def __init__(self, schedule: Schedule, actors: Actors) -> None:
+        self._at = schedule
+        self._actors = actors
+        self._rng = seeded(f"{schedule.scenario.seed} people")
+        self._asked: set[str] = set()
+        self._tries: Counter[str] = Counter()
+        self._answers: Counter[tuple[str, str, str, str]] = Counter()
+        self.ruled: dict[str, str] = {}
+        self.in_vain: set[str] = set()
+
+    def start(self) -> None:
+        """Watch what is written for questions."""
+        self._at.witness.on_written = self._written
+
+    def went_back(self, sagas: Sequence[Saga]) -> None:
+        """What was answered since the backup is asked again."""
+        for saga in sagas:
+            self._asked.difference_update(approval.approval_id for approval in saga.approvals)
+            self._consider_all(saga.approvals, saga.reviews)
+
+    def _written(self, units: Sequence[Unit]) -> None:
+        for unit in units:
+            if any(_lacks_authority(event) for event in unit.events) and self._rng.random() < 0.5:
+                self._actors.do(self._rng.random() * 20.0, partial(self.reauthorize, unit.root_id))
+            self._consider_all(unit.new_approvals, (*unit.new_reviews, *unit.reviews))
+
+    def _consider_all(self, approvals: Sequence[Approval], reviews: Sequence[Review]) -> None:
+        for approval in approvals:
+            if approval.state is ApprovalState.PENDING and approval.approval_id not in self._asked:
+                self._asked.add(approval.approval_id)
+                self._actors.do(self._at.scenario.answer_s, partial(self._answer, approval))
+        for review in reviews:
+            if review.closed_at_ms is None and review.verdict is None:
+                self._consider(review)
+
+    # -- approvals -------------------------------------------------------------------------------------------------
+
+    async def _answer(self, approval: Approval) -> None:
+        match self._at.scenario.answer:
+            case Answer.APPROVE:
+                await self._approve(approval)
+            case Answer.REJECT:
+                await self._reject(approval)
+            case Answer.IGNORE:
+                return
+            case Answer.WITHDRAW:
+                await self._approve(approval)
+                await asyncio.sleep(self._rng.random() * 2.0)
+                await (self._reject if self._rng.random() < 0.5 else self._unapprove)(approval)
+            case Answer.WRONG_HASH:
+                await self._approve_as(approval, "0" * 64)
+                await self._approve(approval)
+
+    async def _approve(self, approval: Approval) -> None:
+        """Where two have to say yes: at the same moment, or one after the other, and the first tries to be both."""
+        first = self._yes(approval, OPERATOR)
+        if self._at.scenario.approvals == 1:
+            await first
+        elif self._rng.random() < 0.5:
+            await asyncio.gather(first, self._yes(approval, SECOND))
+        else:
+            await first
+            await self._yes(approval, OPERATOR)
+            await asyncio.sleep(self._rng.random() * 10.0)
+            await self._yes(approval, SECOND)
+
+    async def _yes(self, approval: Approval, name: str) -> None:
+        said = (approval.approval_id, approval.content_hash, name)
+        self._at.witness.said_yes.add(said)
+        self._at.witness.taken_back.discard(said)
+        await self._approve_as(approval, approval.content_hash, name)
+
+    async def _approve_as(self, approval: Approval, content_hash: str, name: str = OPERATOR) -> None:
+        signature = base64url.encode(sign_approval(_KEYS[name], approval_statement(approval, name)))
+        await self._actors.insist(
+            lambda gateway: gateway.operations.approve(
+                approval.root_id, content_hash=content_hash, operator=name, signature=signature, approvers=APPROVERS
+            )
+        )
+
+    async def _reject(self, approval: Approval) -> None:
+        await self._actors.insist(
+            lambda gateway: _done(gateway.operations.reject(approval.root_id, operator=OPERATOR, reason="no"))
+        )
+
+    async def _unapprove(self, approval: Approval) -> None:
+        in_time = await self._actors.insist(
+            lambda gateway: gateway.operations.unapprove(approval.root_id, operator=OPERATOR, reason="not yet")
+        )
+        if in_time is True:
+            self._at.witness.taken_back.add((approval.approval_id, approval.content_hash, OPERATOR))
+        if self._at.scenario.approvals > 1 and self._rng.random() < 0.5:
+            await self._yes(approval, OPERATOR)
+
+    async def cancel(self, where: float) -> None:
+        """Cancel one of the commands."""
+        roots = self._actors.roots
+        if roots:
+            root_id = roots[int(where * len(roots))]
+            await self._actors.insist(
+                lambda gateway: _done(gateway.operations.cancel(root_id, operator=OPERATOR, reason="stop"))
+            )
+
+    async def reauthorize(self, root_id: str) -> None:
+        """Sign for whatever is left of that command."""
+        at, now_ms = self._at, self._at.clock.now_ms()
+        saga = at.bench.read(lambda conn: load_if(conn, root_id, lambda root: not root.is_terminal))
+        if saga is None:
+            return
+
+        steps = steps_left(saga, at.catalog.definition(saga.root.command_type, saga.root.definition_version))
+        terms: dict[str, Any] = {
+            "until_ms": now_ms + int(self._rng.choice((5.0, 3600.0)) * 1000),
+            "policy_hash": at.catalog.policy_hash(saga.root),
+            "reason": "looked",
+        }
+        bound = words(saga.root, steps, **terms)
+        given = [self.says(signed_acts.REAUTHORIZE, root_id, now_ms, **each) for each in bound]
+        at.witness.words.update((act.act_id, (root_id, step)) for act, step in zip(given, steps, strict=True))
+        await self._actors.insist(
+            lambda gateway: _done(gateway.operations.reauthorize(root_id, operator=OPERATOR, given=given, **terms))
+        )
+
+    def says(self, verb: str, subject: str, at_ms: int, **what: Any) -> Signed:
+        """What the operator signs."""
+        act_id, text = self._at.ids.new("act"), canonical(what)
+        return signed_acts.signed(
+            Signed(act_id=act_id, verb=verb, subject=subject, by=OPERATOR, at_ms=at_ms, what=text), _KEY
+        )
+
+    def signs(self, verb: str, restriction: str, conn: Connection) -> int:
+        """Sign for its beginning or its end, and keep that; when, by the order of such acts."""
+        at_ms = max(self._at.clock.now_ms(), newest_ms(conn, (restriction,), IMPOSING | ENDING) + 1)
+        record(conn, self.says(verb, restriction, at_ms, reason="simulated"))
+        return at_ms
+
+    # -- rulings ---------------------------------------------------------------------------------------------------
+
+    def _consider(self, review: Review) -> None:
+        if self._at.scenario.rules is Rules.PATIENT:
+            if self._least_given(review)[0] >= PATIENCE:
+                self.in_vain.add(review.review_id)
+                return
+        elif self._at.scenario.rules is Rules.SILENT or self._tries[review.review_id] >= RULINGS_MAX:
+            return
+        self._tries[review.review_id] += 1
+        self._actors.do(1.0 + self._rng.random() * 8.0, partial(self._rule, review))
+
+    def _least_given(self, review: Review) -> tuple[int, Verdict]:
+        """The answer that was given least often to this very question, however often it was asked, and how often."""
+        offered = [Verdict(name) for name in review.verdicts.split(",")]
+        return min(
+            ((self._answers[_same(review, verdict)], verdict) for verdict in offered), key=lambda given: given[0]
+        )
+
+    async def _rule(self, review: Review) -> None:
+        for _ in range(LOOKS_MAX):
+            if not self._cannot_know_yet(review):
+                break
+            await asyncio.sleep(5.0)
+        verdict = self._verdict(review)
+        self._answers[_same(review, verdict)] += 1
+        answer = await self._actors.insist(lambda gateway: self._request(gateway.operations, review, verdict))
+        if not isinstance(answer, OperationRefused):
+            self.ruled[review.command_id] = verdict
+
+    async def _request(self, operations: Operations, review: Review, verdict: Verdict) -> Review:
+        at_ms = self._at.clock.now_ms()
+        said = signed_acts.answer(review, verdict=verdict, reason="looked")
+        act = signed_acts.ruling(review.review_id, by=OPERATOR, at_ms=at_ms, **said)
+        signature = signed_acts.signed(act, _KEY).signature
+        return await operations.request_ruling(
+            review.review_id, verdict=verdict, operator=OPERATOR, reason="looked", at_ms=at_ms, signature=signature
+        )
+
+    def _cannot_know_yet(self, review: Review) -> bool:
+        """Where nobody declares how long a request may run, a person waits until nothing is on its way; and before
+        something is removed until no more of it can come."""
+        quiet_ms = [
+            attempt.quiet_ms
+            for attempt in self._at.witness.attempts.values()
+            if attempt.command_id == review.command_id and attempt.settlement is Settlement.OPEN
+        ]
+        unknown, now_ms = None in quiet_ms, self._at.clock.now_ms()
+        more = review.kind is ReviewKind.DUPLICATE and any(time is None or time > now_ms for time in quiet_ms)
+        return more or (unknown and bool(self._at.world.log.in_flight))
+
+    def _verdict(self, review: Review) -> Verdict:
+        offered = tuple(Verdict(name) for name in review.verdicts.split(","))
+        if Verdict.COMPENSATE in offered and self._at.scenario.rules is Rules.HONEST:
+            return Verdict.COMPENSATE
+        mail = self._at.witness.rows[review.command_id].target_system in ("mail", "webhook")
+        if review.kind is ReviewKind.OUTCOME_UNKNOWN and (mail or self._at.scenario.rules is Rules.HONEST):
+            return Verdict.PRESENT if self._landed(review.command_id) else Verdict.ABSENT
+        if mail and self._landed(review.command_id):
+            return Verdict.ABANDON if Verdict.ABANDON in offered else offered[0]
+        if self._at.scenario.rules is Rules.PATIENT:
+            return self._least_given(review)[1]
+        return offered[int(self._rng.random() * len(offered))]
+
+    def _landed(self, command_id: str) -> bool:
+        key = self._at.witness.rows[command_id].idempotency_key
+        digests = {a.request_digest for a in self._at.witness.every_attempt() if a.idempotency_key == key}
+        return any(effect.digest in digests for effect in self._at.world.log.effects)
+
+    # -- by hand ---------------------------------------------------------------------------------------------------
+
+    def by_hand(self, fault: Fault) -> None:
+        """Somebody works in one of the systems, and not by way of us."""
+        (self._at_repository if fault.act in (Act.PUSH, Act.MERGE, Act.CLOSE) else self._at_site)(fault)
+
+    def _at_site(self, fault: Fault) -> None:
+        """Edits, trashes or publishes."""
+        site = self._at.world.site
+        if fault.act is Act.SQUAT:
+            site.person_creates("tea")
+            return
+        ours = [post for post in site.posts.values() if post.owner == "remit"]
+        if ours:
+            post = ours[int(fault.pick * len(ours))]
+            site.person_writes(post.post_id, fault.act)
+
+    def _at_repository(self, fault: Fault) -> None:
+        """Pushes to a version's branch, or merges or closes its request."""
+        edge = self._at.world.edge
+        if edge is None:
+            return
+        branches, pulls = tuple(edge.branches.heads), tuple(edge.branches.pulls.all)
+        if fault.act is Act.PUSH and branches:
+            edge.branches.person_pushes(branches[int(fault.pick * len(branches))])
+        if fault.act is not Act.PUSH and pulls:
+            state = "merged" if fault.act is Act.MERGE else "closed"
+            edge.branches.pulls.person_ends(pulls[int(fault.pick * len(pulls))], state)
+
+
+def _same(review: Review, verdict: Verdict) -> tuple[str, str, str, str]:
+    return review.command_id, review.kind, review.cause, verdict
+
+
+def _lacks_authority(event: Event) -> bool:
+    """Whether something waits, or gave up, that an operator's word would let go on."""
+    if event.type is Fact.REVIEW_OPENED:
+        return bool(json.loads(event.body)["kind"] == ReviewKind.REVOKED_AFTER_PIVOT)
+    body = json.loads(event.body) if event.type is Fact.BLOCKED else {}
+    waits = body.get("blocker") in (Blocker.AWAITING_AUTHORIZATION, Blocker.HELD)
+    return waits and not any(scope.startswith("freeze:") for scope in body.get("scopes", ()))
+
+
+async def _done(work: Any) -> bool:
+    await work
+    return True

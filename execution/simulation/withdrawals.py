@@ -1,0 +1,85 @@
+"""An operator has an article taken down, at any moment; what is true of that when a schedule is quiet."""
+
+from __future__ import annotations
+
+from dataclasses import replace
+from functools import partial
+from typing import TYPE_CHECKING, Final
+
+from execution.admission.repeat import proposer_for
+from execution.core.command import Saga
+from execution.core.states import State
+from execution.proposal import Accepted, Proposer
+from execution.sagas.publishing.saga import SEO_ARTICLE_PUBLISH_V1
+from execution.sagas.withdrawal.saga import withdrawal_of
+from execution.sagas.withdrawal.steps import UNPUBLISH
+from execution.simulation.fakes.network import Effect
+from execution.simulation.invariants.online import Law
+from execution.simulation.scenario import TENANT
+from execution.store import registry
+
+if TYPE_CHECKING:
+    from execution.simulation.run import Schedule
+
+WITHDRAWER: Final = "op:cat"
+"""Wants it down; others have to approve that."""
+
+
+def is_publication(saga: Saga) -> bool:
+    """Whether it publishes an article, and does not take one down."""
+    return saga.root.command_type == SEO_ARTICLE_PUBLISH_V1.name
+
+
+async def withdraw(at: Schedule, where: float) -> None:
+    """One of the publications is to be taken down; refused where another is live, or none."""
+    published = [known.command_id for known, _ in at.actors.accepted]
+    if not published:
+        return
+    root_id = published[int(where * len(published))]
+    saga = at.bench.read(partial(registry.load_saga, root_id=root_id))
+    proposal, proposer = withdrawal_of(saga, reason="a wrong name"), _proposer(at)
+    answer = await at.actors.insist(lambda gateway: gateway.intake.propose(proposal, proposer))
+    if isinstance(answer, Accepted):
+        at.actors.withdrawals.append(answer.command_id)
+
+
+def _proposer(at: Schedule) -> Proposer:
+    own = proposer_for(
+        WITHDRAWER, tenant=TENANT, principal=WITHDRAWER, decision_id="dec_down", now_ms=at.clock.now_ms()
+    )
+    return replace(own, approvals_required=at.scenario.approvals)
+
+
+def taken_down(at: Schedule, saga: Saga) -> None:
+    """What a withdrawal took down is the version that it names. When it has succeeded nothing is public there, unless
+    somebody has published since."""
+    row = saga.named(UNPUBLISH)
+    assert row is not None
+    sent = [(effect, at.witness.sender(effect.request)) for effect in at.world.effects("unpublish")]
+    done = [effect for effect, attempt in sent if attempt is not None and attempt.command_id == row.command_id]
+    for effect in done:
+        stood = _published_before(at, effect)
+        at.witness.expect(
+            Law.WITHDRAWN_ALONE,
+            stood in (None, saga.root.object_version) or at.world.touched(effect.key),
+            f"version {stood} was taken down as version {saga.root.object_version}",
+        )
+    if row.state is not State.SUCCESS or row.command_id in at.actors.people.ruled:
+        return
+    post = at.world.post(row.external_resource_id or 0)
+    since_s = max((effect.at_s for effect in done), default=0.0)
+    again = any(e.operation == "publish" and e.at_s > since_s for e in at.world.log.effects)
+    at.witness.expect(
+        Law.WITHDRAWN_ALONE,
+        again or post is None or post.status != "publish",
+        f"version {saga.root.object_version} was withdrawn, and is public",
+    )
+
+
+def _published_before(at: Schedule, down: Effect) -> int | None:
+    """Which version stood there; None when a person or nobody had published it."""
+    before = [e for e in at.world.log.effects if (e.operation, e.key) == ("publish", down.key) and e.at_s <= down.at_s]
+    if not before or before[-1].by != "remit":
+        return None
+    made = (a.root_id for a in at.witness.every_attempt() if a.request_digest == before[-1].digest)
+    return next((at.witness.rows[root_id].object_version for root_id in made if root_id in at.witness.rows), None)

@@ -1,0 +1,1 @@
+"""Pure text functions: HTML tokens, invisible characters and timestamps."""

@@ -1,0 +1,1 @@
+"""Read models built from the journal: status, review cases and object history."""

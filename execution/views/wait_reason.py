@@ -1,0 +1,118 @@
+"""What ends the wait of a command, who can end it, and since when it has waited for that."""
+
+from __future__ import annotations
+
+import json
+from collections.abc import Mapping
+from dataclasses import dataclass
+from types import MappingProxyType
+from typing import Any, Final
+
+from execution.core.command import Command, Saga
+from execution.core.definition import SagaDefinition
+from execution.core.events import Fact
+from execution.core.states import Blocker
+from execution.policy.approvers import awaited
+from execution.ports import Ports
+from execution.proposal import NOBODY, WaitingFor
+from execution.store import journal
+from execution.store.connection import Connection
+from execution.text.timestamps import spelt
+from execution.views.summary import Folded
+
+_ENDS: Final[Mapping[str, tuple[str, str]]] = MappingProxyType(
+    {
+        Blocker.HELD: ("the end of a hold or freeze", "an operator"),
+        Blocker.AWAITING_AUTHORIZATION: ("authority to go on", "an operator"),
+        Blocker.SCHEDULED: ("its scheduled time", NOBODY),
+        Blocker.LOCKED: ("another change of the same object", NOBODY),
+    }
+)
+"""What ends the wait under a blocker, and who."""
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class Raised:
+    """Since when a blocker stands (Unix ms), and what is behind it: a freeze window, by its end, which its own clock
+    shows, too; the address that another article has."""
+
+    at_ms: int
+    window_ends_ms: int | None = None
+    window_ends: str = ""
+    address: str = ""
+
+
+def blocked(conn: Connection, root: Command) -> Mapping[Blocker, Raised]:
+    """Its blockers, as the journal has them."""
+    if root.is_terminal or not root.blocked_by:
+        return {}
+    raised: dict[Blocker, Raised] = {}
+    for event in journal.of_types(conn, root.command_id, (Fact.BLOCKED, Fact.UNBLOCKED)):
+        body = json.loads(event.body)
+        if event.type is Fact.BLOCKED:
+            raised[Blocker(body["blocker"])] = _raised(event.at_ms, body)
+        else:
+            raised.pop(Blocker(body["blocker"]), None)
+    return raised
+
+
+def _raised(at_ms: int, body: Mapping[str, Any]) -> Raised:
+    if "window_ends" in body:
+        return Raised(at_ms=at_ms, window_ends_ms=body["until_ms"], window_ends=body["window_ends"])
+    return Raised(at_ms=at_ms, address=_address(body))
+
+
+def _address(body: Mapping[str, Any]) -> str:
+    kind, _, place = str(body.get("resource", "")).partition("/")
+    return place.rpartition("/")[2] if kind == "slug" else ""
+
+
+def _what(plain: str, found: Raised) -> str:
+    if found.window_ends_ms is not None:
+        return f"the end of a freeze window, {spelt(found.window_ends_ms)} ({found.window_ends})"
+    if found.address:
+        return f"another article that is to stand at the same address ({found.address}); with another slug it need not"
+    return plain
+
+
+def waiting_for(
+    saga: Saga, folded: Folded, raised: Mapping[Blocker, Raised], definition: SagaDefinition[Ports] | None
+) -> WaitingFor | None:
+    """None once nothing is waited for. raised: of `blocked`; without it a wait began with the command. definition:
+    as this process knows such a command; of another version than the command's own, others have to go on with it."""
+    root = saga.root
+    asked = next((review for review in saga.reviews if review.closed_at_ms is None), None)
+    if asked is not None:
+        return WaitingFor(what=f"review {asked.review_id} ({asked.kind})", who=asked.owner, since_ms=asked.opened_at_ms)
+    if root.is_terminal:
+        return _removal(saga)
+    if folded.word == Blocker.AWAITING_APPROVAL:
+        asked_ms = saga.approvals[-1].requested_at_ms if saga.approvals else root.created_at_ms
+        return WaitingFor(what=awaited(saga), who="an approver", since_ms=asked_ms)
+    if folded.word in _ENDS:
+        (what, who), found = _ENDS[folded.word], raised.get(Blocker(folded.word), Raised(at_ms=root.created_at_ms))
+        ends_ms = found.window_ends_ms
+        return WaitingFor(what=_what(what, found), who=who, since_ms=found.at_ms, window_ends_ms=ends_ms)
+    here = definition is None or definition.version == root.definition_version
+    worker = "the worker" if here else f"a worker whose release has {root.command_type} v{root.definition_version}"
+    return WaitingFor(what=worker, who=NOBODY, since_ms=updated_ms(saga))
+
+
+def _removal(saga: Saga) -> WaitingFor | None:
+    """After the end nothing goes on but what a person had removed."""
+    if not saga.removing:
+        return None
+    what, who = _ENDS[Blocker.HELD] if Blocker.HELD in saga.root.blocked_by else ("a removal by the worker", NOBODY)
+    return WaitingFor(what=what, who=who, since_ms=min(row.created_at_ms for row in saga.removals))
+
+
+def updated_ms(saga: Saga) -> int:
+    """When something last changed about it."""
+    rows = (saga.root, *saga.members)
+    times = [
+        time
+        for row in rows
+        for time in (row.created_at_ms, row.started_at_ms, row.last_attempt_at_ms, row.completed_at_ms)
+        if time is not None
+    ]
+    return max(times)

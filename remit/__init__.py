@@ -1,0 +1,1 @@
+"""Remit: an MCP server that lets agents propose changes to production systems."""

@@ -1,0 +1,1 @@
+"""Operator use cases shared by the command line and the console."""

@@ -1,0 +1,314 @@
+"""Decisions and the tokens issued under them, for operators.
+
+The store keeps decisions; a token's text exists only in the file it is written to. What was issued is noted beside the
+issuer's key (`issued.jsonl`: ids, times and whose it is, no token), so that a token nobody issued can be told.
+"""
+
+from __future__ import annotations
+
+import json
+import os
+from collections.abc import Callable, Iterable
+from dataclasses import dataclass
+from pathlib import Path
+from typing import Any, Final
+
+from capabilities.details import Intent
+from capabilities.errors import IssueCode, IssueError
+from capabilities.issuer import (
+    Budget,
+    DecisionRecord,
+    Issuer,
+    Outcome,
+    Permission,
+    RiskClass,
+    TokenRequest,
+)
+from capabilities.keyfile import PRIVATE_MODE, replace_file
+from capabilities.keys import load_signing_key
+from capabilities.resources import AGENT_PREFIX, QueryScope, parse_query_scope
+from capabilities.revocation import RevocationKind, RevocationScope
+from capabilities.token import Claims
+from execution.core.events import canonical
+from execution.core.identity import ARTICLE, resource_name
+from execution.policy import signed_acts
+from execution.policy.approvers import Approvers
+from execution.sagas.provisioning.plan import SERVICE
+from execution.store import authority
+from execution.store.acts import Act, about, find
+from execution.store.connection import Connection
+from execution.store.incarnation import judged_ms
+from server.app import Installation
+from server.configuration.loader import ConfigError, load_config
+from server.configuration.roles import Verb
+from server.configuration.settings import Settings
+from server.intents.registry import policy_hash
+from server.operators import known_operators
+
+DECISION_S_DEFAULT: Final = 7 * 86_400
+TOKENS_DEFAULT: Final = 1_000
+USES_DEFAULT: Final = 1_000
+ISSUED_NAME: Final = "issued.jsonl"
+ISSUED_LINES_MAX: Final = 5_000
+
+
+class AskedTwice(Exception):
+    """What proves who asks was used already."""
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class Wanted:
+    """What a decision allows, as an operator says it. `agent` is a name; `site` is one, or a service; `article` is one,
+    or an application, or `*`."""
+
+    agent: str
+    intents: tuple[Intent, ...] = (Intent.PUBLISH,)
+    site: str = "*"
+    article: str = "*"
+    any_query: bool = False
+    evidence: tuple[str, ...] = ()
+    risk: RiskClass = RiskClass.MEDIUM
+
+
+def decided(at: Installation, wanted: Wanted, *, by: str, tokens: int, uses: int, days: float) -> authority.Decision:
+    """Who allowed what on which evidence, not recorded yet."""
+    now_ms = at.clock.now_ms()
+    resources = [f"command/by-agent/{wanted.agent}", *(["command/any"] if wanted.any_query else [])]
+    return authority.Decision(
+        decision_id=at.ids.new("dec"),
+        tenant=at.tenant,
+        opened_by=by,
+        intents=canonical([intent.value for intent in wanted.intents]),
+        resources=canonical([*resources, *(patterns(at, wanted) if wanted.intents else ())]),
+        evidence=canonical(list(wanted.evidence)),
+        risk_class=wanted.risk.value,
+        policy_hash=policy_hash(at.config),
+        outcome=Outcome.APPROVED.value,
+        opened_at_ms=now_ms,
+        valid_until_ms=now_ms + int(days * 86_400_000),
+        tokens_max=tokens,
+        uses_max=uses,
+    )
+
+
+def particulars(decision: authority.Decision) -> dict[str, Any]:
+    """All of it that stays as it is: what its opener signs."""
+    return {
+        "intents": json.loads(decision.intents),
+        "resources": json.loads(decision.resources),
+        "evidence": json.loads(decision.evidence),
+        "risk_class": decision.risk_class,
+        "policy_hash": decision.policy_hash,
+        "valid_until_ms": decision.valid_until_ms,
+        "tokens_max": decision.tokens_max,
+        "uses_max": decision.uses_max,
+    }
+
+
+def patterns(at: Installation, wanted: Wanted) -> tuple[str, ...]:
+    """Resource patterns: a wildcard may only be the last segment, so that every site, or service, is spelt out."""
+    kind, known = _kind(wanted), sorted(_configured(at.config.settings, wanted))
+    if wanted.site != "*" and known and wanted.site not in known:
+        raise ConfigError(f"--site {wanted.site}", "there is no such site here", f"Use one of: {', '.join(known)}.")
+    if kind == SERVICE and not known:
+        raise ConfigError("[service.NAME]", "no service is configured here", "Say first which database it has.")
+    return tuple(resource_name(kind, place, wanted.article) for place in places(at.config.settings, wanted))
+
+
+def places(settings: Settings, wanted: Wanted) -> tuple[str, ...]:
+    """The sites or services that it is about."""
+    return tuple(sorted(_configured(settings, wanted))) if wanted.site == "*" else (wanted.site,)
+
+
+def _kind(wanted: Wanted) -> str:
+    return SERVICE if Intent.PROVISION in wanted.intents else ARTICLE
+
+
+def _configured(settings: Settings, wanted: Wanted) -> Iterable[str]:
+    return settings.service if _kind(wanted) == SERVICE else settings.site
+
+
+async def allowed_by(at: Installation, decision_id: str) -> tuple[Intent, ...]:
+    """What tokens of that decision are for. Raises as `believed` does."""
+    return tuple(permission.intent for permission in (await believed(at, decision_id)).permissions)
+
+
+async def believed(at: Installation, decision_id: str) -> DecisionRecord:
+    """What tokens may be issued for under that decision: what an operator signed who may open decisions now. Its row
+    alone says nothing: whoever can write the database can change it, and take back that it was closed.
+
+    Raises IssueError (decision_not_found, decision_not_signed, decision_closed), ConfigError.
+    """
+    operators = known_operators(load_config(at.config.home).settings)
+    return await at.store.read(lambda conn: _believed(conn, decision_id, operators))
+
+
+def _believed(conn: Connection, decision_id: str, operators: Approvers) -> DecisionRecord:
+    decision = authority.find_decision(conn, decision_id)
+    if decision is None:
+        raise IssueError(IssueCode.DECISION_NOT_FOUND)
+    try:
+        record = _record_of(decision)
+    except (TypeError, ValueError):  # an operator's own, or not even what `decided` says
+        raise IssueError(IssueCode.DECISION_NOT_SIGNED) from None
+    if not is_signed(decision, find(conn, decision_id), operators):
+        raise IssueError(IssueCode.DECISION_NOT_SIGNED)
+    if about(conn, decision_id, Verb.DECISION_CLOSE):
+        raise IssueError(IssueCode.DECISION_CLOSED)
+    return record
+
+
+def is_signed(decision: authority.Decision, opened: Act | None, operators: Approvers) -> bool:
+    """Whether that act is its opener's, who may still do that, and says the same as the row."""
+    if opened is None or (opened.verb, opened.by) != (Verb.DECISION_OPEN, decision.opened_by):
+        return False
+    if signed_acts.refused(opened, operators) is not None:
+        return False
+    return bool(json.loads(opened.what) == particulars(decision))
+
+
+def _record_of(decision: authority.Decision) -> DecisionRecord:
+    listed = [str(resource) for resource in json.loads(decision.resources)]
+    queries = tuple(scope for scope in map(parse_query_scope, listed) if scope is not None)
+    agent = next((scope.agent for scope in queries if scope.agent is not None), None)
+    if agent is None:
+        raise ValueError("the decision names no agent")
+    targets = tuple(resource for resource in listed if not resource.startswith("command/"))
+    return DecisionRecord(
+        dec=decision.decision_id,
+        tenant=decision.tenant,
+        who=decision.opened_by,
+        agent=agent,
+        permissions=tuple(Permission(intent=Intent(name), resources=targets) for name in json.loads(decision.intents)),
+        evidence=tuple(json.loads(decision.evidence)),
+        risk_class=RiskClass(decision.risk_class),
+        policy_hash=decision.policy_hash,
+        outcome=Outcome(decision.outcome),
+        opened_at_s=decision.opened_at_ms // 1000,
+        valid_until_s=decision.valid_until_ms // 1000,
+        budget=Budget(tokens=decision.tokens_max, uses=decision.uses_max),
+        spent=Budget(tokens=decision.tokens_issued, uses=decision.uses),
+        queries=queries,
+        closed_at_s=None if decision.closed_at_ms is None else decision.closed_at_ms // 1000,
+    )
+
+
+async def issue(
+    at: Installation,
+    decision: DecisionRecord,
+    request: TokenRequest,
+    *,
+    token_id: str,
+    by: str,
+    once: Callable[[Connection], bool] = lambda _: True,
+) -> tuple[str, Claims]:
+    """Sign one token and count it. `decision`: as it is `believed`; `by`: the operator whose token it is; `once` says
+    in the same transaction whether whoever asks may have one.
+
+    Raises IssueError, ConfigError, KeyFileError; AskedTwice when `once` says no.
+    """
+    issuer = issuer_of(at)
+    now_ms = await at.store.read(lambda conn: judged_ms(conn, at.clock.now_ms()))
+    await _check_revoked(at, decision, request, issuer.key.kid)
+    raw, claims = issuer.issue(decision, request, now_s=now_ms // 1000, new_id=lambda: token_id)
+
+    def count(conn: Connection) -> bool | None:
+        return authority.spend_token(conn, decision.dec, now_ms) if once(conn) else None
+
+    spent = await at.store.transact(count)
+    if spent is None:
+        raise AskedTwice
+    if not spent:
+        raise IssueError(IssueCode.BUDGET_EXHAUSTED)  # somebody else took the last one, or closed it, meanwhile
+    note_issued(issued_file(at), claims, issuer.key.kid, by)
+    return raw, claims
+
+
+def queries_of(record: DecisionRecord) -> tuple[QueryScope, ...]:
+    """What a token of this decision may ask about: everything when the decision says so, else the agent's own."""
+    return (QueryScope(),) if QueryScope() in record.queries else (QueryScope(agent=record.agent),)
+
+
+def agent_subject(name: str) -> str:
+    """`agent:NAME`; a name that already says what it is stays."""
+    return name if name.startswith(AGENT_PREFIX) else AGENT_PREFIX + name
+
+
+def write_token(path: Path, raw: str) -> None:
+    """Replace the token file in one step, for its owner alone."""
+    replace_file(path, raw.encode() + b"\n", mode=PRIVATE_MODE)
+
+
+def issued_file(at: Installation) -> Path:
+    """Where the issuer notes what it signed."""
+    section = at.config.settings.issuer
+    return at.config.path(section.key_file if section else "keys/none").parent / ISSUED_NAME
+
+
+def note_issued(path: Path, claims: Claims, kid: str, by: str) -> None:
+    """Append one line."""
+    line = {
+        "jti": claims.jti,
+        "sub": claims.sub,
+        "client_id": claims.client_id,
+        "kid": kid,
+        "dec": claims.dec,
+        "iat": claims.iat,
+        "exp": claims.exp,
+        "by": by,
+    }
+    descriptor = os.open(path, os.O_WRONLY | os.O_APPEND | os.O_CREAT | os.O_CLOEXEC, PRIVATE_MODE)
+    with os.fdopen(descriptor, "a", encoding="utf-8") as file:
+        file.write("\n" * _is_cut(path) + json.dumps(line) + "\n")
+
+
+def _is_cut(path: Path) -> bool:
+    """Whether the file ends within a line: a full disk took half of it."""
+    with path.open("rb") as file:
+        end = file.seek(0, os.SEEK_END)
+        file.seek(max(0, end - 1))
+        return file.read(1) not in (b"", b"\n")
+
+
+def read_issued(path: Path) -> list[dict[str, Any]]:
+    """What was issued, oldest first; the newest ISSUED_LINES_MAX."""
+    if not path.exists():
+        return []
+    lines = path.read_text(encoding="utf-8", errors="replace").splitlines()[-ISSUED_LINES_MAX:]
+    return [row for line in lines if (row := _noted(line)) is not None]
+
+
+def _noted(line: str) -> dict[str, Any] | None:
+    """None for what a full disk cut off, or a failing one damaged: a token that is not noted is told as such."""
+    try:
+        row = json.loads(line)
+    except ValueError:
+        return None
+    return row if isinstance(row, dict) else None
+
+
+async def _check_revoked(at: Installation, decision: DecisionRecord, request: TokenRequest, kid: str) -> None:
+    """What is revoked gets no new token: every gateway would refuse it."""
+    named = {
+        RevocationKind.DECISION: decision.dec,
+        RevocationKind.AGENT: decision.agent,
+        RevocationKind.CLIENT: request.client_id,
+        RevocationKind.KEY: kid,
+        RevocationKind.TENANT: at.tenant,
+    }
+    for kind, value in named.items():
+        name = authority.revocation(RevocationScope(tenant=at.tenant, kind=kind, value=value))
+        if await at.store.read(lambda conn, name=name: authority.in_force(conn, (name,))):  # type: ignore[misc]  # a default argument binds the loop's value
+            raise IssueError(IssueCode.REVOKED, field=kind.value)
+
+
+def issuer_of(at: Installation) -> Issuer:
+    """What signs tokens. Raises ConfigError, KeyFileError.
+
+    The configuration is read anew: a key that was rotated meanwhile signs from now on (`token issue --watch`)."""
+    section, gateway = load_config(at.config.home).settings.issuer, at.config.settings.gateway
+    if section is None:
+        fix = "Issue tokens where the issuer's key is, or add [issuer] key_file."
+        raise ConfigError(str(at.config.home), "this home has no issuer key", fix)
+    key = load_signing_key(at.config.path(section.key_file))
+    return Issuer(key=key, issuer=gateway.issuer, audience=gateway.audience, tenant=gateway.tenant)

@@ -1,0 +1,1 @@
+"""The tools that agents call: arguments, token checks, results and errors."""

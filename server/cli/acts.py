@@ -1,0 +1,42 @@
+"""`acts`: what operators did, and whether it was them."""
+
+from __future__ import annotations
+
+from typing import TYPE_CHECKING, Annotated
+
+import typer
+
+from server.cli.options import HomeOption, JsonOption, with_installation
+from server.cli.output import Output, particulars, table
+from server.exits import Exit
+
+if TYPE_CHECKING:
+    from server.app import Installation
+
+
+def register(app: typer.Typer) -> None:
+    """Add this command."""
+    app.command("acts")(acts)
+
+
+def acts(
+    limit: Annotated[int, typer.Option("--limit", min=1, max=500)] = 50,
+    home: HomeOption = None,
+    as_json: JsonOption = False,
+) -> None:
+    """What operators asked for, newest first. Each is held against the key of whoever is named. Approvals and rulings
+    stand with what they are about (`remit journal`). Exit code 1: one of them nobody of that name signed."""
+    from execution.store.acts import recent
+    from server.admin.signing import as_document
+    from server.operators import known_operators
+
+    async def work(at: Installation) -> bool:
+        believed = known_operators(at.config.settings)
+        found = [as_document(act, believed) for act in await at.store.read(lambda conn: recent(conn, limit))]
+        rows = [(d["at"], d["by"], d["signature"], d["verb"], d["subject"], particulars(d["what"])) for d in found]
+        heads = ["at", "by", "signature", "did", "to", ""]
+        Output(as_json).show({"acts": found}, table(heads, rows))
+        return all(each["signature"] in ("holds", "not needed") for each in found)
+
+    if not with_installation(home, work):
+        raise typer.Exit(Exit.FAILED)

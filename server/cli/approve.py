@@ -1,0 +1,237 @@
+"""`approve`, `unapprove`, `reject`, `cancel`: decisions about what has not happened yet.
+
+An approval is signed with an operator's key over one hash. The person sees what exactly would be done first; on a
+terminal the home's key is found by itself, elsewhere it is named, so that no script approves by accident.
+"""
+
+from __future__ import annotations
+
+import shlex
+from functools import partial
+from pathlib import Path
+from typing import TYPE_CHECKING, Annotated
+
+import typer
+
+from execution.text.invisible_chars import visible
+from server.cli.options import (
+    FullOption,
+    HomeOption,
+    JsonOption,
+    OperatorOption,
+    ReasonOption,
+    acting,
+    does,
+    with_installation,
+)
+from server.cli.output import Output, line, on_terminal
+from server.configuration.roles import Verb
+from server.exits import CommandFailed, Exit
+
+if TYPE_CHECKING:
+    from capabilities.keys import OperatorKey
+    from execution.core.states import Because
+    from execution.proposal import ApprovalView
+    from server.app import Installation
+    from server.configuration.loader import Config
+
+CommandArgument = Annotated[str, typer.Argument(help="cmd_…")]
+
+
+def register(app: typer.Typer) -> None:
+    """Add these commands."""
+    app.command("approve")(approve)
+    app.command("unapprove")(unapprove)
+    app.command("reject")(reject)
+    app.command("cancel")(cancel)
+
+
+def approve(
+    command: Annotated[str | None, typer.Argument(help="cmd_…; without it --many.")] = None,
+    hashes: Annotated[
+        list[str] | None,
+        typer.Option("--hash", metavar="HASH", help="What you approve, as shown; --many: one for each."),
+    ] = None,
+    operator_key: Annotated[
+        Path | None, typer.Option("--operator-key", help="Your key file; at a terminal else the only one of the home.")
+    ] = None,
+    show: Annotated[bool, typer.Option("--show", help="Only show what would be approved.")] = False,
+    full: FullOption = False,
+    many: Annotated[bool, typer.Option("--many", help="All that wait, where the decision's risk is low.")] = False,
+    decision: Annotated[str | None, typer.Option("--decision", help="--many: only under this one.")] = None,
+    agent: Annotated[str | None, typer.Option("--agent", help="--many: only this agent's.")] = None,
+    site: Annotated[str | None, typer.Option("--site", help="--many: only for this site.")] = None,
+    limit: Annotated[int, typer.Option("--limit", min=1, max=50, help="--many: at most so many, oldest first.")] = 10,
+    home: HomeOption = None,
+    as_json: JsonOption = False,
+) -> None:
+    """Show what would be published, and approve exactly that."""
+    if many == (command is not None) or (not many and (decision or agent or site or len(hashes or ()) > 1)):
+        fix = "Either COMMAND, or --many with --decision, --agent or --site."
+        raise CommandFailed("usage", "It is not clear what to approve.", fix, Exit.USAGE)
+    if command is not None:
+        _approve_one(home, command, next(iter(hashes or ()), None), operator_key, show=show, full=full, as_json=as_json)
+        return
+
+    async def work(at: Installation) -> int:
+        from execution.store.pending import Chosen
+        from server.admin.tokens import agent_subject
+        from server.cli.bulk_approvals import approve_many
+        from server.cli.decisions import decision_of
+
+        if site is not None and site not in {*at.config.settings.site, *at.config.settings.service}:
+            raise CommandFailed("unknown_site", "There is no such site here.", "See `remit ls`.", Exit.USAGE)
+        if decision is not None:
+            await decision_of(at, decision)
+        chosen = Chosen(decision_id=decision, principal=agent and agent_subject(agent), site=site)
+        key = None if show else partial(_key, at.config, operator_key)
+        return await approve_many(at, chosen, limit, hashes or (), key, Output(as_json))
+
+    raise typer.Exit(with_installation(home, work))
+
+
+def _approve_one(
+    home: Path | None,
+    command: str,
+    content_hash: str | None,
+    operator_key: Path | None,
+    *,
+    show: bool,
+    full: bool,
+    as_json: bool,
+) -> None:
+    from server.admin import approvals
+    from server.admin.freezes import stopping
+    from server.cli.approval_view import answers, rendered
+    from server.cli.freeze import standing
+
+    async def work(at: Installation) -> None:
+        output = Output(as_json)
+        shown = await approvals.pending(at, command)
+        if show or content_hash is None:
+            asks = not show and not as_json and on_terminal()
+            follows = [] if asks else answers(shown, _options(at.config, home, operator_key), whole=full)
+            held = approvals.held_until(at, shown)
+            screen = rendered(shown, whole=full, now_ms=at.clock.now_ms(), held=held)
+            screen += standing(await stopping(at, shown.saga))
+            if show or not as_json:  # else the error is the one document
+                output.show(shown.document(), *screen, *follows)
+            if show:
+                return
+            if not asks:
+                signed = " ".join(_options(at.config, home, operator_key))
+                fix = f"Look at it, then: remit approve {command} --hash {shown.approval.content_hash} {signed}"
+                raise CommandFailed("hash_needed", "Nothing was approved: the hash is missing.", fix, Exit.USAGE)
+            if typer.prompt(f"Type {visible(shown.slug)} to approve exactly this") != shown.slug:
+                raise CommandFailed("not_confirmed", "Nothing was approved.")
+        key = _key(at.config, operator_key)
+        given = content_hash or shown.approval.content_hash
+        decided = await approvals.approve(at, shown, given, key.name, approvals.signed(shown, key))
+        _show_approved(output, command, f"operator:{key.name}", decided)
+
+    with_installation(home, work)
+
+
+def _show_approved(output: Output, command: str, by: str, decided: ApprovalView) -> None:
+    """`approved`: nobody else has to say yes."""
+    known = {"approved": decided.enough, "approvals_needed": decided.needed, "approved_by": list(decided.given)}
+    told = [line(f"Approved by {by}: {decided.content_hash}", "bold green")]
+    told += [] if decided.enough else [line(f"{decided.progress}: somebody else must approve it too.")]
+    output.show({"command_id": command, "content_hash": decided.content_hash, "by": by, **known}, *told)
+
+
+def unapprove(
+    command: CommandArgument,
+    reason: ReasonOption = "withdrawn by an operator",
+    operator: OperatorOption = None,
+    home: HomeOption = None,
+    as_json: JsonOption = False,
+) -> None:
+    """Take back a yes: it is asked for anew. Once its effect was begun that is kept, and a person is asked."""
+
+    async def work(at: Installation) -> None:
+        anew = await does(acting(at, operator, Verb.UNAPPROVE), command, reason=reason)
+        follows = "it is asked for anew" if anew else "too late to stop it; a person is asked (`remit review ls`)"
+        data = {"command_id": command, "withdrawn": True, "asked_anew": anew}
+        Output(as_json).show(data, line(f"The approval of {command} is withdrawn; {follows}."))
+
+    with_installation(home, work)
+
+
+def reject(
+    command: CommandArgument,
+    because: Annotated[
+        str,
+        typer.Option(
+            "--because",
+            metavar="CODE",
+            help="What the agent is told: factual_error, wrong_target, not_now, duplicate, style, policy or other.",
+        ),
+    ] = "other",
+    reason: ReasonOption = "rejected by an operator",
+    operator: OperatorOption = None,
+    home: HomeOption = None,
+    as_json: JsonOption = False,
+) -> None:
+    """Say no: what was prepared is undone. Also after a yes that was not used yet."""
+    code = _because(because)
+
+    async def work(at: Installation) -> None:
+        await does(acting(at, operator, Verb.REJECT), command, because=code, reason=reason)
+        data = {"command_id": command, "rejected": True, "because": code.value}
+        Output(as_json).show(data, line(f"{command} is rejected; it unwinds."))
+
+    with_installation(home, work)
+
+
+def _because(name: str) -> Because:
+    """Raises CommandFailed."""
+    from execution.core.states import Because
+
+    known = [because.value for because in Because]
+    if name not in known:
+        raise CommandFailed("usage", "There is no such code for a no.", f"Use one of: {', '.join(known)}.", Exit.USAGE)
+    return Because(name)
+
+
+def cancel(
+    command: CommandArgument,
+    reason: ReasonOption = "cancelled by an operator",
+    operator: OperatorOption = None,
+    home: HomeOption = None,
+    as_json: JsonOption = False,
+) -> None:
+    """Stop before it is published: what was prepared is undone."""
+
+    async def work(at: Installation) -> None:
+        await does(acting(at, operator, Verb.CANCEL), command, reason=reason)
+        Output(as_json).show({"command_id": command, "cancelled": True}, line(f"{command} is cancelled; it unwinds."))
+
+    with_installation(home, work)
+
+
+def _options(config: Config, home: Path | None, operator_key: Path | None) -> list[str]:
+    """What the next command needs, ready to be pasted."""
+    key = _key_file(config, operator_key, picks=True)
+    signed = "--operator-key " + ("FILE" if key is None else shlex.quote(str(key)))
+    return [signed] if home is None else [signed, f"--home {shlex.quote(str(home))}"]
+
+
+def _key_file(config: Config, named: Path | None, *, picks: bool) -> Path | None:
+    """The one that is named (option or REMIT_OPERATOR_KEY); `picks`: else the only one of the home."""
+    from server.configuration.loader import operator_key_from_environment
+
+    path = named or operator_key_from_environment()
+    found = sorted((config.home / "operators").glob("*.pem")) if path is None and picks else []
+    return found[0] if len(found) == 1 else path
+
+
+def _key(config: Config, named: Path | None) -> OperatorKey:
+    """The key that is named; on a terminal the only one of the home."""
+    from capabilities.keys import load_operator_key
+
+    path = _key_file(config, named, picks=on_terminal())
+    if path is None:
+        fix = "Add --operator-key FILE (the home's operators/NAME.pem). Off a terminal no key is picked by itself."
+        raise CommandFailed("operator_key_needed", "An approval is signed with an operator's key.", fix, Exit.AUTH)
+    return load_operator_key(path)

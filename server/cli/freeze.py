@@ -1,0 +1,161 @@
+"""`freeze`, `hold`, `resume`: nothing more is sent, of everything, of one part or of one command."""
+
+from __future__ import annotations
+
+from collections.abc import Iterable
+from typing import TYPE_CHECKING, Annotated
+
+import typer
+from rich.console import RenderableType
+
+from server.admin.lookup import find
+from server.cli.help_text import group
+from server.cli.options import HomeOption, JsonOption, OperatorOption, ReasonOption, acting, does, with_installation
+from server.cli.output import Output, line, table
+from server.configuration.roles import Verb
+from server.exits import CommandFailed, Exit
+
+if TYPE_CHECKING:
+    from execution.store.authority import Restriction
+    from server.admin.signing import Acting
+    from server.app import Installation
+
+freeze = group("Hold everything, or one site, system or tenant.")
+CommandArgument = Annotated[str, typer.Argument(help="cmd_…")]
+ScopeOption = Annotated[
+    str | None, typer.Option("--scope", help="site:NAME, system:NAME or tenant:NAME; default: everything.")
+]
+AllOption = Annotated[bool, typer.Option("--all", help="Everything, said out loud.")]
+
+
+def register(app: typer.Typer) -> None:
+    """Add these commands."""
+    app.command("hold")(hold)
+    app.command("resume")(resume)
+    app.add_typer(freeze, name="freeze")
+
+
+def hold(
+    command: CommandArgument,
+    reason: ReasonOption = "held by an operator",
+    operator: OperatorOption = None,
+    home: HomeOption = None,
+    as_json: JsonOption = False,
+) -> None:
+    """Send nothing more of one command, from its next fence on. Looking and finding out go on."""
+
+    async def work(at: Installation) -> None:
+        from execution.policy.fence import hold_scope
+
+        who = acting(at, operator, Verb.HOLD)
+        await does(who, command, reason=reason)
+        before = await said_before(who, hold_scope((await find(at, command)).command_id), reason)
+        text = f"{command} is held until `remit resume`.{before}"
+        Output(as_json).show({"command_id": command, "held": True}, line(text))
+
+    with_installation(home, work)
+
+
+def resume(
+    command: CommandArgument, operator: OperatorOption = None, home: HomeOption = None, as_json: JsonOption = False
+) -> None:
+    """Let a held command go on. A freeze that stands beside the hold stays."""
+
+    async def work(at: Installation) -> None:
+        await does(acting(at, operator, Verb.RESUME), command)
+        Output(as_json).show({"command_id": command, "held": False}, line(f"{command} goes on."))
+
+    with_installation(home, work)
+
+
+@freeze.command("on")
+def freeze_on(
+    scope: ScopeOption = None,
+    everything: AllOption = False,
+    reason: ReasonOption = "frozen by an operator",
+    operator: OperatorOption = None,
+    home: HomeOption = None,
+    as_json: JsonOption = False,
+) -> None:
+    """From the next fence on nothing of that scope is sent. Looking and finding out go on."""
+    named = _restriction(scope, everything=everything)
+
+    async def work(at: Installation) -> None:
+        who = acting(at, operator, Verb.FREEZE_ON)
+        fresh = await does(who, named, reason=reason)
+        text = f"{named} is in force.{await said_before(who, named, reason)}"
+        Output(as_json).show({"scope": named, "frozen": True, "fresh": fresh}, line(text))
+
+    with_installation(home, work)
+
+
+@freeze.command("off")
+def freeze_off(
+    scope: ScopeOption = None,
+    everything: AllOption = False,
+    operator: OperatorOption = None,
+    home: HomeOption = None,
+    as_json: JsonOption = False,
+) -> None:
+    """Let it go on."""
+    named = _restriction(scope, everything=everything)
+
+    async def work(at: Installation) -> None:
+        from server.admin.freezes import frozen
+
+        lifted = await does(acting(at, operator, Verb.FREEZE_OFF), named)
+        text = f"{named} is lifted." if lifted else f"{named} was not in force."
+        left = await frozen(at)
+        data = {"scope": named, "frozen": False, "fresh": lifted, "still": [each.scope for each in left]}
+        Output(as_json).show(data, line(text), *standing(left))
+
+    with_installation(home, work)
+
+
+@freeze.command("ls")
+def freeze_list(home: HomeOption = None, as_json: JsonOption = False) -> None:
+    """Freezes, holds, revocations and freeze windows in force."""
+    from execution.store import authority
+    from server.agent_api.results import moment
+
+    async def work(at: Installation) -> None:
+        found = await at.store.read(authority.restrictions)
+        data = [{"scope": r.scope, "reason": r.reason, "by": r.by, "since_ms": r.since_ms} for r in found]
+        rows = [(r.scope, r.reason, r.by, moment(r.since_ms)) for r in found]
+        shown = table(["scope", "reason", "by", "since"], rows) if rows else line("Nothing is frozen, held or revoked.")
+        windows = at.engine.windows.in_force(at.clock.now_ms())
+        data_of = [{"site": w.site or None, "system": w.system or None, "until": c.until_local} for w, c in windows]
+        told = [
+            f"Freeze window: {w.system or 'publications'} on {w.site or 'every site'}, until {c.until_local}."
+            for w, c in windows
+        ]
+        Output(as_json).show({"restrictions": data, "windows": data_of}, shown, *map(line, told))
+
+    with_installation(home, work)
+
+
+def standing(stops: Iterable[Restriction]) -> list[RenderableType]:
+    """What stands still, a line each."""
+    from server.admin.freezes import told
+
+    return [line(told(each), "bold") for each in stops]
+
+
+async def said_before(who: Acting, scope: str, reason: str) -> str:
+    """What is in force keeps the name and the reason that it began with: told to whoever gave others."""
+    from execution.store import authority
+    from server.agent_api.results import moment
+
+    known = await who.at.store.read(authority.restrictions)
+    first = next((each for each in known if each.scope == scope), None)
+    if first is None or (first.by, first.reason) == (who.by, reason):
+        return ""
+    since = f" It was already, since {moment(first.since_ms)}, by {first.by}: {first.reason}."
+    return f"{since} What you said stands in `remit acts`."
+
+
+def _restriction(text: str | None, *, everything: bool) -> str:
+    """What is to be frozen, as the journal names it."""
+    if text is not None and everything:
+        raise CommandFailed("usage", "--all and --scope exclude each other.", "Use one of them.", Exit.USAGE)
+    return f"freeze:{text or 'all'}"

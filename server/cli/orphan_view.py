@@ -1,0 +1,61 @@
+"""A question about what belongs to no command, for people and for programs."""
+
+from __future__ import annotations
+
+import json
+from typing import Any
+
+from rich.console import RenderableType
+
+from execution.core.orphan import BY_HAND, OPTIONS, Orphan
+from execution.text.timestamps import age
+from server.agent_api.results import moment
+from server.app import Installation
+from server.cli.output import fields, line
+from server.configuration.roles import Role
+from server.operators import having
+
+
+def document_of(orphan: Orphan, at: Installation, now: str | None) -> dict[str, Any]:
+    """As of any other question, where it has that. now: what its system said of it just now."""
+    found, now_ms = orphan.review, at.clock.now_ms()
+    record = {"system": orphan.system, "resource_id": orphan.resource_id}
+    record |= {"seen": now or json.loads(found.facts)["state"]}
+    return {
+        "review_id": found.review_id,
+        "command_id": None,
+        "kind": found.kind.value,
+        "cause": found.cause,
+        "tenant": orphan.tenant,
+        "owner": found.owner,
+        "opened_at_ms": found.opened_at_ms,
+        "age_s": ((found.closed_at_ms or now_ms) - found.opened_at_ms) / 1000,
+        "may_rule": list(having(at.config.settings, Role.REPAIR)),
+        "facts": json.loads(found.facts),
+        "records": [{**record, "asked_at_ms": now_ms if now else orphan.seen_at_ms}],
+        "verdicts": [{"verdict": verdict.value, "would": would} for verdict, would in OPTIONS.items()],
+        "by_hand": BY_HAND,
+        "ruling": found.verdict,
+        "by": found.closed_by,
+        "reason": found.reason,
+        "closed": found.closed_at_ms is not None,
+    }
+
+
+def rendered(document: dict[str, Any]) -> list[RenderableType]:
+    """The same for a person."""
+    (record,), facts = document["records"], document["facts"]
+    ended = f"{document['ruling'] or document['reason']} by {document['by']}" if document["closed"] else None
+    head = [
+        ("question", f"{document['kind']} ({document['cause']})"),
+        ("about", f"{record['resource_id']} on {record['system']}, tenant {document['tenant']}"),
+        ("key", f"not known: no step here has the marker {facts['marker']}"),
+        ("when asked", facts["state"]),
+        ("last seen", f"{record['seen']}, {moment(record['asked_at_ms'])}, listed by {record['system']}"),
+        ("owner", f"{document['owner']}, open for {age(document['age_s'])}"),
+        ("may rule", ", ".join(document["may_rule"])),
+        ("closed", ended),
+        ("last said", document["reason"] if document["ruling"] else None),
+    ]
+    verdicts = [(option["verdict"], option["would"]) for option in document["verdicts"]]
+    return [fields(head), line("\nVerdicts", "bold"), fields(verdicts), line(f"\n{document['by_hand']}")]

@@ -1,0 +1,359 @@
+"""`status`, `ls`, `why`, `journal`: what happened, from the journal alone."""
+
+from __future__ import annotations
+
+import json
+from collections.abc import Sequence
+from pathlib import Path
+from typing import TYPE_CHECKING, Annotated, Any
+
+import typer
+from rich.console import RenderableType
+
+from server.admin.lookup import find, saga_of
+from server.cli.freeze import standing
+from server.cli.options import HomeOption, JsonOption, with_installation
+from server.cli.output import Output, fields, line, table
+from server.exits import CommandFailed, Exit
+
+if TYPE_CHECKING:
+    from execution.proposal import CommandView, WaitingFor
+    from execution.store.authority import Restriction
+    from server.app import Installation
+
+CommandArgument = Annotated[str, typer.Argument(help="cmd_…, or an idempotency key.")]
+BundleOption = Annotated[
+    Path | None, typer.Option("--bundle", help="Also write a support bundle (tar.gz): everything about it, no secrets.")
+]
+ContentOption = Annotated[bool, typer.Option("--with-content", help="Put the content into the bundle too.")]
+LimitOption = Annotated[int, typer.Option("--limit", min=1, max=200, help="How many.")]
+
+
+def register(app: typer.Typer) -> None:
+    """Add these commands."""
+    app.command("status")(status)
+    app.command("ls")(list_commands)
+    app.command("why")(why)
+    app.command("journal")(journal)
+
+
+def status(
+    command: CommandArgument,
+    bundle: BundleOption = None,
+    with_content: ContentOption = False,
+    home: HomeOption = None,
+    as_json: JsonOption = False,
+) -> None:
+    """Where a command stands. Exit code 5: needs review, 6: awaits approval, 7: outcome unknown."""
+
+    from server.jobs.archive import journal_in
+
+    async def work(at: Installation) -> int:
+        view = await find(at, command)
+        archive = await journal_in(at, view.command_id)
+        data = (
+            as_document(view)
+            | ({"archive": archive} if archive else {})
+            | await _bundled(at, view, bundle, with_content=with_content)
+        )
+        Output(as_json).show(
+            data,
+            fields([*_headline(view), ("journal", f"in the archive {archive}" if archive else None)]),
+            line(""),
+            steps_of(view),
+            line(f"\n{view.say_to_user}", "bold"),
+            *standing(await _stops(at, view)),
+            *(line(f"Left to {duty.owner}: {duty.what}.") for duty in view.follow_ups),
+            *_told(data),
+        )
+        return exit_code(view)
+
+    raise typer.Exit(with_installation(home, work))
+
+
+def why(
+    command: CommandArgument,
+    bundle: BundleOption = None,
+    with_content: ContentOption = False,
+    home: HomeOption = None,
+    as_json: JsonOption = False,
+) -> None:
+    """In a paragraph: what is known, what is not, what comes next. Exit codes as of `status`."""
+
+    async def work(at: Installation) -> int:
+        view = await find(at, command)
+        text, stops = paragraph(view), await _stops(at, view)
+        following = next_for(view, stops)
+        data: dict[str, Any] = {
+            "command_id": view.command_id,
+            "state": view.state,
+            "why": text,
+            "next": following,
+            "frozen": [each.scope for each in stops],
+        }
+        data |= await _bundled(at, view, bundle, with_content=with_content)
+        Output(as_json).show(data, line(text), *standing(stops), line(f"Next: {following}", "bold"), *_told(data))
+        return exit_code(view)
+
+    raise typer.Exit(with_installation(home, work))
+
+
+def list_commands(
+    limit: LimitOption = 20,
+    agent: Annotated[str | None, typer.Option("--agent", help="Only this agent's.")] = None,
+    articles: Annotated[
+        bool, typer.Option("--articles", help="Articles and what has become of them, instead of commands.")
+    ] = False,
+    site: Annotated[str | None, typer.Option("--site", help="Only articles of this site.")] = None,
+    home: HomeOption = None,
+    as_json: JsonOption = False,
+) -> None:
+    """What waits for people, and the newest commands. Or the articles that were worked on last."""
+    if (site is not None and not articles) or (agent is not None and articles):
+        raise CommandFailed("usage", "--site goes with --articles, --agent without it.", "", Exit.USAGE)
+
+    async def work(at: Installation) -> None:
+        if articles:
+            from server.cli.articles import listing
+
+            Output(as_json).show(*await listing(at, site, limit))
+            return
+        from server.admin.freezes import frozen
+        from server.cli.pending_view import COLUMNS, rows_of, waiting
+
+        principal = None if agent is None else f"agent:{agent.removeprefix('agent:')}"
+        views = await at.status.recent(at.tenant, principal, limit)
+        questions, asked = await waiting(at, principal)
+        stops = await frozen(at)
+        shown = table(COLUMNS, rows_of(views)) if views else line("No commands yet.")
+        data = {
+            "frozen": [each.scope for each in stops],
+            "waiting": questions,
+            "commands": [_brief(view) for view in views],
+        }
+        Output(as_json).show(data, *standing(stops), *asked, shown)
+
+    with_installation(home, work)
+
+
+def journal(
+    command: CommandArgument,
+    bundle: BundleOption = None,
+    with_content: ContentOption = False,
+    home: HomeOption = None,
+    as_json: JsonOption = False,
+) -> None:
+    """What happened to a command and its steps, event by event. `--json`: every event whole."""
+    from server.admin.event_text import gist, is_told
+    from server.agent_api.results import moment
+    from server.jobs.archive import journal_of
+
+    async def work(at: Installation) -> None:
+        view = await find(at, command)
+        told = await journal_of(at, view.command_id)
+        names = await _names(at, view.command_id)
+        documents = [
+            {
+                "command_id": event.command_id,
+                "step": names.get(event.command_id, ""),
+                "seq": event.seq,
+                "type": event.type.value,
+                "actor": event.actor,
+                "at_ms": event.at_ms,
+                "body": json.loads(event.body),
+                "hash": event.hash,
+            }
+            for event in told.events
+        ]
+        rows = [
+            (moment(e.at_ms), names.get(e.command_id, ""), e.type.value, e.actor, gist(e))
+            for e in told.events
+            if is_told(e)
+        ]
+        data = {
+            "events": documents,
+            "absent_archive": told.absent,
+            **await _bundled(at, view, bundle, with_content=with_content),
+        }
+        shown = table(["at", "step", "event", "by", "says"], rows)
+        rest = f"\n{len(rows)} of {len(told.events)} events; --json prints every one whole, with its hash."
+        earlier = f"\nWhat was before stands in the archive {told.absent}: put it back where archives lie."
+        Output(as_json).show(data, shown, line(rest + (earlier if told.absent else "")), *_told(data))
+
+    with_installation(home, work)
+
+
+async def _bundled(at: Installation, view: CommandView, file: Path | None, *, with_content: bool) -> dict[str, Any]:
+    """What a support bundle adds to the answer."""
+    from server.doctor.support_bundle import BundleExists, write_bundle
+
+    if file is None:
+        return {}
+    try:
+        names = await write_bundle(at, view, paragraph(view), file, with_content=with_content)
+    except BundleExists:
+        raise CommandFailed("file_exists", f"{file} is there already.", "Name another file.") from None
+    return {"bundle": {"file": str(file), "files": names, "with_content": with_content}}
+
+
+def _told(data: dict[str, Any]) -> list[RenderableType]:
+    made = data.get("bundle")
+    if made is None:
+        return []
+    without = "" if made["with_content"] else ", without content"
+    return [
+        line(f"\nSupport bundle: {made['file']} ({len(made['files'])} files{without}). Look at it before you send it.")
+    ]
+
+
+def waits_for(waiting: WaitingFor) -> str:
+    """What ends the wait, and who can bring it about."""
+    return f"{waiting.what} ({waiting.who})" if waiting.needs_person else waiting.what
+
+
+def steps_of(view: CommandView) -> RenderableType:
+    """A row for each. What the journal calls authorized has not begun: nobody may read it as a person's approval."""
+    rows = [
+        (
+            step.name,
+            "to come" if step.state == "AUTHORIZED" else step.state,
+            step.attempts,
+            step.reference or step.external_resource_id,
+            step.error_code,
+        )
+        for step in view.steps
+    ]
+    return table(["step", "state", "attempts", "reference", "error"], rows)
+
+
+def exit_code(view: CommandView) -> Exit:
+    """What a script wants to know first."""
+    if view.answers.unknown:
+        return Exit.UNKNOWN
+    if view.reviews:
+        return Exit.REVIEW
+    return Exit.APPROVAL if _awaits_approval(view) else Exit.OK
+
+
+def as_document(view: CommandView) -> dict[str, Any]:
+    """The whole answer, the same that agents get in detail and not cut to a size, and who approved it."""
+    from server.agent_api.results import full
+
+    known = {"approvals_needed": view.approval.needed, "approved_by": list(view.approval.given)}
+    return full(view).model_dump(mode="json", exclude_none=True) | known
+
+
+def paragraph(view: CommandView) -> str:
+    """What is known and what is not, in sentences."""
+    answers = view.answers
+    said = [view.say_to_user]
+    said += [f"Done and proven: {', '.join(answers.succeeded)}."] if answers.succeeded else []
+    said += [
+        f"Outcome unknown: {', '.join(answers.unknown)}; Remit reads it back and repeats nothing until then."
+    ] * bool(answers.unknown)
+    said += [f"Still to do: {', '.join(answers.remaining)}."] if answers.remaining else []
+    said += [f"Compensation: {answers.compensation}."] if answers.compensation not in ("none", "not_needed", "") else []
+    said += ["Reality was seen to differ from the journal."] if answers.diverged else []
+    said += [f"First error: {view.error_code}."] if view.error_code else []
+    said += [f"Its trace: {view.trace_id}."] if view.trace_id else []
+    said += [f"Left to {duty.owner}: {duty.what}." for duty in view.follow_ups]
+    return " ".join(said)
+
+
+async def _stops(at: Installation, view: CommandView) -> tuple[Restriction, ...]:
+    from server.admin.freezes import stopping
+
+    return await stopping(at, await saga_of(at, view.command_id))
+
+
+def next_for(view: CommandView, stops: Sequence[Restriction] = ()) -> str:
+    """What a person does now. stops: the freezes that hold it, where they are known."""
+    if view.reviews:
+        review = view.reviews[0]
+        return f"`remit review show {review.review_id}`, then rule: {', '.join(review.verdicts)}."
+    if "HELD" in view.blockers and stops:
+        from server.admin.freezes import ending
+
+        return f"It goes on when nothing holds it: {', '.join(f'`{ending(each.scope)}`' for each in stops)}."
+    if "HELD" in view.blockers:
+        ways = (
+            f"`remit freeze off`, `remit resume {view.command_id}`, after a revocation `remit reauthorize` for it alone"
+        )
+        return f"`remit freeze ls` says what holds it; then {ways}."
+    if "AWAITING_AUTHORIZATION" in view.blockers:
+        return f"`remit reauthorize {view.command_id}`, or `remit cancel {view.command_id} --reason …`."
+    if _awaits_approval(view):
+        return f"`remit approve {view.command_id}`, or `remit reject {view.command_id} --reason …`."
+    if view.waiting_for is None:
+        return "Nothing."
+    yours = "" if view.waiting_for.needs_person else "Nothing by you. "
+    sooner = f" `remit reauthorize {view.command_id} --in-window` lets it go before." * (
+        view.waiting_for.window_ends_ms is not None
+    )
+    return f"{yours}It waits for {view.waiting_for.what} (`remit serve` or `remit worker` must run).{sooner}"
+
+
+def _awaits_approval(view: CommandView) -> bool:
+    """The blocker stays until a worker has seen the answer; a person is done once it is given."""
+    return "AWAITING_APPROVAL" in view.blockers and view.approval.state == "PENDING"
+
+
+async def _names(at: Installation, command_id: str) -> dict[str, str]:
+    saga = await at.status.saga(command_id)
+    assert saga is not None, "the command was found just now"
+    return {row.command_id: row.command_type for row in (saga.root, *saga.members)}
+
+
+def _brief(view: CommandView) -> dict[str, Any]:
+    return {
+        "command_id": view.command_id,
+        "intent": view.intent,
+        "site": view.site,
+        "article_id": view.object_id,
+        "version": view.object_version,
+        "state": view.state,
+        "approvals_needed": view.approval.needed,
+        "approved_by": list(view.approval.given),
+        "done": view.done,
+        "live": view.live,
+        "principal": view.principal,
+        "proposed_by": view.proposed_by,
+        "created_at_ms": view.created_at_ms,
+    }
+
+
+def _schedule(view: CommandView) -> str | None:
+    from server.agent_api.results import moment
+
+    local = f" ({view.publish_at_local})" if view.publish_at_local else ""
+    return f"{moment(view.publish_at_ms)}{local}" if view.publish_at_ms is not None else None
+
+
+def _public(view: CommandView) -> str | None:
+    """Whether what this command publishes is public; of one that takes down only the article can be."""
+    from server.agent_api.results import moment
+
+    if view.takes_down:
+        return None
+    return f"live, last seen {moment(view.verified_at_ms)}" if view.live else "not live"
+
+
+def _headline(view: CommandView) -> list[tuple[str, object]]:
+    from server.agent_api.results import moment
+
+    waiting = view.waiting_for
+    return [
+        ("command", view.command_id),
+        (view.object_kind, f"{view.object_id} v{view.object_version} on {view.site}"),
+        ("state", f"{view.state} ({view.phase})" if view.phase else view.state),
+        ("article is", view.content),
+        ("this version", _public(view)),
+        ("scheduled", _schedule(view)),
+        ("url", view.reference),
+        ("proposed by", view.proposed_by),
+        ("repeats", view.repeat_of),
+        ("waits for", f"{waits_for(waiting)} since {moment(waiting.since_ms)}" if waiting else None),
+        ("approval", f"{view.approval.state} {view.approval.content_hash or ''}".strip()),
+        ("given", view.approval.progress),
+        ("key", view.idempotency_key),
+    ]

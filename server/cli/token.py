@@ -1,0 +1,327 @@
+"""`token`: short-lived authority to propose, in the hands of an agent."""
+
+from __future__ import annotations
+
+import asyncio
+import json
+from dataclasses import replace
+from pathlib import Path
+from typing import TYPE_CHECKING, Annotated, Any, Final
+
+import typer
+
+from server.admin.client_config import Host, Way
+from server.cli.decisions import (
+    AgentOption,
+    ArticleOption,
+    IntentOption,
+    SiteOption,
+    agent_named,
+    check_approvers,
+    decide,
+    intent_named,
+)
+from server.cli.help_text import group
+from server.cli.options import (
+    HomeOption,
+    JsonOption,
+    OperatorOption,
+    ReasonOption,
+    acting,
+    duration_s,
+    with_installation,
+)
+from server.cli.output import Output, document, table
+from server.cli.revoke import REVOKED, revoke_any
+from server.cli.token_view import Shown
+from server.configuration.roles import Verb
+from server.exits import NEW_TOKEN, CommandFailed, Exit
+
+if TYPE_CHECKING:
+    from capabilities.issuer import DecisionRecord, TokenRequest
+    from execution.store.connection import Connection
+    from server.admin.signing import Acting
+    from server.admin.tokens import Wanted
+    from server.app import Installation
+
+RENEW_BEFORE_S: Final = 120
+
+tokens = group("Short-lived tokens for agents and people.")
+
+OutOption = Annotated[Path | None, typer.Option("--out", help="Write the token to this file (0600) instead of stdout.")]
+TtlOption = Annotated[str, typer.Option("--ttl", help="Lifetime: 15m at most, e.g. 90s, 10m.")]
+
+
+def register(app: typer.Typer) -> None:
+    """Add these commands."""
+    app.add_typer(tokens, name="token")
+
+
+@tokens.command("issue")
+def issue(
+    agent: AgentOption,
+    intent: IntentOption = None,
+    site: SiteOption = "*",
+    article: ArticleOption = "*",
+    ttl: TtlOption = "15m",
+    uses: Annotated[int, typer.Option("--uses", min=1, help="How many proposals.")] = 1,
+    open_commands: Annotated[int, typer.Option("--open", min=1, help="How many unfinished at once.")] = 1,
+    content_bytes: Annotated[
+        int | None, typer.Option("--bytes", min=1, help="How large the content of each may be; else 262144.")
+    ] = None,
+    effects: Annotated[
+        str | None, typer.Option("--effects", help="How long effects may begin, e.g. 2h, 7d at most; else 24h.")
+    ] = None,
+    approvals: Annotated[
+        int, typer.Option("--approvals", min=1, max=3, help="How many different people must approve each proposal.")
+    ] = 1,
+    decision: Annotated[
+        str | None, typer.Option("--decision", help="Under this decision instead of a new one.")
+    ] = None,
+    repeat: Annotated[bool, typer.Option("--repeat", help="May repeat ended commands on purpose.")] = False,
+    query_only: Annotated[bool, typer.Option("--query-only", help="May only ask.")] = False,
+    any_query: Annotated[bool, typer.Option("--any", help="With --query-only: about the whole tenant.")] = False,
+    out: OutOption = None,
+    watch: Annotated[bool, typer.Option("--watch", help="Keep renewing --out until the decision is spent.")] = False,
+    host: Annotated[
+        Host | None, typer.Option("--for", help="Print the configuration of this host, ready to be pasted.")
+    ] = None,
+    way: Annotated[
+        Way, typer.Option("--transport", help="With --for: how the host reaches the gateway.")
+    ] = Way.CONNECT,
+    url: Annotated[str | None, typer.Option("--url", help="With --for: the gateway, instead of [http].")] = None,
+    operator: OperatorOption = None,
+    home: HomeOption = None,
+    as_json: JsonOption = False,
+) -> None:
+    """Issue one token; opens a decision when none is named."""
+    from server.admin.tokens import Wanted, allowed_by
+
+    if watch and out is None and host is None:
+        raise CommandFailed("usage", "--watch renews a file.", "Add --out FILE.", Exit.USAGE)
+    if any_query and not query_only:
+        raise CommandFailed("usage", "--any is for tokens that only ask.", "Add --query-only.", Exit.USAGE)
+    if query_only and intent is not None:
+        raise CommandFailed("usage", "--query-only excludes --intent.", "Use one of them.", Exit.USAGE)
+    wanted = Wanted(
+        agent=agent_named(agent),
+        intents=() if query_only else (intent_named(intent),),
+        site=site,
+        article=article,
+        any_query=any_query,
+    )
+    limits = {
+        "ttl_s": seconds(ttl),
+        "uses": uses,
+        "open_commands_max": open_commands,
+        "approvals": approvals,
+        "repeat": repeat,
+        **({"content_bytes_max": content_bytes} if content_bytes is not None else {}),
+    }
+    effects_s = None if effects is None else _lasting_s(effects)
+    shown = Shown(out=out, host=host, way=way, url=url, as_json=as_json)
+
+    async def work(at: Installation) -> None:
+        asked = wanted
+        if decision is not None and intent is None and not query_only:
+            asked = replace(wanted, intents=await allowed_by(at, decision))
+        await _issue(at, asked, limits, effects_s, decision, shown, watch, acting(at, operator, Verb.TOKEN_ISSUE))
+
+    with_installation(home, work)
+
+
+async def _issue(
+    at: Installation,
+    wanted: Wanted,
+    limits: dict[str, Any],
+    effects_s: int | None,
+    named: str | None,
+    shown: Shown,
+    watch: bool,
+    who: Acting,
+) -> None:
+    from server.admin import tokens as issuing
+
+    shown = shown.checked(at, wanted.agent)
+    issuing.issuer_of(at)  # without a key no decision is opened for nothing
+    if named is not None:
+        decision = await issuing.believed(at, named)
+        _check_agent(decision, wanted.agent)
+        judged = replace(wanted, risk=decision.risk_class)
+        check_approvers(at, judged, (decision.who, who.by), limits["approvals"])
+    else:
+        check_approvers(at, wanted, (who.by,), limits["approvals"])
+    _warn_about_operators(at, wanted)
+    if named is None:
+        opened = await decide(who, wanted, tokens=issuing.TOKENS_DEFAULT, uses=issuing.USES_DEFAULT, days=7)
+        named = opened.decision_id
+    while True:
+        token_id = at.ids.new("tok")
+        if effects_s is not None:
+            limits |= {"effect_not_after_s": at.clock.now_ms() // 1000 + effects_s}
+        decision = await issuing.believed(at, named)
+        request = _request(at, decision, wanted, limits)
+        resources = sorted({resource for item in request.permissions for resource in item.resources})
+        said = {"decision": named, "resources": resources, "watch": watch, **limits}
+        by = await who.signs(wanted.agent, act_id=token_id, **said)
+        raw, claims = await issuing.issue(at, decision, request, token_id=token_id, by=by)
+        if shown.out is not None:
+            issuing.write_token(shown.out, raw)
+        shown.show(at, claims, raw)
+        if not watch:
+            return
+        shown = replace(shown, host=None)
+        await asyncio.sleep(renewed_after_s(limits["ttl_s"]))
+
+
+def _lasting_s(text: str) -> int:
+    from capabilities.token import EFFECT_S_MAX
+
+    found = duration_s(text)
+    if not 0 < found <= EFFECT_S_MAX:
+        raise CommandFailed("usage", "--effects is 7d at most.", "For example --effects 12h.", Exit.USAGE)
+    return found
+
+
+def renewed_after_s(ttl_s: int) -> float:
+    """Long before a token ends; at half of a short life, because each renewal spends one of the decision's."""
+    return max(ttl_s / 2, ttl_s - RENEW_BEFORE_S)
+
+
+def _check_agent(decision: DecisionRecord, agent: str) -> None:
+    """A decision is about one agent, and its tokens are that agent's whatever else is asked for."""
+    from server.admin.tokens import agent_subject
+
+    if decision.agent != agent_subject(agent):
+        bare = decision.agent.removeprefix("agent:")
+        fix = f"Use --agent {bare}, or another decision (`remit decision ls`)."
+        raise CommandFailed("agent_differs", f"That decision is about the agent {bare}.", fix, Exit.AUTH)
+
+
+def _warn_about_operators(at: Installation, wanted: Wanted) -> None:
+    """Nobody approves what they proposed, by whatever name: an agent named like an operator takes that one's voice."""
+    named = {name for name in at.config.settings.operator if name.casefold() == wanted.agent.casefold()}
+    if named and wanted.intents:
+        Output(as_json=False).note(
+            f"{wanted.agent} is the name of an operator too: that operator cannot approve what this agent proposes"
+        )
+
+
+def _request(at: Installation, decision: DecisionRecord, wanted: Wanted, limits: dict[str, Any]) -> TokenRequest:
+    from capabilities.issuer import Permission, TokenRequest
+    from server.admin import tokens as issuing
+
+    narrowed = issuing.patterns(at, wanted) if wanted.site != "*" or wanted.article != "*" else None
+    permissions = [
+        Permission(intent=item.intent, resources=narrowed or item.resources)
+        for item in decision.permissions
+        if item.intent in wanted.intents
+    ]
+    if wanted.intents and not permissions:
+        allowed = ", ".join(item.intent.value for item in decision.permissions)
+        raise CommandFailed("intent_not_decided", f"That decision is for {allowed}.", "Name another one.", Exit.AUTH)
+    return TokenRequest(
+        client_id=f"mcp-host:{wanted.agent}",
+        permissions=tuple(permissions),
+        queries=issuing.queries_of(decision),
+        **limits,
+    )
+
+
+@tokens.command("header")
+def header(file: Annotated[Path, typer.Argument(help="A token file.")], as_json: JsonOption = False) -> None:
+    """Print the HTTP header that a token file stands for. For hosts that run a command for it (headersHelper)."""
+    from server.agent_api.callers import read_token
+
+    print(json.dumps({"Authorization": f"Bearer {read_token(file)}"}))
+
+
+@tokens.command("inspect")
+def inspect(
+    file: Annotated[Path, typer.Argument(help="A token file.")], home: HomeOption = None, as_json: JsonOption = False
+) -> None:
+    """Verify a token file as the gateway would. Shows what it allows, never its text."""
+    from capabilities.details import hash_details
+    from capabilities.keyfile import read_private_file
+    from capabilities.revocation import scopes_of
+    from server.agent_api.records import why_not
+    from server.agent_api.results import moment
+
+    async def work(at: Installation) -> None:
+        raw = read_private_file(file).decode("ascii", "replace").strip()
+        capability = at.verifier().verify(raw, at.clock.now_ms() // 1000)
+        claims, scopes = capability.claims, scopes_of(capability)
+        refused = await at.store.read(lambda conn: why_not(conn, scopes, issued_s=claims.iat, expires_s=claims.exp))
+        if refused is not None:
+            raise CommandFailed(refused, f"The gateway refuses it: {refused.replace('_', ' ')}", NEW_TOKEN, Exit.AUTH)
+        data = {
+            "token_id": claims.jti,
+            "agent": claims.sub,
+            "client": claims.client_id,
+            "decision_id": claims.dec,
+            "key_id": capability.kid,
+            "expires": claims.exp,
+            "seconds_left": claims.exp - at.clock.now_ms() // 1000,
+            "details_hash": hash_details(claims.details),
+            "details": [detail.to_json() for detail in claims.details],
+        }
+        told = data | {"expires": moment(claims.exp * 1_000)}
+        shown = {name: value for name, value in told.items() if name != "details"}
+        grants = [(d.intent.value, " ".join(d.resources), d.limits.max_uses) for d in claims.details]
+        Output(as_json).show(data, document(shown), table(["intent", "resources", "uses"], grants))
+
+    with_installation(home, work)
+
+
+@tokens.command("ls")
+def list_tokens(home: HomeOption = None, as_json: JsonOption = False) -> None:
+    """What this home's issuer signed, newest first."""
+    from capabilities.revocation import scopes_naming
+    from execution.store import authority
+    from server.admin.tokens import issued_file, read_issued
+    from server.agent_api.records import why_not
+
+    async def work(at: Installation) -> None:
+        issuer, now_s = at.config.settings.gateway.issuer, at.clock.now_ms() // 1000
+        rows = read_issued(issued_file(at))[:-101:-1]
+
+        def look(conn: Connection) -> None:
+            for row in rows:
+                named = {name: row[name] for name in ("jti", "dec", "sub", "client_id", "kid")}
+                scopes = scopes_naming(tenant=at.tenant, iss=issuer, **named)
+                row["used"] = authority.token_uses(conn, issuer, row["jti"])
+                row["expired"] = row["exp"] <= now_s
+                row["refused"] = why_not(conn, scopes, issued_s=row["iat"], expires_s=row["exp"])
+
+        await at.store.read(look)
+        cells = [(r["jti"], r["sub"], r["dec"], r["used"], _standing(r)) for r in rows]
+        Output(as_json).show({"tokens": rows}, table(["token", "agent", "decision", "used", ""], cells))
+
+    with_installation(home, work)
+
+
+def _standing(row: dict[str, Any]) -> str:
+    """What becomes of a token that is shown now."""
+    return "expired" if row["expired"] else str(row["refused"] or "valid").replace("_", " ")
+
+
+@tokens.command("revoke")
+def revoke(
+    token_id: Annotated[str, typer.Argument(help="tok_…")],
+    reason: ReasonOption = REVOKED,
+    operator: OperatorOption = None,
+    home: HomeOption = None,
+    as_json: JsonOption = False,
+) -> None:
+    """Withdraw a token, and what was accepted under it. The same as `remit revoke token`."""
+    from capabilities.revocation import RevocationKind
+
+    revoke_any(RevocationKind.TOKEN, token_id, reason, operator, home, as_json, Verb.TOKEN_REVOKE)
+
+
+def seconds(text: str) -> int:
+    """90, 90s, 15m."""
+    number, factor = (text[:-1], {"s": 1, "m": 60}[text[-1]]) if text[-1:] in ("s", "m") else (text, 1)
+    if not number.isdecimal() or not 0 < int(number) * factor <= 900:
+        raise CommandFailed("usage", "--ttl is 1s to 15m.", "For example --ttl 10m.", Exit.USAGE)
+    return int(number) * factor

@@ -1,0 +1,97 @@
+"""Freeze windows as `remit.toml` writes them: once, every week or every day, on the clock of a named time zone."""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Iterator
+from dataclasses import dataclass
+from datetime import UTC, datetime, time
+from typing import Final
+
+from execution.core.windows import Dated, Recurring, Window, Windows
+from execution.text.timestamps import NotAMoment, instant, zone_named
+from server.configuration.settings import Settings, WindowSection
+
+_DAYS: Final = ("mon", "tue", "wed", "thu", "fri", "sat", "sun")
+_RECURRING: Final = re.compile(r"(?:(?P<day>[A-Za-z]{3}) )?(?P<time>(?:[01]\d|2[0-3]):[0-5]\d)(?::00)?")
+_FORMS: Final = 'Write "Fri 16:00" for every week, "22:00" for every day, or "2026-12-24T18:00" for once.'
+_SOME_MONDAY: Final = int(datetime(2027, 1, 4, tzinfo=UTC).timestamp() * 1000)
+_WEEK_MS: Final = 8 * 86_400_000
+"""Longer than anything that recurs can last and still leave a gap in each week."""
+
+
+class UnusableWindow(ValueError):
+    """It cannot be meant so. `key` is of its section, `fix` what to do."""
+
+    def __init__(self, key: str, problem: str, fix: str) -> None:
+        super().__init__(problem)
+        self.key = key
+        self.fix = fix
+
+
+@dataclass(frozen=True, slots=True)
+class _Point:
+    day: int | None
+    at: time
+
+
+def windows_of(settings: Settings) -> Windows:
+    """All that are configured. Raises UnusableWindow."""
+    return Windows(tuple(window_of(section) for section in settings.window))
+
+
+def window_of(section: WindowSection) -> Window:
+    """One of them. Raises UnusableWindow."""
+    try:
+        zone = zone_named(section.zone)
+    except NotAMoment as error:
+        raise UnusableWindow("zone", str(error), "Use a name of the IANA time zone database.") from None
+    first, last = _recurring(section.begins, "from"), _recurring(section.until, "until")
+    if first is None or last is None:
+        when: Dated | Recurring = _dated(section, first or last)
+    elif (first.day is None) != (last.day is None):
+        raise UnusableWindow("until", "only one of both names a day", "Name the day in `from` and `until`, or in none.")
+    elif first == last:
+        raise UnusableWindow("until", "it would never end", "Let it end at another time than it begins.")
+    else:
+        when = Recurring(begins=first.at, ends=last.at, first_day=first.day, last_day=last.day)
+    return Window(when=when, zone=zone, site=section.site or "", system=section.system or "")
+
+
+def never_open(settings: Settings) -> Iterator[str]:
+    """Sites on which nothing would ever go live, whatever is dated. Every window must be usable."""
+    every = [window for window in windows_of(settings).every if isinstance(window.when, Recurring)]
+    for name in settings.site:
+        there = Windows(tuple(one for one in every if one.site in ("", name) and one.system in ("", "wordpress")))
+        closed = there.closed(_SOME_MONDAY)
+        if closed is not None and closed.until_ms > _SOME_MONDAY + _WEEK_MS:
+            yield name
+
+
+def _recurring(text: str, key: str) -> _Point | None:
+    """None when it looks like a date."""
+    found = _RECURRING.fullmatch(text)
+    if found is None:
+        if not text[:4].isdigit() or ":" not in text:
+            raise UnusableWindow(key, f'"{text}" is no time', _FORMS)
+        return None
+    day = found["day"]
+    if day is not None and day.lower() not in _DAYS:
+        raise UnusableWindow(key, f'"{day}" is no day', f"Use one of: {', '.join(map(str.title, _DAYS))}.")
+    return _Point(None if day is None else _DAYS.index(day.lower()), time.fromisoformat(found["time"]))
+
+
+def _dated(section: WindowSection, recurring: _Point | None) -> Dated:
+    if recurring is not None:
+        raise UnusableWindow("until", "only one of both is a date", "Write `from` and `until` in the same way.")
+    begins, ends = _instant(section, section.begins, "from"), _instant(section, section.until, "until")
+    if ends <= begins:
+        raise UnusableWindow("until", "it ends before it begins", "Let `until` be later than `from`.")
+    return Dated(begins=begins, ends=ends)
+
+
+def _instant(section: WindowSection, text: str, key: str) -> datetime:
+    try:
+        return instant(f"{text}[{section.zone}]")
+    except NotAMoment as error:
+        raise UnusableWindow(key, f'"{text}": {error}', _FORMS) from None

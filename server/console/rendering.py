@@ -1,0 +1,93 @@
+"""One look of an operator at a page, and how pages are drawn.
+
+Templates escape everything. What agents, sites and people wrote is shown with every hidden character spelt out, whether
+a template thinks of it or not; the filter `shown` also sets those apart.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Mapping
+from dataclasses import dataclass
+from pathlib import Path
+from typing import Any, Final
+
+from jinja2 import Environment, FileSystemLoader, StrictUndefined
+from markupsafe import Markup
+from starlette.requests import Request
+from starlette.responses import HTMLResponse, Response
+
+from execution.text.invisible_chars import visible
+from server.app import Installation
+from server.console import wording
+from server.console.sessions import Session
+from server.transport.http_guard import document
+
+HERE: Final = Path(__file__).parent
+KINDS: Final[Mapping[str, str]] = {
+    ".css": "text/css; charset=utf-8",
+    ".js": "text/javascript; charset=utf-8",
+    ".svg": "image/svg+xml",
+}
+FILES: Final = frozenset({"console.css", "console.js", "icon.svg"})
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class Visit:
+    """Who looks, at which installation as it is configured now. left_s: how long the session lasts from here."""
+
+    at: Installation
+    session: Session
+    request: Request
+    left_s: float
+
+    @property
+    def operator(self) -> str:
+        """Their name."""
+        return self.session.operator
+
+    @property
+    def now_ms(self) -> int:
+        """The time of this look."""
+        return self.at.clock.now_ms()
+
+
+def rendered(template: str, visit: Visit | None, status: int = 200, /, **values: Any) -> Response:
+    """A page. visit: None for whoever is not logged in."""
+    return HTMLResponse(_TEMPLATES.get_template(template).render(visit=visit, **values), status)
+
+
+async def static(request: Request) -> Response:
+    """Our own script, style and icon: there are no others."""
+    name = request.path_params["name"]
+    if name not in FILES:
+        return document(404, {"error": "not_found"})
+    content = (HERE / "static" / name).read_bytes()
+    return Response(content, media_type=KINDS[Path(name).suffix])
+
+
+def _finished(value: object) -> object:
+    """Nothing hides, in whatever place of a page it stands."""
+    return visible(value, keep="\n\t") if isinstance(value, str) and not isinstance(value, Markup) else value
+
+
+_TEMPLATES: Final = Environment(
+    loader=FileSystemLoader(HERE / "templates"),
+    autoescape=True,
+    undefined=StrictUndefined,
+    trim_blocks=True,
+    lstrip_blocks=True,
+    finalize=_finished,
+)
+_TEMPLATES.filters |= {
+    "shown": wording.shown,
+    "moment": wording.moment,
+    "age": wording.lasting,
+    "said": wording.said,
+    "tone": wording.tone,
+    "step": wording.step,
+    "told": wording.told,
+    "clock": wording.clock,
+    "ago": wording.ago,
+    "kind": wording.kind,
+}
+_TEMPLATES.globals |= {"state": wording.state, "link": wording.link, "rejections": wording.REJECTIONS}

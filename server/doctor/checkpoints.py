@@ -1,0 +1,77 @@
+"""Is somebody told what the journal says, at a place where whoever changes the journal cannot change that too?"""
+
+from __future__ import annotations
+
+import fcntl
+from collections.abc import Iterator
+from pathlib import Path
+from typing import Final
+
+from capabilities.errors import CapabilityError, KeyFileError
+from execution.ports import Severity, Symptom
+from execution.store.journal import count
+from execution.text.timestamps import age
+from server.app import Installation
+from server.configuration.loader import ConfigError
+from server.configuration.private_files import told
+from server.jobs.checkpoints import Exported, checking_key, export_file, read_exported
+
+GET_FLAGS: Final = 0x80086601
+APPEND_ONLY: Final = 0x20  # ioctl_iflags(2)
+
+
+async def symptoms(at: Installation) -> tuple[Symptom, ...]:
+    """Of the newest checkpoint, and of where it lies; `remit verify` holds all of them against the journal."""
+    named = at.config.settings.checkpoints.file
+    return (await _newest(at), *(() if named is None else _place(at.config.database, at.config.path(named))))
+
+
+def _place(database: Path, file: Path) -> Iterator[Symptom]:
+    """Whoever rewrites the journal must not be able to rewrite what was said about it."""
+    if file.exists() and database.exists() and file.stat().st_dev == database.stat().st_dev and not _only_grows(file):
+        yield Symptom(
+            code="checkpoints_rewritable",
+            severity=Severity.WARNING,
+            detail=f"{file.name} lies beside the journal: whoever writes the one can write the other anew",
+            fix=f"Let [checkpoints] file be on a mount of another machine, or let it only grow: chattr +a {file}",
+        )
+
+
+def _only_grows(file: Path) -> bool:
+    try:
+        with file.open("rb") as opened:
+            flags = fcntl.ioctl(opened, GET_FLAGS, bytes(8))
+    except OSError:  # not every file system has them
+        return False
+    return bool(int.from_bytes(flags[:4], "little") & APPEND_ONLY)
+
+
+async def _newest(at: Installation) -> Symptom:
+    section = at.config.settings.checkpoints
+    if section.file is None:
+        fix = "Set [checkpoints] file: without it nobody can tell a journal that was cut off or put back."
+        return Symptom(code="checkpoints_off", severity=Severity.NOTE, detail="nothing is exported", fix=fix)
+    path = export_file(at.config)
+    if not path.exists():
+        fix = "Run `remit checkpoint`, or a worker: it exports by itself."
+        return Symptom(code="checkpoints_none", severity=Severity.NOTE, detail=f"{path.name} is not there", fix=fix)
+    try:
+        exported = read_exported(path, checking_key(at.config))
+    except KeyFileError as error:
+        fix = "Put the public key back from where it is kept elsewhere."
+        return Symptom(code="checkpoints_unusable", severity=Severity.PROBLEM, detail=told(error)[0], fix=fix)
+    except (CapabilityError, ConfigError) as error:
+        fix = "Put the public key back from where it is kept elsewhere."
+        return Symptom(code="checkpoints_unusable", severity=Severity.PROBLEM, detail=str(error), fix=fix)
+    events = await at.store.read(count)
+    if events == 0 and exported == Exported():
+        fix = "Run `remit checkpoint`, or a worker: it exports by itself."
+        return Symptom(code="checkpoints_none", severity=Severity.NOTE, detail=f"{path.name} is empty", fix=fix)
+    if exported.unreadable or not exported.checkpoints or exported.checkpoints[-1].size > events:
+        detail = f"{len(exported.checkpoints)} checkpoints, {exported.unreadable} unreadable, {events} events"
+        fix = "`remit verify` tells what differs. Do not trust the journal until it is explained."
+        return Symptom(code="checkpoints_contradict", severity=Severity.PROBLEM, detail=detail, fix=fix)
+    newest = exported.checkpoints[-1]
+    old = age((at.clock.now_ms() - newest.at_ms) / 1000)
+    detail = f"{newest.size} of {events} events, {old} ago"
+    return Symptom(code="checkpoints_exported", detail=detail)

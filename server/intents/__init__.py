@@ -1,0 +1,1 @@
+"""Connects the bundled sagas to their configuration and adapters."""

@@ -1,0 +1,92 @@
+"""The catalog as configured: which intents this installation offers, with their rules."""
+
+from __future__ import annotations
+
+import hashlib
+import json
+from dataclasses import asdict
+from typing import Final
+
+from execution.catalog import Catalog
+from execution.policy.risk import Least
+from execution.sagas.provisioning import saga as provision_service
+from execution.sagas.provisioning.plan import ProvisionSettings, ServiceRules
+from execution.sagas.publishing import saga as publish_article
+from execution.sagas.publishing.plan import PublishSettings, SiteRules
+from execution.sagas.withdrawal import saga as withdraw_article
+from server.configuration.loader import Config
+from server.configuration.policy import least_of
+from server.configuration.settings import Require, Site
+
+MAIL_DOMAIN: Final = "remit.invalid"
+
+
+def catalog_of(config: Config) -> Catalog:
+    """Every definition that this process can execute."""
+    settings = publish_settings(config)
+    services = provision_service.intent(provision_settings(config))
+    return Catalog([publish_article.intent(settings), withdraw_article.intent(settings), services])
+
+
+def policy_hash(config: Config) -> str:
+    """Of all rules of what may be proposed, for decisions."""
+    rules = {**asdict(publish_settings(config)), "windows": [one.model_dump() for one in config.settings.window]}
+    if config.settings.service:
+        rules |= {"services": asdict(provision_settings(config))["services"]}
+    return hashlib.sha256(json.dumps(rules, sort_keys=True, default=sorted).encode()).hexdigest()
+
+
+def publish_settings(config: Config) -> PublishSettings:
+    """What publishing needs of the configuration."""
+    settings = config.settings
+    sender = settings.mail.sender if settings.mail else ""
+    return PublishSettings(
+        sites={name: _rules(site, least_of(settings, name)) for name, site in settings.site.items()},
+        lists={name: found.recipients for name, found in settings.notify.items() if found.url is None},
+        webhooks=frozenset(name for name, found in settings.notify.items() if found.url is not None),
+        archive=settings.github is not None,
+        pull_request=settings.github is not None and settings.github.pull_request,
+        publications=settings.publications is not None,
+        monitoring=settings.monitoring is not None,
+        monitoring_tags=settings.monitoring.tags if settings.monitoring else (),
+        mail=settings.mail is not None,
+        mail_domain=sender.rpartition("@")[2] or MAIL_DOMAIN,
+        approval_ttl_s=settings.engine.approval_ttl_s,
+        deadline_s=settings.engine.saga_deadline_s,
+        max_lateness_s=settings.engine.max_lateness_s,
+    )
+
+
+def provision_settings(config: Config) -> ProvisionSettings:
+    """What opening services needs of the configuration."""
+    settings, publishing = config.settings, publish_settings(config)
+    rules = {
+        name: ServiceRules(
+            subject=section.welcome.subject if section.welcome else "",
+            text=section.welcome.text if section.welcome else "",
+            database=section.url or section.url_file or section.url_env or "",
+            least=least_of(settings, name),
+        )
+        for name, section in settings.service.items()
+    }
+    return ProvisionSettings(
+        services=rules,
+        mail_domain=publishing.mail_domain,
+        approval_ttl_s=publishing.approval_ttl_s,
+        deadline_s=publishing.deadline_s,
+    )
+
+
+def _rules(site: Site, least: Least) -> SiteRules:
+    wanted = frozenset(name for name in Require.model_fields if getattr(site.require, name))
+    cache = site.cloudflare
+    return SiteRules(
+        system=site.url,
+        url=site.public_url,
+        require=wanted,
+        timezone=site.timezone,
+        purge=cache.purge if cache else (),
+        purge_batch=cache.batch if cache else 30,
+        keeps_description=site.key_strategy == "plugin",
+        least=least,
+    )

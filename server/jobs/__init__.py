@@ -1,0 +1,1 @@
+"""Background jobs of a worker: heartbeats, alerts, audits, checkpoints and archiving."""

@@ -1,0 +1,257 @@
+"""Archives of the journal: SQLite files in one folder, a new one each year, which nothing here needs to go on.
+
+What they hold is read from there wherever somebody asks for it, as long as the files lie in that folder.
+"""
+
+from __future__ import annotations
+
+import asyncio
+import fcntl
+import logging
+import os
+from collections.abc import Callable, Iterator
+from contextlib import contextmanager
+from dataclasses import dataclass
+from functools import partial
+from pathlib import Path
+from typing import Final, TypeVar
+
+from capabilities.keyfile import sync
+from execution.admin.erasure import erase
+from execution.admin.operations import OperationRefused
+from execution.admin.retention import archive_ended
+from execution.core.events import Event, canonical
+from execution.store import archives, artifacts, journal, periodic_jobs
+from execution.store.artifacts import Artifact
+from execution.store.connection import Connection
+from execution.store.diagnostics import empty_log
+from execution.store.errors import StoreError, StoreUnavailable, StoreUnusable
+from execution.store.journal import Entry
+from execution.store.leaves import Leaf
+from execution.store.opening import open_store, read_as_it_is
+from execution.text.timestamps import spelt
+from server.app import Installation
+from server.configuration.loader import Config
+from server.jobs import schedule
+
+T = TypeVar("T")
+EVERY_MS: Final = 86_400_000
+TURN_S: Final = 600.0
+"""How often a worker asks whether it is time, and its own turn."""
+LEAVES_READ: Final = 2_000
+EVENTS_MAX: Final = 100_000
+"""Of one saga; budgets keep it far below."""
+LAST: Final = 2**62
+"""Past every position."""
+
+log = logging.getLogger("remit.archives")
+
+
+def folder(config: Config) -> Path:
+    """Where archives lie."""
+    return config.path(config.settings.retention.folder)
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class Archived:
+    """What was moved, and where."""
+
+    commands: int
+    file: Path
+
+
+async def archive(at: Installation, older_than_s: float) -> Archived:
+    """Move what was over so long ago. Raises StoreError; archiving_already when somebody is at it."""
+    now_ms, place = at.clock.now_ms(), folder(at.config)
+    path = place / f"{spelt(now_ms)[:4]}-{at.identity.incarnation[-8:]}.db"
+    with _alone(place):
+        kept = open_store(path, readers=False)
+        try:
+            sync(place)
+            before_ms = now_ms - int(older_than_s * 1000)
+            moved = await archive_ended(at.store, kept, file=path.name, before_ms=before_ms)
+        finally:
+            await kept.close()
+    return Archived(commands=moved, file=path)
+
+
+@contextmanager
+def _alone(place: Path) -> Iterator[None]:
+    """One process at a time (flock(2): it ends with the process)."""
+    place.mkdir(mode=0o700, parents=True, exist_ok=True)
+    descriptor = os.open(place, os.O_RDONLY | os.O_DIRECTORY | os.O_CLOEXEC)
+    try:
+        fcntl.flock(descriptor, fcntl.LOCK_EX | fcntl.LOCK_NB)
+        yield
+    except BlockingIOError:
+        raise StoreUnavailable("another process is archiving", "wait until it has ended") from None
+    finally:
+        os.close(descriptor)
+
+
+async def archive_from_time_to_time(at: Installation, older_than_days: float) -> None:
+    """Until it is cancelled: once a day, by one of all workers."""
+    while True:
+        try:
+            now_ms = at.clock.now_ms()
+            mine = partial(schedule.take, name=periodic_jobs.RETENTION, now_ms=now_ms, every_ms=EVERY_MS)
+            if await at.store.transact(mine):
+                done = await archive(at, older_than_days * 86_400)
+                result, ended_ms = canonical({"commands": done.commands}), at.clock.now_ms()
+                await at.store.transact(
+                    partial(periodic_jobs.finish, name=periodic_jobs.RETENTION, now_ms=ended_ms, result=result)
+                )
+                log.info("%d commands moved to the archive %s", done.commands, done.file.name)
+        except (StoreError, OSError) as error:
+            log.warning("archiving was interrupted: %s", error)
+        await asyncio.sleep(TURN_S)
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class Told:
+    """A saga's events in order. absent: the archive that holds its first ones and is not there, or cannot be read."""
+
+    entries: tuple[Entry, ...]
+    absent: str | None
+
+    @property
+    def events(self) -> tuple[Event, ...]:
+        """Without their places."""
+        return tuple(entry.event for entry in self.entries)
+
+
+async def journal_in(at: Installation, root_id: str) -> str | None:
+    """The archive that a saga's journal was moved to; None when it is here."""
+    return await at.store.read(partial(archives.file_of, root_id=root_id))
+
+
+async def journal_of(at: Installation, root_id: str) -> Told:
+    """All that is known of what happened, wherever it lies."""
+    read, file = partial(journal.entries, after=0, limit=EVENTS_MAX, root_id=root_id), await journal_in(at, root_id)
+    earlier = () if file is None else await _found_in(folder(at.config) / file, read)
+    later = await at.store.read(read)
+    return Told(entries=(*(earlier or ()), *later), absent=file if earlier is None else None)
+
+
+async def content_of(at: Installation, sha256: str) -> Artifact | None:
+    """Stored content, from an archive where one took it over."""
+    found = await at.store.read(partial(artifacts.get, sha256=sha256))
+    erased = await at.store.read(partial(artifacts.erased_at_ms, sha256=sha256))
+    if found is None or found.content is not None or erased is not None:
+        return found
+    for path in _there(at.config):
+        kept = await _found_in(path, partial(artifacts.get, sha256=sha256))
+        if kept is not None and kept.content is not None:
+            return kept
+    return found
+
+
+async def _found_in(archive: Path, work: Callable[[Connection], T]) -> T | None:
+    """What is read there; None where it is not there or cannot be read: what else is known is told all the same."""
+    try:
+        return await read_as_it_is(archive, work)
+    except StoreError as error:
+        log.warning("the archive %s cannot be read: %s", archive.name, error)
+        return None
+
+
+def _there(config: Config) -> list[Path]:
+    """Every archive in the folder. A journal that was put back, or has all of a command again, names fewer."""
+    return sorted(folder(config).glob("*.db"))
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class Erasure:
+    """Whose journals say so, and the archives that may still hold it: they do not lie in the folder, or are damaged."""
+
+    commands: tuple[str, ...]
+    absent: tuple[str, ...]
+
+
+async def erase_everywhere(at: Installation, sha256: str, *, operator: str, reason: str) -> Erasure:
+    """Erase content from the journal and from each archive that took it along; once more for those that were absent.
+    Raises what `execution.admin.erasure.erase` raises."""
+    known_gone: OperationRefused | None = None
+    commands: tuple[str, ...] = ()
+    try:
+        commands = await erase(at.store, at.clock, sha256, operator=operator, reason=reason)
+    except OperationRefused as error:
+        if error.code != "artifact_erased":
+            raise
+        known_gone = error
+    reached, closed = await erase_in_archives(at.config, sha256, at.clock.now_ms())
+    if known_gone is not None and not reached and not closed:
+        raise known_gone
+    named = [folder(at.config) / file for file in await at.store.read(archives.files)]
+    absent = [path for path in named if not path.exists()]
+    return Erasure(commands=commands, absent=tuple(map(str, (*absent, *closed))))
+
+
+async def erase_in_archives(config: Config, sha256: str, now_ms: int) -> tuple[int, tuple[Path, ...]]:
+    """In how many it was, and those that could not be written to."""
+    reached, closed = 0, []
+    for path in _there(config):
+        try:
+            kept = open_store(path, readers=False)
+            try:
+                reached += await kept.transact(partial(artifacts.erase, sha256=sha256, now_ms=now_ms))
+            finally:
+                await kept.close()
+            empty_log(path)
+        except StoreError as error:
+            log.warning("the archive %s could not be reached: %s", path.name, error)
+            closed.append(path)
+    return reached, tuple(closed)
+
+
+async def restore(at: Installation, root_id: str) -> bool:
+    """Bring a saga's events and contents back; False when all of it is here. Raises StoreUnusable."""
+    file = await journal_in(at, root_id)
+    if file is None:
+        return False
+    whole = await read_as_it_is(folder(at.config) / file, partial(archives.read, root_id=root_id))
+    if whole is None:
+        raise absence(at.config, file)
+    return await at.store.transact(partial(archives.bring_back, whole=whole, now_ms=at.clock.now_ms()))
+
+
+def absence(config: Config, file: str) -> StoreUnusable:
+    """What to say of an archive that is needed and not there."""
+    return StoreUnusable(f"the archive {file} is not there, or damaged", f"put it back into {folder(config)}")
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class Examined:
+    """One archive, held against the journal. events: how many were moved there. ok None: it is not in the folder;
+    False: it holds something else, or cannot be read."""
+
+    file: str
+    events: int
+    ok: bool | None
+
+
+async def examine(at: Installation) -> tuple[Examined, ...]:
+    """Whether each archive holds what was moved there, byte for byte, and its chains are whole."""
+    files = await at.store.read(archives.files)
+    found = []
+    for file, events in files.items():
+        try:
+            found.append(await _examined(at, file, events))
+        except StoreError as error:
+            log.warning("the archive %s cannot be read: %s", file, error)
+            found.append(Examined(file=file, events=events, ok=False))
+    return tuple(found)
+
+
+async def _examined(at: Installation, file: str, events: int) -> Examined:
+    path, found, after = folder(at.config) / file, 0, 0
+    chains = await read_as_it_is(path, lambda conn: all(not batch.findings for batch in journal.verify_all(conn)))
+    while chains:
+        leaves: tuple[Leaf, ...] | None = await read_as_it_is(
+            path, partial(journal.hashes, after=after, limit=LEAVES_READ, until=LAST)
+        )
+        if not leaves:
+            break
+        found += await at.store.read(partial(archives.borne_out, events=leaves))
+        after = leaves[-1].position
+    return Examined(file=file, events=events, ok=None if chains is None else chains and found == events)

@@ -1,0 +1,54 @@
+"""A worker's signs of life, and the time that it vouches for.
+
+The journal keeps the highest time that was vouched for, and what was over by then stays over, whatever the clock says
+later. So a clock that jumps ahead for a moment must not be believed: a worker vouches for no more time than its boot
+clock has counted since it last agreed with the wall clock. A jump that lasts is the time after all.
+"""
+
+from __future__ import annotations
+
+import asyncio
+import logging
+from typing import Final
+
+from execution.ports import Clock
+from execution.store.errors import StoreError
+from execution.store.incarnation import tick
+from server.app import Installation
+
+TICK_S: Final = 10.0
+STEP_MS: Final = 2_000
+"""What may lie between two ticks beside the time that passed: the error of a clock that is kept (J in the protocol)."""
+BELIEVED_S: Final = 3_600.0
+"""How long a jump ahead must last."""
+
+log = logging.getLogger("remit.server")
+
+
+class Vouched:
+    """The time that this process vouches for."""
+
+    def __init__(self, clock: Clock) -> None:
+        self._clock = clock
+        self._wall_ms, self._boot_s = clock.now_ms(), clock.boot_s()
+
+    def now_ms(self) -> int:
+        """The wall clock's time, or, while that is ahead of what the boot clock counted, the time that it counted."""
+        wall_ms, boot_s = self._clock.now_ms(), self._clock.boot_s()
+        passed_s = boot_s - self._boot_s
+        counted_ms = self._wall_ms + int(passed_s * 1000)
+        if wall_ms > counted_ms + STEP_MS and passed_s < BELIEVED_S:
+            return counted_ms
+        self._wall_ms, self._boot_s = wall_ms, boot_s
+        return wall_ms
+
+
+async def tick_from_time_to_time(at: Installation) -> None:
+    """Keep the clock's high-water mark and the journal's length on record, so that going back is noticed."""
+    vouched = Vouched(at.clock)
+    while True:
+        try:
+            await tick(at.store, now_ms=at.clock.now_ms(), vouched_ms=vouched.now_ms())
+        except StoreError as error:
+            log.warning("the journal cannot be written (%s): %s", error.code, error)
+        await asyncio.sleep(TICK_S)

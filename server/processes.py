@@ -1,0 +1,244 @@
+"""The long-running processes: gateway, worker, a way to a gateway elsewhere. Each ends cleanly, with what it started.
+
+A gateway serves agents over stdin and stdout (one agent) or over HTTP (any number). It needs no production credential;
+with a worker in the same process (the embedded default) it has them all.
+"""
+
+from __future__ import annotations
+
+import asyncio
+import logging
+import signal
+import socket
+from collections.abc import AsyncIterator, Callable, Coroutine
+from contextlib import asynccontextmanager
+from dataclasses import replace
+from functools import partial
+from pathlib import Path
+from typing import TYPE_CHECKING, Any, Final
+
+from execution.bus.memory import MemoryBus
+from execution.ports import Severity
+from server.app import Installation, opened
+from server.configuration.loader import TOKEN_FILE_VARIABLE, Config
+from server.jobs.heartbeat import tick_from_time_to_time
+from server.jobs.supervisor import Duty, kept_up
+from server.observability.logs import JsonFormatter, tracing
+from server.sandbox_process import running_sandbox
+
+if TYPE_CHECKING:
+    from starlette.types import ASGIApp
+
+    from execution.engine.throttle import Pace
+    from execution.ports import Ports
+    from server.agent_api.tools import Tools
+    from server.transport.mcp_stdio import Wire
+
+GRACE_EMBEDDED_S: Final = 1.0
+GRACE_WORKER_S: Final = 10.0
+
+log = logging.getLogger("remit.server")
+
+Front = Callable[[Installation, "Tools", asyncio.Event], Coroutine[Any, Any, None]]
+"""How a gateway is reached: serves until `stop` is set, or sets it."""
+
+
+def over_stdio(wire: Wire, version: str) -> Front:
+    """One agent, whose token lies in a file."""
+
+    async def front(at: Installation, tools: Tools, stop: asyncio.Event) -> None:
+        from server.transport.mcp_server import build
+        from server.transport.mcp_stdio import serve
+
+        if at.config.token_file is None:
+            log.warning("no token file is named, so every call will be refused: set %s", TOKEN_FILE_VARIABLE)
+        caller = at.token_file()
+        await serve(build(tools, version, lambda _: caller), wire, stop, tools.drained)
+
+    return front
+
+
+def over_http(listener: socket.socket, version: str, *, with_worker: bool, metrics: socket.socket | None) -> Front:
+    """Any number of agents, each request with its token; `metrics` is where their figures are asked for."""
+
+    async def front(at: Installation, tools: Tools, stop: asyncio.Event) -> None:
+        from server.transport.health import Health
+        from server.transport.http_server import serve
+        from server.transport.mcp_http import app_of
+
+        health = Health(
+            store=at.store,
+            clock=at.clock,
+            key_set=at.config.path(at.config.settings.gateway.jwks),
+            with_worker=with_worker,
+            stop=stop,
+        )
+        app = app_of(tools, at.config, health, version)
+        try:
+            figures = None if metrics is None else (await _figures(at, tools), metrics)
+            extra = () if figures is None else (serve(*figures, stop),)
+            await asyncio.gather(serve(app, listener, stop, lifespan="on"), *extra)
+            await tools.drained()
+        finally:
+            stop.set()
+
+    return front
+
+
+async def _figures(at: Installation, tools: Tools) -> ASGIApp:
+    from server.observability.metrics import Metrics, metrics_app
+    from server.transport.http_guard import Guard, security_of
+
+    metrics = Metrics(at.store, at.clock, at.tenant, lambda: tools.deduplicated)
+    await metrics.begin()
+    return metrics_app(metrics, Guard(security_of(at.config.settings.metrics)))
+
+
+async def run_gateway(config: Config, front: Front, formatter: JsonFormatter, *, with_worker: bool) -> None:
+    """Serve agents until a signal, or until the front ends."""
+    stop = stop_on_signals()
+    async with _started(config) as at:
+        bus = MemoryBus()
+        tools = at.tools(wake=bus.publish if with_worker else None, stop=stop)
+        tasks = [asyncio.create_task(front(at, tools, stop), name="gateway")]
+        if with_worker:
+            tasks.append(asyncio.create_task(_work(at, stop, formatter, bus, GRACE_EMBEDDED_S), name="worker"))
+        await _until_one_ends(tasks, stop)
+
+
+async def run_connect(url: str, token_file: Path, wire: Wire, version: str, ca: Path | None) -> None:
+    """Offer a gateway elsewhere to one agent over stdio, until EOF or a signal."""
+    from server.transport.mcp_server import server_of
+    from server.transport.mcp_stdio import serve
+    from server.transport.stdio_proxy import remote
+
+    stop = stop_on_signals()
+    async with remote(url, token_file, version, ca) as gateway:
+        await serve(server_of(version, gateway.listing, gateway.calling), wire, stop)
+
+
+async def run_issuer(config: Config, listener: socket.socket) -> None:
+    """Issue tokens to registered clients until a signal."""
+    from server.transport.http_guard import Guard, security_of
+    from server.transport.http_server import serve
+    from server.transport.token_endpoint import issuer_app
+
+    stop = stop_on_signals()
+    async with _started(config) as at:
+        app = issuer_app(at, Guard(security_of(config.settings.token_endpoint)))
+        await serve(app, listener, stop)
+
+
+async def run_console(config: Config, listener: socket.socket) -> None:
+    """Show operators what needs them, and take what they sign, until a signal."""
+    from server.console.app import console_app
+    from server.transport.http_server import serve
+
+    stop = stop_on_signals()
+    async with _started(config) as at:
+        await serve(console_app(at), listener, stop)
+
+
+async def run_worker(config: Config, formatter: JsonFormatter) -> None:
+    """Work until a signal."""
+    stop = stop_on_signals()
+    async with _started(config) as at:
+        await _work(at, stop, formatter, MemoryBus(), GRACE_WORKER_S)
+
+
+@asynccontextmanager
+async def _started(config: Config) -> AsyncIterator[Installation]:
+    from server.doctor.files import refuse_open
+
+    refuse_open(config)
+    with tracing(config.settings.traces.endpoint):
+        async with opened(config) as at:
+            warn_at_start(config)
+            yield at
+
+
+def stop_on_signals() -> asyncio.Event:
+    """Set by SIGTERM and Ctrl-C."""
+    stop = asyncio.Event()
+    loop = asyncio.get_running_loop()
+    for number in (signal.SIGTERM, signal.SIGINT):
+        loop.add_signal_handler(number, stop.set)
+    return stop
+
+
+async def _until_one_ends(tasks: list[asyncio.Task[None]], stop: asyncio.Event) -> None:
+    try:
+        await asyncio.wait(tasks, return_when=asyncio.FIRST_COMPLETED)
+    finally:
+        stop.set()
+        await asyncio.wait(tasks)
+    for task in tasks:
+        task.result()
+
+
+async def _work(
+    at: Installation, stop: asyncio.Event, formatter: JsonFormatter, bus: MemoryBus, grace_s: float
+) -> None:
+    from server.doctor.clock import note as note_clocks
+    from server.intents.ports import outside_of, secrets_of
+
+    formatter.hide(secrets_of(at.config))
+    note_clocks(at.config.home, at.clock)
+    async with running_sandbox(at.config, stop):
+        outside = outside_of(at)
+        worker = at.worker(outside.ports, bus)
+        duties: dict[str, Duty] = {"tick": partial(tick_from_time_to_time, at)}
+        duties |= _watching(at, outside.ports, worker.env.pace) | _checkpoints(at)
+        beside = [asyncio.create_task(kept_up(name, duty), name=name) for name, duty in duties.items()]
+        try:
+            log.info("worker is up")
+            await worker.run(stop, grace_s=grace_s)
+        finally:
+            for task in beside:
+                task.cancel()
+            await asyncio.gather(*beside, return_exceptions=True)
+            await outside.aclose()
+
+
+def _watching(at: Installation, ports: Ports, pace: Pace) -> dict[str, Duty]:
+    """What is done beside the work: people are told what needs them and what no release at work can finish; where the
+    configuration wants it there is an audit, and what ended long ago moves to an archive."""
+    from server.admin.upgrade import tell_of_left
+    from server.jobs.alerts import Alerts
+    from server.jobs.archive import archive_from_time_to_time
+    from server.jobs.audit import audit_from_time_to_time
+    from server.jobs.digest import tell_from_time_to_time
+
+    section = at.config.settings.audit
+    people = Alerts(ports=ports, ids=at.ids, config=at.config, names=at.config.settings.alerts.notify)
+    auditors = replace(people, names=section.notify)
+    everybody = replace(people, names=tuple(dict.fromkeys((*people.names, *auditors.names))))
+    watching: dict[str, Duty] = {
+        "attention": partial(tell_from_time_to_time, at, people),
+        "left": partial(tell_of_left, at, everybody),
+    }
+    days = at.config.settings.retention.older_than_days
+    if days is not None:
+        watching["archives"] = partial(archive_from_time_to_time, at, days)
+    if section.every_h is not None:
+        watching["audit"] = partial(audit_from_time_to_time, at, ports, pace, auditors)
+    return watching
+
+
+def _checkpoints(at: Installation) -> dict[str, Duty]:
+    """The export of this process, where the configuration names a file."""
+    if at.config.settings.checkpoints.file is None:
+        return {}
+    from server.jobs.checkpoints import export_from_time_to_time
+
+    return {"checkpoints": partial(export_from_time_to_time, at)}
+
+
+def warn_at_start(config: Config) -> None:
+    """The cheap part of `remit doctor`: who can read the credentials, and who can change the code that holds them."""
+    from server.doctor import at_start
+
+    for checked in at_start(config):
+        symptom = checked.symptom
+        if symptom.severity in (Severity.WARNING, Severity.PROBLEM):
+            log.warning("%s: %s. %s", symptom.code.replace("_", " "), symptom.detail, symptom.fix)

@@ -1,0 +1,1 @@
+"""Network and stdio endpoints: MCP, the OAuth token endpoint and health checks."""

@@ -1,0 +1,87 @@
+"""Is this process alive, and can it do its work? For whoever restarts processes and spreads load.
+
+Alive: the event loop answers. Ready: the journal can be read and written, its disk has room, nothing is ending, and a
+worker that belongs to this process has shown a sign of life. What a worker elsewhere does is told and changes nothing:
+proposals are accepted and kept while none runs.
+"""
+
+from __future__ import annotations
+
+import asyncio
+import shutil
+from collections.abc import Mapping
+from dataclasses import dataclass, field
+from functools import partial
+from pathlib import Path
+from typing import Final
+
+from capabilities.errors import KeyFileError
+from capabilities.jwks import load_key_set
+from execution.ports import Clock
+from execution.store.engine import database_path
+from execution.store.errors import StoreError
+from execution.store.periodic_jobs import last_seen_ms, note
+from execution.store.writer import Store
+
+WORKER_SEEN_S: Final = 30
+"""Three ticks of a worker."""
+READ_S_MAX: Final = 2.0
+FREE_BYTES_MIN: Final = 16 * 1024 * 1024
+"""Room for what a checkpoint of the write-ahead log takes, and for a few proposals."""
+WRITTEN_S: Final = 2.0
+"""How long one attempt to write speaks for the journal: whoever asks more often costs the disk nothing."""
+ROUND: Final = "gateway"
+"""Under this name the time of the last attempt is kept: writing what stands there already would write nothing."""
+
+
+@dataclass(slots=True, kw_only=True)
+class Health:
+    """What the health addresses of a gateway tell."""
+
+    store: Store
+    clock: Clock
+    key_set: Path
+    with_worker: bool
+    stop: asyncio.Event
+    _writable: bool = field(default=False, init=False)
+    _tried_s: float = field(default=float("-inf"), init=False)
+
+    async def ready(self) -> tuple[bool, Mapping[str, str]]:
+        """Whether to send work here, and why not."""
+        try:
+            async with asyncio.timeout(READ_S_MAX):
+                seen_ms = await self.store.read(last_seen_ms)
+        except (StoreError, TimeoutError):
+            return False, {"journal": "unavailable"}
+        path = database_path(self.store.engine.url)
+        if path is not None and shutil.disk_usage(path.parent).free < FREE_BYTES_MIN:
+            return False, {"journal": "disk_full"}
+        if not await self._can_be_written():
+            return False, {"journal": "not_writable"}
+        age_ms = self.clock.now_ms() - seen_ms
+        seen = age_ms <= WORKER_SEEN_S * 1000
+        told = {"journal": "open", "worker": "alive" if seen else "not_seen", "keys": self._keys()}
+        if self.stop.is_set():
+            return False, told | {"process": "ending"}
+        return seen or not self.with_worker, told
+
+    async def _can_be_written(self) -> bool:
+        """A disk that failed is often mounted read-only, and then everything can still be read."""
+        now_s = self.clock.awake_s()
+        if now_s - self._tried_s >= WRITTEN_S:
+            self._tried_s = now_s
+            try:
+                async with asyncio.timeout(READ_S_MAX):
+                    await self.store.transact(partial(note, name=ROUND, now_ms=self.clock.now_ms()))
+                self._writable = True
+            except (StoreError, TimeoutError):
+                self._writable = False
+        return self._writable
+
+    def _keys(self) -> str:
+        """One that became unusable is told: the set that was read before stays in force, until the next start fails."""
+        try:
+            load_key_set(self.key_set)
+        except KeyFileError as error:
+            return str(error.code)
+        return "usable"

@@ -1,0 +1,32 @@
+"""Which attempt made what was found."""
+
+from dataclasses import replace
+
+import pytest
+
+from execution.core.apply import settle_found
+from execution.core.outcomes import Present, Receipt
+from execution.core.states import Settlement, State
+from execution.core.unit_of_work import Draft
+from tests.unit.execution.engine.sagas import attempt, saga
+
+OPEN, LANDED, UNSENT = Settlement.OPEN, Settlement.LANDED, Settlement.UNSENT
+
+
+@pytest.mark.parametrize(
+    ("known", "rows", "then"),
+    [
+        ([OPEN], 1, [LANDED]),
+        ([UNSENT, OPEN], 1, [UNSENT, LANDED]),
+        ([OPEN], 2, [OPEN]),
+        ([OPEN, OPEN], 1, [OPEN, OPEN]),
+        ([OPEN, LANDED], 1, [OPEN, LANDED]),  # the first may land after what the second made was undone
+    ],
+)
+def test_an_attempt_made_what_is_there_only_where_no_other_can_have(
+    known: list[Settlement], rows: int, then: list[Settlement]
+) -> None:
+    made = tuple(replace(attempt("cmd_1", one), attempt_id=f"att_{n}") for n, one in enumerate(known))
+    draft = Draft(replace(saga(draft=State.RECONCILING), attempts=made), actor="worker", now_ms=1)
+    settle_found(draft, "cmd_1", Present(receipt=Receipt(resource_id="7"), rows=rows))
+    assert [one.settlement for one in draft.saga.attempts_of("cmd_1")] == then

@@ -1,0 +1,60 @@
+"""The exact words that operators sign. A worker composes them anew from the journal to judge a signature, so a release
+that put them otherwise would believe nothing that was said before it: these stay as they are."""
+
+import json
+from dataclasses import replace
+from typing import Any
+
+import pytest
+
+from execution.core.command import Approval, Review
+from execution.core.states import ApprovalState, ReviewKind, Verdict
+from execution.policy import signed_acts
+from execution.policy.approvers import approval_statement
+
+ASKED = Review(
+    review_id="rev_1",
+    root_id="cmd_1",
+    command_id="cmd_2",
+    kind=ReviewKind.DUPLICATE,
+    facts='{"code":"duplicates","extra":[{"id":"7","version":"a"}]}',
+    verdicts="continue,compensate",
+    opened_at_ms=1000,
+    owner="operators",
+    closed_by="operator:olivia",
+    reason="one is enough",
+    answered_at_ms=2000,
+)
+QUESTION = "dd40aa975bd367abad6737592d11a3de50ba79918c64bce425c20a96c0de2516"
+TO_APPROVE = Approval(
+    approval_id="apr_1",
+    root_id="cmd_1",
+    command_id="cmd_3",
+    content_hash="c0",
+    request_digest="d0",
+    subject="{}",
+    state=ApprovalState.PENDING,
+    requested_at_ms=1000,
+    expires_at_ms=3000,
+)
+
+
+@pytest.mark.behaviour("upgrade.finishes")
+@pytest.mark.parametrize(
+    ("verdict", "more"),
+    [(Verdict.CONTINUE, {}), (Verdict.COMPENSATE, {"removes": [{"id": "7", "version": "a"}]})],
+)
+def test_an_answer_is_signed_in_the_same_words_by_every_release(verdict: Verdict, more: dict[str, Any]) -> None:
+    what = {"question": QUESTION, "reason": "one is enough", **more, "verdict": verdict.value}
+    said = {"act_id": "rev_1", "at_ms": 2000, "by": "operator:olivia", "subject": "rev_1", "verb": "review rule"}
+    said["what"] = json.dumps(what, separators=(",", ":"))
+    signed = signed_acts.statement(signed_acts.ruling_of(replace(ASKED, verdict=verdict)))
+    assert signed.decode() == json.dumps(said, separators=(",", ":"))
+
+
+@pytest.mark.behaviour("upgrade.finishes")
+def test_an_approval_is_signed_in_the_same_words_by_every_release() -> None:
+    assert approval_statement(TO_APPROVE, "operator:olivia") == (
+        b'{"approval_id":"apr_1","approver":"operator:olivia","command_id":"cmd_1","content_hash":"c0",'
+        b'"expires_at_ms":3000,"request_digest":"d0"}'
+    )

@@ -1,0 +1,35 @@
+"""What is done beside the work goes on, whatever breaks off in it."""
+
+import asyncio
+import logging
+
+import pytest
+
+from server.jobs.supervisor import kept_up
+
+
+@pytest.mark.parametrize("fault", [KeyError("nobody expected this"), asyncio.CancelledError()])
+async def test_what_breaks_off_is_told_and_begins_again_and_ends_with_its_process(
+    caplog: pytest.LogCaptureFixture, fault: BaseException
+) -> None:
+    begun, ended, again = 0, False, asyncio.Event()
+
+    async def alert() -> None:
+        nonlocal begun, ended
+        begun += 1
+        if begun == 1:
+            raise fault
+        again.set()
+        try:
+            await asyncio.Event().wait()
+        finally:
+            ended = True
+
+    with caplog.at_level(logging.ERROR):
+        keeping = asyncio.create_task(kept_up("attention", alert, again_s=0.0))
+        async with asyncio.timeout(5.0):
+            await again.wait()
+    keeping.cancel()
+    await asyncio.wait({keeping})
+    assert (begun, ended, keeping.cancelled()) == (2, True, True)
+    assert [record.getMessage() for record in caplog.records] == ["attention broke off and begins again in 0 s"]
