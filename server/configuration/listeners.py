@@ -1,4 +1,4 @@
-"""The addresses of ours in `remit.toml`: where each listens, and under which names it may be reached."""
+"""Settings of Remit's HTTP listeners: their addresses and the host names they accept."""
 
 from __future__ import annotations
 
@@ -13,23 +13,24 @@ _LOOPBACK_NAMES: Final = ("127.0.0.1", "localhost", "[::1]")
 
 
 class Section(BaseModel):
-    """A closed part of the file."""
+    """A table of `remit.toml`. Unknown keys and values of the wrong type are rejected."""
 
     model_config = ConfigDict(extra="forbid", strict=True, frozen=True, hide_input_in_errors=True)
 
 
 class ListenerSection(Section):
-    """An HTTP address of ours. TLS is a front's business.
-
-    Every request names a host and perhaps an origin; those that are not listed are refused. Entries may end in `:*` for
-    any port. On a loopback address the loopback names are allowed by themselves; elsewhere `allowed_hosts` must be set.
-    """
+    """An HTTP listener. Use a reverse proxy for TLS. Requests with an unlisted Host or Origin are rejected."""
 
     enabled: bool = False
+    """Turn this listener on."""
     host: str = "127.0.0.1"
+    """Address to listen on."""
     port: int = Field(ge=0, le=65_535)
+    """Port to listen on."""
     allowed_hosts: tuple[str, ...] = ()
+    """Accepted Host headers; `:*` matches any port. Required unless `host` is a loopback address."""
     allowed_origins: tuple[str, ...] = ()
+    """Accepted Origin headers; `:*` matches any port. A loopback listener accepts loopback origins."""
 
     @property
     def local(self) -> bool:
@@ -48,11 +49,14 @@ class ListenerSection(Section):
 
 
 class HttpSection(ListenerSection):
-    """MCP over Streamable HTTP. `public_url`: the address that clients use, when a front is before it."""
+    """The MCP endpoint (Streamable HTTP). When it is enabled, `remit serve` uses HTTP instead of stdio."""
 
     port: int = Field(default=8765, ge=0, le=65_535)
+    """Port to listen on."""
     path: str = Field(default="/mcp", pattern=r"^/[a-z0-9][a-z0-9/_-]{0,63}$")
+    """URL path of the endpoint."""
     public_url: str | None = None
+    """URL that clients use when the endpoint is behind a reverse proxy."""
 
     def url(self) -> str | None:
         """Where clients reach it; None when only its front's owner could say."""
@@ -61,13 +65,12 @@ class HttpSection(ListenerSection):
 
 
 class TokenEndpointSection(ListenerSection):
-    """Where registered clients fetch tokens: `remit issuer`. The gateway then tells clients about it (RFC 9728).
-
-    `public_url`: the address that clients use when a front is before it; `[gateway] issuer` is the same.
-    """
+    """The OAuth token endpoint served by `remit issuer`. The gateway advertises it to clients (RFC 9728)."""
 
     port: int = Field(default=8766, ge=0, le=65_535)
+    """Port to listen on."""
     public_url: str | None = None
+    """URL that clients use behind a reverse proxy. Must equal `[gateway] issuer`."""
 
     def url(self) -> str:
         """The issuer's identifier, under which it is reached."""
@@ -76,15 +79,15 @@ class TokenEndpointSection(ListenerSection):
 
 
 class ConsoleSection(ListenerSection):
-    """Where operators look and decide in a browser: `remit console`.
+    """The web console served by `remit console`.
 
-    On a loopback address it has a name of its own, because browsers send what they remember of a name to every port of
-    it. `public_url`: the address that people use when a front with TLS is before it; anywhere else browsers refuse to
-    sign.
+    On loopback it uses its own host name, because browsers send a host's cookies to all of its ports.
     """
 
     port: int = Field(default=8767, ge=0, le=65_535)
+    """Port to listen on."""
     public_url: str | None = Field(default=None, pattern=r"^https://[a-z0-9.-]+(:[0-9]{1,5})?$")
+    """HTTPS URL of the reverse proxy. Required unless `host` is loopback: browsers sign only over TLS."""
 
     def url(self, port: int) -> str:
         """Where people open it."""
@@ -103,6 +106,7 @@ class ConsoleSection(ListenerSection):
 
 
 class MetricsSection(ListenerSection):
-    """Figures for Prometheus, of everybody who works on this journal; exported by `serve` over HTTP."""
+    """The Prometheus endpoint, served by `remit serve --http`. It covers all processes that use the journal."""
 
     port: int = Field(default=9464, ge=0, le=65_535)
+    """Port to listen on."""
