@@ -1,1 +1,1 @@
-"""The deterministic simulation: the real engine on virtual time, in modelled worlds, under every law."""
+"""Deterministic simulation: runs the real engine on virtual time against fake systems and checks invariants."""

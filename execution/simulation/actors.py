@@ -1,4 +1,4 @@
-"""Everybody who acts on a schedule from outside: agents, the operator, people at the site, and misfortune."""
+"""Drives a schedule from outside: sends the agents' proposals and injects the scenario's faults."""
 
 from __future__ import annotations
 
@@ -7,14 +7,14 @@ import hashlib
 from collections.abc import Awaitable, Callable
 from datetime import UTC, datetime
 from functools import partial
-from typing import TYPE_CHECKING, Any, Final
+from typing import Any, Final
 
 from execution.admin.operations import OperationRefused
 from execution.core.command import Saga
 from execution.proposal import Accepted, CommandView, IntakeRefused, Proposal, Proposer
 from execution.sagas.publishing.params import artifact_ref
 from execution.simulation.fakes.git_cache_webhook import HOOK
-from execution.simulation.fleet import Gateway
+from execution.simulation.fleet import Deployment, Gateway
 from execution.simulation.invariants.status import Asked
 from execution.simulation.operators import OPERATOR, People
 from execution.simulation.scenario import ARTICLE, BLOG, IMAGE, OTHER, TENANT, Act, Fault, Offer
@@ -24,9 +24,6 @@ from execution.store import authority, registry
 from execution.store.connection import Connection
 from execution.store.errors import StoreError
 from execution.views.status import view_of
-
-if TYPE_CHECKING:
-    from execution.simulation.run import Schedule
 
 ISSUER: Final = "https://issuer.example"
 ANSWER_S: Final = 15.0
@@ -55,7 +52,7 @@ REVOCATIONS: Final = (
 class Actors:
     """See the module. accepted: what agents were told is durable; withdrawals: the same for operators."""
 
-    def __init__(self, schedule: Schedule) -> None:
+    def __init__(self, schedule: Deployment) -> None:
         self._at = schedule
         self._rng = seeded(f"{schedule.scenario.seed} actors")
         self._faults = sorted(

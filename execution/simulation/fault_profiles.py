@@ -1,4 +1,4 @@
-"""The worlds that a seed can play in, each drawn to show one kind of fault soon."""
+"""The fault profiles ("worlds") of `remit simulate --world`. Each makes one kind of fault frequent."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""The processes of a schedule: workers and a gateway on one store, the bus between them, and their deaths."""
+"""Starts, kills and restarts the simulated workers and gateway, and connects them through a lossy bus."""
 
 from __future__ import annotations
 
@@ -6,7 +6,7 @@ import asyncio
 from collections.abc import Callable
 from functools import partial
 from random import Random
-from typing import TYPE_CHECKING, Final
+from typing import Final
 
 from execution.admin.operations import Operations
 from execution.admission.intake import Intake
@@ -15,19 +15,18 @@ from execution.catalog import Catalog
 from execution.core.command import Due, Saga
 from execution.engine.after_restore import distrust
 from execution.engine.worker import Worker
+from execution.simulation.environment import Environment
 from execution.simulation.fakes.network import STALLS_S
 from execution.simulation.journal_io import Disk, Side, store_of
 from execution.simulation.loop import Process, VirtualLoop
 from execution.simulation.operators import APPROVERS
+from execution.simulation.participants import Auditor
+from execution.simulation.participants import Gateway as Gateway
 from execution.simulation.seeded_machine import SeededChance, VirtualClock, seeded
 from execution.store import registry
 from execution.store.connection import Connection
 from execution.store.writer import Store
 from execution.views.status import StatusReader
-
-if TYPE_CHECKING:
-    from execution.simulation.invariants.late_effects import Hunt
-    from execution.simulation.run import Schedule
 
 BACK_S: Final = 1.0
 """After this long a supervisor has started a dead process again."""
@@ -78,22 +77,11 @@ class Member:
         self.stop = stop
 
 
-class Gateway:
-    """The process in which agents propose, people ask and operators decide."""
-
-    def __init__(self, process: Process, intake: Intake, operations: Operations, status: StatusReader, store: Store):
-        self.process = process
-        self.intake = intake
-        self.operations = operations
-        self.status = status
-        self.store = store
-
-
 class Fleet:
     """All processes. `kills` counts those that died; `catalogs` is what each has or had, by its name; from
     `changed_at_ms` on the next release takes proposals."""
 
-    def __init__(self, schedule: Schedule) -> None:
+    def __init__(self, schedule: Environment) -> None:
         self._at = schedule
         self._rng = seeded(f"{schedule.scenario.seed} fleet")
         self.bus_loses = schedule.scenario.bus_loses
@@ -183,7 +171,7 @@ class Fleet:
             del self.members[member.number]
             self._at.loop.kill(member.process)
 
-    async def hunts(self, hunt: Hunt) -> bool:
+    async def hunts(self, hunt: Auditor) -> bool:
         """An audit in a process of its own; whether people have something new to answer."""
         process = self._process("auditor")
         return await hunt.finds(process, self._store(process))
@@ -320,3 +308,9 @@ class Fleet:
 def _all_sagas(conn: Connection) -> list[Saga]:
     roots, _ = registry.page(conn, registry.Filter(), limit=50)
     return [registry.load_saga(conn, root.command_id) for root in roots]
+
+
+class Deployment(Environment):
+    """An environment with Remit's processes running in it."""
+
+    fleet: Fleet

@@ -1,8 +1,8 @@
-"""One process's way to the journal: the real writer, run on the loop, with commits that take time and can be lost.
+"""Journal access for a simulated process: the real writer, with commits that take time and can be lost.
 
-Several processes share one in-memory database. A batch is written within one callback, so that batches of different
-processes never interleave, as the database's own lock sees to. Each commit has two boundaries, before and after, at
-which the process may die: before, nothing is on disk; after, everything is, and nobody was told.
+Processes share one in-memory database. A batch is written within one callback, so batches never interleave, as under
+the database's write lock. A process can die just before a commit (nothing is stored) or just after it (everything is
+stored but not acknowledged).
 """
 
 from __future__ import annotations

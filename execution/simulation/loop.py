@@ -1,10 +1,9 @@
-"""A seeded event loop on virtual time, in which several processes live, pause and die.
+"""A seeded event loop on virtual time that runs, pauses and kills several simulated processes.
 
-There is no selector and no thread: nothing becomes ready but by a callback or a timer, and time jumps to the next timer
-when nothing is ready. Every callback belongs to a `Process`, told by the context it was made in. Within a process the
-order of callbacks is asyncio's own (first in, first out); between processes the seed decides, as an operating system
-would. A paused process runs none of its callbacks until it is resumed; a killed one never runs any again: no `finally`,
-no `except`, nothing is told to anybody, as after `kill -9`.
+It has no selector and no threads. When no callback is ready, time jumps to the next timer. Each callback belongs to the
+`Process` in whose context it was created. Callbacks of one process run in FIFO order, as in asyncio, and the seed
+decides the order between processes. A paused process runs no callbacks until it resumes. A killed process never runs
+again, not even `finally` blocks, as after `kill -9`.
 """
 
 from __future__ import annotations

@@ -1,4 +1,4 @@
-"""The cases of the model: lawful worlds that keep every promise, and each law dropped where it shows."""
+"""The cases of `remit prove`: the complete protocol, and variants that each omit one rule and must fail."""
 
 from __future__ import annotations
 

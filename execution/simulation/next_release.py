@@ -1,7 +1,7 @@
-"""The next release, made up from the real one: its publication reserves the article's address between two steps that
-were neighbours before, and the later of them relies on it.
+"""An invented next version of the publishing saga, for simulating rolling upgrades.
 
-So whoever goes on with a command by the other version's definition does something that can be told.
+It inserts a step that reserves the article's URL, and the following step depends on it. Continuing a command with the
+wrong version's definition therefore has a visible effect.
 """
 
 from __future__ import annotations

@@ -1,4 +1,4 @@
-"""The operator, who approves and rules, and the people who work at the site with their own hands."""
+"""Simulated operators who approve and rule, and editors who change the site directly."""
 
 from __future__ import annotations
 
@@ -7,7 +7,7 @@ import json
 from collections import Counter
 from collections.abc import Sequence
 from functools import partial
-from typing import TYPE_CHECKING, Any, Final
+from typing import Any, Final
 
 from cryptography.hazmat.primitives.asymmetric.ed25519 import Ed25519PrivateKey
 
@@ -22,16 +22,14 @@ from execution.engine.reauthorization import steps_left, words
 from execution.policy import signed_acts
 from execution.policy.approvers import Approver, approval_statement
 from execution.policy.restrictions import ENDING, IMPOSING
+from execution.simulation.environment import Environment
+from execution.simulation.participants import Callers
 from execution.simulation.scenario import Act, Answer, Fault, Rules
 from execution.simulation.seeded_machine import seeded
 from execution.store.acts import Act as Signed
 from execution.store.acts import newest_ms, record
 from execution.store.connection import Connection
 from execution.store.registry import load_if
-
-if TYPE_CHECKING:
-    from execution.simulation.actors import Actors
-    from execution.simulation.run import Schedule
 
 OPERATOR: Final = "op:ann"
 SECOND: Final = "op:ben"
@@ -54,7 +52,7 @@ LOOKS_MAX: Final = 40
 class People:
     """See the module. `ruled` holds commands about which a person decided; `in_vain` questions that no answer ends."""
 
-    def __init__(self, schedule: Schedule, actors: Actors) -> None:
+    def __init__(self, schedule: Environment, actors: Callers) -> None:
         self._at = schedule
         self._actors = actors
         self._rng = seeded(f"{schedule.scenario.seed} people")

@@ -1,14 +1,14 @@
-"""The protocol for one key, small enough to be checked whole: every order of events, not some that a seed drew.
+"""An exhaustive model checker for the write protocol on one key.
 
-Two workers, crashes and pauses at any point, a lease that can be lost at any moment, several attempts, requests that
-travel, wait in the server and take effect late. Time is counted in ticks; it cannot pass where a declared bound would
-be broken. `check` visits every reachable state by breadth and answers with the shortest way to one that breaks a
-promise: two effects, an effect after it was given up, a success without one.
+The model has two workers, crashes, pauses and lease loss at any point, several attempts, and requests that take effect
+late. Time is counted in ticks and cannot advance past a declared bound. `check` searches all reachable states
+breadth-first and returns the shortest path to a violation: two effects, an effect after the step was abandoned, or
+success without an effect.
 
-Dropping a law shows what it is for. The bounds: W the send budget, P the pause between check and write, D the way to
-the server, M the run time there, S the age of what a read shows, H how long the server waits for the whole of a request
-on an open connection. A look is conclusive when it began at an attempt age above Q = W + P + D + M + S, or above
-H + M + S where H is known, for any pause and any way; one tick is the model's granularity, so that "above" is exact.
+The bounds are W (send budget), P (pause between check and write), D (transit time), M (run time on the server), S
+(staleness of a read) and H (how long the server waits for an incomplete request). A lookup is conclusive if it began
+when the attempt was older than Q = W + P + D + M + S. If H is known, H + M + S is enough for any pause and transit
+time. One tick is the smallest unit, so "older than" is exact.
 """
 
 from __future__ import annotations

@@ -1,4 +1,4 @@
-"""Running many seeds in one or all worlds, and saying what came of them."""
+"""Runs many seeds in one or all fault profiles and reports the results."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""What one schedule is made of, drawn from its seed: proposals, people, systems, and everything that goes wrong."""
+"""Generates a schedule's proposals, operators, systems and faults from its seed."""
 
 from __future__ import annotations
 

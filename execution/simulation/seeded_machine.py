@@ -1,4 +1,4 @@
-"""What the composition root provides, from a seed: time, ids and chance."""
+"""Deterministic clock, id generator and random source."""
 
 from __future__ import annotations
 

@@ -1,7 +1,6 @@
-"""The smallest schedule that still breaks a law: what shows a fault, without all that only happened beside it.
+"""Reduces a failing scenario to the smallest one that violates the same invariant.
 
-One thing after another is taken away for as long as the same law breaks. Every kind of chance has a stream of its own,
-drawn from the seed, so that what is left behaves as it did before.
+Each kind of random choice has its own stream derived from the seed, so removing one element does not change the others.
 """
 
 from __future__ import annotations

@@ -1,10 +1,10 @@
-"""An operator has an article taken down, at any moment; what is true of that when a schedule is quiet."""
+"""Withdraws an article at a random moment and checks the result at the end of the schedule."""
 
 from __future__ import annotations
 
 from dataclasses import replace
 from functools import partial
-from typing import TYPE_CHECKING, Final
+from typing import Final
 
 from execution.admission.repeat import proposer_for
 from execution.core.command import Saga
@@ -13,13 +13,11 @@ from execution.proposal import Accepted, Proposer
 from execution.sagas.publishing.saga import SEO_ARTICLE_PUBLISH_V1
 from execution.sagas.withdrawal.saga import withdrawal_of
 from execution.sagas.withdrawal.steps import UNPUBLISH
+from execution.simulation.environment import Environment
 from execution.simulation.fakes.network import Effect
 from execution.simulation.invariants.online import Law
 from execution.simulation.scenario import TENANT
 from execution.store import registry
-
-if TYPE_CHECKING:
-    from execution.simulation.run import Schedule
 
 WITHDRAWER: Final = "op:cat"
 """Wants it down; others have to approve that."""
@@ -30,7 +28,7 @@ def is_publication(saga: Saga) -> bool:
     return saga.root.command_type == SEO_ARTICLE_PUBLISH_V1.name
 
 
-async def withdraw(at: Schedule, where: float) -> None:
+async def withdraw(at: Environment, where: float) -> None:
     """One of the publications is to be taken down; refused where another is live, or none."""
     published = [known.command_id for known, _ in at.actors.accepted]
     if not published:
@@ -43,14 +41,14 @@ async def withdraw(at: Schedule, where: float) -> None:
         at.actors.withdrawals.append(answer.command_id)
 
 
-def _proposer(at: Schedule) -> Proposer:
+def _proposer(at: Environment) -> Proposer:
     own = proposer_for(
         WITHDRAWER, tenant=TENANT, principal=WITHDRAWER, decision_id="dec_down", now_ms=at.clock.now_ms()
     )
     return replace(own, approvals_required=at.scenario.approvals)
 
 
-def taken_down(at: Schedule, saga: Saga) -> None:
+def taken_down(at: Environment, saga: Saga) -> None:
     """What a withdrawal took down is the version that it names. When it has succeeded nothing is public there, unless
     somebody has published since."""
     row = saga.named(UNPUBLISH)
@@ -76,7 +74,7 @@ def taken_down(at: Schedule, saga: Saga) -> None:
     )
 
 
-def _published_before(at: Schedule, down: Effect) -> int | None:
+def _published_before(at: Environment, down: Effect) -> int | None:
     """Which version stood there; None when a person or nobody had published it."""
     before = [e for e in at.world.log.effects if (e.operation, e.key) == ("publish", down.key) and e.at_s <= down.at_s]
     if not before or before[-1].by != "remit":

@@ -1,4 +1,4 @@
-"""The other modelled systems: the customer's table of publications, the mail relay, the content store."""
+"""Fakes of the publications table, the mail relay and the artifact store."""
 
 from __future__ import annotations
 

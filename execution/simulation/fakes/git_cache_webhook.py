@@ -1,4 +1,4 @@
-"""Systems beside the site: a repository with a branch for each version, the cache before it, a receiver of events."""
+"""Fakes of the Git repository, the site's cache and a webhook receiver."""
 
 from __future__ import annotations
 

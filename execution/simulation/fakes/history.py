@@ -1,4 +1,4 @@
-"""What stood in a modelled system, and when: a read may be shown what is not so any more."""
+"""Keeps the earlier states of a fake system, so that a read can return stale data."""
 
 from __future__ import annotations
 

@@ -1,7 +1,7 @@
-"""The media library of a modelled site, as `adapters.wordpress.media` sees the real one.
+"""A fake of the WordPress media library (`adapters.wordpress.media`).
 
-Key-blind: the same upload twice makes two files, the second with `-2` behind its slug. The row is written first, then
-the smaller sizes and the text: a server that ends between them leaves half. Deleting asks nobody who uses the file.
+It does not deduplicate: a repeated upload creates a second file whose slug ends in `-2`. The row is written before the
+thumbnails and the text, so a server crash can leave a partial upload. Deleting does not check whether a file is in use.
 """
 
 from __future__ import annotations

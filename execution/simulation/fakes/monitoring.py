@@ -1,7 +1,7 @@
-"""Whatever watches the pages of the modelled sites, as `adapters.healthchecks` sees the real service.
+"""A fake of the monitoring service (`adapters.healthchecks`).
 
-One check for each key, which a later registration changes. The service looks whether there is one and writes then, so
-that two requests at once leave two.
+Each key has one check, which a later registration updates. The service reads before it writes, so two concurrent
+requests create two checks.
 """
 
 from __future__ import annotations

@@ -1,9 +1,9 @@
-"""The way between a worker and a modelled system: what may happen to a request, within bounds that are kept.
+"""The simulated network between a worker and a fake system: loss, delay and duplication within declared bounds.
 
-A request is *prepared* (its bytes are known), *connected*, *sent*, *received* after a transit of at most D, and takes
-effect within the run time M after that, whether or not anybody still waits for the answer. A server that declares H
-drops a request that is not complete H after its connection was opened. Everything declared in `Bounds` is a limit of
-the model itself; only a `lying` wire exceeds it, and then the laws ask for no more than detection.
+A request is prepared, connected, sent, and received after a transit time of at most D. It takes effect within the run
+time M after that, even if the client has stopped waiting. A server that declares H drops a request that is incomplete H
+after the connection was opened. Only a `lying` wire exceeds its `Bounds`, and then the invariants require only that the
+result is detected.
 """
 
 from __future__ import annotations

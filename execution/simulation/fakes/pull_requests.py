@@ -1,7 +1,7 @@
-"""Pull requests of a modelled repository, as `adapters.github.pull_requests` sees the real ones.
+"""A fake of GitHub pull requests (`adapters.github.pull_requests`).
 
-A branch has one open request at most: a second one is refused, and only a look tells whose the first is. Whoever
-deletes a branch closes what was to be merged from it.
+A branch has at most one open pull request. A second one is refused, and only a lookup shows who opened the first.
+Deleting a branch closes its pull request.
 """
 
 from __future__ import annotations

@@ -1,8 +1,8 @@
-"""A modelled WordPress site: posts with slugs and statuses, as `adapters.wordpress` sees the real one.
+"""A fake WordPress site with posts, slugs and statuses (`adapters.wordpress`).
 
-Key-blind by default: creating the same draft twice makes two posts, the second with `-2` behind its slug. With the
-plugin a second create under the same key is refused and a write carries the expected version. Publishing un-trashes, as
-the real one does; trashing asks nobody what it trashes. Nothing here is atomic with anything of ours.
+By default it does not deduplicate: creating the same draft twice makes a second post whose slug ends in `-2`. With the
+plugin, a second create under the same key is refused and writes are conditional on the version. As in WordPress,
+publishing restores a trashed post, and trashing is unconditional. No operation is atomic with the journal.
 """
 
 from __future__ import annotations

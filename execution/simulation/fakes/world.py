@@ -1,4 +1,4 @@
-"""Everything outside of Remit in one schedule, and what is true there."""
+"""All fake systems of one schedule. Their state is the ground truth for the invariants."""
 
 from __future__ import annotations
 

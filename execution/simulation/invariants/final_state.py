@@ -1,9 +1,9 @@
-"""Laws that are judged when a schedule is quiet: what is true outside against what the journal and the registry say."""
+"""Compares the fake systems with the journal and registry at the end of a schedule."""
 
 from __future__ import annotations
 
 from collections import Counter
-from typing import TYPE_CHECKING, Final
+from typing import Final
 
 from execution.core.command import Command, Saga
 from execution.core.quiescence import SEND_BUDGET_S
@@ -17,6 +17,7 @@ from execution.core.states import (
     Verdict,
 )
 from execution.simulation.fakes.network import HASTE_S, Effect
+from execution.simulation.fleet import Deployment
 from execution.simulation.invariants.late_effects import found_waiting, one_is_left
 from execution.simulation.invariants.late_results import told_by_senders
 from execution.simulation.invariants.liveness import PIVOT, budgets, converged, on_one_definition, quarantined
@@ -30,9 +31,6 @@ from execution.store import authority, journal, registry
 from execution.store.connection import Connection
 from execution.views.status import view_of
 
-if TYPE_CHECKING:
-    from execution.simulation.run import Schedule
-
 NEVER_TWICE: Final = ("create_draft", "publish", "trash", "send", "open_pull", "upload")
 """Effects that are never repeated under one key."""
 GRACE_S: Final = SEND_BUDGET_S + 60.0
@@ -44,7 +42,7 @@ TRASH_STAGED: Final = "TRASH_STAGED_DRAFT"
 NOTIFY: Final = "SEND_NOTIFICATION"
 
 
-def judge(conn: Connection, at: Schedule) -> tuple[str, ...]:
+def judge(conn: Connection, at: Deployment) -> tuple[str, ...]:
     """Check every law that is judged at the end; how each command ended."""
     roots, _ = registry.page(conn, registry.Filter(), limit=50)
     sagas = [registry.load_saga(conn, root.command_id) for root in roots]
@@ -79,12 +77,12 @@ def judge(conn: Connection, at: Schedule) -> tuple[str, ...]:
     return tuple(f"{saga.root.state} {saga.root.ending or ''} {saga.root.blockers}".strip() for saga in sagas)
 
 
-def _journal(conn: Connection, at: Schedule) -> None:
+def _journal(conn: Connection, at: Deployment) -> None:
     for verified in journal.verify_all(conn):
         at.witness.expect(Law.JOURNAL_VERIFIES, not verified.findings, str(verified.findings))
 
 
-def _accepted(at: Schedule, sagas: list[Saga]) -> None:
+def _accepted(at: Deployment, sagas: list[Saga]) -> None:
     known = {saga.root.command_id: saga.root for saga in sagas}
     for accepted, offer in at.actors.accepted:
         found = known.get(accepted.command_id)
@@ -105,7 +103,7 @@ def _accepted(at: Schedule, sagas: list[Saga]) -> None:
     at.witness.expect(Law.ONE_COMMAND, all(n <= most[what] for what, n in made.items()), f"{made} of {most}")
 
 
-def _tokens(conn: Connection, at: Schedule, sagas: list[Saga]) -> None:
+def _tokens(conn: Connection, at: Deployment, sagas: list[Saga]) -> None:
     most = at.scenario.max_uses
     if most is None:
         return
@@ -121,11 +119,11 @@ def _tokens(conn: Connection, at: Schedule, sagas: list[Saga]) -> None:
 # -- effects ---------------------------------------------------------------------------------------------------------
 
 
-def _ours(at: Schedule) -> list[Effect]:
+def _ours(at: Deployment) -> list[Effect]:
     return [effect for effect in at.world.log.effects if effect.by == "remit"]
 
 
-def _duplicates(at: Schedule) -> None:
+def _duplicates(at: Deployment) -> None:
     """One landing per key; one more of the pivot for each further yes, and for each landing that the site left half."""
     counted = Counter((effect.operation, effect.key, effect.digest) for effect in _ours(at))
     yes = Counter(approval.request_digest for approval in at.witness.approvals.values())
@@ -144,7 +142,7 @@ def _duplicates(at: Schedule) -> None:
         )
 
 
-def _trashed(at: Schedule) -> None:
+def _trashed(at: Deployment) -> None:
     for effect in _ours(at):
         if effect.operation == "trash" and at.scenario.kind.honest:
             at.witness.expect(
@@ -154,7 +152,7 @@ def _trashed(at: Schedule) -> None:
             )
 
 
-def _unseen(at: Schedule, effect: Effect) -> bool:
+def _unseen(at: Deployment, effect: Effect) -> bool:
     """A person wrote the post so shortly before that no look could have shown it."""
     request = next(request for request in at.world.log.sent if request.number == effect.request)
     blind_s = at.settings.absent_fresh_s + SEND_BUDGET_S + HASTE_S + at.scenario.site.stale_s + _paused_s(at)
@@ -162,12 +160,12 @@ def _unseen(at: Schedule, effect: Effect) -> bool:
     return any(e.by == "person" and e.key == effect.key and e.at_s >= since for e in at.world.log.effects)
 
 
-def _paused_s(at: Schedule) -> float:
+def _paused_s(at: Deployment) -> float:
     """The longest that a process stood still in this schedule."""
     return max((fault.amount for fault in at.scenario.faults if fault.act in (Act.PAUSE, Act.SUSPEND)), default=0.0)
 
 
-def _approved(at: Schedule) -> None:
+def _approved(at: Deployment) -> None:
     said = Counter((approval_id, content_hash) for approval_id, content_hash, _ in at.witness.said_yes)
     yes = {
         approval.request_digest
@@ -183,7 +181,7 @@ def _approved(at: Schedule) -> None:
             )
 
 
-def _ghosts(at: Schedule) -> None:
+def _ghosts(at: Deployment) -> None:
     """Whatever landed belongs to an attempt, and not only to such as are proven unsent or refused."""
     harmless = (Settlement.UNSENT, Settlement.REFUSED)
     for effect in _ours(at):
@@ -195,7 +193,7 @@ def _ghosts(at: Schedule) -> None:
         )
 
 
-def _frozen(at: Schedule) -> None:
+def _frozen(at: Deployment) -> None:
     """What makes public leaves outside of freeze windows, but for what left late and says so."""
     late = {attempt.request_digest for attempt in at.witness.every_attempt() if attempt.sent_late}
     for request in at.world.log.sent:
@@ -207,7 +205,7 @@ def _frozen(at: Schedule) -> None:
         at.witness.expect(Law.WINDOWS_HOLD, not inside or told, f"post {request.key} was published at {sent_s:.1f} s")
 
 
-def _updates(at: Schedule) -> None:
+def _updates(at: Deployment) -> None:
     """What a person wrote after the last yes, and long enough before the write that a look shows it. What an earlier
     write of ours was in time to write over is not there any more for the next."""
     written_s: dict[str, float] = {}
@@ -226,7 +224,7 @@ def _updates(at: Schedule) -> None:
         )
 
 
-def _versions(at: Schedule, sagas: list[Saga]) -> None:
+def _versions(at: Deployment, sagas: list[Saga]) -> None:
     """No version is written over a later one, unless a person who saw that one said so."""
     version = {a.request_digest: saga.root.object_version for saga in sagas for a in saga.attempts}
     asked = {review.command_id for saga in sagas for review in saga.reviews if review.verdict == Verdict.REBASE}
@@ -242,7 +240,7 @@ def _versions(at: Schedule, sagas: list[Saga]) -> None:
 # -- commands --------------------------------------------------------------------------------------------------------
 
 
-def _told(at: Schedule, saga: Saga) -> None:
+def _told(at: Deployment, saga: Saga) -> None:
     view = view_of(saga)
     at.witness.expect(
         Law.STATUS_IS_TRUE,
@@ -251,7 +249,7 @@ def _told(at: Schedule, saga: Saga) -> None:
     )
 
 
-def _landed(at: Schedule, saga: Saga, name: str) -> list[Effect]:
+def _landed(at: Deployment, saga: Saga, name: str) -> list[Effect]:
     """What that step's requests did."""
     row = saga.named(name)
     if row is None:
@@ -260,7 +258,7 @@ def _landed(at: Schedule, saga: Saga, name: str) -> list[Effect]:
     return [effect for effect in _ours(at) if effect.digest in digests]
 
 
-def _succeeded(at: Schedule, saga: Saga) -> None:
+def _succeeded(at: Deployment, saga: Saga) -> None:
     for row in saga.members:
         if row.state is not State.SUCCESS or row.kind is not Kind.STEP or row.command_id in at.actors.people.ruled:
             continue
@@ -278,7 +276,7 @@ def _succeeded(at: Schedule, saga: Saga) -> None:
         )
 
 
-def _is_there(at: Schedule, saga: Saga, row: Command) -> bool:
+def _is_there(at: Deployment, saga: Saga, row: Command) -> bool:
     table = at.world.table
     match row.command_type:
         case name if name == DRAFT:
@@ -306,7 +304,7 @@ def row_post(saga: Saga) -> str | None:
     return None if pivot is None else pivot.external_resource_id
 
 
-def _is_published(at: Schedule, saga: Saga, row: Command) -> bool:
+def _is_published(at: Deployment, saga: Saga, row: Command) -> bool:
     """Live with the approved bytes, unless a person or a later version wrote since."""
     done = _landed(at, saga, PIVOT)
     if not done:
@@ -317,7 +315,7 @@ def _is_published(at: Schedule, saga: Saga, row: Command) -> bool:
     return bool(since) or (post is not None and post.status == "publish" and post.version == last.now)
 
 
-def _unwound(at: Schedule, saga: Saga) -> None:
+def _unwound(at: Deployment, saga: Saga) -> None:
     """FAILED before anything was done, COMPENSATED after it: either way nothing of it is left."""
     root = saga.root
     if root.state not in (State.FAILED, State.COMPENSATED):
@@ -352,7 +350,7 @@ def _unwound(at: Schedule, saga: Saga) -> None:
     at.witness.expect(Law.UNWOUND_IS_TRUE, not staged, f"{root.state}, and the row is still staged")
 
 
-def _done_is_done(at: Schedule, saga: Saga) -> None:
+def _done_is_done(at: Deployment, saga: Saga) -> None:
     """Nothing of a saga takes effect after it was called done. A purge that comes late finds nothing old to remove."""
     since = at.witness.done_at_s.get(saga.root.command_id)
     if since is None:
@@ -364,7 +362,7 @@ def _done_is_done(at: Schedule, saga: Saga) -> None:
     at.witness.expect(Law.STATUS_IS_TRUE, not names, f"{names} took effect after the command was called done")
 
 
-def _turned_back(at: Schedule, saga: Saga) -> None:
+def _turned_back(at: Deployment, saga: Saga) -> None:
     """What was said to turn back is not published any more by a request that was written after that."""
     since = at.witness.turning_s.get(saga.root.command_id)
     pivot = saga.named(PIVOT)
@@ -375,7 +373,7 @@ def _turned_back(at: Schedule, saga: Saga) -> None:
     at.witness.expect(Law.STATUS_IS_TRUE, not later, "said to turn back, and published afterwards")
 
 
-def _mail(at: Schedule, saga: Saga) -> None:
+def _mail(at: Deployment, saga: Saga) -> None:
     row = saga.named(NOTIFY)
     if row is None:
         return

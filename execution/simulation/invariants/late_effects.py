@@ -1,9 +1,12 @@
-"""Ghost hunting in worlds that break their word: what landed after everybody had stopped looking is found by an audit,
-asked about, and removed on a person's word. Then one object is left, and it is the receipt's."""
+"""Checks recovery from systems that exceed their declared time bounds.
+
+An audit must find a late duplicate and open a review. After the ruling, only the object named in the receipt may
+remain.
+"""
 
 from __future__ import annotations
 
-from typing import TYPE_CHECKING, Final
+from typing import Final
 
 from execution.audit import Auditor, AuditReport, Files, Wanted
 from execution.core.command import Command, Saga
@@ -12,14 +15,12 @@ from execution.core.states import ReviewKind, Settlement, State, Verdict
 from execution.engine.observer import Looker
 from execution.engine.performer import Performer
 from execution.engine.throttle import Pace
+from execution.simulation.environment import Environment
 from execution.simulation.invariants.online import Law
 from execution.simulation.loop import Process
 from execution.simulation.scenario import TENANT, Act
 from execution.simulation.seeded_machine import EPOCH_MS, VirtualClock
 from execution.store.writer import Store
-
-if TYPE_CHECKING:
-    from execution.simulation.run import Schedule
 
 HUNTS_MAX: Final = 6
 DRAFT: Final = "CREATE_WORDPRESS_DRAFT"
@@ -33,7 +34,7 @@ class Hunt:
     """Audits of one schedule, each when it has come to rest. clear: commands about which the last one found nothing
     that nobody had been asked about."""
 
-    def __init__(self, schedule: Schedule) -> None:
+    def __init__(self, schedule: Environment) -> None:
         self._at = schedule
         self._hunts = 0
         self.clear: frozenset[str] = frozenset()
@@ -65,7 +66,7 @@ def _is_clear(report: AuditReport) -> bool:
     return not report.fresh and not report.in_motion
 
 
-def one_is_left(at: Schedule, saga: Saga) -> None:
+def one_is_left(at: Environment, saga: Saga) -> None:
     """Where a person had removed what was too many, nothing of ours is left beside the object of the receipt."""
     row = saga.named(DRAFT)
     if row is None or saga.root.command_id not in at.hunt.clear or not saga.root.is_terminal:
@@ -81,7 +82,7 @@ def one_is_left(at: Schedule, saga: Saga) -> None:
     at.witness.expect(Law.ONE_IS_LEFT, left <= kept, f"posts {sorted(left)} are left, and {kept} should be")
 
 
-def found_waiting(at: Schedule, saga: Saga) -> None:
+def found_waiting(at: Environment, saga: Saga) -> None:
     """While a yes was awaited two drafts may have stood beside each other: somebody was told, before the second was
     twice as late as it came."""
     row = saga.named(DRAFT)
@@ -110,7 +111,7 @@ def found_waiting(at: Schedule, saga: Saga) -> None:
         at.witness.expect(Law.FOUND_WAITING, in_time or len(stood) < 2, what)
 
 
-def _standing(at: Schedule, saga: Saga, row: Command) -> set[str]:
+def _standing(at: Environment, saga: Saga, row: Command) -> set[str]:
     """The posts that requests of that row made, that are not in the trash and that nobody else has written."""
     digests = at.witness.digests_of(saga, row)
     made = {effect.now for effect in at.world.effects("create_draft") if effect.digest in digests}

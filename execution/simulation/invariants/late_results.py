@@ -1,18 +1,14 @@
-"""What a worker that lives on has learned of its own requests is on record, whatever became of its lease."""
+"""Checks that a surviving worker records every response it received, even after losing its lease."""
 
 from __future__ import annotations
 
-from typing import TYPE_CHECKING
-
 from execution.core.command import receipt_of
+from execution.simulation.environment import Environment
 from execution.simulation.fakes.network import Request
 from execution.simulation.invariants.online import Law
 
-if TYPE_CHECKING:
-    from execution.simulation.run import Schedule
 
-
-def told_by_senders(at: Schedule) -> None:
+def told_by_senders(at: Environment) -> None:
     """That one left late, and what a system answered that had done what it was asked to."""
     for request, attempt in at.witness.late:
         filed = at.witness.attempts[attempt.attempt_id].sent_late

@@ -1,9 +1,9 @@
-"""Laws about how a schedule ends: everything came to an end or waits for somebody, within its budgets."""
+"""Checks that every command finishes or waits for a named person, and stays within its retry budget."""
 
 from __future__ import annotations
 
 import json
-from typing import TYPE_CHECKING, Final
+from typing import Final
 
 from execution.core.apply import action_of
 from execution.core.command import Command, Saga
@@ -18,6 +18,7 @@ from execution.core.states import (
     State,
 )
 from execution.core.verdicts import FINDINGS, untried
+from execution.simulation.fleet import Deployment
 from execution.simulation.invariants.online import Law
 from execution.simulation.next_release import UNRESERVED
 from execution.simulation.operators import RULINGS_MAX
@@ -25,16 +26,13 @@ from execution.store import journal, registry
 from execution.store.connection import Connection
 from execution.views.status import view_of
 
-if TYPE_CHECKING:
-    from execution.simulation.run import Schedule
-
 BLOCKERS: Final = frozenset(Blocker) - {Blocker.FINDING_OPEN}
 WAITS: Final = frozenset({Blocker.HELD, Blocker.AWAITING_APPROVAL, Blocker.AWAITING_AUTHORIZATION})
 OVERDUE_MS: Final = 30_000
 PIVOT: Final = "PUBLISH_WORDPRESS_POST"
 
 
-def converged(conn: Connection, at: Schedule, saga: Saga) -> None:
+def converged(conn: Connection, at: Deployment, saga: Saga) -> None:
     root = saga.root
     open_reviews = [review for review in saga.reviews if review.closed_at_ms is None]
     at.witness.expect(
@@ -90,7 +88,7 @@ def converged(conn: Connection, at: Schedule, saga: Saga) -> None:
         at.witness.expect(Law.CONVERGES, not left, "an attempt is left on the watch list for good")
 
 
-def _overdue(at: Schedule, row: Command) -> bool:
+def _overdue(at: Deployment, row: Command) -> bool:
     """Finding out needs no leave: a look that was due half a minute ago is one that nobody takes."""
     return row.next_check_at_ms is not None and row.next_check_at_ms < at.clock.now_ms() - OVERDUE_MS
 
@@ -119,7 +117,7 @@ def _steps(saga: Saga) -> str:
     return ", ".join(f"{row.command_type}={row.state}/{row.compensation_state}" for row in saga.members)
 
 
-def budgets(at: Schedule, saga: Saga) -> None:
+def budgets(at: Deployment, saga: Saga) -> None:
     """Attempts that left or may have left, against what the definition allows; each ruling to go on gives it anew.
     What a restored journal presumes to have been sent was not sent by it."""
     definition = at.catalog.definition(saga.root.command_type, saga.root.definition_version)
@@ -134,7 +132,7 @@ def budgets(at: Schedule, saga: Saga) -> None:
         )
 
 
-def quarantined(at: Schedule, saga: Saga) -> None:
+def quarantined(at: Deployment, saga: Saga) -> None:
     """Nobody is quarantined by the deaths of a few workers, and whatever ends each of them does not go on for ever."""
     asked = any(review.kind is ReviewKind.POISON for review in saga.reviews)
     enough = at.fleet.kills >= at.settings.claims_max
@@ -144,7 +142,7 @@ def quarantined(at: Schedule, saga: Saga) -> None:
     at.witness.expect(Law.QUARANTINE, not endless, f"{at.fleet.kills} workers ended, {len(saga.reviews)} questions")
 
 
-def on_one_definition(conn: Connection, at: Schedule, saga: Saga) -> None:
+def on_one_definition(conn: Connection, at: Deployment, saga: Saga) -> None:
     """It has the steps of the version that was offered when it was accepted, and nobody went on with it by another."""
     if len(at.releases) == 1:
         return
@@ -164,7 +162,7 @@ def on_one_definition(conn: Connection, at: Schedule, saga: Saga) -> None:
     )
 
 
-def _offered(at: Schedule, root: Command) -> set[int]:
+def _offered(at: Deployment, root: Command) -> set[int]:
     """The version on which it had to begin; both when it was accepted in the very millisecond of the change."""
     changed = at.fleet.changed_at_ms
     later = {False} if changed is None else {root.created_at_ms > changed, root.created_at_ms >= changed}

@@ -1,7 +1,7 @@
-"""Laws that are judged the moment something happens: at every commit, at every send, at every status answer.
+"""Invariants checked while a schedule runs: at every commit, send and status response.
 
-The witness sits beside the schedule. It sees each committed unit before anybody is told of it, each request at the
-instant its bytes leave, and what a status answer claims against what is true at that instant.
+The `Witness` sees each commit before it is acknowledged and each request when its bytes leave, and compares each status
+response with the fake systems at that moment.
 """
 
 from __future__ import annotations

@@ -1,8 +1,6 @@
-"""What is true beside the site when a schedule is quiet: in the repository, in the cache, where pages are watched."""
+"""Checks the final state of the repository, the cache and the monitoring service."""
 
 from __future__ import annotations
-
-from typing import TYPE_CHECKING
 
 from execution.core.command import Command, Saga
 from execution.core.states import CompensationState, ReviewKind, State
@@ -11,15 +9,13 @@ from execution.sagas.publishing.git_archive import ARCHIVE, REQUEST
 from execution.sagas.publishing.monitoring import REGISTER
 from execution.sagas.publishing.params import IMAGE
 from execution.sagas.withdrawal.steps import INDEX
+from execution.simulation.environment import Environment
 from execution.simulation.fakes.git_cache_webhook import Edge
 from execution.simulation.fakes.world import World
 from execution.simulation.invariants.online import Law
 
-if TYPE_CHECKING:
-    from execution.simulation.run import Schedule
 
-
-def beside_the_site(at: Schedule, saga: Saga) -> None:
+def beside_the_site(at: Environment, saga: Saga) -> None:
     """What a step is said to have done is there once the saga has succeeded, and nothing is left once all is undone.
     The cache forgot what stood there before the article went live."""
     _watched(at, saga)
@@ -47,7 +43,7 @@ def beside_the_site(at: Schedule, saga: Saga) -> None:
         at.witness.expect(Law.UNWOUND_IS_TRUE, not left, f"{saga.root.state} {saga.root.ending}, and {left} are left")
 
 
-def _watched(at: Schedule, saga: Saga) -> None:
+def _watched(at: Environment, saga: Saga) -> None:
     """The article has one check, and it says what that saga had it say, or another one since."""
     row = saga.named(REGISTER) or saga.named(INDEX)
     if row is None or row.state is not State.SUCCESS or row.command_id in at.actors.people.ruled:
@@ -84,7 +80,7 @@ def _stands(world: World, row: Command) -> bool:
             return True
 
 
-def _left(at: Schedule, saga: Saga, edge: Edge) -> list[str]:
+def _left(at: Environment, saga: Saga, edge: Edge) -> list[str]:
     """What this saga made and what stands there as it was made."""
     digests = at.witness.digests(saga.root.command_id)
     made = [effect for effect in at.world.log.effects if effect.digest in digests]
@@ -96,7 +92,7 @@ def _left(at: Schedule, saga: Saga, edge: Edge) -> list[str]:
     return branches + pulls + media
 
 
-def _purged(at: Schedule, saga: Saga, digests: set[str]) -> None:
+def _purged(at: Environment, saga: Saga, digests: set[str]) -> None:
     mine = at.witness.digests(saga.root.command_id)
     live_s = max((e.at_s for e in at.world.effects("publish") if e.digest in mine), default=0.0)
     purges = [effect.at_s for effect in at.world.effects("purge") if effect.digest in digests]

@@ -1,8 +1,9 @@
-"""The eleven questions that a status answers, each compared with what is true at that instant, or with what came after.
+"""Checks each of the eleven claims of a status response.
 
-Has it executed · what succeeded · what remains · is the outcome unknown · may it be retried · does it go on · does it
-turn back · is it undone · did reality diverge · can it resume · must a person act. The truth is the modelled systems'
-own history, what is still on its way to them, and whom the journal asks; never the answer's own arithmetic.
+The claims say whether the command executed, which steps succeeded, which remain, whether an outcome is unknown, whether
+it may be retried, whether it continues, is compensating or was compensated, whether the external state diverged,
+whether it can resume, and whether a person must act. They are compared with the history of the fake systems, the
+requests in flight and the open reviews, never with values that the status code computed.
 """
 
 from __future__ import annotations

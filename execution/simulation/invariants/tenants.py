@@ -1,8 +1,8 @@
-"""Two tenants of one installation: what is true for the one, whatever becomes of the other."""
+"""Checks that two tenants of one installation neither see nor block each other."""
 
 from __future__ import annotations
 
-from typing import TYPE_CHECKING, Final
+from typing import Final
 
 from execution.admission.history import History, history_of
 from execution.catalog import Previous
@@ -10,18 +10,16 @@ from execution.core import identity
 from execution.core.command import Saga
 from execution.core.identity import workflow_id
 from execution.core.states import State
+from execution.simulation.environment import Environment
 from execution.simulation.invariants.online import Law
 from execution.simulation.scenario import ARTICLE, BLOG, OTHER, SHOP, TENANT
 from execution.store.connection import Connection
-
-if TYPE_CHECKING:
-    from execution.simulation.run import Schedule
 
 UNDISTURBED_S: Final = 45.0
 """Within this long an article is published that nothing holds up."""
 
 
-def apart(conn: Connection, at: Schedule, sagas: list[Saga]) -> None:
+def apart(conn: Connection, at: Environment, sagas: list[Saga]) -> None:
     """The one that nobody troubles is published as if it were alone, and neither finds what the other has."""
     theirs = [offer for offer in at.scenario.offers if offer.tenant == OTHER]
     if not theirs:

@@ -1,0 +1,53 @@
+"""The in-memory journal that consecutive schedules reuse, because creating one costs more than running a schedule."""
+
+from __future__ import annotations
+
+from collections.abc import Callable
+from typing import Any, TypeVar
+
+from execution.simulation.scenario import IMAGE
+from execution.simulation.seeded_machine import EPOCH_MS
+from execution.store import artifacts, schema
+from execution.store.connection import Connection
+from execution.store.engine import READING
+from execution.store.opening import open_store
+from execution.store.statements import Query
+
+T = TypeVar("T")
+
+
+class Bench:
+    """The database that schedules share, one after the other."""
+
+    def __init__(self) -> None:
+        self.store = open_store(":memory:")
+        self._clearing = [Query(table.delete()) for table in reversed(schema.METADATA.sorted_tables)]
+        self._looking = self.store.engine.connect().execution_options(**{READING: True})
+
+    def empty(self) -> None:
+        """Everything that the last schedule wrote is forgotten. An image is there, which an article may name."""
+        with self.store.engine.begin() as conn:
+            for table in self._clearing:
+                table.write(conn, ())
+            conn.execute(schema.AUTHORITY.insert().values(id=1, revision=0))
+            artifacts.put(conn, IMAGE, media_type="image/png", now_ms=EPOCH_MS, bytes_max=len(IMAGE))
+
+    def backup(self) -> bytes:
+        """The database as it stands."""
+        whole: bytes = self._driver.serialize()
+        return whole
+
+    def put_back(self, held: bytes) -> None:
+        """That backup takes the place of the database."""
+        self._driver.deserialize(held)
+
+    @property
+    def _driver(self) -> Any:
+        return self._looking.connection.driver_connection
+
+    def read(self, work: Callable[[Connection], T]) -> T:
+        """Look at the database as it stands, from outside of every process."""
+        try:
+            return work(self._looking)
+        finally:
+            self._looking.rollback()
