@@ -10,8 +10,9 @@ from __future__ import annotations
 
 import os
 import sqlite3
+from collections.abc import Callable
 from pathlib import Path
-from typing import Any, Final
+from typing import Any, Final, TypeVar
 
 from sqlalchemy import URL, Connection, Engine, create_engine, event, make_url
 from sqlalchemy.exc import ArgumentError
@@ -22,6 +23,7 @@ from execution.store import statements
 from execution.store.driver_errors import damaged
 from execution.store.errors import StoreUnavailable, StoreUnusable
 
+T = TypeVar("T")
 BUSY_TIMEOUT: Final = "PRAGMA busy_timeout=30000"
 """How long a process waits for another one's write; the worst wait measured with four writers was 1.2 s."""
 READERS_MAX: Final = 4
@@ -87,6 +89,14 @@ def reader_engine(url: URL) -> AsyncEngine:
     event.listen(engine.sync_engine, "connect", _reader_pragmas)
     event.listen(engine.sync_engine, "begin", _begin_reading)
     return engine
+
+
+async def read_snapshot(reader: AsyncEngine, work: Callable[[Connection], T]) -> T:
+    """Run `work` in one read transaction, so that all of its queries see the same data."""
+    async with reader.connect() as conn:
+        # `statements.fetch` uses the driver's cursor, which does not make SQLAlchemy begin a transaction.
+        await conn.begin()
+        return await conn.run_sync(work)
 
 
 def _create_file(path: Path) -> None:

@@ -16,7 +16,15 @@ from sqlalchemy.exc import DatabaseError
 
 from execution.store import schema
 from execution.store.driver_errors import failure, not_writable, shut
-from execution.store.engine import ANOTHER, OURS, database_path, database_url, reader_engine, writer_engine
+from execution.store.engine import (
+    ANOTHER,
+    OURS,
+    database_path,
+    database_url,
+    read_snapshot,
+    reader_engine,
+    writer_engine,
+)
 from execution.store.errors import StoreError, StoreTooNew, StoreTooOld, StoreUnusable
 from execution.store.executors import Executor, ThreadExecutor
 from execution.store.incarnation import is_lost
@@ -105,8 +113,7 @@ async def read_as_it_is(target: str | Path, work: Callable[[Connection], T]) -> 
         return None
     engine = reader_engine(url)
     try:
-        async with engine.connect() as conn:
-            return await conn.run_sync(work)
+        return await read_snapshot(engine, work)
     except DatabaseError as error:
         raise failure(error, str(target)) from error
     finally:

@@ -18,6 +18,7 @@ from sqlalchemy.ext.asyncio import AsyncEngine
 from execution.core.unit_of_work import Unit
 from execution.store.batch import Job
 from execution.store.driver_errors import damaged, failure
+from execution.store.engine import read_snapshot
 from execution.store.executors import Executor
 
 T = TypeVar("T")
@@ -66,8 +67,7 @@ class Store:
 
     async def _snapshot(self, reader: AsyncEngine, work: Callable[[Connection], T]) -> T:
         try:
-            async with reader.connect() as conn:
-                return await conn.run_sync(work)
+            return await read_snapshot(reader, work)
         except DBAPIError as error:
             raise failure(error) from error
         except UnicodeDecodeError as error:

@@ -3,10 +3,15 @@
 from __future__ import annotations
 
 import asyncio
+import sqlite3
+from contextlib import closing
+from functools import partial
 from pathlib import Path
 
-from execution.store import incarnation
-from execution.store.opening import open_store
+import pytest
+
+from execution.store import incarnation, statements
+from execution.store.opening import open_store, read_as_it_is
 
 TURNS: tuple[int, ...] = tuple(range(0, 60, 3))
 """Turns of the event loop after which nobody waits any longer: before, within and after each statement."""
@@ -24,3 +29,16 @@ async def test_a_read_that_is_given_up_leaves_nothing_behind(database: Path) -> 
             await asyncio.sleep(0)
     await store.close()
     assert asyncio.all_tasks() == mine
+
+
+@pytest.mark.parametrize("way", ["read", "hot", "read_as_it_is"])
+async def test_a_commit_between_two_queries_of_one_read_is_invisible(store, database, way):
+    def around_a_commit(conn):
+        before = statements.fetch(conn, "SELECT revision FROM authority")[0][0]
+        with closing(sqlite3.connect(database)) as other, other:
+            other.execute("UPDATE authority SET revision = revision + 1")
+        return before, statements.fetch(conn, "SELECT revision FROM authority")[0][0]
+
+    read = {"read": store.read, "hot": store.hot, "read_as_it_is": partial(read_as_it_is, database)}[way]
+    assert await read(around_a_commit) == (0, 0)
+    assert await read(around_a_commit) == (1, 1), "the next read takes a new snapshot"
