@@ -174,18 +174,22 @@ class Finding:
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class CheckGate(Generic[P]):
-    """A gate that looks and judges; findings → a person, with what `compare` reads about those in `compares`.
+    """A gate that reads and validates. Its findings open a review.
 
-    reads: the step whose system it asks, and to whose pace it keeps; empty: none.
+    check: returns the findings, or a Receipt to pass and record what it read for later steps (`Context.receipts`).
+    reads: the step whose system it queries and whose rate limit it shares; empty for none.
+    compares: finding codes for which the review shows the result of `compare`.
+    ends: finding codes that only a new proposal can fix. They fail and unwind the saga instead of opening a review.
     """
 
     name: str
-    check: Callable[[P, Context], Awaitable[tuple[Finding, ...] | CannotTell]]
+    check: Callable[[P, Context], Awaitable[tuple[Finding, ...] | Receipt | CannotTell]]
     reads: str = ""
     retry: RetryPolicy = field(default_factory=lambda: RetryPolicy(attempts_max=5))
     when: Callable[[Mapping[str, Any]], bool] = lambda params: True
     compare: Compare[P] | None = None
     compares: frozenset[str] = frozenset()
+    ends: frozenset[str] = frozenset()
     summary: str = ""
 
 

@@ -10,13 +10,13 @@ from functools import partial
 from typing import Any, Final
 
 from execution.core import decide
-from execution.core.apply import apply, gate_of, landed_receipt, void_approvals
-from execution.core.command import Approval
+from execution.core.apply import apply, gate_of, landed_receipt, record_receipt, void_approvals
+from execution.core.command import Approval, receipt_json
 from execution.core.decide import Decision
 from execution.core.definition import CheckGate, Finding
 from execution.core.events import Fact, canonical
 from execution.core.next_action import Next, open_review
-from execution.core.outcomes import CannotTell, FailureClass, Refused
+from execution.core.outcomes import CannotTell, FailureClass, Receipt, Refused
 from execution.core.states import ApprovalState, Blocker, Phase, ReviewKind, State
 from execution.core.transitions import Trigger
 from execution.core.unit_of_work import Draft
@@ -48,6 +48,13 @@ async def _checked(drive: Drive, command_id: str) -> Next:
     def change(draft: Draft) -> None:
         if isinstance(found, CannotTell):
             _gate_unread(drive, draft, command_id, gate, found)
+        elif isinstance(found, Receipt):
+            record_receipt(draft, command_id, found, verified=False)
+            draft.move(command_id, Trigger.SUCCEEDED, {"receipt": receipt_json(found)})
+        elif code := next((finding.code for finding in found if finding.code in gate.ends), None):
+            _note_findings(draft, command_id, found)
+            failed = Decision(moves=(Trigger.REFUSED,), failure=FailureClass.BUSINESS, code=code, unwind=True)
+            apply(draft, command_id, failed, drive.horizon(draft.saga))
         elif found:
             _gate_findings(drive, draft, command_id, found, texts)
         else:
@@ -56,11 +63,16 @@ async def _checked(drive: Drive, command_id: str) -> Next:
     return await drive.commit(change)
 
 
+def _note_findings(draft: Draft, command_id: str, found: tuple[Finding, ...]) -> list[dict[str, str]]:
+    listed = [{"code": f.code, "where": f.where, "detail": f.detail} for f in found[:FINDINGS_MAX]]
+    draft.note(command_id, Fact.FINDINGS, {"findings": listed})
+    return listed
+
+
 def _gate_findings(
     drive: Drive, draft: Draft, command_id: str, found: tuple[Finding, ...], texts: Mapping[str, Any]
 ) -> None:
-    listed = [{"code": f.code, "where": f.where, "detail": f.detail} for f in found[:FINDINGS_MAX]]
-    draft.note(command_id, Fact.FINDINGS, {"findings": listed})
+    listed = _note_findings(draft, command_id, found)
     draft.move(command_id, Trigger.REFUSED, {"code": "findings"})
     draft.move(command_id, Trigger.PERSON_NEEDED)
     draft.set(command_id, error_class=FailureClass.BUSINESS, error_code=found[0].code)

@@ -108,7 +108,7 @@ class Performer:
         made = await _guarded("compare", compare(self.ports, context), self.observe_deadline_s)
         return CannotTell(code=made.code) if isinstance(made, Unprepared | _Raised) else made
 
-    async def check(self, gate: CheckGate[Ports], context: Context) -> tuple[Finding, ...] | CannotTell:
+    async def check(self, gate: CheckGate[Ports], context: Context) -> tuple[Finding, ...] | Receipt | CannotTell:
         """A check gate's findings."""
         found = await _guarded("check", gate.check(self.ports, context), self.observe_deadline_s)
         if isinstance(found, Unprepared):
