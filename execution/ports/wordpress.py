@@ -28,6 +28,8 @@ class Article:
     categories: tuple[str, ...] = ()
     tags: tuple[str, ...] = ()
     featured_media: str = ""
+    exact: bool = False
+    default_categories: tuple[int, ...] | None = None
 
 
 class WordPress(Protocol):

@@ -1,7 +1,7 @@
-"""The frozen parameters of a publication: everything that its forward functions, gates and read-backs may read.
+"""The frozen parameters of a publication: everything its steps, gates and lookups may read.
 
-Written once at acceptance, as JSON; any worker can go on from it, now or years later. Texts that are large stand in the
-content store and are named here by hash.
+They are written once, as JSON, when the proposal is accepted, so any worker can continue the command later. Large texts
+are kept in the content store and referenced by hash.
 """
 
 from __future__ import annotations
@@ -25,28 +25,39 @@ _GENERATION: Final = re.compile(r"#[a-z2-7]{16}")
 
 
 class Mode(StrEnum):
-    """What the pivot does. FIRST publishes the draft's own post. UPDATE writes over the live post and REPUBLISH over
-    the withdrawn one, each under its expected version; the draft is only their baseline."""
+    """Which post the pivot writes to.
+
+    FIRST publishes the draft itself. UPDATE overwrites the live post, REPUBLISH a withdrawn post, and TAKE_OVER a post
+    that Remit did not create; for these the draft is only a preview. RECREATE is never planned: it replaces UPDATE or
+    REPUBLISH when the post turns out to be deleted, and publishes the draft itself.
+    """
 
     FIRST = "first"
     UPDATE = "update"
     REPUBLISH = "republish"
+    TAKE_OVER = "take_over"
+    RECREATE = "recreate"
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class PublishParams:
-    """See the module.
+    """The parameters of one publication.
 
-    source: the bytes as proposed. content: what the site is to store (rendered, with structured data). removed: what
-    the allow-list took out of raw HTML. hidden: characters that hide, `content:17 U+202E RIGHT-TO-LEFT OVERRIDE`. url:
-    where the article is expected to appear, empty when the site's addresses are not configured. featured_image: the
-    reference of stored bytes, and beside it what they are; None and empty without one. publish_at: RFC 3339 in UTC, and
-    beside it as the site's clock shows it. recipients: addresses of the mail lists in `notify`; webhook: name of the
-    one that is a receiver. post_id and base_version: of the post that an UPDATE or REPUBLISH writes over; base: title,
-    excerpt and content_sha256 that were approved for it. purge: what the cache is to forget
-    (`execution.sagas.publishing.purge_urls`); purge_batch: how many of them go into one request. archive, pull_request,
-    publications, monitoring: whether the saga has those steps. require: names of optional fields that this site insists
-    on.
+    source_sha256: the content as proposed. content_sha256: what the site will store (rendered, with structured data).
+    removed: raw HTML that the allow-list removed. warnings: what the renderer reported.
+    hidden: invisible characters, such as `content:17 U+202E RIGHT-TO-LEFT OVERRIDE`.
+    url: the expected URL; empty if the site has no `public_url`.
+    featured_image: an artifact reference, described by the `image_*` fields.
+    publish_at: RFC 3339 in UTC. publish_at_local: the same in the site's time zone.
+    recipients: addresses of the mail lists in `notify`. webhook: the list in `notify` that is a webhook.
+    post_id, base_version: the post that an UPDATE or REPUBLISH overwrites. base: its approved title, excerpt and
+    content_sha256. base_edited: `base_version` is not the version that Remit last wrote.
+    purge, purge_batch: URLs to purge from the cache, and how many fit in one request.
+    archive, pull_request, publications, monitoring: whether the saga has those steps.
+    require: optional fields that this site requires.
+    exact: escape plain-text fields, clear omitted fields, and verify the rendered draft and the public page. False for
+    commands of saga version 1, whose requests must keep the bytes that were approved.
+    only_if_deleted: this version is already published, so the command proceeds only if its post was deleted.
     """
 
     site: str
@@ -90,10 +101,15 @@ class PublishParams:
     monitoring_tags: tuple[str, ...]
     require: tuple[str, ...]
     policy_version: str
+    exact: bool = False
+    post_type: str = "post"
+    only_if_deleted: bool = False
+    base_edited: bool = False
+    warnings: tuple[str, ...] = ()
 
     @property
     def proposal_hash(self) -> str:
-        """One byte of content, metadata, target or recipients changes it."""
+        """A hash over content, metadata, target and recipients."""
         return digest_of(self)
 
     @property
@@ -125,6 +141,7 @@ _TUPLES: Final = frozenset(
         "purge",
         "monitoring_tags",
         "require",
+        "warnings",
     }
 )
 
@@ -154,7 +171,7 @@ async def content_of(artifacts: Artifacts, params: PublishParams) -> str:
 
 
 async def article_of(ports: Ports, context: Context) -> Article:
-    """The article as the site is to store it, with the image that was uploaded for it."""
+    """Return the article as the site should store it, with its uploaded images."""
     params = PublishParams.of(context.params)
     image = context.receipts.get(IMAGE)
     return Article(
@@ -166,6 +183,7 @@ async def article_of(ports: Ports, context: Context) -> Article:
         categories=params.categories,
         tags=params.tags,
         featured_media=image.resource_id if image is not None else "",
+        exact=params.exact,
     )
 
 

@@ -1,19 +1,20 @@
-"""From a proposal to frozen parameters. Pure: configuration comes in as a value, nothing else is asked.
+"""Turn a publish proposal into frozen parameters. Pure: the configuration is passed in and no system is contacted.
 
-Whatever is wrong and can be known here is refused here, before anything happened, with the field, its limit and what it
-was. What a person might wave through (a missing description, a hidden character in a title) is left to the validation
-gate. An article keeps its address: without a `slug` a later version takes the one under which the last is live.
+Errors that can be detected here are refused before anything happens, naming the field, its limit and its value.
+Problems that an operator may accept (a missing description, an invisible character in a title) are left to the
+validation gate. An article keeps its URL: a later version without a `slug` uses the slug of the live version.
 """
 
 from __future__ import annotations
 
 import hashlib
+import re
 import unicodedata
 from collections.abc import Iterable, Mapping
 from dataclasses import dataclass, field
 from datetime import UTC, datetime
 from typing import Any, Final
-from urllib.parse import urlsplit
+from urllib.parse import unquote, urlsplit
 
 from capabilities.identifiers import is_segment
 from execution.catalog import Plan, Previous
@@ -42,6 +43,9 @@ LIMITS: Final[Mapping[str, int]] = {"excerpt": 1_000, "meta_description": 320}
 COUNTS: Final[Mapping[str, int]] = {"categories": 30, "tags": 30, "sources": 50, "notify": 10}
 """Entries of the optional lists."""
 WEBHOOKS_MAX: Final = 1
+POST_TYPES: Final = ("post", "page")
+_EXISTING_SLUG: Final = re.compile(r"(?!remit-[a-z2-7]{16})(?:[a-z0-9_-]|[^\x00-\xa0]){1,200}")
+"""Any slug that WordPress may have given a post, percent-decoded, except the marker of a staged draft."""
 REQUIRABLE: Final = frozenset(
     {"featured_image", "links_https", "meta_description", "sources", "structured_data", "title"}
 )
@@ -126,8 +130,8 @@ def plan(settings: PublishSettings, proposal: Proposal, content_sha256: str, pre
     rules = _rules(settings, proposal)
     _check_text(arguments)
     content, rendered = _rendered(proposal, content_sha256)
-    mode, base_version = _mode(arguments, proposal.version, previous)
-    title, slug = _title(arguments), _slug(arguments, previous)
+    mode, base_version = _mode(proposal, previous)
+    title, slug = _title(arguments), _slug(arguments, previous, mode)
     publish_at, image = _publish_at(arguments), _image(proposal)
     frozen = PublishParams(
         site=proposal.site,
@@ -159,9 +163,9 @@ def plan(settings: PublishSettings, proposal: Proposal, content_sha256: str, pre
         recipients=_recipients(settings, _list(arguments, "notify")),
         webhook=_webhook(settings, _list(arguments, "notify")),
         mail_domain=settings.mail_domain,
-        post_id=None if mode is Mode.FIRST else previous.post_id,
+        post_id=None if base_version is None else previous.post_id,
         base_version=base_version,
-        base={} if mode is Mode.FIRST else _base(previous),
+        base={} if base_version is None else _base(previous),
         archive=settings.archive,
         pull_request=settings.archive and settings.pull_request,
         publications=settings.publications,
@@ -171,6 +175,10 @@ def plan(settings: PublishSettings, proposal: Proposal, content_sha256: str, pre
         monitoring_tags=settings.monitoring_tags,
         require=tuple(sorted(rules.require)),
         policy_version=settings.policy_version,
+        exact=True,
+        post_type=_post_type(arguments, previous),
+        only_if_deleted=previous.live and proposal.version == previous.version,
+        base_edited=base_version not in (None, previous.external_version),
     )
     return Plan(
         params=frozen.to_json(),
@@ -256,27 +264,50 @@ def _title(arguments: Mapping[str, Any]) -> str:
     return title
 
 
-def _slug(arguments: Mapping[str, Any], previous: Previous) -> str:
+def _slug(arguments: Mapping[str, Any], previous: Previous, mode: Mode) -> str:
     given = _text(arguments, "slug")
+    existing = unquote(given)
+    if _EXISTING_SLUG.fullmatch(existing) and (mode is Mode.TAKE_OVER or existing == _live_slug(previous)):
+        return existing
     if given and not is_slug(given):
         raise IntakeRefused("invalid_slug", field="slug")
     return given or _live_slug(previous) or slugify(_text(arguments, "title"))
 
 
 def _live_slug(previous: Previous) -> str:
+    if previous.version and _EXISTING_SLUG.fullmatch(unquote(previous.slug or "")):
+        return unquote(previous.slug or "")
     last = urlsplit(previous.url or "").path.rstrip("/").rpartition("/")[2]
-    return next((slug for slug in (previous.slug or "", last) if previous.version and is_slug(slug)), "")
+    return last if previous.version and is_slug(last) else ""
 
 
-def _mode(arguments: Mapping[str, Any], version: int, previous: Previous) -> tuple[Mode, str | None]:
-    """What the pivot writes over, and the version that must still be there then."""
+def _post_type(arguments: Mapping[str, Any], previous: Previous) -> str:
+    """Return "post" or "page". WordPress cannot convert one into the other, so later versions inherit the type."""
+    before = str(previous.plan.get("post_type", "post"))
+    chosen = _text(arguments, "post_type") or before
+    if chosen not in POST_TYPES:
+        raise IntakeRefused("invalid_post_type", field="post_type")
+    if previous.post_id is not None and chosen != before:
+        raise IntakeRefused("post_type_changed", field="post_type")
+    for name in ("categories", "tags"):
+        if chosen == "page" and _list(arguments, name):
+            raise IntakeRefused("page_has_no_terms", field=name)
+    return chosen
+
+
+def _mode(proposal: Proposal, previous: Previous) -> tuple[Mode, str | None]:
+    """Return the mode and the version that the overwritten post must still have.
+
+    Repeating the live version is accepted, because only a worker can find out whether its post was deleted.
+    """
+    arguments, version = proposal.arguments, proposal.version
     given = _text(arguments, "base_version") or None
-    if version < previous.version or (previous.live and version == previous.version):
+    if version < previous.version or (previous.live and version == previous.version and not proposal.repeat_of):
         raise IntakeRefused("stale_version", field="version", limit=previous.version + 1, actual=version)
     if previous.version == 0 or (previous.post_id is None and not previous.live):
         if given is not None:
             raise IntakeRefused("base_version_unknown", field="base_version")
-        return Mode.FIRST, None
+        return (Mode.TAKE_OVER if arguments.get("take_over") else Mode.FIRST), None
     base_version = given or previous.external_version
     if previous.post_id is None or not base_version:
         raise IntakeRefused("base_version_required", field="base_version")

@@ -1,10 +1,12 @@
-"""Publishing an article: SEO_ARTICLE_PUBLISH, version 1.
+"""The publishing saga, SEO_ARTICLE_PUBLISH: the order of its steps.
 
-One module per family of steps; this one puts them in order. Before the pivot everything can be unwound: the staged row
-is cancelled, the draft trashed, the image and the archived branch deleted. The pivot makes the approved bytes public.
-After it recovery goes forward only: the cache forgets old copies, the page is watched, the row is completed, the staged
-draft of a later version thrown away, and the messages, which nobody can take back, go out last. A step whose system is
-not configured, or that a proposal did not ask for, is not part of that proposal's saga.
+Everything before the pivot can be compensated: the staged record is cancelled, the draft is trashed, and images and the
+archive branch are deleted. The pivot publishes the approved content. After it, recovery only goes forward: purge the
+cache, register monitoring, complete the record, trash the staged draft, and last send the notifications, which cannot
+be recalled. A step is left out if its system is not configured or the proposal does not need it.
+
+New proposals use version 2. Version 1 finishes the commands that started on it. The steps that both versions share tell
+them apart by `PublishParams.exact`.
 """
 
 from __future__ import annotations
@@ -55,21 +57,47 @@ SEO_ARTICLE_PUBLISH_V1: Final[SagaDefinition[Ports]] = SagaDefinition(
     ),
 )
 
+SEO_ARTICLE_PUBLISH_V2: Final[SagaDefinition[Ports]] = replace(
+    SEO_ARTICLE_PUBLISH_V1,
+    version=2,
+    parts=(
+        ARCHIVE_CONTENT_VERSION,
+        OPEN_ARCHIVE_PULL_REQUEST,
+        UPLOAD_FEATURED_IMAGE,
+        CREATE_WORDPRESS_DRAFT,
+        STAGE_PUBLICATION_RECORD,
+        VALIDATE_PUBLICATION,
+        HUMAN_APPROVAL,
+        PUBLISH_WORDPRESS_POST,
+        *PURGE_STEPS,
+        REGISTER_MONITORING,
+        RECORD_PUBLICATION,
+        TRASH_STAGED_DRAFT,
+        SEND_NOTIFICATION,
+        SEND_WEBHOOK,
+    ),
+)
+
 
 def intent(settings: PublishSettings) -> Intent:
-    """The intent `propose_publish` of an installation with that configuration."""
-    return Intent(
-        name=SEO_ARTICLE_PUBLISH_V1.intent,
-        operation=SEO_ARTICLE_PUBLISH_V1.operation,
-        system="remit",
-        object_kind="article",
-        stored=("featured_image",),
-        definition=replace(
-            SEO_ARTICLE_PUBLISH_V1,
+    """Return the `propose_publish` intent for this configuration."""
+    older, current = (
+        replace(
+            definition,
             deadline_s=settings.deadline_s,
             approval_ttl_s=settings.approval_ttl_s,
             max_lateness_s=settings.max_lateness_s,
-        ),
+        )
+        for definition in (SEO_ARTICLE_PUBLISH_V1, SEO_ARTICLE_PUBLISH_V2)
+    )
+    return Intent(
+        name=current.intent,
+        operation=current.operation,
+        system="remit",
+        object_kind="article",
+        stored=("featured_image",),
+        definition=current,
+        older=(older,),
         plan=partial(plan, settings),
         policy=partial(policy, settings),
         least=partial(least, settings),

@@ -56,6 +56,7 @@ class WithdrawParams:
     mail_domain: str
     reason: str
     policy_version: str
+    post_type: str = "post"
 
     @property
     def proposal_hash(self) -> str:
@@ -109,6 +110,7 @@ def plan(settings: PublishSettings, proposal: Proposal, content_sha256: str, pre
         mail_domain=settings.mail_domain,
         reason=reason,
         policy_version=settings.policy_version,
+        post_type=published.post_type,
     )
     params = frozen.to_json()
     resources = (resource(params), f"slug/{frozen.site}/{frozen.slug}")
