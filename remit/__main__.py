@@ -1,0 +1,15 @@
+"""The entry point of the `remit` command and of `python -m remit`."""
+
+from remit import _import_path
+
+
+def main() -> None:
+    """Clean the import path, then run the command line."""
+    _import_path.clean()
+    from server.__main__ import main as run
+
+    run()
+
+
+if __name__ == "__main__":
+    main()

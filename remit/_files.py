@@ -1,0 +1,122 @@
+"""The bounded reader for files that people supply: configuration, secrets, tokens, keys, JSON and content.
+
+Text is UTF-8, or any Unicode encoding with a byte order mark, and may use any line ending. Errors name the file, the
+position and the cause. They never quote the content, which may be a secret.
+"""
+
+from __future__ import annotations
+
+import codecs
+import json
+import os
+import re
+from contextlib import suppress
+from io import UnsupportedOperation
+from pathlib import Path
+from typing import Any, BinaryIO, Final
+
+_CHUNK_BYTES: Final = 65_536
+_MARKS: Final = (  # UTF-32 comes first: its little-endian mark starts with that of UTF-16
+    (codecs.BOM_UTF32_LE, "UTF-32-LE"),
+    (codecs.BOM_UTF32_BE, "UTF-32-BE"),
+    (codecs.BOM_UTF16_LE, "UTF-16-LE"),
+    (codecs.BOM_UTF16_BE, "UTF-16-BE"),
+)
+_SAVE_AS_UTF8: Final = "Save the file as plain UTF-8 text."
+
+
+class FileError(Exception):
+    """A file's content cannot be used. `problem` completes a sentence that starts with the file's name."""
+
+    def __init__(self, name: str | Path, problem: str, fix: str) -> None:
+        super().__init__(f"{name} {problem}")
+        self.problem = problem
+        self.fix = fix
+
+
+class FileTooLarge(FileError):
+    """A file exceeds the size limit for its purpose."""
+
+    def __init__(self, name: str | Path, bytes_max: int) -> None:
+        problem = f"is larger than the limit of {bytes_max:,} bytes"
+        super().__init__(name, problem, "Check that it is the right file, or make it smaller.")
+
+
+def read_stream(file: BinaryIO, name: str | Path, *, bytes_max: int) -> bytes:
+    """Read an open file. Raise FileTooLarge without reading if its size is known, or else on passing the limit."""
+    with suppress(UnsupportedOperation):
+        if os.fstat(file.fileno()).st_size > bytes_max:
+            raise FileTooLarge(name, bytes_max)
+    content = bytearray()
+    while chunk := file.read(_CHUNK_BYTES):
+        content += chunk
+        if len(content) > bytes_max:
+            raise FileTooLarge(name, bytes_max)
+    return bytes(content)
+
+
+def read_bytes(path: Path, *, bytes_max: int) -> bytes:
+    """Read a file or pipe unchanged. Raises FileTooLarge or OSError."""
+    with path.open("rb") as file:
+        return read_stream(file, path, bytes_max=bytes_max)
+
+
+def read_text(path: Path, *, bytes_max: int) -> str:
+    """Read a text file that must not be blank. Raises FileError or OSError."""
+    return decode(read_bytes(path, bytes_max=bytes_max), path)
+
+
+def encoding_of(raw: bytes) -> str:
+    """Return the encoding that the byte order mark declares, or UTF-8."""
+    return next((encoding for mark, encoding in _MARKS if raw.startswith(mark)), "UTF-8")
+
+
+def decode(raw: bytes, name: str | Path) -> str:
+    """Return the text with LF line endings and no byte order mark. Raise FileError if it is blank or not text."""
+    encoding = encoding_of(raw)
+    try:
+        text = _normalized(raw.decode(encoding))
+    except UnicodeDecodeError as error:
+        where = _position_after(_normalized(raw[: error.start].decode(encoding)))
+        raise FileError(name, f"is not {encoding} text: invalid byte at {where}", _SAVE_AS_UTF8) from None
+    if "\0" in text:
+        where = _position_after(text.partition("\0")[0])
+        raise FileError(name, f"is not {encoding} text: NUL byte at {where}", _SAVE_AS_UTF8)
+    if not text.strip():
+        raise FileError(name, "is empty", "Check that it is the right file and that it was saved.")
+    return text
+
+
+def single_value(text: str, name: str | Path, *, ascii_only: bool = False) -> str:
+    """Return the one secret or token in a file, without surrounding whitespace. Raises FileError."""
+    value = text.strip()
+    if found := re.search(r"[^ -~]" if ascii_only else r"[\x00-\x08\n-\x1f\x7f\u200b\u2060\ufeff]", value):
+        cause = "a line break" if found.group() == "\n" else "an invisible or unsupported character"
+        where = _position_after(text[: text.index(value) + found.start()])
+        raise FileError(name, f"has {cause} inside its value at {where}", "Save only the value, on a single line.")
+    return value
+
+
+def parse_json(text: str, name: str | Path) -> Any:
+    """Parse a JSON document. Raises FileError."""
+    try:
+        return json.loads(text)
+    except json.JSONDecodeError as error:
+        before, cause = text[: error.pos], error.msg.removesuffix(" at").removesuffix(" starting")
+        if before.rstrip().endswith(",") and text.startswith(("}", "]"), error.pos):
+            before, cause = before.rstrip()[:-1], "trailing comma"
+        raise FileError(
+            name, f"is not valid JSON at {_position_after(before)}: {cause}", "Correct that line."
+        ) from None
+    except (RecursionError, ValueError):
+        problem = "is nested too deeply or contains a number that is too long"
+        raise FileError(name, problem, "Check that it is the right file.") from None
+
+
+def _normalized(text: str) -> str:
+    return text.lstrip("\ufeff").replace("\r\n", "\n").replace("\r", "\n")
+
+
+def _position_after(before: str) -> str:
+    line, column = before.count("\n") + 1, len(before) - before.rfind("\n")
+    return f"line {line}, column {column}"
