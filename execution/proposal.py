@@ -1,7 +1,7 @@
-"""What the gateway hands to intake, and what intake answers.
+"""The values exchanged between the gateway and the engine: proposals, admission results and status views.
 
-Form, token and scope were checked by the gateway; policy, freeze, idempotency and version rules are judged in the
-acceptance transaction, from our own database alone, so that a proposal is acknowledged whatever the backends do.
+The gateway checks arguments, token and scope. Policy, freezes, idempotency and version rules are checked in the
+admission transaction using only Remit's database, so proposals are accepted even while external systems are down.
 """
 
 from __future__ import annotations
@@ -11,12 +11,12 @@ from dataclasses import dataclass, field
 from typing import Any, Final
 
 NOBODY: Final = "nobody"
-"""Who is waited for when a worker, a time or another command ends the wait."""
+"""The value of `WaitingFor.who` when no person has to act."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Stored:
-    """Bytes that an argument names: how many they are, and the first of them."""
+    """A stored artifact that a proposal refers to: its hash, size and first bytes."""
 
     sha256: str
     size: int
@@ -25,14 +25,14 @@ class Stored:
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Proposal:
-    """An intent in normal form.
+    """A normalized request to act on one version of an object.
 
-    arguments: everything that means something, JSON values only; it enters the fingerprint, so volatile fields
-    (`wait_seconds`, `preview`, `repeat_of`) are not in it and content stands in it as `content_sha256`. content: the
-    bytes themselves when they came along (else `payload_ref` names bytes that are already stored). stored: what intake
-    found under arguments that name other stored bytes, by argument. generation: of the effect that it is about, where
-    that is a deliberate repetition. reason: why an operator proposes it; it stands in
-    the journal.
+    arguments: the JSON values that are fingerprinted. Content appears as `content_sha256`; `wait_seconds`,
+        `preview` and `repeat_of` are excluded.
+    content: the bytes, if sent inline. Otherwise `payload_ref` refers to stored bytes.
+    stored: the other artifacts that it refers to, filled in by admission.
+    generation: the generation of the effect that it targets, if that was a deliberate repeat.
+    reason: an operator's reason, recorded in the journal.
     """
 
     intent: str
@@ -53,13 +53,12 @@ class Proposal:
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Proposer:
-    """Who proposes, under which authority: the verified token's facts, never the token.
+    """Who proposes and with what authority: the claims of a verified token, never the token itself.
 
-    details: the authorization details as JSON values, snapshot into the grant. chain: identities the agent acts for;
-    none of them may approve. grant_until_s, max_uses, max_open_commands, may_repeat, approvals come from the matching
-    detail. operator: the person under whose authority it is done without a token (`operator:NAME`); `principal` then
-    says whose proposal it is. four_eyes: none of them may approve it. key_set: the digest of the public keys that the
-    token was verified with.
+    details: the authorization details, copied into the grant. The limits come from the matching detail.
+    chain: the identities that the agent acts for. With `four_eyes`, none of them may approve.
+    operator: `operator:NAME` if a person proposes without a token. `principal` still owns the proposal.
+    key_set: the digest of the public keys that verified the token.
     """
 
     principal: str
@@ -88,7 +87,7 @@ class Proposer:
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Accepted:
-    """The proposal is durable. `deduplicated`: it already was, under `command_id`; `original_at_ms` says since when."""
+    """A durably recorded proposal. If `deduplicated`, the command has existed since `original_at_ms`."""
 
     command_id: str
     idempotency_key: str
@@ -97,14 +96,12 @@ class Accepted:
 
 
 class IntakeRefused(Exception):
-    """The proposal was not accepted and changed nothing.
+    """The proposal was refused and nothing changed. `server.agent_api.errors` explains each code.
 
-    Codes: idempotency_conflict (with `differing` field names), already_proposed (another principal's; `command_id` only
-    when the caller's query scope covers it), token_exhausted, revoked, frozen, stale_version, earlier_version_in_doubt,
-    withdrawal_under_way, not_live, already_opened, unknown_service, too_many_open_commands, decision_closed,
-    decision_exhausted, repeat_not_granted, repeat_of_unknown, repeat_of_not_newest, not_repeatable_yet,
-    payload_missing, not_an_image, unknown_site, schedule_beyond_grant, schedule_missed, window_beyond_grant,
-    unknown_intent, quota_open_commands, quota_proposals, quota_content.
+    detail: sentences that name the value at fault and the fix. They replace the code's standard advice.
+    differing: for `idempotency_conflict`, the arguments that differ.
+    command_id: the conflicting command. The gateway reveals it only to callers who may query it.
+    next_version: for version conflicts, the first version number above all those in use.
     """
 
     def __init__(
@@ -118,6 +115,8 @@ class IntakeRefused(Exception):
         retry_after_s: float | None = None,
         limit: int | None = None,
         actual: int | None = None,
+        detail: str = "",
+        next_version: int | None = None,
     ) -> None:
         super().__init__(code)
         self.code = code
@@ -128,12 +127,16 @@ class IntakeRefused(Exception):
         self.retry_after_s = retry_after_s
         self.limit = limit
         self.actual = actual
+        self.detail = detail
+        self.next_version = next_version
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class StepView:
-    """One step as people and agents see it. state: of the registry, or NOT_RUN or CANCELLED
-    (`execution.views.summary`). key_strategy: by what its object is known as ours, where there are ways."""
+    """One step in a status. `state` may also be NOT_RUN or CANCELLED (see `execution.views.summary`).
+
+    `key_strategy` says how Remit recognizes the step's external object.
+    """
 
     name: str
     kind: str
@@ -152,7 +155,7 @@ class StepView:
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Answers:
-    """The eleven questions, answered from the journal alone."""
+    """Recovery facts derived from the journal: what ran, what is unknown, and what can be retried."""
 
     executed: str
     succeeded: tuple[str, ...]
@@ -169,8 +172,7 @@ class Answers:
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class WaitingFor:
-    """What the command waits for, who can end it, since when. window_ends_ms: of the freeze window that
-    holds it."""
+    """What a command is waiting for, who must act, and since when. `window_ends_ms` ends a freeze window."""
 
     what: str
     who: str
@@ -179,13 +181,13 @@ class WaitingFor:
 
     @property
     def needs_person(self) -> bool:
-        """Whether it ends by nobody's work but a person's."""
+        """Whether a person must act."""
         return self.who != NOBODY
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class ApprovalView:
-    """The open or given approval. given: who has said yes, of as many as are needed."""
+    """The latest approval request. `given` lists who has approved, out of `needed` people."""
 
     required: bool
     state: str
@@ -197,12 +199,12 @@ class ApprovalView:
 
     @property
     def enough(self) -> bool:
-        """Whether nobody else has to say yes."""
+        """Whether all required approvals were given."""
         return len(self.given) >= self.needed
 
     @property
     def progress(self) -> str | None:
-        """`1 of 2 approvals (anna)`; None where one person's yes is enough."""
+        """Return e.g. `1 of 2 approvals (anna)`, or None if one approval is enough."""
         if self.needed == 1:
             return None
         names = ", ".join(name.rpartition(":")[2] for name in self.given)
@@ -211,7 +213,7 @@ class ApprovalView:
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class ReviewView:
-    """An open question for a person."""
+    """An open review."""
 
     review_id: str
     kind: str
@@ -223,7 +225,7 @@ class ReviewView:
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class DutyView:
-    """What is left to people, and to whom."""
+    """A manual follow-up task and its owner."""
 
     name: str
     owner: str
@@ -232,15 +234,19 @@ class DutyView:
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class CommandView:
-    """Everything that a status answer is made of; nothing in it claims more than the journal proves.
+    """The status of a command. It claims only what the journal proves.
 
-    state: the one word shown (steps folded in, the most doubtful first, then blockers). live: the pivot's effect was
-    verified in the external system at `verified_at_ms`. done: nothing more happens by itself and nobody is waited for.
-    next_action: wait | tell_user | stop | fix_input. publish_at: the schedule, also as the site's own clock shows it.
-    content: the state of the article, whatever command brought it there. follow_ups: what the ending leaves to people.
-    object_kind: article, service. principal: whose proposal it is; proposed_by: also names a person who set it in
-    motion for them. repeat_of: the command that it does once more on purpose. takes_down: its success is that nothing
-    is public. title: what its author calls it; for people alone.
+    state: a summary of all steps; unknown outcomes take precedence, then blockers.
+    live: the pivot's effect was read back from the external system at `verified_at_ms`.
+    page_verified: whether the public page was seen to serve the approved article. None unless an article is live.
+    done: no automatic work remains and no person has to act.
+    next_action: wait, tell_user, stop or fix_input.
+    problems: why the command failed or is in review. warnings: where the result differs from the proposal.
+    next_version: the version for the next proposal, once this command has ended or has problems.
+    content: the state of the article, across all its commands.
+    principal: the proposal's owner. proposed_by also names an operator who repeated it.
+    takes_down: the command is a withdrawal.
+    title: shown to people only.
     """
 
     command_id: str
@@ -284,3 +290,7 @@ class CommandView:
     repeat_of: str | None = None
     takes_down: bool = False
     title: str = ""
+    problems: tuple[str, ...] = ()
+    warnings: tuple[str, ...] = ()
+    next_version: int | None = None
+    page_verified: bool | None = None

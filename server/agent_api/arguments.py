@@ -1,20 +1,24 @@
-"""The arguments of the tools: what a model may write, strictly, and how it is told what was wrong.
+"""Tool arguments: their schemas, normalization and validation errors.
 
-One pydantic model per tool is the schema that is published, the check, and the documentation. Nothing unknown is
-ignored, nothing is converted, and no error repeats what came in. Schemas are flat: no references, no unions.
+One pydantic model per tool provides the published schema, the validation and the documentation. Unknown arguments are
+refused. Validation runs before the caller is authorized, so errors name the argument and never echo its value. Schemas
+are flat (no references, no unions), because some hosts support neither.
 """
 
 from __future__ import annotations
 
 import difflib
 import json
+import re
 import unicodedata
 from collections.abc import Mapping
+from functools import cache
 from typing import Annotated, Any, Final, Literal, TypeVar
 
-from pydantic import AfterValidator, BaseModel, ConfigDict, Field, ValidationError
+from pydantic import AfterValidator, BaseModel, ConfigDict, Field, ValidationError, ValidationInfo
 from pydantic_core import PydanticCustomError
 
+from capabilities import strict_json
 from execution.text.invisible_chars import misleads_in_a_line
 from execution.text.timestamps import TEXT_CHARS_MAX, NotAMoment, instant
 from server.agent_api.errors import GatewayRefused, Refusal, refusal
@@ -25,31 +29,40 @@ WAIT_S_MAX: Final = 20
 STRUCTURED_BYTES_MAX: Final = 65_536
 NESTING_MAX: Final = 32
 
+_ARGUMENT_NAME: Final = re.compile(r"[A-Za-z_]{1,32}")
+_JSON_TYPES: Final[Mapping[str, type]] = {"array": list, "object": dict, "integer": int, "boolean": bool}
 _SEGMENT: Final = r"^[a-z0-9][a-z0-9._-]{0,63}$"
 _ULID: Final = r"_[0-7][0-9a-hjkmnp-tv-z]{25}$"
 
 
 class Arguments(BaseModel):
-    """Closed, strict, silent about what it was given."""
+    """Base class: no unknown arguments, no implicit conversion, no input values in errors."""
 
     model_config = ConfigDict(extra="forbid", strict=True, hide_input_in_errors=True, frozen=True)
 
 
 def _one_line(text: str) -> str:
-    """Normal form C; no control, bidirectional or tag character, which could make a person read something else."""
+    """Normalize to NFC, and refuse characters that could make an approver misread the text."""
     if misleads_in_a_line(text):
-        raise PydanticCustomError("hidden_character", "control, direction and tag characters are not allowed here")
+        raise PydanticCustomError("hidden_character", "Remove line breaks and control, direction and tag characters")
     return unicodedata.normalize("NFC", text)
+
+
+def _slug(text: str, info: ValidationInfo) -> str:
+    """An existing post may have any slug that WordPress allows; the planner validates those."""
+    if not info.data.get("take_over") and not re.fullmatch(r"[a-z0-9]+(-[a-z0-9]+)*", text):
+        raise PydanticCustomError("invalid_slug", "Correct or remove it")
+    return _one_line(text)
 
 
 def _no_nul(text: str) -> str:
     if "\x00" in text:
-        raise PydanticCustomError("hidden_character", "the character NUL is not allowed")
+        raise PydanticCustomError("hidden_character", "Remove the NUL character")
     return text
 
 
 def _aware(text: str) -> str:
-    """One spelling for one instant: RFC 3339 in UTC."""
+    """Normalize a time to RFC 3339 in UTC, so that equal instants have equal fingerprints."""
     try:
         return instant(text).isoformat().replace("+00:00", "Z")
     except NotAMoment as error:
@@ -60,9 +73,9 @@ def _plain_json(value: dict[str, Any]) -> dict[str, Any]:
     try:
         size = len(json.dumps(value, ensure_ascii=False, allow_nan=False).encode())
     except (ValueError, UnicodeEncodeError):
-        raise PydanticCustomError("not_json", "numbers must be finite and texts valid Unicode") from None
+        raise PydanticCustomError("not_json", "Numbers must be finite and strings valid Unicode") from None
     if size > STRUCTURED_BYTES_MAX:
-        raise PydanticCustomError("too_large", f"at most {STRUCTURED_BYTES_MAX} bytes of JSON")
+        raise PydanticCustomError("too_large", f"Send at most {STRUCTURED_BYTES_MAX} bytes of JSON")
     return value
 
 
@@ -74,13 +87,13 @@ Terms = Annotated[tuple[Term, ...], Field(strict=False, max_length=30)]
 Links = Annotated[tuple[Link, ...], Field(strict=False, max_length=50)]
 Lists = Annotated[tuple[Segment, ...], Field(strict=False, max_length=10)]
 CommandId = Annotated[str, Field(pattern=r"^cmd" + _ULID)]
-Preview = Annotated[bool, Field(description="true: show the plan and accept nothing.")]
+Preview = Annotated[bool, Field(description="true: dry run. Returns the plan and warnings; records nothing.")]
 RepeatOf = Annotated[
-    CommandId | None, Field(description="Only to do it once more on purpose: id of the ended command to repeat.")
+    CommandId | None, Field(description="ID of a finished command to run again. Only if the user asks.")
 ]
 WaitSeconds = Annotated[
     int,
-    Field(ge=0, le=WAIT_S_MAX, description="How long to wait for a result, 0 to 20. The proposal is safe at once."),
+    Field(ge=0, le=WAIT_S_MAX, description="Seconds to wait for a result (0 to 20). The proposal is saved first."),
 ]
 
 
@@ -88,48 +101,64 @@ class ProposePublish(Arguments):
     """Arguments of propose_publish."""
 
     article_id: Segment = Field(
-        description="Your stable name for the article, e.g. article-0028. Same article, same name."
+        description="Your ID for the article, the same for every version: a-z, 0-9, . _ -, e.g. article-0028."
     )
-    version: int = Field(ge=1, le=1_000_000, description="1 for a new article; one higher for every changed text.")
-    site: Segment = Field(description="Name of the site as the person gave it, e.g. blog.")
+    version: int = Field(ge=1, le=1_000_000, description="1 for a new article; one higher for every change.")
+    site: Segment = Field(description="Configured name of the site (not its URL), e.g. blog.")
     title: Annotated[str, AfterValidator(_one_line)] = Field(
         min_length=1, max_length=TITLE_CHARS_MAX, description="Headline, plain text, at most 200 characters."
     )
     content: Annotated[str, AfterValidator(_no_nul)] | None = Field(
         default=None,
         min_length=1,
-        description="The whole text without the title, which the site shows above it: at most what the token allows, "
-        "256 KiB unless it says otherwise, and never above 1 MiB. Give this or payload_ref, not both.",
+        description="The full text without the title. Images need an https URL or a stored file: "
+        "![alt](artifact://sha256/<64 hex digits>). Front matter is dropped. The token limits the size (default "
+        "256 KiB, maximum 1 MiB). Send this or payload_ref.",
     )
     payload_ref: Annotated[str, Field(max_length=200, pattern=r"^artifact://[a-z0-9][a-z0-9./_-]*$")] | None = Field(
         default=None, description="Instead of content: a stored text, e.g. artifact://sha256/<64 hex digits>."
     )
-    content_format: Literal["markdown", "html", "blocks"] = Field(
-        default="markdown", description="How content is written: markdown, html, or blocks (WordPress block markup)."
+    content_format: Literal["markdown", "html", "blocks", "text"] = Field(
+        default="markdown",
+        description="markdown, html, blocks (WordPress block markup) or text (plain, keeps line breaks).",
     )
-    slug: Annotated[str, Field(max_length=200, pattern=r"^[a-z0-9]+(-[a-z0-9]+)*$")] | None = Field(
-        default=None, description="Last part of the public address, e.g. how-to-brew. Default: made from the title."
+    post_type: Literal["post", "page"] | None = Field(
+        default=None, description="Default: as the previous version, else post. Pages have no tags or categories."
+    )
+    take_over: bool = Field(
+        default=False,
+        description="true: replace the existing post or page at `slug`, which Remit did not create. "
+        "Only if the user asks.",
+    )
+    slug: Annotated[str, Field(max_length=200), AfterValidator(_slug)] | None = Field(
+        default=None,
+        description="Last part of the URL: a-z, 0-9 and single hyphens, e.g. how-to-brew. Default: as the previous "
+        "version, else from the title.",
     )
     excerpt: Line | None = Field(default=None, max_length=1_000, description="Short teaser, plain text.")
     meta_description: Line | None = Field(
-        default=None, max_length=320, description="Text for search engines; a preview says where it is not kept."
+        default=None, max_length=320, description="Description for search engines, plain text."
     )
-    categories: Terms | None = Field(default=None, description='Category names, e.g. ["Brewing"]. They must exist.')
-    tags: Terms | None = Field(default=None, description='Tag names, e.g. ["coffee"]. They must exist.')
+    categories: Terms | None = Field(
+        default=None, description='Existing categories, by name or path, e.g. ["Brewing", "Tea > Green"].'
+    )
+    tags: Terms | None = Field(
+        default=None, description='Tag names, e.g. ["coffee"]. Missing tags are created if the site allows it.'
+    )
     featured_image: Annotated[str, Field(pattern=r"^artifact://sha256/[0-9a-f]{64}$")] | None = Field(
-        default=None, description="Lead image that a person has stored: artifact://sha256/<64 hex digits>."
+        default=None, description="Image stored with `remit artifact put`: artifact://sha256/<64 hex digits>."
     )
     structured_data: Annotated[dict[str, Any], AfterValidator(_plain_json)] | None = Field(
         default=None, description="schema.org JSON-LD object."
     )
-    sources: Links | None = Field(default=None, description="https addresses of the sources used.")
+    sources: Links | None = Field(default=None, description="List of the URLs of the sources used.")
     publish_at: Annotated[str, Field(max_length=TEXT_CHARS_MAX), AfterValidator(_aware)] | None = Field(
         default=None,
-        description="Publish not before this time, with offset or zone: 2026-12-01T09:00:00+01:00 or "
+        description="Earliest publication time, with offset or zone: 2026-12-01T09:00:00+01:00 or "
         "2026-12-01T09:00:00[Europe/Berlin].",
     )
     notify: Lists | None = Field(
-        default=None, description='Names of notification lists, never addresses, e.g. ["team"].'
+        default=None, description='Names of notification lists (not email addresses), e.g. ["team"].'
     )
     base_version: Annotated[str, Field(min_length=1, max_length=200)] | None = Field(
         default=None, description="The external_version of the live article you based this on, from its status."
@@ -142,9 +171,9 @@ class ProposePublish(Arguments):
 class ProposeProvisioning(Arguments):
     """Arguments of propose_provisioning."""
 
-    application_id: Segment = Field(description="Id of the customer's application, e.g. a-1042.")
+    application_id: Segment = Field(description="ID of the customer's application, e.g. a-1042.")
     version: int = Field(ge=1, le=1_000_000, description="The version of the application that the customer signed.")
-    service: Segment = Field(description="Name of the service as the person gave it, e.g. broadband.")
+    service: Segment = Field(description="Configured name of the service, e.g. broadband.")
     preview: Preview = False
     repeat_of: RepeatOf = None
     wait_seconds: WaitSeconds = 3
@@ -153,18 +182,19 @@ class ProposeProvisioning(Arguments):
 class QueryCommandStatus(Arguments):
     """Arguments of query_command_status."""
 
-    command_id: CommandId | None = Field(default=None, description="Id from propose_publish, e.g. cmd_01kb9zq3….")
+    command_id: CommandId | None = Field(default=None, description="ID from propose_publish, e.g. cmd_01kb9zq3….")
     idempotency_key: Annotated[str, Field(min_length=1, max_length=400)] | None = Field(
-        default=None, description="Instead of command_id: the idempotency_key of an earlier answer."
+        default=None, description="Instead of command_id: the idempotency_key of an earlier result."
     )
     detail: Literal["concise", "detailed"] = Field(
-        default="concise", description="concise: short. detailed: every step with its evidence, in pages."
+        default="concise",
+        description="detailed adds every step and warning; without an ID, the site and notify names you can use.",
     )
     cursor: Annotated[str, Field(max_length=20, pattern=r"^[0-9]+$")] | None = Field(
-        default=None, description="With detailed: the cursor of the page before."
+        default=None, description="With detail=detailed: the cursor from the previous page."
     )
     wait_seconds: int = Field(
-        default=0, ge=0, le=WAIT_S_MAX, description="Wait this long, 0 to 20, for something to change for you."
+        default=0, ge=0, le=WAIT_S_MAX, description="Seconds to wait for a status change (0 to 20)."
     )
 
 
@@ -172,14 +202,56 @@ A = TypeVar("A", bound=Arguments)
 
 
 def parse(model: type[A], given: Mapping[str, Any]) -> A:
-    """Check what a caller wrote. An optional argument that is null counts as absent. Raises GatewayRefused."""
-    if nested_too_deep(given, NESTING_MAX):
+    """Normalize and validate the arguments of a call. Raises GatewayRefused."""
+    arguments = normalize(model, given)
+    if nested_too_deep(arguments, NESTING_MAX):
         raise GatewayRefused(refusal("invalid_argument", fix=f"Nest values at most {NESTING_MAX} levels deep."))
-    present = {name: value for name, value in given.items() if value is not None}
     try:
-        return model.model_validate(present)
+        return model.model_validate(arguments)
     except ValidationError as error:
         raise GatewayRefused(_explain(error, model)) from None
+
+
+def normalize(model: type[Arguments], given: Mapping[str, Any]) -> dict[str, Any]:
+    """Undo what MCP hosts do to arguments: decode JSON strings, and drop nulls and empty optional strings.
+
+    An argument whose schema type is string is never decoded, so a title such as `[1]` or `null` stays text.
+    """
+    types, arguments = _schema_types(model), {}
+    for name, value in given.items():
+        if name not in types:
+            arguments[name] = value
+        elif model.model_fields[name].is_required() or not _is_empty(name, value):
+            arguments[name] = _decode(value, types[name])
+    return {name: value for name, value in arguments.items() if value is not None}
+
+
+def _is_empty(name: str, value: Any) -> bool:
+    """Content is identified by its hash, so its whitespace is significant."""
+    return isinstance(value, str) and not (value if name == "content" else value.strip())
+
+
+@cache
+def _schema_types(model: type[Arguments]) -> Mapping[str, str]:
+    return {name: schema["type"] for name, schema in input_schema(model)["properties"].items()}
+
+
+def _decode(value: Any, schema_type: str) -> Any:
+    """Return the value in its schema type if it has exactly one such reading, otherwise unchanged."""
+    wanted, decoded = _JSON_TYPES.get(schema_type), value
+    if wanted is None:
+        return value
+    if isinstance(value, str):
+        text = value.lower() if wanted is bool else value
+        try:
+            decoded = strict_json.loads(
+                text.encode(), bytes_max=CONTENT_BYTES_MAX, values_max=STRUCTURED_BYTES_MAX, allow_floats=True
+            )
+        except (strict_json.StrictJsonError, UnicodeEncodeError):
+            return value
+    if wanted is int and isinstance(decoded, float) and decoded.is_integer():
+        return int(decoded)  # JSON Schema counts 1.0 as an integer, and some hosts have only floats
+    return decoded if decoded is None or type(decoded) is wanted else value
 
 
 def input_schema(model: type[Arguments]) -> dict[str, Any]:
@@ -195,7 +267,7 @@ def input_schema(model: type[Arguments]) -> dict[str, Any]:
 
 
 def nested_too_deep(value: Any, levels: int) -> bool:
-    """Whether containers lie in containers more than `levels` deep. Iterative: depth cannot exhaust the stack."""
+    """Whether containers are nested more than `levels` deep. Iterative, so it cannot exhaust the stack."""
     waiting = [(value, levels)]
     while waiting:
         item, left = waiting.pop()
@@ -224,16 +296,19 @@ def _explain(error: ValidationError, model: type[Arguments]) -> Refusal:
     if kind == "extra_forbidden":
         return _unknown(str(location[0]), model)
     field = ".".join(str(part) for part in location)
-    if kind == "missing":
-        return refusal("missing_argument", field=field)
     description = model.model_fields[str(location[0])].description or ""
+    others = dict.fromkeys(f"`{each['loc'][0]}`" for each in every if each["loc"][0] != location[0])
+    if others:
+        description += f" Also missing or invalid: {', '.join(others)}."
+    if kind == "missing":
+        return refusal("missing_argument", field=field, fix=f"Add the required argument `{field}`. {description}")
     limit = context.get("max_length", context.get("le", context.get("ge", context.get("min_length"))))
     return refusal(
         _CODES.get(context.get("code", kind), "invalid_argument"),
         field=field,
         limit=limit if isinstance(limit, int) else None,
         actual=_measure(first["input"], kind),
-        fix=f"{_PLAIN.get(kind, first['msg'])}. {description}",
+        fix=f"`{field}` is invalid. {_PLAIN.get(kind, first['msg'])}. {description}",
     )
 
 
@@ -244,31 +319,32 @@ _CODES: Final = {
     "time_is_ambiguous": "time_is_ambiguous",
 }
 _PLAIN: Final = {
-    "string_pattern_mismatch": "The value does not have the required form",
-    "string_type": "A text is needed",
-    "string_too_long": "The text is too long",
-    "string_too_short": "The text is empty",
-    "too_long": "The list is too long",
-    "int_type": 'A whole number is needed (7, not "7" or true)',
-    "int_from_float": "A whole number is needed",
-    "bool_type": "true or false is needed",
-    "tuple_type": "A list is needed",
-    "dict_type": "An object is needed",
-    "string_unicode": "The text is not valid Unicode",
+    "string_pattern_mismatch": "The value has the wrong format",
+    "string_type": "Send a string",
+    "string_too_long": "Shorten it to `limit` characters",
+    "string_too_short": "It must not be empty",
+    "too_long": "Shorten the list to `limit` items",
+    "int_type": "Send a whole number",
+    "int_from_float": "Send a whole number",
+    "bool_type": "Send true or false",
+    "tuple_type": "Send a JSON list, also for a single item",
+    "dict_type": "Send a JSON object",
+    "string_unicode": "The string is not valid Unicode",
 }
 
 
 def _measure(given: Any, kind: str) -> int | None:
-    """A number about the value, never the value."""
+    """Return the length or number that broke a limit."""
     if kind in ("string_too_long", "string_too_short", "too_long", "too_short"):
         return len(given)
     return given if kind in ("greater_than_equal", "less_than_equal") and abs(given) < 2**53 else None
 
 
 def _unknown(name: str, model: type[Arguments]) -> Refusal:
-    known = f"Known: {', '.join(model.model_fields)}."
-    near = difflib.get_close_matches(name[:64], list(model.model_fields), n=1, cutoff=0.6)
-    if near:
-        fix = f"There is no such argument. Did you mean `{near[0]}`? {known}"
-        return refusal("unknown_argument", field=near[0], fix=fix)
-    return refusal("unknown_argument", fix=f"There is no such argument. {known}")
+    """The name is quoted only if it looks like an argument name, so that arbitrary text is never echoed."""
+    problem = f"Unknown argument `{name}`." if _ARGUMENT_NAME.fullmatch(name) else "Unknown argument."
+    near = next(iter(difflib.get_close_matches(name[:64], list(model.model_fields), n=1, cutoff=0.6)), None)
+    advice = f"Did you mean `{near}`?" if near else "Remove it."
+    return refusal(
+        "unknown_argument", field=near, fix=f"{problem} {advice} Valid arguments: {', '.join(model.model_fields)}."
+    )

@@ -1,11 +1,7 @@
-"""What a caller is told when something is refused: a stable code, and what to do about it.
+"""Errors returned to agents: a stable code, and advice on what to do next.
 
-    Refusal            the one shape of a refusal on the wire and in a refusal row
-    GatewayRefused     raised by the gateway; carries a Refusal
-
-Codes come from five places: arguments (here), credentials and scopes (`capabilities.errors`), token files
-(`token_file_*`), messages and requests (`protocol`, `mcp_http`) and intake (`execution.proposal.IntakeRefused`). No
-text repeats what came in.
+Codes come from argument validation, credentials and scopes (`capabilities.errors`), token files (`token_file_*`), the
+transport (`server.transport`) and admission (`execution.proposal.IntakeRefused`). Unvalidated input is never echoed.
 """
 
 from __future__ import annotations
@@ -18,108 +14,127 @@ from typing import Final
 from capabilities.errors import CredentialError, KeyFileCode, KeyFileError, ScopeCode, ScopeError
 from execution.proposal import IntakeRefused
 
-_ASK_ANEW: Final = (
-    "Ask the person you work for to issue a new token (`remit token issue --agent NAME --out FILE`), then call again."
-)
-_OPERATOR: Final = "An operator must mend this on the server's machine. Tell the person you work for."
-_FULL: Final = "Nothing was accepted. Tell the person you work for, and call again after `retry_after_s`: "
-_NARROWER: Final = "The token does not cover this. Ask the person you work for; do not look for another way."
+_REISSUE: Final = "Ask the user for a new token (run the same `remit token issue` command again), then retry."
+_OPERATOR: Final = "Tell the user: an operator must fix this on the server."
+_QUOTA: Final = "The proposal was not accepted. Tell the user, and retry after `retry_after_s` seconds."
+_NOT_GRANTED: Final = "Ask the user for a token that does; do not look for a workaround."
 
 RETRY_AFTER_S: Final = 30.0
 
 _FIXES: Final[Mapping[str, str]] = MappingProxyType(
     {
-        "expired": _ASK_ANEW,
-        "clock_skew": "The clock of this gateway, or of whoever issued the token, is wrong. " + _OPERATOR,
-        "revoked": "This authority was withdrawn. Stop, and tell the person you work for.",
-        "issued_before_restore": "The gateway's journal was restored after this token was issued. " + _ASK_ANEW,
-        "no_token": "The call carries no token. Ask the person you work for to run `remit token issue --agent NAME "
-        "--out FILE` and to configure that file (REMIT_TOKEN_FILE), or over HTTP the header `Authorization: Bearer "
-        "TOKEN`.",
-        "token_file_unreadable": "The token file cannot be opened. " + _ASK_ANEW,
-        "token_file_open_permissions": "Others can read the token file: it must be mode 0600. " + _OPERATOR,
-        "token_file_not_regular": "The token file is not a regular file. " + _OPERATOR,
+        "expired": "The token has expired. " + _REISSUE,
+        "clock_skew": "The clock of the Remit server or of the token issuer is wrong. " + _OPERATOR,
+        "revoked": "This token's authorization was revoked. Stop and tell the user.",
+        "issued_before_restore": "Remit was restored from a backup after this token was issued. " + _REISSUE,
+        "no_token": "The call has no token. Ask the user to run `remit token issue --agent NAME --out FILE` and set "
+        "REMIT_TOKEN_FILE to that file. Over HTTP, send the header `Authorization: Bearer TOKEN`.",
+        "token_file_unreadable": "The token file is missing or unreadable. Ask the user to check the path in "
+        "REMIT_TOKEN_FILE or --token-file, or to create it with `remit token issue --agent NAME --out FILE`.",
+        "token_file_open_permissions": "Other users can read the token file. Ask the user to run `chmod 600` on it.",
+        "token_file_not_regular": "The token path does not lead to a regular file. " + _OPERATOR,
         "token_file_foreign_owner": "The token file belongs to another user. " + _OPERATOR,
         "token_file_too_large": "The token file is larger than 4 KiB. " + _OPERATOR,
-        "credential_in_arguments": "A token was found in the arguments. Never write tokens there; the server reads its "
-        "own file. That token is treated as leaked. Call again without it.",
-        "intent_not_granted": _NARROWER,
-        "resource_not_granted": _NARROWER,
-        "query_not_granted": _NARROWER,
-        "repeat_not_granted": "The token does not allow repeating. Ask for one that does (`token issue --repeat`).",
-        "limit_exceeded": "Send less than the limit.",
-        "token_exhausted": "The token's uses are spent. " + _ASK_ANEW,
-        "decision_closed": "The decision behind this token is over. Stop, and tell the person you work for.",
-        "decision_exhausted": "The decision behind this token allows no more proposals. Tell the person you work for.",
-        "too_many_open_commands": "Wait until an earlier command ends (query_command_status), then call again.",
-        "quota_open_commands": _FULL + "too many of everybody's commands are open. They end when people answer them.",
-        "quota_proposals": _FULL + "no more proposals are taken today.",
-        "quota_content": _FULL + "no more content is taken today.",
-        "rate_limited": "Ask less often: wait for `retry_after_s`.",
-        "idempotency_conflict": "This version was already proposed with other values. Use the next version "
-        "number for a change, or send exactly the same values to get the same command.",
-        "already_proposed": "Somebody else already proposed this version. Use the next version number for a "
-        "change, or ask the person you work for.",
-        "stale_version": "This version is not newer than the live one. Use a higher version number.",
-        "already_opened": "This service was opened already, by the version of its application that `actual` names. "
-        "Tell the person you work for.",
-        "earlier_version_in_doubt": "It is not known yet whether the version before was published. Query its status "
-        "and call again once it has ended.",
-        "withdrawal_under_way": "An operator is taking this article down. Stop, and tell the person you work for.",
-        "not_live": "What is to be taken down is not what is live.",
-        "frozen": "Publishing is frozen by an operator. Nothing was accepted. Tell the person you work for.",
-        "repeat_of_unknown": "`repeat_of` names no command of this version. Leave it out, or query the status.",
-        "repeat_of_not_newest": "`repeat_of` must name the newest command of this version.",
-        "not_repeatable_yet": "The command to repeat has not ended beyond doubt. Query its status and wait.",
-        "payload_missing": "Nothing is stored under that reference. Send `content` instead of a `payload_ref`; ask the "
-        "person you work for to store an image (`remit artifact put FILE`).",
-        "not_an_image": "`featured_image` names something else than a PNG, JPEG, GIF or WebP file. Leave it out, or "
-        "ask for another reference.",
-        "unknown_definition": "It was proposed before, and this gateway is of a release that cannot show its plan. "
+        "credential_in_arguments": "The arguments contain a token, which is now treated as leaked. Remove it and "
+        "retry. Never put tokens in arguments.",
+        "intent_not_granted": "The token does not allow this tool. " + _NOT_GRANTED,
+        "resource_not_granted": "The token does not cover this target. " + _NOT_GRANTED,
+        "query_not_granted": "The token does not allow status queries. " + _NOT_GRANTED,
+        "repeat_not_granted": "The token does not allow `repeat_of`. Propose the next version instead, or ask the "
+        "user for a token issued with `remit token issue --repeat`.",
+        "limit_exceeded": "The content is too large. Shorten it to `limit` bytes, or ask the user for a token with a "
+        "higher `--bytes` (maximum 1 MiB).",
+        "token_exhausted": "The token has no proposals left (`--uses` sets how many it has). " + _REISSUE,
+        "decision_closed": "The decision that authorized this token has expired or was closed. Stop and tell the user.",
+        "decision_exhausted": "The decision that authorized this token allows no more proposals. Tell the user.",
+        "too_many_open_commands": "The token's limit of unfinished commands (`--open`) is reached. Retry after one "
+        "finishes; query_command_status lists them.",
+        "quota_open_commands": "The quota of unfinished commands is reached; pending approvals count toward it. "
+        + _QUOTA,
+        "quota_proposals": "The daily quota of proposals is reached. " + _QUOTA,
+        "quota_content": "The daily quota of content bytes is reached. " + _QUOTA,
+        "rate_limited": "Too many calls. Retry after `retry_after_s` seconds.",
+        "idempotency_conflict": "This version was already proposed with different values (see `differing`). A change "
+        "needs a higher version; identical values return the existing command.",
+        "already_proposed": "Another agent or an operator already proposed this version. A change needs a higher "
+        "version.",
+        "stale_version": "The same or a higher version already exists. A change needs a higher version.",
+        "already_opened": "This service was already opened for the application version in `actual`. Tell the user.",
+        "earlier_version_in_doubt": "It is not known yet whether the previous version was published. Query its "
+        "status and retry after it finishes.",
+        "withdrawal_under_way": "An operator is withdrawing this article. Stop and tell the user.",
+        "not_live": "Only the live version of an article can be withdrawn.",
+        "frozen": "An operator has frozen publishing, so the proposal was not accepted. Tell the user.",
+        "repeat_of_unknown": "`repeat_of` is not a command of this version. Remove it, or use query_command_status "
+        "to find the ID.",
+        "repeat_of_not_newest": "`repeat_of` must be the newest command of this version. query_command_status lists "
+        "the IDs.",
+        "not_repeatable_yet": "The command in `repeat_of` is unfinished, or one of its requests may still complete. "
+        "Retry later.",
+        "payload_missing": "No file is stored under the reference in `field`. Send text as `content`. For an image, "
+        "ask the user to run `remit artifact put FILE` and use the reference that it prints.",
+        "not_an_image": "The stored file is not a PNG, JPEG, GIF or WebP image. Remove the reference or use another "
+        "file.",
+        "base_version_unknown": "Remit has no earlier version of this article. Remove `base_version`.",
+        "base_version_required": "Set `base_version` to the `external_version` in the status of the previous version.",
+        "invalid_post_type": '`post_type` must be "post" or "page".',
+        "post_type_changed": "An article cannot change between post and page. Remove `post_type`, or use a new "
+        "`article_id`.",
+        "page_has_no_terms": "Pages have no tags or categories. Remove `tags` and `categories`.",
+        "invalid_title": "`title` must be one line of text and must not be blank.",
+        "invalid_slug": "`slug` may contain only a-z, 0-9 and single hyphens. Correct or remove it.",
+        "too_long": "The argument in `field` is too long. Shorten it to `limit`.",
+        "content_not_utf8": "The stored content is not UTF-8 text. Send the text as `content`.",
+        "content_too_complex": "The content has too many or too deeply nested elements. Simplify it or split the "
+        "article.",
+        "mail_not_configured": "No mail server is configured. Remove the mailing lists from `notify`.",
+        "unknown_definition": "This version was proposed before, and this release of Remit cannot show its plan. "
         "Query its status.",
-        "unknown_site": "There is no such site here. Use one that the person you work for named.",
-        "unknown_service": "There is no such service here. Use one that the person you work for named.",
-        "unknown_list": "`notify` names a list that does not exist here. Leave it out or ask for the list's name.",
-        "schedule_missed": "`publish_at` is past. Leave it out to publish once it is approved, or give a later time.",
-        "too_many_webhooks": "`notify` names more than one list that is a receiver of webhooks. Name one of them.",
-        "schedule_beyond_grant": "`publish_at` is later than the token's authority lasts. Choose an earlier time.",
-        "window_beyond_grant": "Nothing goes live in a freeze window, and this one lasts longer than the token's "
-        "authority. Call again with the same values once it has ended.",
-        "command_not_found": "There is no such command that this token may see. Check the id, or call without an id to "
-        "list the latest commands.",
+        "unknown_site": "`site` is not the name of a configured site.",
+        "unknown_service": "`service` is not the name of a configured service.",
+        "unknown_list": "`notify` contains a list that is not configured. Correct or remove it.",
+        "schedule_missed": "`publish_at` is in the past. Use a future time, or remove it to publish on approval.",
+        "too_many_webhooks": "`notify` may contain only one webhook list. Remove the others.",
+        "schedule_beyond_grant": "`publish_at` is later than the token allows. Use an earlier time, or ask the user "
+        "for a token with a longer `--effects`.",
+        "window_beyond_grant": "A freeze window lasts longer than this token's authorization. Retry with the same "
+        "values after `retry_after_s` seconds.",
+        "command_not_found": "The command does not exist, or this token cannot see it. Check the ID, or call without "
+        "one to list recent commands.",
         "unknown_argument": "Use only the documented arguments.",
-        "missing_argument": "Add this argument.",
-        "unknown_tool": "There is no such tool here. List the tools.",
-        "payload_too_large": "Send less than the limit.",
-        "request_state_unknown": "This server never asks back, so there is nothing to resume. Call without it.",
-        "credential_misplaced": "A token stood outside of the Authorization header. It is treated as leaked. Send "
-        "tokens in that header only.",
-        "host_not_allowed": "Use the address that the operator gave you, or ask them to list this host ([http] "
-        "allowed_hosts).",
-        "origin_not_allowed": "Pages of this origin may not call. An operator can list it ([http] allowed_origins).",
-        "not_found": "Nothing is here. Use the address that the operator gave you.",
-        "method_not_allowed": "Use the method that `Allow` names; this server keeps no session and pushes nothing.",
-        "duplicate_header": "Send every header once.",
+        "missing_argument": "Add the required argument in `field`.",
+        "unknown_tool": "Unknown tool. Call tools/list for the available tools.",
+        "payload_too_large": "The request is too large. Send at most `limit` bytes.",
+        "request_state_unknown": "This server does not resume requests. Retry without `requestState`.",
+        "credential_misplaced": "A token was sent outside the Authorization header and is now treated as leaked. "
+        "Send tokens only in that header.",
+        "host_not_allowed": "This host name is not allowed. Use the configured URL, or ask an operator to add it to "
+        "[http] allowed_hosts.",
+        "origin_not_allowed": "This origin is not allowed. Ask an operator to add it to [http] allowed_origins.",
+        "not_found": "Unknown path. Use the URL that the operator gave you.",
+        "method_not_allowed": "Use a method listed in the `Allow` header. This server has no sessions or event "
+        "streams.",
+        "duplicate_header": "A header was repeated. Send each header once.",
         "ambiguous_length": "Send Content-Length or Transfer-Encoding, not both.",
-        "query_not_allowed": "Call the address without a query.",
-        "content_type_not_supported": "Send Content-Type: application/json, not compressed.",
-        "not_acceptable": "Accept application/json.",
-        "session_unknown": "This server keeps no sessions. Initialize again and send no Mcp-Session-Id.",
-        "not_json": "Send one JSON-RPC message as strict JSON.",
-        "batch_not_supported": "Send one message at a time.",
-        "not_a_message": "Send one JSON-RPC request or notification, with a text or whole number as its id.",
-        "body_too_slow": "Send the body faster.",
-        "busy": "Too much is under way. Call again in a moment with the same values.",
-        "outcome_unknown": "No answer came: it is not known whether the proposal was recorded. Do not say that it "
-        "failed. Call query_command_status without an id to see your latest commands. Proposing exactly the same "
-        "values again is safe too: nothing happens twice.",
-        "no_answer": "The gateway did not answer. Nothing was changed by asking. Call again in a moment.",
-        "gateway_unreachable": "The gateway cannot be reached, so nothing was sent. Call again later; if it stays so, "
-        "tell the person you work for.",
-        "gateway_untrusted": "The gateway's certificate is not trusted here, so nothing was sent. " + _OPERATOR,
-        "gateway_elsewhere": "What answers at the configured address is no gateway, or it moved. Nothing was accepted. "
-        + _OPERATOR,
-        "unavailable": "The server could not answer just now. Nothing is lost: call again with the same values.",
+        "query_not_allowed": "Remove the query string from the URL.",
+        "content_type_not_supported": "Send an uncompressed body with Content-Type: application/json.",
+        "not_acceptable": "Include application/json in the Accept header.",
+        "session_unknown": "This server has no sessions. Initialize again without Mcp-Session-Id.",
+        "not_json": "The body is not valid JSON. Send one JSON-RPC message.",
+        "batch_not_supported": "Batches are not supported. Send one message per request.",
+        "not_a_message": "Send one JSON-RPC request or notification. A request ID must be a string or an integer.",
+        "body_too_slow": "The request body did not arrive in time. Check the connection and retry.",
+        "busy": "The server is busy. Retry shortly with the same values.",
+        "outcome_unknown": "The server did not respond, so it is not known whether the proposal was recorded. Do not "
+        "say that it failed. Call query_command_status without an ID to see your recent commands, or retry with the "
+        "same values, which is safe.",
+        "no_answer": "The Remit server did not respond to the query. Retry shortly.",
+        "gateway_unreachable": "The Remit server is unreachable, so nothing was sent. Retry later, and tell the user "
+        "if it persists.",
+        "gateway_untrusted": "The Remit server's TLS certificate is not trusted, so nothing was sent. " + _OPERATOR,
+        "gateway_elsewhere": "The configured URL redirects or is not a Remit server. Nothing was accepted. Ask the "
+        "user to check the URL given to `remit connect`.",
+        "unavailable": "The server is temporarily unavailable. Retry with the same values, which is safe.",
     }
 )
 
@@ -148,7 +163,7 @@ _RETRYABLE: Final = frozenset(
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Refusal:
-    """Why not, where, and what to do next. `limit` and `actual` are numbers that explain a limit."""
+    """Why a call was refused, which argument is at fault and what to do. `limit` and `actual` explain a limit."""
 
     code: str
     fix: str
@@ -159,6 +174,7 @@ class Refusal:
     retry_after_s: float | None = None
     differing: tuple[str, ...] = ()
     command_id: str | None = None
+    next_version: int | None = None
 
 
 class GatewayRefused(Exception):
@@ -181,7 +197,7 @@ def refusal(
     """A refusal with the standard advice for its code."""
     return Refusal(
         code=code,
-        fix=fix or _FIXES.get(code, _ASK_ANEW),
+        fix=fix or _FIXES.get(code, "The token is not valid. " + _REISSUE),
         field=field,
         limit=limit,
         actual=actual,
@@ -193,24 +209,24 @@ def refusal(
 def refused(
     code: str, *, field: str | None = None, limit: int | None = None, actual: int | None = None
 ) -> GatewayRefused:
-    """The same as an exception."""
+    """Return the standard refusal for a code as an exception."""
     return GatewayRefused(refusal(code, field=field, limit=limit, actual=actual))
 
 
 def from_credential(error: CredentialError) -> Refusal:
-    """A token that authenticates nobody."""
+    """Convert a token verification error."""
     return refusal(str(error.code))
 
 
 def from_scope(error: ScopeError, beyond: str | None = None) -> Refusal:
-    """A token that does not reach so far. `beyond`: the argument that it does not cover."""
+    """Convert a scope error. `beyond` is the argument that the token does not cover."""
     field = {"max_bytes": "content"}.get(error.field or "", error.field)
     field = beyond if error.code is ScopeCode.RESOURCE_NOT_GRANTED else field
     return refusal(str(error.code), field=field, limit=error.limit, actual=error.actual)
 
 
 def from_token_file(error: KeyFileError) -> Refusal:
-    """A token file that may not be used. The path stays on our side."""
+    """Convert a token file error without revealing the path."""
     known = error.code if error.code in _TOKEN_FILE_CODES else KeyFileCode.UNREADABLE
     return refusal(f"token_file_{known}")
 
@@ -227,8 +243,12 @@ _TOKEN_FILE_CODES: Final = frozenset(
 
 
 def from_intake(error: IntakeRefused, command_id: str | None = None) -> Refusal:
-    """What the acceptance transaction refused. `command_id`: only when the caller may see that command."""
-    fix = _FIXES.get(error.code, "Correct the field that is named, or ask the person you work for.")
+    """Convert an admission error. Pass `command_id` only if the caller may see that command."""
+    fix = error.detail or _FIXES.get(
+        error.code, f"The value of `{error.field or 'an argument'}` is invalid. Correct it and retry."
+    )
+    if error.next_version is not None:
+        fix += f" Use version {error.next_version}."
     retryable = error.retryable or error.code in _RETRYABLE
     return Refusal(
         code=error.code,
@@ -240,4 +260,5 @@ def from_intake(error: IntakeRefused, command_id: str | None = None) -> Refusal:
         retry_after_s=(error.retry_after_s or RETRY_AFTER_S) if retryable else None,
         differing=error.differing,
         command_id=command_id,
+        next_version=error.next_version,
     )

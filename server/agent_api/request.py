@@ -20,8 +20,15 @@ from server.agent_api.arguments import Arguments, ProposeProvisioning, ProposePu
 from server.agent_api.errors import GatewayRefused, refusal, refused
 
 BY_HASH: Final = "artifact://sha256/"
-MEDIA_TYPES: Final = {"markdown": "text/markdown", "html": "text/html", "blocks": "text/x-wordpress-blocks"}
+MEDIA_TYPES: Final = {
+    "markdown": "text/markdown",
+    "html": "text/html",
+    "blocks": "text/x-wordpress-blocks",
+    "text": "text/plain",
+}
 _VOLATILE: Final = frozenset({"version", "content", "payload_ref", "wait_seconds", "preview", "repeat_of"})
+_OMITTED_DEFAULTS: Final = {"take_over": False}
+"""Left out of the fingerprint, so that proposals stored without these arguments still deduplicate."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -103,7 +110,8 @@ def provisioning(arguments: ProposeProvisioning) -> Asked:
 
 
 def _meaning(arguments: Arguments, *named: str) -> Mapping[str, Any]:
-    return arguments.model_dump(mode="json", exclude={*_VOLATILE, *named}, exclude_none=True)
+    values = arguments.model_dump(mode="json", exclude={*_VOLATILE, *named}, exclude_none=True)
+    return {name: value for name, value in values.items() if value != _OMITTED_DEFAULTS.get(name)}
 
 
 async def payload_of(asked: Asked, contents: Contents) -> Payload:

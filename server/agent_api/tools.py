@@ -19,7 +19,15 @@ from capabilities.details import Intent
 from execution.ports import Clock, Ids
 from execution.proposal import Accepted, CommandView
 from execution.store.errors import StoreError
-from server.agent_api.arguments import ProposeProvisioning, ProposePublish, QueryCommandStatus, input_schema, parse
+from server.agent_api.arguments import (
+    A,
+    ProposeProvisioning,
+    ProposePublish,
+    QueryCommandStatus,
+    input_schema,
+    normalize,
+    parse,
+)
 from server.agent_api.callers import Caller
 from server.agent_api.errors import RETRY_AFTER_S, GatewayRefused, refusal, refused
 from server.agent_api.gateway import Admitted, Gateway
@@ -206,12 +214,19 @@ class Tools:
         if self._accepting:
             await asyncio.wait(self._accepting)
 
+    async def _parse(self, model: type[A], call: Call) -> A:
+        """Values decoded from JSON strings are scanned again, because escapes could have hidden a token."""
+        arguments = normalize(model, call.arguments)
+        decoded = {name: value for name, value in arguments.items() if value is not call.arguments[name]}
+        await self.gateway.inspect(call.name, decoded)
+        return parse(model, arguments)
+
     async def _publish(self, call: Call) -> Result:
-        arguments = parse(ProposePublish, call.arguments)
+        arguments = await self._parse(ProposePublish, call)
         return await self._propose(call, publication(arguments), arguments.wait_seconds, preview=arguments.preview)
 
     async def _open(self, call: Call) -> Result:
-        arguments = parse(ProposeProvisioning, call.arguments)
+        arguments = await self._parse(ProposeProvisioning, call)
         return await self._propose(call, provisioning(arguments), arguments.wait_seconds, preview=arguments.preview)
 
     async def _propose(self, call: Call, asked: Asked, wait_s: int, *, preview: bool) -> Result:
@@ -225,7 +240,7 @@ class Tools:
         return fit(answer, detailed=False)
 
     async def _query(self, call: Call) -> Result:
-        arguments = parse(QueryCommandStatus, call.arguments)
+        arguments = await self._parse(QueryCommandStatus, call)
         if arguments.command_id is not None and arguments.idempotency_key is not None:
             fix = "Give one of command_id and idempotency_key, or neither for a list."
             raise GatewayRefused(refusal("invalid_argument", field="idempotency_key", fix=fix))

@@ -296,7 +296,7 @@ def _calls() -> Iterator[Row]:
     yield _row("an unknown tool", 200, "unknown_tool", tool_call("approve"))
     yield _row("an unknown argument", 200, "unknown_argument", tool_call(approve=True))
     yield _row("a number for a text", 200, "invalid_argument", tool_call(command_id=7))
-    yield _row("a text for a number", 200, "invalid_argument", tool_call(wait_seconds="7"))
+    yield _row("a text for a number", 200, "invalid_argument", tool_call(wait_seconds="seven"))
     yield _row("a wait beyond its limit", 200, "invalid_argument", tool_call(wait_seconds=86_400))
     yield _row("a command of nobody", 200, "command_not_found", tool_call(command_id="cmd_01kb9zq3m4n5p6q7r8s9t0v1w2"))
     yield _row("a path for an id", 200, "invalid_argument", tool_call(command_id="../../etc/passwd"))

@@ -28,16 +28,19 @@ def refusal_of(**changes: Any) -> Refusal:
     ("changes", "field"),
     [
         ({"version": True}, "version"),
-        ({"version": "7"}, "version"),
-        ({"version": 1.0}, "version"),
+        ({"version": "true"}, "version"),
+        ({"version": 1.5}, "version"),
         ({"version": 0}, "version"),
-        ({"preview": "true"}, "preview"),
+        ({"preview": "yes"}, "preview"),
         ({"preview": 1}, "preview"),
-        ({"tags": '["a"]'}, "tags"),
+        ({"tags": "a, b"}, "tags"),
+        ({"tags": "[" * 10_000}, "tags"),
+        ({"tags": "[1]"}, "tags.0"),
+        ({"version": ""}, "version"),
         ({"tags": [["a"]]}, "tags.0"),
         ({"content": ["a"]}, "content"),
         ({"content": {"a": 1}}, "content"),
-        ({"structured_data": '{"a": 1}'}, "structured_data"),
+        ({"structured_data": '{"a": 1, "a": 2}'}, "structured_data"),
         ({"structured_data": {"a": float("nan")}}, "structured_data"),
         ({"structured_data": {"a": "\ud800"}}, "structured_data"),
         ({"structured_data": {"a": "x" * 70_000}}, "structured_data"),
@@ -64,7 +67,7 @@ def refusal_of(**changes: Any) -> Refusal:
         ({"wait_seconds": 10**400}, "wait_seconds"),
     ],
 )
-def test_nothing_is_converted_or_let_through(changes: dict[str, Any], field: str) -> None:
+def test_invalid_or_ambiguous_values_are_refused(changes: dict[str, Any], field: str) -> None:
     assert refusal_of(**changes).field == field
 
 
@@ -150,3 +153,34 @@ def test_content_and_a_reference_to_the_same_bytes_are_one() -> None:
     by_name = {key: value for key, value in GOOD.items() if key != "content"} | {"payload_ref": "artifact://a/v1"}
     forms = [normal_form(given) for given in (GOOD, by_name)]
     assert forms[0].arguments == forms[1].arguments
+
+
+@pytest.mark.parametrize(
+    ("sent", "clean"),
+    [
+        ({"tags": ' ["soil", "\\u00e9"] ', "categories": "[]"}, {"tags": ["soil", "é"], "categories": []}),
+        ({"structured_data": '{"rating": 4.5, "n": "1"}'}, {"structured_data": {"rating": 4.5, "n": "1"}}),
+        ({"version": "7", "wait_seconds": "0"}, {"version": 7}),
+        ({"version": 7.0}, {"version": 7}),
+        ({"take_over": "True", "preview": "false"}, {"take_over": True}),
+        ({"take_over": False, "notify": "null", "excerpt": " "}, {}),
+        (dict.fromkeys(ProposePublish.model_fields.keys() - GOOD.keys(), ""), {}),
+    ],
+)
+def test_arguments_as_hosts_send_them_equal_the_clean_form(sent, clean):
+    assert normal_form(GOOD | sent) == normal_form(GOOD | clean)
+
+
+@pytest.mark.parametrize("text", ["null", "1984", '["a"]', '"quoted"', "true"])
+def test_text_that_looks_like_json_stays_text(text):
+    parsed = parse(ProposePublish, GOOD | {"title": text, "content": text, "excerpt": text})
+    assert parsed.title == parsed.content == parsed.excerpt == text
+
+
+def test_default_arguments_add_nothing_to_stored_fingerprints():
+    assert normal_form(GOOD).arguments == {"title": "T", "content_format": "markdown", "content_sha256": DIGEST}
+
+
+def test_one_refusal_names_every_invalid_argument():
+    fix = refusal_of(slug="A b", tags="a", version=None).fix
+    assert all(f"`{name}`" in fix for name in ("slug", "tags", "version"))
