@@ -1,10 +1,10 @@
-"""A customer's database, in anything that SQLAlchemy speaks: one transaction per write.
+"""Access to a business database through SQLAlchemy, with one transaction per write.
 
-`connect` opens a connection, `send` is one transaction on it. Everything before the commit is provably nothing: an
-error there is a refusal. Whatever goes wrong once the commit is on its way is `Lost`.
+`connect` opens a connection and `send` runs one transaction on it. An error before COMMIT proves that nothing was
+applied, so it is a refusal. An error during COMMIT leaves the outcome unknown (`Lost`).
 
-Calls run in threads. A thread cannot be cancelled, so the decision to commit is taken under a lock that a caller who
-gives up takes first: an abandoned transaction never commits later.
+Calls run in threads, which cannot be cancelled. The thread and a caller that times out therefore decide under one lock
+whether to commit or abandon, so an abandoned transaction never commits later.
 """
 
 from __future__ import annotations
@@ -22,13 +22,14 @@ from typing import Any, Final, TypeVar
 import sqlalchemy as sa
 from sqlalchemy.exc import (
     ArgumentError,
-    IntegrityError,
     NoSuchModuleError,
     NoSuchTableError,
-    OperationalError,
     SQLAlchemyError,
 )
 
+from adapters.sql import dialects
+from adapters.sql.dialects import CONNECT_S, SUPPORTED, begin_write, default_bounds, engine_for
+from adapters.sql.errors import code_of, fix_for, refusal
 from execution.core.outcomes import (
     Answer,
     CannotTell,
@@ -44,63 +45,63 @@ from execution.core.quiescence import Bounds
 from execution.core.request import Prepared
 from execution.ports import Severity, Symptom
 
-STATEMENT_S: Final = 5
-"""The longest that a statement may wait or run; the database enforces it (busy_timeout, statement_timeout)."""
-CONNECT_S: Final = 5
+STATEMENT_S: Final = dialects.STATEMENT_S
 READ_S: Final = 10.0
 THREADS_MAX: Final = 4
-_LASTING: Final = frozenset({"table_missing", "table_differs", "not_permitted"})
-"""What waiting does not mend."""
-_FIXES: Final = {
-    "table_missing": "Run `remit migrate` with a user that may create tables, or create the table by hand.",
-    "table_differs": "The table lacks a column of this release: compare it with what `remit migrate` creates.",
-    "not_permitted": "Let the configured user read, insert into and update the table.",
-    "database_busy": "Something else holds the table locked: end it, or wait.",
-}
 
 Work = Callable[[sa.Connection], Answer]
 Row = sa.Row[Any]
 T = TypeVar("T")
 
 
-def default_bounds(url: str) -> Bounds:
-    """What holds for every database: a transaction ends with its connection, and a statement after STATEMENT_S."""
-    local = sa.make_url(url).get_backend_name() == "sqlite"
-    source = "busy_timeout of the connection" if local else "statement_timeout of the connection"
-    transit_s = 0.0 if local else 60.0
-    return Bounds(max_run_s=2.0 * STATEMENT_S, max_run_source=source, stale_s=0.0, transit_s=transit_s)
-
-
 class Database:
-    """See the module. `url` is SQLAlchemy's, with a synchronous driver (sqlite, postgresql+psycopg, …).
+    """One database. `url` is a SQLAlchemy URL with a synchronous driver (sqlite, postgresql+psycopg).
 
-    Raises ValueError for anything else; its text repeats nothing of the URL.
+    Raises ValueError for any other URL, without repeating it.
     """
 
     def __init__(self, url: str, *, bounds: Bounds | None = None) -> None:
         try:
             self.bounds = bounds or default_bounds(url)
-            self.engine = sa.create_engine(url, poolclass=sa.NullPool, connect_args=_connect_args(url))
+            self.engine = engine_for(url)
         except ImportError as error:
-            raise ValueError(f"the driver {error.name} is not installed here") from None
+            raise ValueError(f"the database driver {error.name} is not installed") from None
         except (ArgumentError, NoSuchModuleError, ValueError, TypeError):
-            raise ValueError("not the address of a database that can be used here") from None
+            raise ValueError("not a valid database URL") from None
         self._threads = ThreadPoolExecutor(max_workers=THREADS_MAX, thread_name_prefix="database")
 
     def create(self, table: sa.Table) -> None:
-        """Make the table where it is missing; for setting up. Raises Unprepared when the database does not let us."""
+        """Create the table and its indexes if it is missing. Several processes may call this at once.
+
+        Raises Unprepared, caused by the database's error, if the table still does not exist.
+        """
         try:
-            table.create(self.engine, checkfirst=True)
+            if not self._exists(table):
+                self._create(table)
+        except SQLAlchemyError as error:
+            raise Unprepared(FailureClass.PERMANENT, "database_unreachable") from error
+
+    def _exists(self, table: sa.Table) -> bool:
+        with self.engine.connect() as connection:
+            return sa.inspect(connection).has_table(table.name)
+
+    def _create(self, table: sa.Table) -> None:
+        try:
+            with self.engine.begin() as connection:
+                begin_write(connection)
+                table.create(connection)
         except SQLAlchemyError:
-            raise Unprepared(FailureClass.PERMANENT, "database_unreachable") from None
+            # Another process may have created it since the check. IF NOT EXISTS has the same race on PostgreSQL.
+            if not self._exists(table):
+                raise
 
     def prepared(self, operation: str, fields: Mapping[str, object], work: Work) -> Prepared:
-        """A write; its digest is of what it means, because the statements depend on what stands there."""
+        """Prepare a write. The digest covers its arguments, because the statements depend on existing rows."""
         text = json.dumps([operation, fields], sort_keys=True, ensure_ascii=False, separators=(",", ":"))
         return SqlWrite(self.engine, self._threads, self.bounds, hashlib.sha256(text.encode()).hexdigest(), work)
 
     async def read(self, query: Callable[[sa.Connection], T]) -> T | CannotTell:
-        """What a query finds on a connection of its own."""
+        """Run a query on its own connection."""
 
         def work() -> T:
             with self.engine.connect() as connection:
@@ -112,22 +113,23 @@ class Database:
         except TimeoutError:
             return CannotTell(code="no_answer_in_time")
         except SQLAlchemyError as error:
-            return CannotTell(code=_code(error))
+            return CannotTell(code=code_of(error))
 
     async def probe(self, table: sa.Table, section: str, *, written: bool = True) -> tuple[Symptom, ...]:
-        """Reading and writing a table, with statements that touch no row and are rolled back. written: whether we write
-        to it at all."""
+        """Check that the table can be read and, if `written`, changed. No row is touched."""
         try:
             async with asyncio.timeout(READ_S):
                 await asyncio.wrap_future(self._threads.submit(self._rehearse, table, written))
         except TimeoutError:
             return (_broken("no_answer_in_time", section),)
         except SQLAlchemyError as error:
-            return (_broken(_code(error), section),)
-        return (Symptom(code="table_ready", detail=f"{table.name} on {self.engine.dialect.name}"),)
+            return (_broken(code_of(error), section),)
+        dialect = self.engine.dialect.name
+        ready = Symptom(code="table_ready", detail=f"{table.name} on {dialect}")
+        return (ready,) if dialect in SUPPORTED else (ready, _unsupported(dialect))
 
     async def aclose(self) -> None:
-        """Let running transactions end."""
+        """Wait for running transactions to finish."""
         await asyncio.to_thread(self._threads.shutdown)
         self.engine.dispose()
 
@@ -136,7 +138,7 @@ class Database:
         if _file_missing(self.engine.url):
             raise NoSuchTableError(table.name)
         with self.engine.connect() as connection:
-            _begin(connection)
+            begin_write(connection)
             try:
                 connection.execute(sa.select(table).where(nothing)).all()
                 if not written:
@@ -175,8 +177,9 @@ class SqlWrite:
         except TimeoutError:
             opening.add_done_callback(_close_late)
             return Unsent(code="connect_timeout")
-        except SQLAlchemyError:
-            return Unsent(code="connect_failed")
+        except SQLAlchemyError as error:
+            code = code_of(error)
+            return Unsent(code=code if code in ("not_authenticated", "database_missing") else "connect_failed")
         return None
 
     async def send(self, deadline_s: float) -> Answer:
@@ -201,10 +204,10 @@ class SqlWrite:
     def _transact(self, connection: sa.Connection) -> Answer:
         with contextlib.closing(connection):
             try:
-                _begin(connection)
+                begin_write(connection)
                 answer = self._work(connection)
             except SQLAlchemyError as error:
-                return _before_commit(error)
+                return refusal(error)
             if not isinstance(answer, Landed):
                 return answer
             if not self._commit.take():
@@ -217,13 +220,13 @@ class SqlWrite:
 
 
 def row_of(connection: sa.Connection, table: sa.Table, key: str, *, locked: bool = False) -> Row | None:
-    """The row with that key of ours; `locked`: nobody else changes it before this transaction ends."""
+    """Return the row with this key. `locked` holds a row lock until the transaction ends."""
     query = sa.select(table).where(table.c.key == key)
     return connection.execute(query.with_for_update() if locked else query).one_or_none()
 
 
 def put(connection: sa.Connection, table: sa.Table, row: Row | None, fields: Mapping[str, Any]) -> Answer:
-    """Make the row, or change it under the revision that it was read at. What stands there already is left alone."""
+    """Insert the row, or update it if its revision is unchanged. A row that already matches is left alone."""
     key, said = fields["key"], {name: fields[name] for name in fields if name == "status"}
     if row is None:
         connection.execute(sa.insert(table).values(**fields, revision=1))
@@ -241,17 +244,17 @@ def put(connection: sa.Connection, table: sa.Table, row: Row | None, fields: Map
 
 
 def holds(row: Row, fields: Mapping[str, Any]) -> bool:
-    """Whether all that stands in the row."""
+    """Return whether the row has all these values."""
     return all(getattr(row, name) == value for name, value in fields.items())
 
 
 def receipt_of(key: str, revision: int, **said: str) -> Receipt:
-    """A row is named by its key and expected at its revision."""
+    """Return a receipt with the key as resource id and the revision as version."""
     return Receipt(resource_id=key, version=str(revision), data=said)
 
 
 class _CommitDecision:
-    """Taken once: to commit, or to give up."""
+    """The choice between committing and abandoning a transaction. The first caller wins."""
 
     def __init__(self) -> None:
         self._lock = threading.Lock()
@@ -271,58 +274,25 @@ class _CommitDecision:
             return self._taken == what
 
 
-def _begin(connection: sa.Connection) -> None:
-    """SQLite takes its lock now or not at all; elsewhere the first statement begins."""
-    if connection.dialect.name == "sqlite":
-        connection.exec_driver_sql("BEGIN IMMEDIATE")
-
-
 def _file_missing(url: sa.URL) -> bool:
-    """Asking SQLite for a file that is not there would make it."""
+    """Check the path first, because connecting to SQLite would create the file."""
     named = url.database if url.get_backend_name() == "sqlite" else None
     return named not in (None, "", ":memory:") and not Path(str(named)).exists()
 
 
-def _before_commit(error: SQLAlchemyError) -> Answer:
-    """Nothing was committed, and the transaction ends with its connection."""
-    transient = isinstance(error, (OperationalError, IntegrityError)) and _code(error) not in _LASTING
-    return Refused(failure=FailureClass.TRANSIENT if transient else FailureClass.PERMANENT, code=_code(error))
-
-
-def _code(error: SQLAlchemyError) -> str:
-    text = str(getattr(error, "orig", "")).lower()
-    if "readonly" in text or "read-only" in text or "denied" in text:
-        return "not_permitted"
-    if "column" in text:
-        return "table_differs"
-    if (
-        isinstance(error, NoSuchTableError)
-        or "no such table" in text
-        or "does not exist" in text
-        or "doesn't exist" in text
-    ):
-        return "table_missing"
-    if isinstance(error, IntegrityError):
-        return "raced"
-    return "database_busy" if "locked" in text or "timeout" in text else "database_unavailable"
-
-
 def _broken(code: str, section: str) -> Symptom:
-    elsewhere = f"Look at the URL in [{section}], and whether the database can be reached from here."
-    return Symptom(code=code, severity=Severity.PROBLEM, fix=_FIXES.get(code, elsewhere))
+    return Symptom(code=code, severity=Severity.PROBLEM, fix=fix_for(code, section))
+
+
+def _unsupported(dialect: str) -> Symptom:
+    return Symptom(
+        code="dialect_unsupported",
+        severity=Severity.WARNING,
+        detail=f"Remit sets no statement time limit on {dialect}, so a write with an unknown outcome may need a review",
+        fix="Use PostgreSQL or SQLite, or set max_run_s and max_run_source to a limit that the server enforces.",
+    )
 
 
 def _close_late(opening: Future[sa.Connection]) -> None:
     if opening.exception() is None:
         opening.result().close()
-
-
-def _connect_args(url: str) -> dict[str, Any]:
-    match sa.make_url(url).get_backend_name():
-        case "sqlite":  # no implicit BEGIN: a transaction takes its lock at once or waits busy_timeout for it
-            return {"timeout": STATEMENT_S, "isolation_level": None, "check_same_thread": False}
-        case "postgresql":
-            limit = f"-c statement_timeout={STATEMENT_S}s -c idle_in_transaction_session_timeout={2 * STATEMENT_S}s"
-            return {"connect_timeout": CONNECT_S, "options": limit, "tcp_user_timeout": 30_000}
-        case _:
-            return {}

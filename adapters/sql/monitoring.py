@@ -1,7 +1,7 @@
-"""Checks as rows of the customer's own database: the port `Monitoring` where no monitoring service is used.
+"""The `Monitoring` port over a SQL table, for installations that run their own monitoring.
 
-One row per article, which whatever watches the pages reads. How a transaction is made, and what it proves, stands in
-`adapters.sql.connection`.
+The table has one row per article for the operator's monitoring system to read. See `adapters.sql.connection` for how
+transactions are run.
 """
 
 from __future__ import annotations
@@ -51,7 +51,7 @@ class SqlMonitoring:
         return self.database.bounds
 
     def create_table(self) -> None:
-        """Make it where it is missing; for setting up. Raises Unprepared when the database does not let us."""
+        """Create the table if it is missing. Raises Unprepared if the database refuses."""
         self.database.create(CHECKS)
 
     def register(self, check: Check) -> Prepared:

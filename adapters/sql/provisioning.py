@@ -1,19 +1,24 @@
-"""A company's own tables of applications, service records and entitlements: the port `Services`.
+"""The `Services` port over a company's tables of applications, service records and entitlements.
 
-Applications are read alone: a table that the company fills, or a view over its own. What is written is compared with
-them in the same transaction, so that nothing is opened for an application that was changed a moment before. How a
-transaction is made, and what it proves, stands in `adapters.sql.connection`.
+Remit only reads applications, from a table that the company fills or a view over its own data. Each write is checked
+against the application in the same transaction, with the row locked where possible, so nothing is provisioned for an
+application that has just changed. See `adapters.sql.connection` for how transactions are run.
 """
 
 from __future__ import annotations
 
 from collections.abc import Mapping
 from dataclasses import asdict, fields
+from decimal import Decimal
 from typing import Any, Final
+from uuid import UUID
 
 import sqlalchemy as sa
+from sqlalchemy.exc import DataError, IntegrityError, SQLAlchemyError
 
 from adapters.sql.connection import Database, Row, holds, put, receipt_of, row_of
+from adapters.sql.dialects import SUPPORTED
+from adapters.sql.errors import sqlstate
 from execution.core.outcomes import (
     Absent,
     Answer,
@@ -27,12 +32,26 @@ from execution.core.outcomes import (
 )
 from execution.core.quiescence import Bounds
 from execution.core.request import Prepared
-from execution.ports import Application, Listing, Marked, Service, Symptom
+from execution.ports import Application, Listing, Marked, Service, Severity, Symptom
 from execution.text.invisible_chars import misleads_in_a_line
 
 OPEN: Final = "open"
 CANCELLED: Final = "cancelled"
 ACTIVE: Final = "active"
+_CANNOT_LOCK: Final = ("42501", "0A000", "42809")
+"""SQLSTATEs of FOR SHARE without the UPDATE privilege, on a view with aggregates, and on a materialized view."""
+_NOT_LOCKED: Final = Symptom(
+    code="application_not_locked",
+    severity=Severity.WARNING,
+    detail="rows of remit_applications cannot be locked, so a change just before an entitlement commits can be missed",
+    fix="On PostgreSQL, use a table or a simple view and grant the database user UPDATE on one of its columns.",
+)
+_NO_PARTIAL_INDEX: Final = Symptom(
+    code="no_partial_index",
+    severity=Severity.WARNING,
+    detail="on this database an application cannot get a new entitlement while an ended one is in the table",
+    fix="Use PostgreSQL or SQLite, or move ended entitlements to another table.",
+)
 
 _METADATA: Final = sa.MetaData()
 APPLICATIONS: Final = sa.Table(
@@ -80,7 +99,7 @@ sa.Index(
 
 
 class SqlServices:
-    """The tables in that database."""
+    """The provisioning tables of one service."""
 
     system: Final = "services"
 
@@ -92,7 +111,7 @@ class SqlServices:
         return self.database.bounds
 
     def create_table(self) -> None:
-        """Make them where they are missing; for setting up. Raises Unprepared when the database does not let us."""
+        """Create missing tables. Raises Unprepared if the database refuses."""
         for table in (APPLICATIONS, RECORDS, ENTITLEMENTS):
             self.database.create(table)
 
@@ -100,10 +119,10 @@ class SqlServices:
         return await self.database.read(lambda connection: _application(connection, application_id))
 
     async def recorded(self, *, key: str) -> Service | CannotTell | None:
-        return await self.database.read(lambda connection: _written_down(connection, RECORDS, key))
+        return await self.database.read(lambda connection: _service(connection, RECORDS, key))
 
     async def entitled(self, *, key: str) -> Service | CannotTell | None:
-        return await self.database.read(lambda connection: _written_down(connection, ENTITLEMENTS, key))
+        return await self.database.read(lambda connection: _service(connection, ENTITLEMENTS, key))
 
     def record(self, service: Service) -> Prepared:
         return self.database.prepared("record", asdict(service), lambda connection: _record(connection, service))
@@ -127,7 +146,7 @@ class SqlServices:
         return await self.database.read(lambda connection: _entitlement(connection, key, application_id))
 
     async def marked(self, limit: int) -> Listing | CannotTell:
-        """What commands have written; rows that people made name none."""
+        """List the rows written by commands. Rows that people added have no command id."""
         rows = await self.database.read(lambda connection: _written(connection, limit))
         if isinstance(rows, CannotTell):
             return rows
@@ -137,7 +156,14 @@ class SqlServices:
     async def probe(self) -> tuple[Symptom, ...]:
         read = await self.database.probe(APPLICATIONS, "service", written=False)
         written = [await self.database.probe(table, "service") for table in (RECORDS, ENTITLEMENTS)]
-        return tuple(dict.fromkeys(symptom for symptoms in (read, *written) for symptom in symptoms))
+        found = [symptom for symptoms in (read, *written) for symptom in symptoms]
+        dialect = self.database.engine.dialect.name
+        if dialect not in SUPPORTED:
+            found += [_NOT_LOCKED, _NO_PARTIAL_INDEX]
+        elif dialect == "postgresql" and read[0].severity is Severity.FINE:
+            locks = await self.database.read(lambda connection: _lock_applications(connection, sa.false()))
+            found += [_NOT_LOCKED] if locks is False else []
+        return tuple(dict.fromkeys(found))
 
     async def aclose(self) -> None:
         """Let running transactions end."""
@@ -145,23 +171,61 @@ class SqlServices:
 
 
 def _application(connection: sa.Connection, application_id: str) -> Application | CannotTell | None:
-    """Read as the database has it: a view may say anything, and a word is no yes."""
-    columns = [sa.type_coerce(column, sa.types.NullType()).label(column.name) for column in APPLICATIONS.columns]
-    found = connection.execute(sa.select(*columns).where(APPLICATIONS.c.application_id == application_id)).all()
+    """Read the application without type conversion, so that a view's text 'no' is never taken for true."""
+    found = _application_rows(connection, application_id)
     if len(found) > 1:
         return CannotTell(code="application_ambiguous", hopeless=True)
-    return _understood(found[0]._asdict()) if found else None
+    if not found:
+        return None
+    row = found[0]._asdict()
+    if isinstance(row["application_id"], int | Decimal | UUID):
+        if str(row["application_id"]) != application_id:
+            return None  # "007" finds 7, but tokens and business keys need a single spelling
+        row["application_id"] = application_id
+    return _validated(row)
 
 
-def _understood(row: Mapping[str, Any]) -> Application | CannotTell:
-    """The application, or which column says something else than it should."""
+def _application_rows(connection: sa.Connection, application_id: str) -> list[Row]:
+    query = sa.select(*(_untyped(column).label(column.name) for column in APPLICATIONS.columns))
+    if connection.dialect.name != "postgresql":
+        return list(connection.execute(query.where(_has_id(application_id))))
+    try:
+        with connection.begin_nested():
+            return list(connection.execute(query.where(_has_id(application_id))))
+    except DataError:  # the id is not valid for the column's type; an error in the view itself is raised again
+        return list(connection.execute(query.where(sa.cast(APPLICATIONS.c.application_id, sa.Text) == application_id)))
+
+
+def _untyped(value: object) -> sa.ColumnElement[Any]:
+    return sa.type_coerce(value, sa.types.NullType())
+
+
+def _has_id(application_id: str) -> sa.ColumnElement[bool]:
+    """Let the database convert the id to the column's type, so that it can use the column's index."""
+    return _untyped(APPLICATIONS.c.application_id) == _untyped(application_id)
+
+
+def _lock_applications(connection: sa.Connection, which: sa.ColumnElement[bool]) -> bool:
+    """Lock rows on PostgreSQL until the transaction ends. Returns False if the view or privileges do not allow it."""
+    try:
+        with connection.begin_nested():
+            connection.execute(sa.select(APPLICATIONS.c.application_id).where(which).with_for_update(read=True)).all()
+    except SQLAlchemyError as error:
+        if sqlstate(error) not in _CANNOT_LOCK:
+            raise
+        return False
+    return True
+
+
+def _validated(row: Mapping[str, Any]) -> Application | CannotTell:
+    """Return the application, or a code that names its first invalid column."""
     for name, value in row.items():
-        if not _is_meant(name, value):
+        if not _is_valid(name, value):
             return CannotTell(code=f"unreadable_{name}", hopeless=True)
     return Application(**{**row, "paid": bool(row["paid"]), "changed_at": str(row["changed_at"])})
 
 
-def _is_meant(name: str, value: Any) -> bool:
+def _is_valid(name: str, value: Any) -> bool:
     match name:
         case "changed_at":
             return value is not None
@@ -173,7 +237,7 @@ def _is_meant(name: str, value: Any) -> bool:
             return isinstance(value, str) and value != "" and not misleads_in_a_line(value)
 
 
-def _written_down(connection: sa.Connection, table: sa.Table, key: str) -> Service | None:
+def _service(connection: sa.Connection, table: sa.Table, key: str) -> Service | None:
     row = row_of(connection, table, key)
     return None if row is None else Service(**{field.name: getattr(row, field.name) for field in fields(Service)})
 
@@ -198,14 +262,28 @@ def _entitle(connection: sa.Connection, service: Service) -> Answer:
         return Refused(failure=FailureClass.CONFLICT, code=f"already_{row.status}")
     if _other(connection, service.key, service.application_id) is not None:
         return Refused(failure=FailureClass.CONFLICT, code="already_entitled")
-    return _write(connection, ENTITLEMENTS, row, {**asdict(service), "status": ACTIVE})
+    try:
+        return _write(connection, ENTITLEMENTS, row, {**asdict(service), "status": ACTIVE})
+    except IntegrityError:
+        # Without partial indexes (MySQL) the unique index covers ended entitlements too, and a retry cannot succeed.
+        ended = sa.select(ENTITLEMENTS).where(ENTITLEMENTS.c.application_id == service.application_id, ~_IS_ACTIVE)
+        if connection.dialect.name == "postgresql" or connection.execute(ended).first() is None:
+            raise
+        return Refused(failure=FailureClass.CONFLICT, code="ended_entitlement_exists")
 
 
-def _write(connection: sa.Connection, table: sa.Table, row: Row | None, said: Mapping[str, Any]) -> Answer:
-    """What stands there already stays, whatever has become of the application since."""
-    if (row is None or not holds(row, said)) and not _is_said(connection, said):
-        return Refused(failure=FailureClass.BUSINESS, code="application_changed")
-    return put(connection, table, row, said)
+def _write(connection: sa.Connection, table: sa.Table, row: Row | None, values: Mapping[str, Any]) -> Answer:
+    """Write the row if the application still matches it. A row that is already written stays either way."""
+    if row is not None and holds(row, values):
+        return put(connection, table, row, values)
+    changed = Refused(failure=FailureClass.BUSINESS, code="application_changed")
+    if not _application_matches(connection, values):
+        return changed
+    if connection.dialect.name == "postgresql":
+        _lock_applications(connection, _has_id(values["application_id"]))
+    answer = put(connection, table, row, values)
+    # The lock or the write may have waited for another transaction. A refusal rolls the write back.
+    return answer if _application_matches(connection, values) else changed
 
 
 def _entitlement(connection: sa.Connection, key: str, application_id: str) -> Sighting:
@@ -234,13 +312,13 @@ def _other(connection: sa.Connection, key: str, application_id: str) -> Row | No
     return connection.execute(theirs.where(ENTITLEMENTS.c.key != key)).first()
 
 
-def _is_said(connection: sa.Connection, said: Mapping[str, Any]) -> bool:
-    """Whether the application still says all of it, is paid for, and of one version."""
-    now = _application(connection, said["application_id"])
+def _application_matches(connection: sa.Connection, values: Mapping[str, Any]) -> bool:
+    """Return whether the application has these values, is paid, and has one version throughout."""
+    now = _application(connection, values["application_id"])
     if not isinstance(now, Application) or not now.paid:
         return False
-    same = all(getattr(now, name) == said[name] for name in ("customer", "product", "email"))
-    return same and {now.approved_version, now.signed_version, now.material_version} == {said["version"]}
+    same = all(getattr(now, name) == values[name] for name in ("customer", "product", "email"))
+    return same and {now.approved_version, now.signed_version, now.material_version} == {values["version"]}
 
 
 def _receipt(row: Row) -> Receipt:

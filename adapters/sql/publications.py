@@ -1,8 +1,8 @@
-"""The customer's own tables of publications and incidents: the port `Publications`.
+"""The `Publications` port over SQL tables of publications and incidents.
 
-A publication is one row per key, staged → published → withdrawn, or staged → cancelled; neither end ever comes back (a
-deliberate repetition and a later version have keys of their own). An incident is written once and never changed. How a
-transaction is made, and what it proves, stands in `adapters.sql.connection`.
+A publication is one row per key, and goes staged → published → withdrawn, or staged → cancelled. Both end states are
+final; a deliberate repeat or a later version has its own key. An incident is written once and never changed. See
+`adapters.sql.connection` for how transactions are run.
 """
 
 from __future__ import annotations
@@ -90,7 +90,7 @@ class SqlPublications:
         return self.database.bounds
 
     def create_table(self) -> None:
-        """Make them where they are missing; for setting up. Raises Unprepared when the database does not let us."""
+        """Create missing tables. Raises Unprepared if the database refuses."""
         self.database.create(PUBLICATIONS)
         self.database.create(INCIDENTS)
 
@@ -117,7 +117,7 @@ class SqlPublications:
         return row if isinstance(row, CannotTell) else _sighting(row, status)
 
     async def marked(self, limit: int) -> Listing | CannotTell:
-        """Every row carries a marker of ours: it is its key."""
+        """List the newest rows. Each row's key is a Remit marker."""
         newest = sa.select(PUBLICATIONS).order_by(PUBLICATIONS.c.changed_at.desc()).limit(limit)
         rows = await self.database.read(lambda connection: list(connection.execute(newest)))
         if isinstance(rows, CannotTell):

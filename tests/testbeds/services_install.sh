@@ -7,7 +7,7 @@ set -euo pipefail
 
 PACKAGES=(
   wordpress php8.2-cli php8.2-fpm php8.2-mysql php8.2-xml php8.2-mbstring php8.2-curl
-  mariadb-server nginx-light curl
+  mariadb-server nginx-light curl pgbouncer
   chromium chromium-driver
 )
 

@@ -1,0 +1,91 @@
+"""Turns database errors into stable codes, and says which of them a retry can fix.
+
+PostgreSQL and MySQL errors are classified by SQLSTATE, which does not depend on the server's language. The message text
+is used only where the driver reports no SQLSTATE: for SQLite, and for errors while connecting.
+"""
+
+from __future__ import annotations
+
+from typing import Final
+
+from sqlalchemy.exc import IntegrityError, InterfaceError, NoSuchTableError, OperationalError, SQLAlchemyError
+
+from execution.core.outcomes import FailureClass, Refused
+
+_BY_SQLSTATE: Final = {  # a full SQLSTATE, or its two-character class
+    "08": "database_unavailable",
+    "22": "value_rejected",
+    "23": "constraint_violated",
+    "23000": "raced",
+    "23505": "raced",
+    "25006": "database_read_only",
+    "25P03": "database_busy",
+    "28": "not_authenticated",
+    "3D": "database_missing",
+    "3F": "schema_missing",
+    "40": "database_busy",
+    "42": "table_differs",
+    "42501": "not_permitted",
+    "42P01": "table_missing",
+    "42S02": "table_missing",
+    "53": "database_unavailable",
+    "55P03": "database_busy",
+    "57": "database_unavailable",
+    "57014": "database_busy",
+    "58": "database_unavailable",
+}
+_UNSPECIFIC: Final = ("", "HY000", "42000")
+_CONNECT_WORDS: Final = {
+    "not_authenticated": ("authentication", "no password", 'role "', "pg_hba.conf", "access denied"),
+    "database_missing": ("does not exist", "no such database", "unknown database"),
+}
+_STATEMENT_WORDS: Final = {
+    "database_read_only": ("read-only",),
+    "not_permitted": ("readonly", "denied"),
+    "table_differs": ("column",),
+    "table_missing": ("no such table", "does not exist", "doesn't exist"),
+    "database_busy": ("locked", "timeout"),
+}
+_TRANSIENT: Final = frozenset({"database_busy", "database_read_only", "database_unavailable", "raced"})
+_FIXES: Final = {
+    "database_busy": "Another session holds a lock on the table. End that session or wait for it.",
+    "database_missing": "The database does not exist. Create it, or correct its name in the URL of [{section}].",
+    "database_read_only": "The server is read-only. Point the URL of [{section}] at the primary.",
+    "not_authenticated": "The database rejected the login. Check the user and password in the URL of [{section}].",
+    "not_permitted": "Grant the database user SELECT, INSERT and UPDATE on the table (and CREATE for `remit migrate`).",
+    "schema_missing": "No schema in the search path exists. Create it, or correct the URL of [{section}].",
+    "table_differs": "A column is missing or has the wrong type. Compare with the table that `remit migrate` creates.",
+    "table_missing": "Run `remit migrate` as a database user that may create tables, or create the table by hand.",
+}
+_UNREACHABLE: Final = "Check the URL in [{section}] and that the database is reachable from this machine."
+
+
+def sqlstate(error: SQLAlchemyError) -> str:
+    """Return the error's SQLSTATE, or an empty string if the driver reports none."""
+    cause = getattr(error, "orig", None)
+    return str(getattr(cause, "sqlstate", None) or getattr(cause, "pgcode", None) or "")
+
+
+def code_of(error: SQLAlchemyError) -> str:
+    """Return a stable code. The error's own text may contain row data, so it never leaves this module."""
+    if isinstance(error, NoSuchTableError):
+        return "table_missing"
+    state, text = sqlstate(error), str(getattr(error, "orig", "")).lower()
+    if state not in _UNSPECIFIC:
+        return _BY_SQLSTATE.get(state) or _BY_SQLSTATE.get(state[:2], "statement_rejected")
+    if isinstance(error, IntegrityError):
+        return "raced" if "unique" in text or "duplicate" in text else "constraint_violated"
+    known = _CONNECT_WORDS if getattr(error, "statement", None) is None else _STATEMENT_WORDS
+    default = "database_unavailable" if isinstance(error, OperationalError | InterfaceError) else "statement_rejected"
+    return next((code for code, words in known.items() if any(word in text for word in words)), default)
+
+
+def refusal(error: SQLAlchemyError) -> Refused:
+    """Classify an error raised before COMMIT, when the transaction is known not to have been applied."""
+    code = code_of(error)
+    return Refused(failure=FailureClass.TRANSIENT if code in _TRANSIENT else FailureClass.PERMANENT, code=code)
+
+
+def fix_for(code: str, section: str) -> str:
+    """Return advice for the operator. `section` names the part of remit.toml that configures the database."""
+    return _FIXES.get(code, _UNREACHABLE).format(section=section)
