@@ -8,7 +8,7 @@ from typing import Generic, TypeVar
 T = TypeVar("T")
 
 
-class Rotation(Generic[T]):
+class FairQueue(Generic[T]):
     """What waits, by tenant. Within one the oldest is first; between them everybody has one turn in each round."""
 
     def __init__(self) -> None:
@@ -52,3 +52,7 @@ class Rotation(Generic[T]):
     def share(self, tenant: str, places: int) -> int:
         """How many of so many places are that tenant's, at least one, when this one and all who wait have the same."""
         return max(1, places // len(self._queues.keys() | {tenant}))
+
+
+# Former names, kept for compatibility.
+Rotation = FairQueue

@@ -5,7 +5,7 @@ from __future__ import annotations
 import asyncio
 from typing import Final
 
-from execution.bus.fair_queue import Rotation
+from execution.bus.fair_queue import FairQueue
 from execution.core.command import Due
 
 WAITING_MAX: Final = 20_000
@@ -16,7 +16,7 @@ class MemoryBus:
     """A queue in which each saga waits once, and tenants take turns."""
 
     def __init__(self) -> None:
-        self._queue: Rotation[Due] = Rotation()
+        self._queue: FairQueue[Due] = FairQueue()
         self._waiting: set[str] = set()
         self._said = asyncio.Event()
 

@@ -6,11 +6,11 @@ from dataclasses import replace
 from typing import Any, Final
 
 from execution.core.command import Approval, Attempt, Command, Saga, receipt_json, receipt_of
-from execution.core.decide import Decision, Standing
+from execution.core.decide import Decision, StepState
 from execution.core.definition import Action, ApprovalGate, CheckGate, OnRefused, P, SagaDefinition, Step
 from execution.core.duplicates import is_beside
 from execution.core.events import Fact, canonical
-from execution.core.next_action import Horizon, open_review
+from execution.core.next_action import DecisionContext, open_review
 from execution.core.outcomes import (
     Absent,
     Answer,
@@ -28,7 +28,7 @@ from execution.core.outcomes import (
 from execution.core.retry import RetryPolicy
 from execution.core.states import ApprovalState, Blocker, EffectClass, Kind, Phase, Settlement, State
 from execution.core.transitions import Trigger
-from execution.core.unit_of_work import Draft
+from execution.core.unit_of_work import UnitOfWork
 
 RULED_ABSENT: Final = "ruled_absent"
 """Why an attempt is over of which a person said that it did nothing."""
@@ -84,14 +84,14 @@ def standing(
     *,
     looks_policy: RetryPolicy,
     but: str | None = None,
-) -> Standing:
+) -> StepState:
     """Where a row stands by the record; `but` leaves the attempt that was just answered out of the unproven ones."""
     step = step_of(definition, saga, row)
     action = action_of(definition, saga, row)
     compensation = row.kind is Kind.COMPENSATION
     unproven = sum(1 for attempt in saga.open_attempts(row.command_id) if attempt.attempt_id != but)
     after_pivot = saga.root.phase is Phase.POST_PIVOT and row.effect_class is not EffectClass.PIVOT
-    return Standing(
+    return StepState(
         effect=row.effect_class,
         repeat=action.repeat,
         retry=action.retry,
@@ -110,7 +110,7 @@ def standing(
     )
 
 
-def record_receipt(draft: Draft, command_id: str, receipt: Receipt, *, verified: bool) -> None:
+def record_receipt(draft: UnitOfWork, command_id: str, receipt: Receipt, *, verified: bool) -> None:
     """The receipt's columns on the row."""
     columns: dict[str, Any] = {
         "receipt": canonical(receipt_json(receipt)),
@@ -123,7 +123,7 @@ def record_receipt(draft: Draft, command_id: str, receipt: Receipt, *, verified:
     draft.set(command_id, **columns)
 
 
-def settle_answer(draft: Draft, attempt: Attempt, answer: Answer, *, late: bool = False) -> None:
+def settle_answer(draft: UnitOfWork, attempt: Attempt, answer: Answer, *, late: bool = False) -> None:
     """File what the exchange proved about its attempt. A proof is never overwritten by a doubt, and what was concluded
     from silence gives way to a proof. What made something beside its step's own is watched until that was counted."""
     concluded = attempt.settlement is Settlement.QUIET and attempt.code != REBASED and not isinstance(answer, Lost)
@@ -167,7 +167,7 @@ def sighting_body(sighting: Sighting, *, source: str, asked_at_ms: int, purpose:
     return body
 
 
-def apply(draft: Draft, command_id: str, decision: Decision, at: Horizon) -> None:
+def apply(draft: UnitOfWork, command_id: str, decision: Decision, at: DecisionContext) -> None:
     """Carry a decision out: moves, times, errors, the saga's phase, reviews and findings."""
     _columns(draft, command_id, decision)
     for trigger in decision.moves:
@@ -197,7 +197,7 @@ def apply(draft: Draft, command_id: str, decision: Decision, at: Horizon) -> Non
         draft.set(draft.root.command_id, ending="failed", error_code=decision.code)
 
 
-def _columns(draft: Draft, command_id: str, decision: Decision) -> None:
+def _columns(draft: UnitOfWork, command_id: str, decision: Decision) -> None:
     if decision.receipt is not None:
         seen = bool({Trigger.SUCCEEDED, Trigger.ADOPTED, Trigger.FOUND_PRESENT} & set(decision.moves))
         verified = seen and decision.verified
@@ -219,7 +219,7 @@ def _move_body(decision: Decision) -> dict[str, Any] | None:
     return body
 
 
-def _phase(draft: Draft, row: Command, decision: Decision) -> None:
+def _phase(draft: UnitOfWork, row: Command, decision: Decision) -> None:
     """After the pivot's fence, or once it was found, the saga goes forward only, until its absence is proven."""
     if row.effect_class is EffectClass.PIVOT and row.state is State.SUCCESS and draft.root.phase is Phase.PRE_PIVOT:
         draft.phase(Phase.POST_PIVOT)
@@ -236,7 +236,7 @@ def _may_have_landed(saga: Saga, row: Command) -> bool:
     return bool(saga.open_attempts(row.command_id)) or landed_receipt(saga, row) is not None
 
 
-def _consume_approval(draft: Draft, command_id: str) -> None:
+def _consume_approval(draft: UnitOfWork, command_id: str) -> None:
     """An approval serves one effect."""
     for approval in draft.saga.approvals:
         if approval.state is ApprovalState.APPROVED:
@@ -244,7 +244,7 @@ def _consume_approval(draft: Draft, command_id: str) -> None:
             draft.note(command_id, Fact.APPROVAL_CONSUMED, {"approval_id": approval.approval_id})
 
 
-def void_approvals(draft: Draft, reason: str, **told: Any) -> None:
+def void_approvals(draft: UnitOfWork, reason: str, **told: Any) -> None:
     """What was asked for or given does not count any more. told: what else is journaled."""
     for approval in draft.saga.approvals:
         if approval.state in (ApprovalState.PENDING, ApprovalState.APPROVED):
@@ -253,7 +253,7 @@ def void_approvals(draft: Draft, reason: str, **told: Any) -> None:
             draft.note(approval.command_id, Fact.APPROVAL_VOIDED, body)
 
 
-def take_back(draft: Draft, approval: Approval, by: str) -> None:
+def take_back(draft: UnitOfWork, approval: Approval, by: str) -> None:
     """That person's yes counts no more, and what others said stays beside the question, which is open again. Whoever
     did not say yes themselves takes back every one."""
     left = [yes for yes in approval.given if yes[0] != by]
@@ -264,7 +264,7 @@ def take_back(draft: Draft, approval: Approval, by: str) -> None:
     draft.note(approval.command_id, Fact.APPROVAL_WITHDRAWN, {"approval_id": approval.approval_id, "by": by})
 
 
-def settle_found(draft: Draft, command_id: str, sighting: Sighting) -> None:
+def settle_found(draft: UnitOfWork, command_id: str, sighting: Sighting) -> None:
     """One object of ours, and one attempt that can have made it: that one did. Otherwise those that are open stay on
     the watch list: what another made may be undone before they land, and then they make it again. So does one whose end
     nobody knows when what is found is not all that was asked for: it may be somebody else's doing."""

@@ -18,8 +18,8 @@ from execution.core.events import Fact
 from execution.core.next_action import (
     UNSTARTED,
     WAITING,
+    DecisionContext,
     Execute,
-    Horizon,
     Next,
     Reconcile,
     VerifyReceipt,
@@ -45,10 +45,10 @@ from execution.core.states import (
     State,
 )
 from execution.core.transitions import Trigger
-from execution.core.unit_of_work import Draft
+from execution.core.unit_of_work import UnitOfWork
 
 
-def start_unwinding(draft: Draft, reason: str, at: Horizon) -> None:
+def start_compensation(draft: UnitOfWork, reason: str, at: DecisionContext) -> None:
     """FAILED and the start of unwinding, in one transaction; FAILED alone when nothing was done yet."""
     root_id = draft.root.command_id
     draft.move(root_id, Trigger.REFUSED, {"reason": reason}, ending=draft.root.ending or reason)
@@ -70,7 +70,7 @@ def start_unwinding(draft: Draft, reason: str, at: Horizon) -> None:
         draft.note(row.command_id, Fact.COMPENSATION_STATE, {"to": CompensationState.PENDING})
 
 
-def abandon(draft: Draft, definition: SagaDefinition[Any], at: Horizon) -> Next:
+def abandon(draft: UnitOfWork, definition: SagaDefinition[Any], at: DecisionContext) -> Next:
     """The saga is to end before its pivot: every doubt is cleared first, then it unwinds."""
     due: list[int | None] = []
     clear = True
@@ -87,24 +87,24 @@ def abandon(draft: Draft, definition: SagaDefinition[Any], at: Horizon) -> Next:
         clear = False
         due.append(outcome.until_ms)
     if clear:
-        start_unwinding(draft, draft.root.ending or "cancelled", at)
+        start_compensation(draft, draft.root.ending or "cancelled", at)
         return Wait(until_ms=at.now_ms)
     return Wait(until_ms=earliest(due))
 
 
-def _may_exist(draft: Draft, row: Command) -> bool:
+def _may_exist(draft: UnitOfWork, row: Command) -> bool:
     """Whether an effect of this unfinished step exists, or could."""
     return bool(draft.saga.open_attempts(row.command_id)) or landed_receipt(draft.saga, row) is not None
 
 
-def _give_up_review(draft: Draft, command_id: str) -> None:
+def _give_up_review(draft: UnitOfWork, command_id: str) -> None:
     """The step ends with its saga; what a person was asked about it has answered itself."""
     reason = draft.root.ending or "abandoned"
     draft.move(command_id, Trigger.RULED_ABANDON, {"reason": reason})
     close_reviews(draft, command_id, reason)
 
 
-def _abandon_one(draft: Draft, row: Command, at: Horizon) -> Next | None:
+def _abandon_one(draft: UnitOfWork, row: Command, at: DecisionContext) -> Next | None:
     """None when the row no longer stands in the way."""
     command_id = row.command_id
     if row.state in UNSTARTED:
@@ -127,7 +127,7 @@ def _abandon_one(draft: Draft, row: Command, at: Horizon) -> Next | None:
     return Wait(until_ms=None)
 
 
-def unwind(draft: Draft, definition: SagaDefinition[Any], at: Horizon) -> Next:
+def unwind(draft: UnitOfWork, definition: SagaDefinition[Any], at: DecisionContext) -> Next:
     """Compensate in reverse; what fails waits for a person, independent compensations go on."""
     due: list[int | None] = []
     failed = False
@@ -159,7 +159,7 @@ def unwind(draft: Draft, definition: SagaDefinition[Any], at: Horizon) -> Next:
     return watch(draft, at)
 
 
-def _compensation_row(draft: Draft, step: Step[Any], row: Command, at: Horizon, **own: Any) -> Command:
+def _compensation_row(draft: UnitOfWork, step: Step[Any], row: Command, at: DecisionContext, **own: Any) -> Command:
     """The compensation as a command of its own, with its own key. `own`: columns in which it differs."""
     assert step.compensation is not None and step.compensation_type is not None
     new = replace(
@@ -203,7 +203,7 @@ def _compensation_row(draft: Draft, step: Step[Any], row: Command, at: Horizon, 
     return draft.row(new.command_id)
 
 
-def plan_removals(draft: Draft, definition: SagaDefinition[Any], review: Review, at: Horizon) -> None:
+def plan_removals(draft: UnitOfWork, definition: SagaDefinition[Any], review: Review, at: DecisionContext) -> None:
     """A person ruled that what the question names as too many goes: one compensation for each, expecting the version
     that the person was told of."""
     row = draft.row(review.command_id)
@@ -216,7 +216,7 @@ def plan_removals(draft: Draft, definition: SagaDefinition[Any], review: Review,
         _compensation_row(draft, step, row, at, **own)
 
 
-def remove(draft: Draft, definition: SagaDefinition[Any], at: Horizon) -> Next | None:
+def remove(draft: UnitOfWork, definition: SagaDefinition[Any], at: DecisionContext) -> Next | None:
     """Go on with what a person had removed, whichever way the saga goes or ended; None when nothing is left of it."""
     due: list[int | None] = []
     removals = draft.saga.removals
@@ -225,14 +225,14 @@ def remove(draft: Draft, definition: SagaDefinition[Any], at: Horizon) -> Next |
     for row in removals:
         if row.is_terminal or row.state in WAITING:
             continue
-        following = _pursue(draft, action_of(definition, draft.saga, row), row, at)
+        following = _next_compensation_action(draft, action_of(definition, draft.saga, row), row, at)
         if not isinstance(following, Wait):
             return following
         due.append(following.until_ms)
     return Wait(until_ms=earliest(due)) if due else None
 
 
-def _compensate(draft: Draft, definition: SagaDefinition[Any], row: Command, at: Horizon) -> Next | None:
+def _compensate(draft: UnitOfWork, definition: SagaDefinition[Any], row: Command, at: DecisionContext) -> Next | None:
     """None when this step's compensation is done."""
     if row.compensation_state is CompensationState.DONE:
         return None
@@ -253,13 +253,13 @@ def _compensate(draft: Draft, definition: SagaDefinition[Any], row: Command, at:
         draft.set(row.command_id, compensation_command=comp.command_id, compensation_state=running)
     else:
         comp = draft.row(row.compensation_command)
-    following = _pursue(draft, step.compensation, comp, at)
-    state = _how_far(draft.row(comp.command_id))
+    following = _next_compensation_action(draft, step.compensation, comp, at)
+    state = _state_of(draft.row(comp.command_id))
     _compensation_state(draft, row, state)
     return None if state is CompensationState.DONE else following
 
 
-def _how_far(comp: Command) -> CompensationState:
+def _state_of(comp: Command) -> CompensationState:
     if comp.state is State.SUCCESS:
         return CompensationState.DONE
     if comp.state in WAITING or comp.state is State.FAILED:
@@ -267,7 +267,7 @@ def _how_far(comp: Command) -> CompensationState:
     return CompensationState.UNKNOWN if comp.state in IN_DOUBT else CompensationState.RUNNING
 
 
-def _pursue(draft: Draft, action: Action[Any], comp: Command, at: Horizon) -> Next:
+def _next_compensation_action(draft: UnitOfWork, action: Action[Any], comp: Command, at: DecisionContext) -> Next:
     """What a compensation needs now; Wait for nothing when it has ended or a person is asked."""
     if comp.is_terminal or comp.state in WAITING:
         return Wait(until_ms=None)
@@ -286,14 +286,14 @@ def _pursue(draft: Draft, action: Action[Any], comp: Command, at: Horizon) -> Ne
     return VerifyReceipt(command_id=comp.command_id)
 
 
-def _compensable_from(comp: Command, action: Action[Any], at: Horizon) -> int | None:
+def _compensable_from(comp: Command, action: Action[Any], at: DecisionContext) -> int | None:
     """Backoff, then a pause of its system; None when it may begin."""
     if comp.next_retry_at_ms is not None and comp.next_retry_at_ms > at.now_ms:
         return comp.next_retry_at_ms
     return at.paused_until(action.paced_as(comp.site), new=True)
 
 
-def _seen_from_ms(draft: Draft, row: Command) -> int:
+def _seen_from_ms(draft: UnitOfWork, row: Command) -> int:
     """From when on every read sees what that step did: a staler one would take "not made yet" for "gone already"."""
     lag_s = 0.0
     for attempt in draft.saga.attempts_of(row.command_id):
@@ -302,7 +302,7 @@ def _seen_from_ms(draft: Draft, row: Command) -> int:
     return (row.completed_at_ms or 0) + int(lag_s * 1000) + 1
 
 
-def _quarantine_compensation(draft: Draft, comp: Command, at: Horizon) -> Next:
+def _quarantine_compensation(draft: UnitOfWork, comp: Command, at: DecisionContext) -> Next:
     trigger = Trigger.DOUBT_REMAINS if draft.saga.open_attempts(comp.command_id) else Trigger.GIVEN_UP
     draft.move(comp.command_id, trigger)
     if trigger is Trigger.GIVEN_UP:
@@ -313,7 +313,11 @@ def _quarantine_compensation(draft: Draft, comp: Command, at: Horizon) -> Next:
     return Reconcile(command_id=comp.command_id)
 
 
-def _compensation_state(draft: Draft, row: Command, state: CompensationState) -> None:
+def _compensation_state(draft: UnitOfWork, row: Command, state: CompensationState) -> None:
     if draft.row(row.command_id).compensation_state is not state:
         draft.set(row.command_id, compensation_state=state)
         draft.note(row.command_id, Fact.COMPENSATION_STATE, {"to": state})
+
+
+# Former names, kept for compatibility.
+start_unwinding = start_compensation

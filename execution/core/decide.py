@@ -41,7 +41,7 @@ from execution.core.transitions import Trigger as T
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
-class Standing:
+class StepState:
     """Where a step stands, as far as decisions need it.
 
     attempts: tries counted so far, the one just made included. looks: read-backs made in the present doubt.
@@ -97,7 +97,7 @@ class Decision:
     facts: Mapping[str, Any] = field(default_factory=dict)
 
 
-def after_answer(at: Standing, answer: Answer, jitter: float) -> Decision:
+def after_response(at: StepState, answer: Answer, jitter: float) -> Decision:
     """RUNNING, and the exchange ended."""
     match answer:
         case Landed(receipt=receipt):
@@ -120,7 +120,7 @@ def after_answer(at: Standing, answer: Answer, jitter: float) -> Decision:
             assert_never(answer)
 
 
-def before_fence(at: Standing, answer: Unsent | Refused, jitter: float) -> Decision:
+def before_fence(at: StepState, answer: Unsent | Refused, jitter: float) -> Decision:
     """DISPATCHING, and no connection could be opened: provably nothing was sent."""
     if at.landed is not None:
         return _doubt(answer.code, at.looks_policy.delay_s(at.attempts, jitter))
@@ -133,21 +133,21 @@ def before_fence(at: Standing, answer: Unsent | Refused, jitter: float) -> Decis
     return _not_applied(at, FailureClass.TRANSIENT, answer.code, answer.retry_after_s, jitter)
 
 
-def after_first_look(at: Standing, sighting: Sighting, jitter: float) -> Decision:
+def after_pre_send_lookup(at: StepState, sighting: Sighting, jitter: float) -> Decision:
     """DISPATCHING, and the look before acting answered. What somebody else made public is what was approved, or asked
     about."""
     if at.landed is not None:
-        return _looked_at_landed(at, sighting, jitter)
+        return _after_lookup_with_receipt(at, sighting, jitter)
     pivot = at.effect is EffectClass.PIVOT
     match sighting:
-        case Present() if at.unproven and _to_mend(at, sighting):
+        case Present() if at.unproven and _should_repair(at, sighting):
             return _doubt("incomplete")
         case Present(receipt=receipt) if at.unproven or (at.adopts and (sighting.complete or not pivot)):
             return _found(T.ADOPTED, sighting, receipt)
         case Present(difference=difference):
             return _conflict(T.FOUND_FOREIGN, "marker_without_attempt", difference)
         case Foreign(code=code) if at.fresh_in_s > 0:  # so does a stale read see what was just made, or just undone
-            return replace(_again(T.NOT_APPLIED, at, code, jitter), retry_in_s=at.fresh_in_s)
+            return replace(_retry(T.NOT_APPLIED, at, code, jitter), retry_in_s=at.fresh_in_s)
         case Foreign(code="gone", receipt=None) if at.retry.allows(at.attempts):
             return _not_applied(at, FailureClass.TRANSIENT, "gone", None, jitter)
         case Foreign(code=code, difference=difference):
@@ -164,7 +164,7 @@ def after_first_look(at: Standing, sighting: Sighting, jitter: float) -> Decisio
             assert_never(sighting)
 
 
-def _looked_at_landed(at: Standing, sighting: Sighting, jitter: float) -> Decision:
+def _after_lookup_with_receipt(at: StepState, sighting: Sighting, jitter: float) -> Decision:
     """A receipt is in evidence: what is unfinished may be mended, nothing else is sent."""
     match sighting:
         case Present(mendable=True, rows=1) if at.mends and not at.abandon:
@@ -183,10 +183,10 @@ def _looked_at_landed(at: Standing, sighting: Sighting, jitter: float) -> Decisi
             assert_never(sighting)
 
 
-def after_verify(at: Standing, sighting: Sighting, jitter: float) -> Decision:
+def after_verify(at: StepState, sighting: Sighting, jitter: float) -> Decision:
     """RUNNING with a recorded receipt, and the read-back after success answered."""
     match sighting:
-        case Present(difference=difference) if _mendable(at, sighting):
+        case Present(difference=difference) if _is_repairable(at, sighting):
             return _unseen(at, FailureClass.UNKNOWN, "incomplete", jitter, difference)
         case Present(receipt=receipt):
             return _found(T.SUCCEEDED, sighting, receipt)
@@ -201,7 +201,7 @@ def after_verify(at: Standing, sighting: Sighting, jitter: float) -> Decision:
 
 
 def _unseen(
-    at: Standing,
+    at: StepState,
     failure: FailureClass,
     code: str,
     jitter: float,
@@ -213,7 +213,7 @@ def _unseen(
     return Decision(moves=(T.OUTCOME_LOST,), failure=failure, code=code, difference=difference, retry_in_s=retry_in_s)
 
 
-def after_look(at: Standing, sighting: Sighting | None, jitter: float, *, second: bool = False) -> Decision:
+def after_lookup(at: StepState, sighting: Sighting | None, jitter: float, *, second: bool = False) -> Decision:
     """RECONCILING, and the read-back answered (None: the system cannot be asked).
 
     `second`: this read confirms an earlier conclusive ABSENT; giving a step up takes two.
@@ -224,8 +224,8 @@ def after_look(at: Standing, sighting: Sighting | None, jitter: float, *, second
         case None if at.unproven == 0:
             return _absent(at, jitter, second)
         case None:
-            return _no_answer(at, "cannot_be_asked", hopeless=True, asked=None, jitter=jitter)
-        case Present() if _to_mend(at, sighting):
+            return _lookup_failed(at, "cannot_be_asked", hopeless=True, asked=None, jitter=jitter)
+        case Present() if _should_repair(at, sighting):
             return _unfinished(at, sighting, jitter)
         case Present(complete=False) if at.quiet_in_s:  # perhaps somebody else's doing, and ours is still on its way
             return _still_unknown("not_as_asked", _look_before_quiet_s(at, at.quiet_in_s, jitter), sighting.difference)
@@ -234,35 +234,35 @@ def after_look(at: Standing, sighting: Sighting | None, jitter: float, *, second
         case Foreign():
             return _foreign(at, sighting, jitter)
         case CannotTell(code=code, hopeless=hopeless, retry_after_s=asked):
-            return _no_answer(at, code, hopeless=hopeless, asked=asked, jitter=jitter)
+            return _lookup_failed(at, code, hopeless=hopeless, asked=asked, jitter=jitter)
         case Absent():
             return _absent(at, jitter, second)
         case _:
             assert_never(sighting)
 
 
-def _foreign(at: Standing, seen: Foreign, jitter: float) -> Decision:
+def _foreign(at: StepState, seen: Foreign, jitter: float) -> Decision:
     """Somebody else's doing, unless the read may show what stood there before our own last write."""
     if at.fresh_in_s > 0:
         return _still_unknown(seen.code, at.fresh_in_s)
     if seen.code == "gone" and seen.receipt is None and at.looks_policy.allows(at.looks):
-        return _look_again_or_person(at, "gone" if at.landed is None else "accepted_not_visible", None, jitter)
+        return _lookup_again_or_review(at, "gone" if at.landed is None else "accepted_not_visible", None, jitter)
     if at.landed is not None and not at.compensation:
         return _drifted(at.landed, seen.code, seen.difference)
     return _conflict(T.FOUND_FOREIGN, seen.code, seen.difference)
 
 
-def _to_mend(at: Standing, sighting: Present) -> bool:
+def _should_repair(at: StepState, sighting: Present) -> bool:
     """Whether what was found is to be finished: there are tries left, or a stale read only lacks what was added."""
-    return _mendable(at, sighting) and (at.retry.allows(at.attempts) or bool(at.shown_in_s))
+    return _is_repairable(at, sighting) and (at.retry.allows(at.attempts) or bool(at.shown_in_s))
 
 
-def _mendable(at: Standing, sighting: Present) -> bool:
+def _is_repairable(at: StepState, sighting: Present) -> bool:
     """Whether what was found could be finished. A saga that turns back undoes it as it is."""
     return at.mends and sighting.mendable and sighting.rows == 1 and not at.abandon
 
 
-def _unfinished(at: Standing, sighting: Present, jitter: float) -> Decision:
+def _unfinished(at: StepState, sighting: Present, jitter: float) -> Decision:
     """It exists, and something that was asked for is missing. Whoever is still at it is waited for; then it is mended,
     and where nobody knows how long to wait it stays as it is and a person is told."""
     if at.shown_in_s is None:
@@ -291,18 +291,18 @@ def _doubt(code: str, retry_in_s: float | None = 0.0) -> Decision:
     )
 
 
-def _absent(at: Standing, jitter: float, second: bool) -> Decision:
+def _absent(at: StepState, jitter: float, second: bool) -> Decision:
     repeatable = at.repeat is not Repeat.NEVER and at.retry.allows(at.attempts) and not at.abandon
     if at.quiet_in_s != 0.0:
         if repeatable:
-            return _again(T.REPEATABLE, at, "repeat_under_key", jitter)
+            return _retry(T.REPEATABLE, at, "repeat_under_key", jitter)
         if at.quiet_in_s is None:
-            return _look_again_or_person(at, "quiescence_unknown", None, jitter)
+            return _lookup_again_or_review(at, "quiescence_unknown", None, jitter)
         return _still_unknown("not_quiescent", _look_before_quiet_s(at, at.quiet_in_s, jitter))
     if at.effect is EffectClass.IRREVERSIBLE and at.unproven and not at.abandon:
-        return _person(T.PERSON_NEEDED, ReviewKind.OUTCOME_UNKNOWN, "irreversible_in_doubt")
+        return _review(T.PERSON_NEEDED, ReviewKind.OUTCOME_UNKNOWN, "irreversible_in_doubt")
     if not at.abandon and at.retry.allows(at.attempts):
-        return _again(T.FOUND_ABSENT, at, "absent", jitter)
+        return _retry(T.FOUND_ABSENT, at, "absent", jitter)
     if not second:
         return Decision(again=True)
     return _failed(
@@ -310,7 +310,7 @@ def _absent(at: Standing, jitter: float, second: bool) -> Decision:
     )
 
 
-def _look_before_quiet_s(at: Standing, quiet_in_s: float, jitter: float) -> float:
+def _look_before_quiet_s(at: StepState, quiet_in_s: float, jitter: float) -> float:
     """Seconds until the next look while something may still arrive: soon at first, then not before it no longer can."""
     quiet_s = quiet_in_s + 0.001
     if at.looks >= at.looks_policy.attempts_max:
@@ -318,28 +318,28 @@ def _look_before_quiet_s(at: Standing, quiet_in_s: float, jitter: float) -> floa
     return min(quiet_s, max(at.looks_policy.delay_s(at.looks, jitter), 0.05))
 
 
-def _landed_unseen(at: Standing, sighting: Sighting | None, jitter: float) -> Decision:
+def _landed_unseen(at: StepState, sighting: Sighting | None, jitter: float) -> Decision:
     if sighting is None:
         return Decision(moves=(T.FOUND_PRESENT,), receipt=at.landed)
-    return _look_again_or_person(at, "accepted_not_visible", None, jitter)
+    return _lookup_again_or_review(at, "accepted_not_visible", None, jitter)
 
 
-def _no_answer(at: Standing, code: str, *, hopeless: bool, asked: float | None, jitter: float) -> Decision:
+def _lookup_failed(at: StepState, code: str, *, hopeless: bool, asked: float | None, jitter: float) -> Decision:
     repeatable = at.repeat is not Repeat.NEVER and at.retry.allows(at.attempts) and not at.abandon
     if repeatable and (hopeless or not at.looks_policy.allows(at.looks)):
-        return _again(T.REPEATABLE, at, code, jitter)
+        return _retry(T.REPEATABLE, at, code, jitter)
     if hopeless:
-        return _person(T.PERSON_NEEDED, ReviewKind.OUTCOME_UNKNOWN, code)
-    return _look_again_or_person(at, code, asked, jitter)
+        return _review(T.PERSON_NEEDED, ReviewKind.OUTCOME_UNKNOWN, code)
+    return _lookup_again_or_review(at, code, asked, jitter)
 
 
-def _look_again_or_person(at: Standing, code: str, asked: float | None, jitter: float) -> Decision:
+def _lookup_again_or_review(at: StepState, code: str, asked: float | None, jitter: float) -> Decision:
     if not at.looks_policy.allows(at.looks):
-        return _person(T.PERSON_NEEDED, ReviewKind.OUTCOME_UNKNOWN, code)
+        return _review(T.PERSON_NEEDED, ReviewKind.OUTCOME_UNKNOWN, code)
     return _still_unknown(code, at.looks_policy.delay_s(at.looks, jitter, asked))
 
 
-def _again(trigger: T, at: Standing, code: str, jitter: float) -> Decision:
+def _retry(trigger: T, at: StepState, code: str, jitter: float) -> Decision:
     return Decision(
         moves=(trigger,), failure=FailureClass.TRANSIENT, code=code, retry_in_s=at.retry.delay_s(at.attempts, jitter)
     )
@@ -377,11 +377,11 @@ def _conflict(trigger: T, code: str, difference: tuple[str, ...]) -> Decision:
     )
 
 
-def _person(trigger: T, kind: ReviewKind, code: str) -> Decision:
+def _review(trigger: T, kind: ReviewKind, code: str) -> Decision:
     return Decision(moves=(trigger,), failure=FailureClass.UNKNOWN, code=code, review=kind)
 
 
-def _not_applied(at: Standing, failure: FailureClass, code: str, asked: float | None, jitter: float) -> Decision:
+def _not_applied(at: StepState, failure: FailureClass, code: str, asked: float | None, jitter: float) -> Decision:
     if at.retry.allows(at.attempts):
         delay_s = at.retry.delay_s(at.attempts, jitter, asked)
         return Decision(moves=(T.NOT_APPLIED,), failure=failure, code=code, retry_in_s=delay_s)
@@ -390,10 +390,17 @@ def _not_applied(at: Standing, failure: FailureClass, code: str, asked: float | 
     return _failed(at, (T.NOT_APPLIED, T.GIVEN_UP), failure, code, at.on_exhausted)
 
 
-def _failed(at: Standing, moves: tuple[T, ...], failure: FailureClass, code: str, policy: OnRefused) -> Decision:
+def _failed(at: StepState, moves: tuple[T, ...], failure: FailureClass, code: str, policy: OnRefused) -> Decision:
     asks = not at.abandon and (at.forward_only or policy is not OnRefused.UNWIND)
     if at.compensation or asks:
         given_up = ReviewKind.DEAD_LETTER if failure is FailureClass.TRANSIENT else ReviewKind.PERMANENT_FAILURE
         asked = ReviewKind.COMPENSATION_FAILED if at.compensation else given_up
         return Decision(moves=(*moves, T.PERSON_NEEDED), failure=failure, code=code, review=asked)
     return Decision(moves=moves, failure=failure, code=code, unwind=True)
+
+
+# Former names, kept for compatibility.
+Standing = StepState
+after_answer = after_response
+after_first_look = after_pre_send_lookup
+after_look = after_lookup

@@ -11,7 +11,7 @@ from execution.core.events import Fact, canonical
 from execution.core.outcomes import NO_BASE
 from execution.core.states import Blocker, EffectClass, ReviewKind, State, Verdict
 from execution.core.transitions import Trigger
-from execution.core.unit_of_work import Draft
+from execution.core.unit_of_work import UnitOfWork
 from execution.core.windows import NONE, Windows
 
 WAITING: Final = frozenset({State.NEEDS_REVIEW, State.CONFLICT})
@@ -75,7 +75,7 @@ def no_evidence(command_id: str) -> Mapping[str, str]:
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
-class Horizon:
+class DecisionContext:
     """What the pure part must be told of time and the observer.
 
     quiet_at_ms: when every open attempt of a command is quiescent by the store's clock and the observer's awake time;
@@ -109,9 +109,9 @@ class Horizon:
         return until if until > self.now_ms else None
 
 
-def asking(now_ms: int, new_id: Callable[[str], str], review_owner: str) -> Horizon:
+def asking(now_ms: int, new_id: Callable[[str], str], review_owner: str) -> DecisionContext:
     """For whoever only asks a person and drives nothing."""
-    return Horizon(
+    return DecisionContext(
         now_ms=now_ms,
         quiet_at_ms={},
         new_id=new_id,
@@ -120,12 +120,12 @@ def asking(now_ms: int, new_id: Callable[[str], str], review_owner: str) -> Hori
     )
 
 
-def claimed_too_often(row: Command, at: Horizon) -> bool:
+def claimed_too_often(row: Command, at: DecisionContext) -> bool:
     """Whether it lost so many owners without progress that a person must look."""
     return row.claim_count - row.attempt_count >= at.claims_max
 
 
-def begin(draft: Draft, command_id: str, at: Horizon, body: dict[str, Any] | None = None) -> bool:
+def begin(draft: UnitOfWork, command_id: str, at: DecisionContext, body: dict[str, Any] | None = None) -> bool:
     """Claim a step: … → DISPATCHING. False when it was claimed too often without progress and a person must look."""
     row = draft.row(command_id)
     if claimed_too_often(row, at):
@@ -147,20 +147,22 @@ def begin(draft: Draft, command_id: str, at: Horizon, body: dict[str, Any] | Non
     return True
 
 
-def let_go(draft: Draft) -> None:
+def release_held_steps(draft: UnitOfWork) -> None:
     """Nothing holds it any more: what was refused at its fence is tried at once."""
     for row in draft.saga.members:
         if row.state is State.QUEUED and row.next_retry_at_ms is not None:
             draft.set(row.command_id, next_retry_at_ms=draft.now_ms)
 
 
-def ended(draft: Draft) -> None:
+def ended(draft: UnitOfWork) -> None:
     """What held a saga up does not outlive it; only questions do."""
     for blocker in sorted(draft.root.blocked_by - {Blocker.FINDING_OPEN}):
         draft.unblock(blocker)
 
 
-def open_review(draft: Draft, command_id: str, kind: ReviewKind, facts: dict[str, Any], at: Horizon) -> None:
+def open_review(
+    draft: UnitOfWork, command_id: str, kind: ReviewKind, facts: dict[str, Any], at: DecisionContext
+) -> None:
     """Ask a person. Verdicts depend on what is asked; an identical open question is not asked twice, and one that
     comes back says what was answered before."""
     if any(r.command_id == command_id and r.kind is kind and r.closed_at_ms is None for r in draft.saga.reviews):
@@ -183,7 +185,7 @@ def open_review(draft: Draft, command_id: str, kind: ReviewKind, facts: dict[str
     draft.note(command_id, Fact.REVIEW_OPENED, {"review_id": review.review_id, "kind": kind, "facts": facts})
 
 
-def close_reviews(draft: Draft, command_id: str, reason: str) -> None:
+def close_reviews(draft: UnitOfWork, command_id: str, reason: str) -> None:
     """What a person was asked about that command has answered itself."""
     for review in draft.saga.reviews:
         if review.command_id == command_id and review.closed_at_ms is None:
@@ -195,28 +197,28 @@ def close_reviews(draft: Draft, command_id: str, reason: str) -> None:
         draft.unblock(Blocker.FINDING_OPEN)
 
 
-def ruled(draft: Draft, review: Review, **found: Any) -> None:
+def ruled(draft: UnitOfWork, review: Review, **found: Any) -> None:
     """A person's answer, and what came of it, as the journal keeps them."""
     body = {"review_id": review.review_id, "verdict": review.verdict, "by": review.closed_by, "reason": review.reason}
     told = {"at_ms": review.answered_at_ms, "signature": review.signature}
     draft.note(review.command_id, Fact.RULED, body | told | found)
 
 
-def turn_down(draft: Draft, review: Review, code: str, **found: Any) -> None:
+def reject_ruling(draft: UnitOfWork, review: Review, code: str, **found: Any) -> None:
     """That answer does not hold: the question stays open, and may be answered otherwise."""
     ruled(draft, review, **found, refused=code)
     asked = replace(review, verdict=None, closed_by=None, answered_at_ms=None, signature=None)
     draft.put_review(replace(asked, reason=f"refused: {code}"))
 
 
-def _answered_before(draft: Draft, command_id: str, kind: ReviewKind) -> dict[str, str]:
+def _answered_before(draft: UnitOfWork, command_id: str, kind: ReviewKind) -> dict[str, str]:
     """What people said to the same question, which has led back to it. What is only noted holds nobody up."""
     same = [r for r in draft.saga.reviews if r.command_id == command_id and r.kind is kind and r.signature]
     said = [str(review.verdict) for review in same]
     return {"answered_before": ", ".join(said)} if said and kind not in NOTED else {}
 
 
-def _offered(row: Command, kind: ReviewKind, facts: Mapping[str, Any], at: Horizon) -> tuple[str, ...]:
+def _offered(row: Command, kind: ReviewKind, facts: Mapping[str, Any], at: DecisionContext) -> tuple[str, ...]:
     """Of what is one too many a person may have removed what the facts name, where its step can be undone. What stands
     there may become what is expected, where the step expects anything and something of ours stands there."""
     if kind is ReviewKind.CONFLICT and (facts.get("code") in NO_BASE or not at.expects(row.command_id)):
@@ -269,3 +271,9 @@ def given_up(row: Command) -> bool:
 def earliest(times: list[int | None]) -> int | None:
     known = [time for time in times if time is not None]
     return min(known) if known else None
+
+
+# Former names, kept for compatibility.
+Horizon = DecisionContext
+turn_down = reject_ruling
+let_go = release_held_steps

@@ -20,8 +20,8 @@ from execution.core.next_action import (
     WAITING,
     AskApproval,
     CheckNow,
+    DecisionContext,
     Execute,
-    Horizon,
     Next,
     Reconcile,
     VerifyReceipt,
@@ -50,7 +50,7 @@ from execution.core.states import (
     State,
 )
 from execution.core.transitions import Trigger
-from execution.core.unit_of_work import Draft
+from execution.core.unit_of_work import UnitOfWork
 from execution.core.windows import HELD, Closed, Windows
 
 _PROVEN: Final = frozenset({Settlement.UNSENT, Settlement.REFUSED, Settlement.LANDED})
@@ -58,17 +58,17 @@ FOLDS_MAX: Final = 16
 """How often the instant part may follow itself within one commit."""
 
 
-def advance(draft: Draft, definition: SagaDefinition[Any], at: Horizon) -> Next:
+def advance(draft: UnitOfWork, definition: SagaDefinition[Any], at: DecisionContext) -> Next:
     """Fold the instant changes into the draft and say what comes next."""
-    following = _turn(draft, definition, at)
+    following = _advance_once(draft, definition, at)
     for _ in range(FOLDS_MAX):
         if not isinstance(following, Wait) or following.until_ms is None or following.until_ms > at.now_ms:
             break
-        following = _turn(draft, definition, at)
-    return _once_open(draft, definition, following, at)
+        following = _advance_once(draft, definition, at)
+    return _unless_paused(draft, definition, following, at)
 
 
-def _once_open(draft: Draft, definition: SagaDefinition[Any], following: Next, at: Horizon) -> Next:
+def _unless_paused(draft: UnitOfWork, definition: SagaDefinition[Any], following: Next, at: DecisionContext) -> Next:
     """Finding out waits, too, for a system that takes nothing now; nobody holds the saga meanwhile."""
     match following:
         case Reconcile(command_id=one) | VerifyReceipt(command_id=one) | CheckNow(command_id=one):
@@ -86,12 +86,12 @@ def _once_open(draft: Draft, definition: SagaDefinition[Any], following: Next, a
     return Wait(until_ms=max(closed)) if closed else following
 
 
-def _turn(draft: Draft, definition: SagaDefinition[Any], at: Horizon) -> Next:
+def _advance_once(draft: UnitOfWork, definition: SagaDefinition[Any], at: DecisionContext) -> Next:
     """One pass over the aggregate: what a person had removed goes on beside everything else."""
     removing = remove(draft, definition, at)
     if removing is None:
-        return _course(draft, definition, at)
-    return _sooner(removing, _course(draft, definition, at)) if isinstance(removing, Wait) else removing
+        return _advance_saga(draft, definition, at)
+    return _sooner(removing, _advance_saga(draft, definition, at)) if isinstance(removing, Wait) else removing
 
 
 def _sooner(waiting: Wait, beside: Next) -> Next:
@@ -99,7 +99,7 @@ def _sooner(waiting: Wait, beside: Next) -> Next:
     return Wait(until_ms=earliest([waiting.until_ms, beside.until_ms])) if isinstance(beside, Wait) else beside
 
 
-def _course(draft: Draft, definition: SagaDefinition[Any], at: Horizon) -> Next:
+def _advance_saga(draft: UnitOfWork, definition: SagaDefinition[Any], at: DecisionContext) -> Next:
     root = draft.root
     if root.is_terminal:
         return watch(draft, at)
@@ -112,10 +112,10 @@ def _course(draft: Draft, definition: SagaDefinition[Any], at: Horizon) -> Next:
     following = _forward(draft, definition, at)
     if not isinstance(following, Wait) or (following.until_ms is not None and following.until_ms <= at.now_ms):
         return following
-    return _sooner(following, _once_open(draft, definition, watch_waiting(draft, at), at))
+    return _sooner(following, _unless_paused(draft, definition, watch_waiting(draft, at), at))
 
 
-def _forward(draft: Draft, definition: SagaDefinition[Any], at: Horizon) -> Next:
+def _forward(draft: UnitOfWork, definition: SagaDefinition[Any], at: DecisionContext) -> Next:
     due: list[int | None] = []
     for row in forward_rows(draft.saga):
         if answered_late(draft.saga, row):
@@ -146,7 +146,7 @@ def _requirements_met(saga: Saga, definition: SagaDefinition[Any], row: Command)
     return True
 
 
-def _forward_one(draft: Draft, definition: SagaDefinition[Any], row: Command, at: Horizon) -> Next:
+def _forward_one(draft: UnitOfWork, definition: SagaDefinition[Any], row: Command, at: DecisionContext) -> Next:
     """What this row needs now; Wait when it is not this row's turn or nothing can be done about it."""
     command_id = row.command_id
     overtaken = pass_over(draft, definition, row, at) if row.kind is Kind.GATE else None
@@ -197,7 +197,7 @@ def too_late(saga: Saga, definition: SagaDefinition[Any], row: Command, windows:
     return now_ms > windows.holding(row).later(starts, definition.max_lateness_s)
 
 
-def _quarantined(draft: Draft, row: Command, at: Horizon) -> Wait:
+def _quarantined(draft: UnitOfWork, row: Command, at: DecisionContext) -> Wait:
     """It ended its owners too often: a person looks, once nothing of it is in doubt."""
     command_id = row.command_id
     draft.move(command_id, Trigger.GIVEN_UP if not draft.saga.open_attempts(command_id) else Trigger.DOUBT_REMAINS)
@@ -209,7 +209,7 @@ def _quarantined(draft: Draft, row: Command, at: Horizon) -> Wait:
     return Wait(until_ms=at.now_ms)
 
 
-def _not_yet(draft: Draft, definition: SagaDefinition[Any], row: Command, at: Horizon) -> Wait | None:
+def _not_yet(draft: UnitOfWork, definition: SagaDefinition[Any], row: Command, at: DecisionContext) -> Wait | None:
     """Backoff, and a pause of its system. A yes is asked for before its time has come.
 
     What cannot be taken back waits until every question about the saga is answered; what got stuck waits for the answer
@@ -230,7 +230,7 @@ def _not_yet(draft: Draft, definition: SagaDefinition[Any], row: Command, at: Ho
     return None
 
 
-def _not_its_time(draft: Draft, definition: SagaDefinition[Any], row: Command, at: Horizon) -> Wait | None:
+def _not_its_time(draft: UnitOfWork, definition: SagaDefinition[Any], row: Command, at: DecisionContext) -> Wait | None:
     """A freeze window, and for the pivot, which has its yes by now, the schedule: never early, and not much too late
     without a person's word."""
     if row.effect_class not in HELD:
@@ -256,7 +256,7 @@ def _not_its_time(draft: Draft, definition: SagaDefinition[Any], row: Command, a
     return Wait(until_ms=None)
 
 
-def _frozen(draft: Draft, row: Command, closed: Closed) -> Wait:
+def _frozen(draft: UnitOfWork, row: Command, closed: Closed) -> Wait:
     """It waits for the end of a freeze window. Where that is configured otherwise, workers wake it (`Worker.thaw`)."""
     if row.next_check_at_ms != closed.until_ms:
         draft.unblock(Blocker.SCHEDULED)
@@ -271,7 +271,7 @@ def _needs_approval(saga: Saga) -> bool:
     return newest is None or newest.state is not ApprovalState.APPROVED
 
 
-def _approval_again(draft: Draft, row: Command, at: Horizon) -> Next:
+def _approval_again(draft: UnitOfWork, row: Command, at: DecisionContext) -> Next:
     """The guarded step lost its approval (drift, rebase): ask anew before it starts."""
     newest = draft.saga.approval_pending_or_given()
     if newest is None:
@@ -279,7 +279,7 @@ def _approval_again(draft: Draft, row: Command, at: Horizon) -> Next:
     return _await_approval(draft, row.command_id, at)
 
 
-def _active(draft: Draft, definition: SagaDefinition[Any], row: Command, at: Horizon) -> Next:
+def _active(draft: UnitOfWork, definition: SagaDefinition[Any], row: Command, at: DecisionContext) -> Next:
     """DISPATCHING or RUNNING under our lease."""
     part = definition.part(row.command_type)
     if isinstance(part, CheckGate):
@@ -293,7 +293,7 @@ def _active(draft: Draft, definition: SagaDefinition[Any], row: Command, at: Hor
     return VerifyReceipt(command_id=row.command_id)
 
 
-def _await_approval(draft: Draft, command_id: str, at: Horizon) -> Next:
+def _await_approval(draft: UnitOfWork, command_id: str, at: DecisionContext) -> Next:
     approval = draft.saga.approval_pending_or_given()
     assert approval is not None
     row = draft.row(command_id)
@@ -312,7 +312,7 @@ def _await_approval(draft: Draft, command_id: str, at: Horizon) -> Next:
     return Wait(until_ms=approval.expires_at_ms)
 
 
-def _complete(draft: Draft, at: Horizon) -> Next:
+def _complete(draft: UnitOfWork, at: DecisionContext) -> Next:
     root_id = draft.root.command_id
     gaps = [row.command_type for row in forward_rows(draft.saga) if given_up(row) and not is_overtaken(draft.root, row)]
     ending = "completed_with_gaps" if gaps else "completed"

@@ -11,12 +11,12 @@ from dataclasses import replace
 
 from execution.core.command import Attempt, Command, Saga
 from execution.core.duplicates import stands
-from execution.core.next_action import Horizon, Next, Wait, Watch, earliest, open_review
+from execution.core.next_action import DecisionContext, Next, Wait, Watch, earliest, open_review
 from execution.core.states import Blocker, Cause, EffectClass, ReviewKind, Settlement, State
-from execution.core.unit_of_work import Draft
+from execution.core.unit_of_work import UnitOfWork
 
 
-def watch(draft: Draft, at: Horizon) -> Next:
+def watch(draft: UnitOfWork, at: DecisionContext) -> Next:
     """After the end: locks are freed when every attempt is settled or quiescent and was counted once more.
 
     When nobody can know how long an attempt may still take effect, a person says when that is over.
@@ -45,14 +45,14 @@ def _stands_under_its_key(saga: Saga, row: Command) -> bool:
     return saga.root.state is State.SUCCESS and not beside and any(a.settlement is Settlement.LANDED for a in again)
 
 
-def settle_quiet(draft: Draft, command_id: str) -> None:
+def settle_quiet(draft: UnitOfWork, command_id: str) -> None:
     """Its open attempts leave the watch list."""
     for attempt in draft.saga.open_attempts(command_id):
         settlement = Settlement.LANDED if attempt.receipt else Settlement.QUIET
         draft.put_attempt(replace(attempt, settlement=settlement, settled_at_ms=draft.now_ms))
 
 
-def watch_waiting(draft: Draft, at: Horizon) -> Next:
+def watch_waiting(draft: UnitOfWork, at: DecisionContext) -> Next:
     """The same while the saga waits. Its attempts stay on the list: something may come later still."""
     return _counted_at(recounts(draft.saga, at.quiet_at_ms), at)
 
@@ -78,7 +78,7 @@ def recount_ms(doubts: tuple[Attempt, ...], counted_ms: int) -> int:
     return counted_ms + max(counted_ms - min(attempt.fenced_at_ms for attempt in doubts), 0)
 
 
-def _counted_at(times: Mapping[str, int | None], at: Horizon) -> Next:
+def _counted_at(times: Mapping[str, int | None], at: DecisionContext) -> Next:
     ready = tuple(command_id for command_id, time in times.items() if time is not None and time <= at.now_ms)
     return Watch(command_ids=ready) if ready else Wait(until_ms=earliest(list(times.values())))
 

@@ -13,10 +13,10 @@ from typing import Any, Final
 from execution.core.command import Command, Saga
 from execution.core.definition import ApprovalGate, SagaDefinition
 from execution.core.events import Fact
-from execution.core.next_action import UNSTARTED, WAITING, Horizon, Reconcile, Wait, close_reviews, forward_rows
+from execution.core.next_action import UNSTARTED, WAITING, DecisionContext, Reconcile, Wait, close_reviews, forward_rows
 from execution.core.states import IN_DOUBT, ApprovalState, Blocker, Cause, EffectClass, Kind, Phase, State
 from execution.core.transitions import Trigger
-from execution.core.unit_of_work import Draft
+from execution.core.unit_of_work import UnitOfWork
 
 OVERTAKEN: Final = "overtaken"
 """The reason under which the journal has it."""
@@ -39,14 +39,14 @@ def _pivot_in_question(saga: Saga) -> bool:
     return saga.root.phase is Phase.POST_PIVOT and any(row.state in IN_DOUBT | WAITING for row in pivots)
 
 
-def tell_nobody(draft: Draft) -> None:
+def tell_nobody(draft: UnitOfWork) -> None:
     """The messages that a yes was still wanted for, after the pivot, are given up."""
     for row in forward_rows(draft.saga):
         if row.effect_class is EffectClass.IRREVERSIBLE and row.state in UNSTARTED:
             draft.move(row.command_id, Trigger.GIVEN_UP, {"reason": "nobody_is_told"})
 
 
-def pass_over(draft: Draft, definition: SagaDefinition[Any], gate: Command, at: Horizon) -> Wait | None:
+def pass_over(draft: UnitOfWork, definition: SagaDefinition[Any], gate: Command, at: DecisionContext) -> Wait | None:
     """Give up an unfinished gate that the pivot has overtaken; None when it is still to be passed. While nobody knows
     whether the pivot has happened, there is nothing to judge."""
     if not pivot_done(draft.saga):
@@ -61,7 +61,7 @@ def pass_over(draft: Draft, definition: SagaDefinition[Any], gate: Command, at: 
     return Wait(until_ms=at.now_ms)
 
 
-def _give_up(draft: Draft, command_id: str) -> None:
+def _give_up(draft: UnitOfWork, command_id: str) -> None:
     for approval in draft.saga.approvals:
         if approval.command_id == command_id and approval.state is ApprovalState.PENDING:
             void = replace(approval, state=ApprovalState.VOID, decided_at_ms=draft.now_ms, reason=OVERTAKEN)
@@ -73,7 +73,7 @@ def _give_up(draft: Draft, command_id: str) -> None:
     close_reviews(draft, command_id, OVERTAKEN)
 
 
-def pivot_first(draft: Draft, doubt: Reconcile, at: Horizon) -> Reconcile:
+def pivot_first(draft: UnitOfWork, doubt: Reconcile, at: DecisionContext) -> Reconcile:
     """Before a doubt about something that the journal knows no attempt of, the pivot is looked at, once: what is public
     tells whose it is, and would else be called somebody else's."""
     forgotten = all(attempt.cause is Cause.RECOVERY for attempt in draft.saga.attempts_of(doubt.command_id))

@@ -95,7 +95,7 @@ class Unit:
     fence: Fence | None = None
 
 
-class Draft:
+class UnitOfWork:
     """Collects the changes of one commit. Reading through it (`saga`, `row`) shows what was already changed.
 
     `opening`: none of the saga's rows is stored yet; the unit inserts them all.
@@ -302,3 +302,7 @@ class _Beside(Generic[T]):
         known = set(map(self._id, self._before))
         new = tuple([row for id_, row in self._put.items() if id_ not in known])
         return new, tuple([row for id_, row in self._put.items() if id_ in known])
+
+
+# Former names, kept for compatibility.
+Draft = UnitOfWork

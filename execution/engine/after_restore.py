@@ -11,10 +11,10 @@ from functools import partial
 from typing import Final
 
 from execution.core.command import Attempt, Saga
-from execution.core.next_action import turn_down
+from execution.core.next_action import reject_ruling
 from execution.core.states import TERMINAL, Cause, EffectClass, Kind, Phase, State
 from execution.core.transitions import TRANSITIONS, Trigger
-from execution.core.unit_of_work import Draft
+from execution.core.unit_of_work import UnitOfWork
 from execution.policy.restrictions import stop_everything
 from execution.ports import Clock, Ids
 from execution.store import registry
@@ -59,7 +59,7 @@ def _page(after: registry.Cursor | None, conn: Connection) -> tuple[tuple[str, .
 async def _doubt(store: Store, clock: Clock, ids: Ids, incarnation: str, root_id: str) -> None:
     for _ in range(TRIES):
         saga = await store.hot(lambda conn: registry.load_saga(conn, root_id))
-        draft = Draft(saga, actor="recovery", now_ms=clock.now_ms())
+        draft = UnitOfWork(saga, actor="recovery", now_ms=clock.now_ms())
         doubt_saga(draft, saga, ids, incarnation)
         try:
             await store.commit(draft.unit())
@@ -69,12 +69,12 @@ async def _doubt(store: Store, clock: Clock, ids: Ids, incarnation: str, root_id
     raise Stale(root_id)
 
 
-def doubt_saga(draft: Draft, saga: Saga, ids: Ids, incarnation: str) -> None:
+def doubt_saga(draft: UnitOfWork, saga: Saga, ids: Ids, incarnation: str) -> None:
     """Every unfinished effect step of that saga becomes OUTCOME_UNKNOWN; leases of the old history end. An answer that
     nobody has carried out, as far as this journal knows, may have been: whoever gave it is asked again."""
     for review in saga.reviews:
         if review.verdict is not None and review.closed_at_ms is None:
-            turn_down(draft, review, RESTORED, before=draft.row(review.command_id).state)
+            reject_ruling(draft, review, RESTORED, before=draft.row(review.command_id).state)
     for row in saga.members:
         if row.kind is Kind.GATE or row.state in TERMINAL or row.state is State.NEEDS_REVIEW:
             continue

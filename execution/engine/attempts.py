@@ -34,11 +34,11 @@ from execution.core.quiescence import SEND_BUDGET_S, terms_of, terms_text
 from execution.core.request import Prepared, asks_to_write, tells_writing
 from execution.core.states import Blocker, Cause, EffectClass, Phase, Repeat, Settlement
 from execution.core.transitions import Trigger
-from execution.core.unit_of_work import Authorization, Draft
-from execution.engine.conflict_diff import carrying, three_ways
+from execution.core.unit_of_work import Authorization, UnitOfWork
+from execution.engine.conflict_diff import conflict_facts, with_facts
 from execution.engine.gates import check_not_taken_back, fence_refused
-from execution.engine.late_results import file_evidence, known_now
-from execution.engine.leased_saga import Drive, Env, LeaseLost
+from execution.engine.late_results import current_attempt, record_late_result
+from execution.engine.leased_saga import LeasedSaga, LeaseLost, WorkerContext
 from execution.engine.reauthorization import authorized
 from execution.engine.rulings import check_removal
 from execution.policy.approvers import check_approval
@@ -50,16 +50,16 @@ from execution.store.incarnation import mark
 _LOG: Final = logging.getLogger("remit.attempting")
 
 
-class TurningBack(Exception):
+class SagaAborted(Exception):
     """The saga was told to end before this fence: nothing of it is sent any more."""
 
 
-class Answered(Exception):
+class LateResultArrived(Exception):
     """A late answer said before this fence what came of an earlier attempt: the request is to be chosen anew."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
-class Look:
+class Lookup:
     """The look before acting: journaled in whatever commit follows from it."""
 
     body: dict[str, Any]
@@ -67,27 +67,27 @@ class Look:
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
-class Stamp:
+class Timestamp:
     """A moment, by both clocks; permission to send uses the larger elapsed time."""
 
     wall_ms: int
     boot_s: float
 
     @staticmethod
-    def of(clock: Clock) -> Stamp:
+    def of(clock: Clock) -> Timestamp:
         """Now."""
-        return Stamp(wall_ms=clock.now_ms(), boot_s=clock.boot_s())
+        return Timestamp(wall_ms=clock.now_ms(), boot_s=clock.boot_s())
 
     def elapsed_s(self, clock: Clock) -> float:
         """Seconds since, the larger of both."""
         return max((clock.now_ms() - self.wall_ms) / 1000.0, clock.boot_s() - self.boot_s)
 
 
-class Lateness:
+class SendBudget:
     """Whether bytes left after the budget that the request declares: the sender looks at its clocks every time, and
     before each further request of a write that takes several."""
 
-    def __init__(self, clock: Clock, stamp: Stamp, budget_s: float) -> None:
+    def __init__(self, clock: Clock, stamp: Timestamp, budget_s: float) -> None:
         self._clock = clock
         self._stamp = stamp
         self._budget_s = budget_s
@@ -104,35 +104,35 @@ class Lateness:
         return self._stamp.elapsed_s(self._clock) <= self._budget_s
 
 
-async def execute(drive: Drive, command_id: str) -> Next:
+async def execute(drive: LeasedSaga, command_id: str) -> Next:
     """DISPATCHING: make the effect, or find out why not."""
     if _to_send(drive, command_id) is None:
-        return await _decided(drive, command_id, _doubt_again("receipt_on_record"), None)
+        return await _record_decision(drive, command_id, _reconcile_again("receipt_on_record"), None)
     async with drive.turn(command_id, urgent=False):
-        return await _make(drive, command_id)
+        return await _prepare_and_send(drive, command_id)
 
 
-async def _make(drive: Drive, command_id: str) -> Next:
+async def _prepare_and_send(drive: LeasedSaga, command_id: str) -> Next:
     action = drive.action(command_id)
     for _ in range(drive.env.settings.refences_max):
         mends, forward = _has_landed(drive.saga, command_id), _to_send(drive, command_id)
         if forward is None:
-            return await _decided(drive, command_id, _doubt_again("receipt_on_record"), None)
-        prepared = await drive.keeping(drive.env.performer.prepare(forward, drive.context(command_id)))
+            return await _record_decision(drive, command_id, _reconcile_again("receipt_on_record"), None)
+        prepared = await drive.with_heartbeat(drive.env.performer.prepare(forward, drive.context(command_id)))
         if isinstance(prepared, Refused):
             if prepared.retry_after_s is not None:
                 drive.learn(command_id, prepared)
-            return await _not_sent(drive, command_id, prepared, None)
+            return await _record_unsent(drive, command_id, prepared, None)
         try:
             following = await _attempt(drive, command_id, action, prepared, mends=mends)
         finally:
             await drive.env.performer.close(prepared)
         if following is not None:
             return following
-    return await _not_sent(drive, command_id, Unsent(code="send_budget"), None)
+    return await _record_unsent(drive, command_id, Unsent(code="send_budget"), None)
 
 
-def _to_send(drive: Drive, command_id: str) -> Forward[Ports] | None:
+def _to_send(drive: LeasedSaga, command_id: str) -> Forward[Ports] | None:
     """Once a receipt is in evidence nothing but what mends; None where nothing does."""
     action = drive.action(command_id)
     return action.mend if _has_landed(drive.saga, command_id) else action.forward
@@ -143,23 +143,23 @@ def _has_landed(saga: Saga, command_id: str) -> bool:
 
 
 async def _attempt(
-    drive: Drive, command_id: str, action: Action[Ports], prepared: Prepared, *, mends: bool
+    drive: LeasedSaga, command_id: str, action: Action[Ports], prepared: Prepared, *, mends: bool
 ) -> Next | None:
     """One look, connect, fence and send; None when all of it must be done again: time was missed on the way, a late
     answer came in, or an operator's word was found that the fence needs. mends: a receipt was in evidence."""
     env = drive.env
     looked_s, look = env.clock.awake_s(), None
     if action.looks_first or drive.saga.open_attempts(command_id):
-        decision, look = await _first_look(drive, command_id, action)
+        decision, look = await _lookup_before_send(drive, command_id, action)
         if not decision.proceed:
-            return await _decided(drive, command_id, decision, look)
-    refusal = await drive.keeping(env.performer.connect(prepared, action.deadline_s))
+            return await _record_decision(drive, command_id, decision, look)
+    refusal = await drive.with_heartbeat(env.performer.connect(prepared, action.deadline_s))
     if refusal is not None:
         drive.learn(command_id, refusal)
-        return await _not_sent(drive, command_id, refusal, look)
+        return await _record_unsent(drive, command_id, refusal, look)
     if look is not None and env.clock.awake_s() - looked_s > env.settings.absent_fresh_s:
         return None
-    stamp = Stamp.of(env.clock)
+    stamp = Timestamp.of(env.clock)
     attempt = _new_attempt(drive, command_id, action, prepared)
     try:
         await _fence(drive, attempt, look, mends=mends)
@@ -170,34 +170,34 @@ async def _attempt(
             return await fence_refused(drive, command_id, refused)
         drive.authorized[command_id] = word
         return None
-    except TurningBack:
+    except SagaAborted:
         return await drive.commit(lambda draft: None)
-    except Answered:
+    except LateResultArrived:
         return None
-    if not await _on_record(env, action) or stamp.elapsed_s(env.clock) > SEND_BUDGET_S:
+    if not await _mark_restore_point(env, action) or stamp.elapsed_s(env.clock) > SEND_BUDGET_S:
         await _budget_missed(drive, attempt)
         return None
-    lateness = Lateness(env.clock, stamp, prepared.bounds.budget_s)
+    lateness = SendBudget(env.clock, stamp, prepared.bounds.budget_s)
     if tells_writing(prepared):
         prepared.written = lateness.note
     if asks_to_write(prepared):
         prepared.may_write = lateness.in_time
-    answer = await drive.keeping(env.performer.send(prepared, action.deadline_s))
+    answer = await drive.with_heartbeat(env.performer.send(prepared, action.deadline_s))
     drive.learn(command_id, answer)
-    return await _answered(drive, attempt, answer, lateness.late_s)
+    return await _record_response(drive, attempt, answer, lateness.late_s)
 
 
-async def _fence(drive: Drive, attempt: Attempt, look: Look | None, *, mends: bool) -> None:
+async def _fence(drive: LeasedSaga, attempt: Attempt, look: Lookup | None, *, mends: bool) -> None:
     """The fence. Nothing is sent when it is not known to be on disk, and the journal says so where it is."""
     await check_not_taken_back(drive, attempt.command_id)
     try:
-        await drive.commit(lambda draft: _draw_up(drive, draft, attempt, look, mends=mends), fold=False)
+        await drive.commit(lambda draft: _write_ahead(drive, draft, attempt, look, mends=mends), fold=False)
     except UnknownCommit:
-        await file_evidence(drive.env, attempt, Unsent(code="fence_unknown"), None)
+        await record_late_result(drive.env, attempt, Unsent(code="fence_unknown"), None)
         raise
 
 
-async def _on_record(env: Env, action: Action[Ports]) -> bool:
+async def _mark_restore_point(env: WorkerContext, action: Action[Ports]) -> bool:
     """Whether a journal that is put back to before this fence would be noticed, where looking would not show it."""
     if action.observe is not None or action.repeat is Repeat.NATURAL:
         return True
@@ -208,26 +208,28 @@ async def _on_record(env: Env, action: Action[Ports]) -> bool:
     return True
 
 
-async def _first_look(drive: Drive, command_id: str, action: Action[Ports]) -> tuple[Decision, Look | None]:
+async def _lookup_before_send(
+    drive: LeasedSaga, command_id: str, action: Action[Ports]
+) -> tuple[Decision, Lookup | None]:
     asked = drive.env.clock.now_ms()
     quiet = drive.env.doubts.remaining_s(drive.saga.open_attempts(command_id))
     fresh = drive.env.doubts.fresh_in_s(drive.saga, drive.saga.member(command_id).target_system)
     sighting = await drive.observe(command_id)
     if sighting is None:
-        return _doubt_again("cannot_be_asked"), None
+        return _reconcile_again("cannot_be_asked"), None
     body = sighting_body(sighting, source=action.system, asked_at_ms=asked, purpose="before_sending")
     known = drive.standing(drive.saga, command_id)
     at = replace(known, attempts=known.attempts + 1, quiet_in_s=quiet, fresh_in_s=fresh)
-    return decide.after_first_look(at, sighting, drive.jitter()), Look(body=body, sighting=sighting)
+    return decide.after_pre_send_lookup(at, sighting, drive.jitter()), Lookup(body=body, sighting=sighting)
 
 
-def _doubt_again(code: str) -> Decision:
+def _reconcile_again(code: str) -> Decision:
     return Decision(
         moves=(Trigger.NOT_APPLIED, Trigger.DOUBT_REMAINS), failure=FailureClass.UNKNOWN, code=code, retry_in_s=0.0
     )
 
 
-def _new_attempt(drive: Drive, command_id: str, action: Action[Ports], prepared: Prepared) -> Attempt:
+def _new_attempt(drive: LeasedSaga, command_id: str, action: Action[Ports], prepared: Prepared) -> Attempt:
     row = drive.saga.member(command_id)
     earlier = drive.saga.attempts_of(command_id)
     bounds = prepared.bounds
@@ -257,14 +259,14 @@ def _cause(earlier: tuple[Attempt, ...], action: Action[Ports]) -> Cause:
     return Cause.OPERATOR if any(attempt.code in (RULED_ABSENT, REBASED) for attempt in earlier) else Cause.RETRY
 
 
-def _draw_up(drive: Drive, draft: Draft, attempt: Attempt, look: Look | None, *, mends: bool) -> None:
+def _write_ahead(drive: LeasedSaga, draft: UnitOfWork, attempt: Attempt, look: Lookup | None, *, mends: bool) -> None:
     command_id = attempt.command_id
     if _has_landed(draft.saga, command_id) != mends:
-        raise Answered(command_id)
-    _journal_look(draft, command_id, look)
+        raise LateResultArrived(command_id)
+    _journal_lookup(draft, command_id, look)
     row = draft.row(command_id)
     if draft.root.ending is not None and draft.root.phase is Phase.PRE_PIVOT and row.compensates is None:
-        raise TurningBack(command_id)
+        raise SagaAborted(command_id)
     waited = has_waited(draft.saga, row, drive.windows)
     spacing_s = drive.env.settings.spacing_s.get(row.site, 0.0) if waited else 0.0
     policy_hash = drive.env.catalog.policy_hash(draft.root)
@@ -296,7 +298,7 @@ def _draw_up(drive: Drive, draft: Draft, attempt: Attempt, look: Look | None, *,
         draft.phase(Phase.POST_PIVOT)
 
 
-def _check_time(drive: Drive, draft: Draft, attempt: Attempt, word: Authorization | None) -> None:
+def _check_time(drive: LeasedSaga, draft: UnitOfWork, attempt: Attempt, word: Authorization | None) -> None:
     """A freeze window that has begun since the step was, and a schedule that is long over by now; what completes an
     object that landed goes on."""
     row = draft.row(attempt.command_id)
@@ -307,11 +309,11 @@ def _check_time(drive: Drive, draft: Draft, attempt: Attempt, word: Authorizatio
         raise FenceRefused(Refusal.FREEZE_WINDOW)
 
 
-async def _budget_missed(drive: Drive, attempt: Attempt) -> None:
+async def _budget_missed(drive: LeasedSaga, attempt: Attempt) -> None:
     """Provably nothing was written and nothing will be: the attempt is settled and does not count."""
     command_id = attempt.command_id
 
-    def change(draft: Draft) -> None:
+    def change(draft: UnitOfWork) -> None:
         settle_answer(draft, attempt, Unsent(code="send_budget"))
         moves = (Trigger.NOT_APPLIED, Trigger.DUE, Trigger.CLAIMED)
         apply(draft, command_id, Decision(moves=moves, code="send_budget"), drive.horizon(draft.saga))
@@ -320,50 +322,50 @@ async def _budget_missed(drive: Drive, attempt: Attempt) -> None:
     try:
         await drive.commit(change, fold=False)
     except (LeaseLost, StoreError):
-        await file_evidence(drive.env, attempt, Unsent(code="send_budget"), None)
+        await record_late_result(drive.env, attempt, Unsent(code="send_budget"), None)
         raise
 
 
-async def _answered(drive: Drive, attempt: Attempt, answer: Answer, late_s: float | None) -> Next:
+async def _record_response(drive: LeasedSaga, attempt: Attempt, answer: Answer, late_s: float | None) -> Next:
     command_id = attempt.command_id
     if isinstance(answer, Lost):
         named = {"root_id": attempt.root_id, "command_id": command_id, "attempt_id": attempt.attempt_id}
         _LOG.warning("answer_lost", extra={"code": answer.code, **named})
-    texts = await three_ways(drive, command_id, answer)
+    texts = await conflict_facts(drive, command_id, answer)
 
-    def change(draft: Draft) -> None:
-        settle_answer(draft, known_now(draft, attempt, late_s), answer)
+    def change(draft: UnitOfWork) -> None:
+        settle_answer(draft, current_attempt(draft, attempt, late_s), answer)
         at = drive.standing(draft.saga, command_id, but=attempt.attempt_id)
-        decision = carrying(decide.after_answer(at, answer, drive.jitter()), texts)
+        decision = with_facts(decide.after_response(at, answer, drive.jitter()), texts)
         apply(draft, command_id, decision, drive.horizon(draft.saga))
 
     try:
         return await drive.commit(change)
     except (LeaseLost, StoreError):
-        await file_evidence(drive.env, attempt, answer, late_s)
+        await record_late_result(drive.env, attempt, answer, late_s)
         raise
 
 
-async def _not_sent(drive: Drive, command_id: str, answer: Unsent | Refused, look: Look | None) -> Next:
+async def _record_unsent(drive: LeasedSaga, command_id: str, answer: Unsent | Refused, look: Lookup | None) -> Next:
     """No attempt was committed: counted as a try, journaled, retried or given up."""
-    texts = await three_ways(drive, command_id, answer)
+    texts = await conflict_facts(drive, command_id, answer)
 
-    def change(draft: Draft) -> None:
-        _journal_look(draft, command_id, look)
+    def change(draft: UnitOfWork) -> None:
+        _journal_lookup(draft, command_id, look)
         draft.set(command_id, attempt_count=draft.row(command_id).attempt_count + 1)
         draft.note(command_id, Fact.ATTEMPT_UNSENT, {"code": answer.code})
         at = drive.standing(draft.saga, command_id)
-        decision = carrying(decide.before_fence(at, answer, drive.jitter()), texts)
+        decision = with_facts(decide.before_fence(at, answer, drive.jitter()), texts)
         apply(draft, command_id, decision, drive.horizon(draft.saga))
 
     return await drive.commit(change)
 
 
-async def _decided(drive: Drive, command_id: str, decision: Decision, look: Look | None) -> Next:
-    decision = carrying(decision, await three_ways(drive, command_id, look.sighting if look else None))
+async def _record_decision(drive: LeasedSaga, command_id: str, decision: Decision, look: Lookup | None) -> Next:
+    decision = with_facts(decision, await conflict_facts(drive, command_id, look.sighting if look else None))
 
-    def change(draft: Draft) -> None:
-        _journal_look(draft, command_id, look)
+    def change(draft: UnitOfWork) -> None:
+        _journal_lookup(draft, command_id, look)
         landed = _has_landed(draft.saga, command_id)
         if Trigger.NOT_APPLIED in decision.moves and (landed or Trigger.DOUBT_REMAINS not in decision.moves):
             draft.set(command_id, attempt_count=draft.row(command_id).attempt_count + 1)
@@ -374,6 +376,14 @@ async def _decided(drive: Drive, command_id: str, decision: Decision, look: Look
     return await drive.commit(change)
 
 
-def _journal_look(draft: Draft, command_id: str, look: Look | None) -> None:
+def _journal_lookup(draft: UnitOfWork, command_id: str, look: Lookup | None) -> None:
     if look is not None:
         draft.note(command_id, Fact.OBSERVED, look.body)
+
+
+# Former names, kept for compatibility.
+Look = Lookup
+TurningBack = SagaAborted
+Answered = LateResultArrived
+Lateness = SendBudget
+Stamp = Timestamp

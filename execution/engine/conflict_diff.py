@@ -15,7 +15,7 @@ from execution.admission.new_saga import ARTIFACT
 from execution.core.decide import Decision
 from execution.core.definition import Compare, ThreeWay
 from execution.core.outcomes import Answer, CannotTell, Foreign, Present, Refused, Sighting
-from execution.engine.leased_saga import Drive
+from execution.engine.leased_saga import LeasedSaga
 from execution.ports import Ports
 from execution.store import artifacts
 from execution.store.connection import Connection
@@ -27,7 +27,7 @@ FIELDS_MAX: Final = 12
 _CHANGED: Final = frozenset({"changed", "draft_changed"})
 
 
-async def three_ways(drive: Drive, command_id: str, seen: Sighting | Answer | None) -> Mapping[str, Any]:
+async def conflict_facts(drive: LeasedSaga, command_id: str, seen: Sighting | Answer | None) -> Mapping[str, Any]:
     """What a review about this step should carry when that was seen; nothing where there is nothing to compare."""
     if not _is_comparable(seen):
         return {}
@@ -35,7 +35,7 @@ async def three_ways(drive: Drive, command_id: str, seen: Sighting | Answer | No
     return {} if compare is None else await compared(drive, command_id, compare)
 
 
-def carrying(decision: Decision, facts: Mapping[str, Any]) -> Decision:
+def with_facts(decision: Decision, facts: Mapping[str, Any]) -> Decision:
     """The decision with those facts for whoever is asked."""
     return replace(decision, facts=facts) if facts else decision
 
@@ -50,10 +50,10 @@ def _is_comparable(seen: Sighting | Answer | None) -> bool:
             return False
 
 
-async def compared(drive: Drive, command_id: str, compare: Compare[Ports]) -> Mapping[str, Any]:
+async def compared(drive: LeasedSaga, command_id: str, compare: Compare[Ports]) -> Mapping[str, Any]:
     """The fields in which the three are not all one, each text by its reference. Whatever prevents it only leaves them
     out: no answer of a system waits for it."""
-    found = await drive.keeping(drive.env.performer.compare(compare, drive.context(command_id)))
+    found = await drive.with_heartbeat(drive.env.performer.compare(compare, drive.context(command_id)))
     if isinstance(found, CannotTell):
         return {"three_way": [], "not_compared": found.code}
     fields = [name for name in found.live if len({side.get(name) for side in _sides(found)}) > 1][:FIELDS_MAX]
@@ -83,3 +83,8 @@ def _keep(conn: Connection, found: ThreeWay, fields: list[str], now_ms: int) -> 
         {"field": name, **{side: ref(texts.get(name)) for side, texts in zip(names, _sides(found), strict=True)}}
         for name in fields
     ]
+
+
+# Former names, kept for compatibility.
+three_ways = conflict_facts
+carrying = with_facts

@@ -19,9 +19,9 @@ from execution.core.next_action import Next, open_review
 from execution.core.outcomes import CannotTell, FailureClass, Receipt, Refused
 from execution.core.states import ApprovalState, Blocker, Phase, ReviewKind, State
 from execution.core.transitions import Trigger
-from execution.core.unit_of_work import Draft
+from execution.core.unit_of_work import UnitOfWork
 from execution.engine.conflict_diff import compared
-from execution.engine.leased_saga import Drive
+from execution.engine.leased_saga import LeasedSaga
 from execution.policy.approvers import invalid, needed, taken_back
 from execution.store.errors import FenceRefused, Refusal
 
@@ -30,22 +30,22 @@ FINDINGS_MAX: Final = 50
 """A gate reports at most this many findings to a person."""
 
 
-async def check_gate(drive: Drive, command_id: str) -> Next:
+async def check_gate(drive: LeasedSaga, command_id: str) -> Next:
     """Evaluate a check gate: pass, ask a person, or try again when the facts could not be read."""
     async with drive.turn(command_id, urgent=False):
         return await _checked(drive, command_id)
 
 
-async def _checked(drive: Drive, command_id: str) -> Next:
+async def _checked(drive: LeasedSaga, command_id: str) -> Next:
     row = drive.saga.member(command_id)
     gate = drive.definition.part(row.command_type)
     assert isinstance(gate, CheckGate)
-    found = await drive.keeping(drive.env.performer.check(gate, drive.context(command_id)))
+    found = await drive.with_heartbeat(drive.env.performer.check(gate, drive.context(command_id)))
     texts: Mapping[str, Any] = {}
     if gate.compare is not None and isinstance(found, tuple) and any(f.code in gate.compares for f in found):
         texts = await compared(drive, command_id, gate.compare)
 
-    def change(draft: Draft) -> None:
+    def change(draft: UnitOfWork) -> None:
         if isinstance(found, CannotTell):
             _gate_unread(drive, draft, command_id, gate, found)
         elif isinstance(found, Receipt):
@@ -63,14 +63,14 @@ async def _checked(drive: Drive, command_id: str) -> Next:
     return await drive.commit(change)
 
 
-def _note_findings(draft: Draft, command_id: str, found: tuple[Finding, ...]) -> list[dict[str, str]]:
+def _note_findings(draft: UnitOfWork, command_id: str, found: tuple[Finding, ...]) -> list[dict[str, str]]:
     listed = [{"code": f.code, "where": f.where, "detail": f.detail} for f in found[:FINDINGS_MAX]]
     draft.note(command_id, Fact.FINDINGS, {"findings": listed})
     return listed
 
 
 def _gate_findings(
-    drive: Drive, draft: Draft, command_id: str, found: tuple[Finding, ...], texts: Mapping[str, Any]
+    drive: LeasedSaga, draft: UnitOfWork, command_id: str, found: tuple[Finding, ...], texts: Mapping[str, Any]
 ) -> None:
     listed = _note_findings(draft, command_id, found)
     draft.move(command_id, Trigger.REFUSED, {"code": "findings"})
@@ -80,7 +80,9 @@ def _gate_findings(
     open_review(draft, command_id, ReviewKind.VALIDATION_FINDINGS, facts, drive.horizon(draft.saga))
 
 
-def _gate_unread(drive: Drive, draft: Draft, command_id: str, gate: CheckGate[Any], found: CannotTell) -> None:
+def _gate_unread(
+    drive: LeasedSaga, draft: UnitOfWork, command_id: str, gate: CheckGate[Any], found: CannotTell
+) -> None:
     """A gate sends nothing, so a failed read is only a reason to read again, then to ask."""
     row = draft.row(command_id)
     made = row.attempt_count + 1
@@ -98,27 +100,29 @@ def _gate_unread(drive: Drive, draft: Draft, command_id: str, gate: CheckGate[An
     open_review(draft, command_id, ReviewKind.VALIDATION_FINDINGS, facts, drive.horizon(draft.saga))
 
 
-async def ask_approval(drive: Drive, command_id: str) -> Next:
+async def ask_approval(drive: LeasedSaga, command_id: str) -> Next:
     """Ask a person for a yes to the exact request of the guarded step, its target and what is stored now."""
     async with drive.turn(command_id, urgent=False):
         return await _asked(drive, command_id)
 
 
-async def _asked(drive: Drive, command_id: str) -> Next:
+async def _asked(drive: LeasedSaga, command_id: str) -> Next:
     gate = gate_of(drive.definition, drive.saga.member(command_id).command_type)
     guarded = None if gate is None else drive.saga.named(gate.guards)
     assert gate is not None and guarded is not None
     context = drive.context(guarded.command_id)
-    prepared = await drive.keeping(drive.env.performer.prepare(drive.action(guarded.command_id).forward, context))
+    prepared = await drive.with_heartbeat(
+        drive.env.performer.prepare(drive.action(guarded.command_id).forward, context)
+    )
     if isinstance(prepared, Refused):
         return await _cannot_ask(drive, command_id, CannotTell(code=prepared.code))
     digest = prepared.request_digest
     await drive.env.performer.close(prepared)
-    subject = await drive.keeping(drive.env.performer.subject(gate, context))
+    subject = await drive.with_heartbeat(drive.env.performer.subject(gate, context))
     if isinstance(subject, CannotTell):
         return await _cannot_ask(drive, command_id, subject)
 
-    def change(draft: Draft) -> None:
+    def change(draft: UnitOfWork) -> None:
         text = canonical(
             {
                 **subject,
@@ -149,7 +153,7 @@ async def _asked(drive: Drive, command_id: str) -> Next:
     return await drive.commit(change)
 
 
-def _expires(drive: Drive, draft: Draft) -> int:
+def _expires(drive: LeasedSaga, draft: UnitOfWork) -> int:
     """A yes to what is scheduled lasts until that may no longer be done. Freeze windows shorten no yes."""
     definition, root = drive.definition, draft.root
     windows = drive.env.settings.windows.before_pivot(definition, root.site)
@@ -159,10 +163,10 @@ def _expires(drive: Drive, draft: Draft) -> int:
     return max(answered_by, windows.later(root.not_before_ms, definition.max_lateness_s) + 1)
 
 
-async def _cannot_ask(drive: Drive, command_id: str, why: CannotTell) -> Next:
+async def _cannot_ask(drive: LeasedSaga, command_id: str, why: CannotTell) -> Next:
     """What a person would be shown cannot be read now: later, and after many tries a person."""
 
-    def change(draft: Draft) -> None:
+    def change(draft: UnitOfWork) -> None:
         row = draft.row(command_id)
         made = row.attempt_count + 1
         due = draft.now_ms + int(drive.env.settings.looks.delay_s(made, drive.jitter(), why.retry_after_s) * 1000) + 1
@@ -176,7 +180,7 @@ async def _cannot_ask(drive: Drive, command_id: str, why: CannotTell) -> Next:
     return await drive.commit(change)
 
 
-async def check_not_taken_back(drive: Drive, command_id: str) -> None:
+async def check_not_taken_back(drive: LeasedSaga, command_id: str) -> None:
     """Raises FenceRefused when the row of a yes that would let this step through says more than the journal does."""
     row = drive.saga.member(command_id)
     yes = next((each for each in reversed(drive.saga.approvals) if each.state is ApprovalState.APPROVED), None)
@@ -188,10 +192,10 @@ async def check_not_taken_back(drive: Drive, command_id: str) -> None:
         raise FenceRefused(Refusal.APPROVAL_INVALID, ("taken_back",))
 
 
-async def fence_refused(drive: Drive, command_id: str, refused: FenceRefused) -> Next:
+async def fence_refused(drive: LeasedSaga, command_id: str, refused: FenceRefused) -> Next:
     """Nothing was written and nothing was sent. What follows depends on why, and on which side of the pivot we are."""
 
-    def change(draft: Draft) -> None:
+    def change(draft: UnitOfWork) -> None:
         body = {"reason": refused.reason, "scopes": list(refused.scopes)}
         match refused.reason:
             case Refusal.APPROVAL_MISSING | Refusal.APPROVAL_INVALID | Refusal.APPROVAL_DIFFERS if _has_landed(
@@ -217,18 +221,18 @@ async def fence_refused(drive: Drive, command_id: str, refused: FenceRefused) ->
     return await drive.commit(change)
 
 
-def _has_landed(draft: Draft, command_id: str) -> bool:
+def _has_landed(draft: UnitOfWork, command_id: str) -> bool:
     return landed_receipt(draft.saga, draft.row(command_id)) is not None
 
 
-def _left_as_it_is(drive: Drive, draft: Draft, command_id: str, body: dict[str, Any]) -> None:
+def _left_as_it_is(drive: LeasedSaga, draft: UnitOfWork, command_id: str, body: dict[str, Any]) -> None:
     """What would mend it is not what was approved: its tries are used up, and the look that follows reports it."""
     draft.move(command_id, Trigger.FENCE_REFUSED, body)
     tries = drive.action(command_id).retry.attempts_max
     draft.move(command_id, Trigger.DOUBT_REMAINS, next_check_at_ms=draft.now_ms, attempt_count=tries)
 
 
-def _held(drive: Drive, draft: Draft, command_id: str, blocker: Blocker, body: dict[str, Any]) -> None:
+def _held(drive: LeasedSaga, draft: UnitOfWork, command_id: str, blocker: Blocker, body: dict[str, Any]) -> None:
     """The first look at whether it still is comes soon: nobody wakes a saga that another step of it keeps busy."""
     draft.move(command_id, Trigger.FENCE_REFUSED, body)
     draft.block(blocker, body)
@@ -236,14 +240,14 @@ def _held(drive: Drive, draft: Draft, command_id: str, blocker: Blocker, body: d
     draft.set(command_id, next_retry_at_ms=due, claim_count=draft.row(command_id).claim_count - 1)
 
 
-def _not_its_turn(draft: Draft, command_id: str, until_ms: int | None, body: dict[str, Any]) -> None:
+def _not_its_turn(draft: UnitOfWork, command_id: str, until_ms: int | None, body: dict[str, Any]) -> None:
     """Another scheduled publication of the site had the turn."""
     draft.move(command_id, Trigger.FENCE_REFUSED, body)
     draft.block(Blocker.SCHEDULED, {"until_ms": until_ms})
     draft.set(command_id, next_retry_at_ms=until_ms, claim_count=draft.row(command_id).claim_count - 1)
 
 
-def _out_of_scope(drive: Drive, draft: Draft, command_id: str, body: dict[str, Any]) -> None:
+def _out_of_scope(drive: LeasedSaga, draft: UnitOfWork, command_id: str, body: dict[str, Any]) -> None:
     """No later time makes it right: what it would touch is not what it was allowed for."""
     draft.note(command_id, Fact.ATTEMPT_UNSENT, {"code": "out_of_scope", **body})
     refused = Refused(failure=FailureClass.BUSINESS, code="out_of_scope")
@@ -251,7 +255,7 @@ def _out_of_scope(drive: Drive, draft: Draft, command_id: str, body: dict[str, A
     apply(draft, command_id, decision, drive.horizon(draft.saga))
 
 
-def _revoked(drive: Drive, draft: Draft, command_id: str, body: dict[str, Any]) -> None:
+def _revoked(drive: LeasedSaga, draft: UnitOfWork, command_id: str, body: dict[str, Any]) -> None:
     """Before the pivot the saga stops and unwinds; after it nothing is undone blindly and a person is asked."""
     draft.move(command_id, Trigger.FENCE_REFUSED, body)
     if draft.root.phase is Phase.PRE_PIVOT:
@@ -266,7 +270,7 @@ def _revoked(drive: Drive, draft: Draft, command_id: str, body: dict[str, Any]) 
     open_review(draft, command_id, ReviewKind.REVOKED_AFTER_PIVOT, body, drive.horizon(draft.saga))
 
 
-def _unapproved(drive: Drive, draft: Draft, command_id: str, reason: Refusal, body: dict[str, Any]) -> None:
+def _unapproved(drive: LeasedSaga, draft: UnitOfWork, command_id: str, reason: Refusal, body: dict[str, Any]) -> None:
     """Missing, expired or not to be believed: ask anew. Other bytes than those approved: a conflict for a person. The
     approval is void; one that is open again, because somebody took their yes back, stands."""
     asked = draft.saga.approval_pending_or_given()

@@ -12,8 +12,8 @@ from execution.core.apply import settle_answer
 from execution.core.command import Attempt, Command, Saga
 from execution.core.events import Fact
 from execution.core.outcomes import Answer
-from execution.core.unit_of_work import Draft
-from execution.engine.leased_saga import Env
+from execution.core.unit_of_work import UnitOfWork
+from execution.engine.leased_saga import WorkerContext
 from execution.store.errors import Stale, StoreUnavailable, UnknownCommit
 from execution.store.registry import load_saga
 
@@ -24,7 +24,7 @@ EVIDENCE_PAUSE_S: Final = 3.0
 """How long a store that did not answer is left alone."""
 
 
-def known_now(draft: Draft, attempt: Attempt, late_s: float | None) -> Attempt:
+def current_attempt(draft: UnitOfWork, attempt: Attempt, late_s: float | None) -> Attempt:
     """The attempt as it stands now, with what its sender learned about its own lateness."""
     known = next(a for a in draft.saga.attempts if a.attempt_id == attempt.attempt_id)
     if late_s is None:
@@ -36,7 +36,7 @@ def known_now(draft: Draft, attempt: Attempt, late_s: float | None) -> Attempt:
     return late
 
 
-async def file_evidence(env: Env, attempt: Attempt, answer: Answer, late_s: float | None) -> None:
+async def record_late_result(env: WorkerContext, attempt: Attempt, answer: Answer, late_s: float | None) -> None:
     """The saga has another owner, or the store did not answer; what the exchange proved still settles its attempt, and
     the owner must use it."""
     for _ in range(EVIDENCE_TRIES):
@@ -56,12 +56,12 @@ def _after_questions(saga: Saga, attempt: Attempt) -> Iterator[int]:
     return (review.opened_at_ms + 1 for review in saga.reviews if review.command_id == attempt.command_id)
 
 
-async def _file(env: Env, attempt: Attempt, answer: Answer, late_s: float | None) -> None:
+async def _file(env: WorkerContext, attempt: Attempt, answer: Answer, late_s: float | None) -> None:
     saga = await env.store.hot(lambda conn: load_saga(conn, attempt.root_id))
-    draft = Draft(saga, actor=env.owner, now_ms=max([env.clock.now_ms(), *_after_questions(saga, attempt)]))
+    draft = UnitOfWork(saga, actor=env.owner, now_ms=max([env.clock.now_ms(), *_after_questions(saga, attempt)]))
     if not any(a.attempt_id == attempt.attempt_id for a in saga.attempts):
         return
-    settle_answer(draft, known_now(draft, attempt, late_s), answer, late=True)
+    settle_answer(draft, current_attempt(draft, attempt, late_s), answer, late=True)
     if not draft.touched:
         return
     if saga.root.lease_owner is None:
@@ -70,3 +70,8 @@ async def _file(env: Env, attempt: Attempt, answer: Answer, late_s: float | None
     if row.next_check_at_ms is not None:
         draft.set(attempt.command_id, next_check_at_ms=env.clock.now_ms())
     await env.store.commit(draft.unit())
+
+
+# Former names, kept for compatibility.
+file_evidence = record_late_result
+known_now = current_attempt

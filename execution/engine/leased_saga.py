@@ -18,18 +18,18 @@ from typing import Any, Final, TypeVar
 from execution.catalog import Catalog
 from execution.core.apply import action_of, pace_of, standing, step_of
 from execution.core.command import Command, Context, Saga, params_of
-from execution.core.decide import Standing
+from execution.core.decide import StepState
 from execution.core.definition import Action, SagaDefinition
-from execution.core.next_action import Horizon, Next, Wait, no_evidence
+from execution.core.next_action import DecisionContext, Next, Wait, no_evidence
 from execution.core.outcomes import Answer, Sighting
 from execution.core.progress import advance
 from execution.core.states import Kind
-from execution.core.unit_of_work import Authorization, Draft
+from execution.core.unit_of_work import Authorization, UnitOfWork
 from execution.core.windows import Windows
 from execution.engine.observer import context_of
 from execution.engine.performer import Performer
-from execution.engine.quiescence_timer import Doubts
-from execution.engine.throttle import Pace
+from execution.engine.quiescence_timer import QuiescenceTimer
+from execution.engine.throttle import Throttle
 from execution.policy.approvers import Approvers
 from execution.policy.restrictions import Restraints
 from execution.ports import Chance, Clock, Ids, Ports
@@ -39,7 +39,7 @@ from execution.store.registry import load_saga
 from execution.store.writer import Store
 
 T = TypeVar("T")
-Change = Callable[[Draft], None]
+Change = Callable[[UnitOfWork], None]
 COMMIT_TRIES: Final = 20
 """How often one change is applied anew because somebody else wrote first."""
 
@@ -49,7 +49,7 @@ class LeaseLost(Exception):
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
-class Env:
+class WorkerContext:
     """What every drive of a worker shares."""
 
     store: Store
@@ -59,8 +59,8 @@ class Env:
     ids: Ids
     chance: Chance
     settings: EngineSettings
-    doubts: Doubts
-    pace: Pace
+    doubts: QuiescenceTimer
+    pace: Throttle
     owner: str
     installation: str
     incarnation: str
@@ -75,11 +75,11 @@ class Env:
         definition: SagaDefinition[Ports],
         evidence: Callable[[str], Mapping[str, str]] = no_evidence,
         excepted: Collection[str] = (),
-    ) -> Horizon:
+    ) -> DecisionContext:
         """Time and observer, as the pure part is told them; `evidence`: what a person would look for, by command id;
         `excepted`: steps that an operator lets through freeze windows."""
         now_ms = self.clock.now_ms()
-        return Horizon(
+        return DecisionContext(
             now_ms=now_ms,
             quiet_at_ms=self.doubts.quiet_at_ms(saga, now_ms),
             new_id=self.ids.new,
@@ -103,13 +103,13 @@ class Env:
         return {system: until + later_ms for system, until in paused.items()}
 
 
-class Drive:
+class LeasedSaga:
     """See the module. `saga` is what was last loaded or committed; `authorized`, by command id, what operators signed
     for steps that the grant does not permit."""
 
     def __init__(
         self,
-        env: Env,
+        env: WorkerContext,
         saga: Saga,
         definition: SagaDefinition[Ports],
         authorized: Mapping[str, Authorization] = MappingProxyType({}),
@@ -140,7 +140,7 @@ class Drive:
         when nothing is left to do but wait.
         """
         for _ in range(COMMIT_TRIES):
-            draft = Draft(self.saga, actor=self.env.owner, now_ms=self.env.clock.now_ms())
+            draft = UnitOfWork(self.saga, actor=self.env.owner, now_ms=self.env.clock.now_ms())
             change(draft)
             following = advance(draft, self.definition, self.horizon(draft.saga)) if fold else None
             set_lease(draft, following, self.env)
@@ -161,7 +161,7 @@ class Drive:
             raise LeaseLost(root_id)
         self.saga = saga
 
-    async def keeping(self, work: Awaitable[T]) -> T:
+    async def with_heartbeat(self, work: Awaitable[T]) -> T:
         """Await something slow while the lease is renewed; what happens to the lease never cuts the work short.
 
         Nothing else of this drive commits meanwhile, so that a renewal has only strangers to race with. One that is cut
@@ -176,6 +176,8 @@ class Drive:
             if renewing is not None:
                 renewing.cancel()
                 await asyncio.wait({renewing})
+
+    keeping = with_heartbeat  # former name
 
     def _start_renewing(self) -> None:
         self._renewing = asyncio.create_task(self._renew(), name="remit-renew")
@@ -205,17 +207,17 @@ class Drive:
         try:
             if not pace.enter(system):
                 urgent = urgent or row.compensates is not None
-                await self.keeping(pace.wait(system, tenant=row.tenant, urgent=urgent))
+                await self.with_heartbeat(pace.wait(system, tenant=row.tenant, urgent=urgent))
             try:
                 yield
             finally:
                 pace.leave(system)
         finally:
-            await self.keeping(self.env.slots.acquire())
+            await self.with_heartbeat(self.env.slots.acquire())
 
     async def observe(self, command_id: str) -> Sighting | None:
         """Read back; None when the system cannot be asked."""
-        seen = await self.keeping(self.env.performer.observe(self.action(command_id), self.context(command_id)))
+        seen = await self.with_heartbeat(self.env.performer.observe(self.action(command_id), self.context(command_id)))
         self.learn(command_id, seen)
         return seen
 
@@ -228,7 +230,7 @@ class Drive:
     def _paced_as(self, row: Command) -> str | None:
         return pace_of(self.definition, self.saga, row)
 
-    def horizon(self, saga: Saga) -> Horizon:
+    def horizon(self, saga: Saga) -> DecisionContext:
         """Time and observer for that state of the saga."""
         excepted = [command_id for command_id, word in self.authorized.items() if word.in_window]
         return self.env.horizon(saga, self.definition, self.evidence, excepted)
@@ -252,13 +254,13 @@ class Drive:
         """What the functions of that row's definition may read."""
         return context_of(self.saga, self.definition, command_id, installation=self.env.installation, plan=self.plan)
 
-    def standing(self, saga: Saga, command_id: str, *, but: str | None = None) -> Standing:
+    def standing(self, saga: Saga, command_id: str, *, but: str | None = None) -> StepState:
         """Where a row stands in that state of the saga."""
         row, looks = saga.member(command_id), self.env.settings.looks
         return standing(self.definition, saga, row, looks_policy=looks, but=but)
 
 
-def set_lease(draft: Draft, following: Next | None, env: Env) -> None:
+def set_lease(draft: UnitOfWork, following: Next | None, env: WorkerContext) -> None:
     """Renew the lease when something is to be done, release it when the saga only waits."""
     root_id, now = draft.root.command_id, draft.now_ms
     if not isinstance(following, Wait):
@@ -270,14 +272,19 @@ def set_lease(draft: Draft, following: Next | None, env: Env) -> None:
         due = draft.root.deadline_at_ms if due is None else min(due, draft.root.deadline_at_ms)
     ruled = [review for review in draft.saga.reviews if review.verdict is not None and review.closed_at_ms is None]
     if ruled:  # while this was written, or its system takes nothing now
-        soon = min(_carried_out_ms(draft.saga, draft.row(review.command_id), now, env) for review in ruled)
+        soon = min(_ruling_due_ms(draft.saga, draft.row(review.command_id), now, env) for review in ruled)
         due = soon if due is None else min(due, soon)
     draft.set(root_id, lease_owner=None, lease_until_ms=None, next_check_at_ms=due)
 
 
-def _carried_out_ms(saga: Saga, row: Command, now_ms: int, env: Env) -> int:
+def _ruling_due_ms(saga: Saga, row: Command, now_ms: int, env: WorkerContext) -> int:
     """When a ruling about it can be carried out: it takes a look at its system, once nothing of it can still land."""
     closed = env.pace.closed()
     until_ms = max(closed.get(name, 0) for name in (row.target_system, f"{row.target_system}/{row.site}"))
     left_s = env.doubts.remaining_s(saga.open_attempts(row.command_id)) or 0.0
     return max(until_ms, now_ms + int(max(env.settings.lock_poll_s, left_s) * 1000))
+
+
+# Former names, kept for compatibility.
+Drive = LeasedSaga
+Env = WorkerContext

@@ -18,7 +18,7 @@ from execution.core.identity import BusinessKey, marker
 from execution.core.outcomes import CannotTell, Receipt, Sighting
 from execution.core.states import Kind
 from execution.engine.performer import Performer
-from execution.engine.throttle import Pace, Shut
+from execution.engine.throttle import SystemPaused, Throttle
 from execution.ports import Clock, Ports
 
 
@@ -74,7 +74,7 @@ def _key(saga: Saga, definition: SagaDefinition[Ports], row: Command) -> Busines
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
-class Look:
+class Lookup:
     """What was seen of one step. `asked_at_ms`: when the read began, by our clock."""
 
     command_id: str
@@ -85,19 +85,19 @@ class Look:
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
-class Looker:
+class Observer:
     """Whoever looks without owning. Needs the credentials of the systems that are asked, and keeps to their pace.
     patience_s: how long a system that takes nothing now is waited for."""
 
     performer: Performer
     clock: Clock
-    pace: Pace
+    pace: Throttle
     installation: str
     patience_s: float = 0.0
 
     async def look(
         self, saga: Saga, definition: SagaDefinition[Ports], command_id: str, plan: dict[str, Any]
-    ) -> Look | None:
+    ) -> Lookup | None:
         """Ask the system; None when this row has nothing that could be asked for."""
         row = saga.member(command_id)
         if row.kind not in (Kind.STEP, Kind.COMPENSATION):
@@ -107,7 +107,7 @@ class Looker:
             return None
         context = context_of(saga, definition, command_id, installation=self.installation, plan=plan)
         asked, sighting = await self._observe(action, context, row)
-        return Look(
+        return Lookup(
             command_id=command_id, step=row.command_type, system=action.system, asked_at_ms=asked, sighting=sighting
         )
 
@@ -130,7 +130,7 @@ class Looker:
         while not self.pace.enter(paced):
             try:
                 await self.pace.wait(paced, tenant=tenant, urgent=False)
-            except Shut:
+            except SystemPaused:
                 opens_ms = self.pace.closed().get(paced, 0)
                 if opens_ms > until_ms:
                     return False
@@ -138,3 +138,8 @@ class Looker:
             else:
                 break
         return True
+
+
+# Former names, kept for compatibility.
+Looker = Observer
+Look = Lookup

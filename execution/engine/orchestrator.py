@@ -24,22 +24,28 @@ from execution.core.next_action import (
     VerifyReceipt,
     Wait,
     Watch,
-    let_go,
     open_review,
+    release_held_steps,
 )
 from execution.core.progress import advance, answered_late
 from execution.core.recheck import recounts
 from execution.core.states import IN_DOUBT, ApprovalState, Blocker, Kind, Phase, ReviewKind, State
 from execution.core.transitions import Trigger
-from execution.core.unit_of_work import Draft
+from execution.core.unit_of_work import UnitOfWork
 from execution.engine.attempts import execute
 from execution.engine.gates import ask_approval, check_gate
-from execution.engine.leased_saga import Drive, Env, LeaseLost, set_lease
-from execution.engine.quarantine import count_loss, refuse_ruling
-from execution.engine.reauthorization import Given, digests_of, let_through, word_for, words_about
+from execution.engine.leased_saga import LeasedSaga, LeaseLost, WorkerContext, set_lease
+from execution.engine.quarantine import count_crash, refuse_ruling
+from execution.engine.reauthorization import (
+    SignedAuthorizations,
+    authorization_for,
+    digests_of,
+    let_through,
+    load_authorizations,
+)
 from execution.engine.reconciliation import reconcile, verify, watch
-from execution.engine.rulings import rule
-from execution.engine.throttle import Shut
+from execution.engine.rulings import apply_ruling
+from execution.engine.throttle import SystemPaused
 from execution.policy.fence import scopes_of
 from execution.store import authority
 from execution.store.connection import Connection
@@ -52,7 +58,7 @@ _UNSETTLED: Final = IN_DOUBT | {State.RUNNING}
 """What must be found out, whoever left it so."""
 
 
-async def drive_saga(env: Env, root_id: str) -> int | None:
+async def run_saga(env: WorkerContext, root_id: str) -> int | None:
     """Drive one saga as far as it goes now; when it is due again (Unix ms), None when nothing is known to be due."""
     claimed = await claim(env, root_id)
     if claimed is None:
@@ -61,7 +67,7 @@ async def drive_saga(env: Env, root_id: str) -> int | None:
     try:
         while not isinstance(following, Wait):
             with working(_named(following), drive.saga.root, _worked_on(drive, following)):
-                following = await _act(drive, following)
+                following = await _dispatch(drive, following)
     except LeaseLost:
         return None
     if drive.saga.root.is_terminal and following.until_ms is None:
@@ -69,33 +75,33 @@ async def drive_saga(env: Env, root_id: str) -> int | None:
     return following.until_ms
 
 
-async def _act(drive: Drive, following: Next) -> Next:
+async def _dispatch(drive: LeasedSaga, following: Next) -> Next:
     try:
-        return await act(drive, following)
-    except Shut:
-        return await drive.commit(put_back)
+        return await dispatch(drive, following)
+    except SystemPaused:
+        return await drive.commit(requeue)
 
 
-def put_back(draft: Draft) -> None:
+def requeue(draft: UnitOfWork) -> None:
     """What was begun waits until its system is open again; that is no try, and no fault of whoever began it."""
     for row in draft.saga.members:
         if row.state is State.DISPATCHING:
             draft.set(row.command_id, claim_count=max(0, row.claim_count - 1))
         elif row.state is State.RECONCILING:
             draft.set(row.command_id, look_count=max(0, row.look_count - 1))
-        _judge_left(draft, row)
+        _recover_step(draft, row)
 
 
 def _named(following: Next) -> str:
     return type(following).__name__
 
 
-def _worked_on(drive: Drive, following: Next) -> Command:
+def _worked_on(drive: LeasedSaga, following: Next) -> Command:
     command_id = getattr(following, "command_id", None)
     return drive.saga.root if command_id is None else drive.saga.member(command_id)
 
 
-async def act(drive: Drive, following: Next) -> Next:
+async def dispatch(drive: LeasedSaga, following: Next) -> Next:
     """Do the one thing that needs the world."""
     match following:
         case Execute(command_id=command_id):
@@ -116,29 +122,29 @@ async def act(drive: Drive, following: Next) -> Next:
             assert_never(following)
 
 
-async def claim(env: Env, root_id: str) -> tuple[Drive, Next] | None:
+async def claim(env: WorkerContext, root_id: str) -> tuple[LeasedSaga, Next] | None:
     """Become the owner; None when the saga has one, is not ours to run, or changed under us."""
     now, known = env.clock.now_ms(), env.catalog.known
     try:
-        saga = await env.store.hot(lambda conn: load_if(conn, root_id, lambda root: _is_ours(root, now, known)))
+        saga = await env.store.hot(lambda conn: load_if(conn, root_id, lambda root: _is_claimable(root, now, known)))
     except NotFound:
         return None
-    if saga is None or await _still_stopped(env, saga):
+    if saga is None or await _poll_blockers(env, saga):
         return None
     return await _claim(env, saga)
 
 
-def _is_ours(root: Command, now_ms: int, known: Collection[tuple[str, int]]) -> bool:
+def _is_claimable(root: Command, now_ms: int, known: Collection[tuple[str, int]]) -> bool:
     """Whether there may be something to do, which this worker can, and nobody else does."""
     held = root.lease_owner is not None and (root.lease_until_ms or 0) > now_ms
     over = root.is_terminal and root.next_check_at_ms is None
     return (root.command_type, root.definition_version) in known and not held and not over
 
 
-async def _claim(env: Env, saga: Saga) -> tuple[Drive, Next] | None:
+async def _claim(env: WorkerContext, saga: Saga) -> tuple[LeasedSaga, Next] | None:
     definition = env.catalog.definition(saga.root.command_type, saga.root.definition_version)
     authorized = await let_through(env, saga, definition)
-    draft = Draft(saga, actor=env.owner, now_ms=env.clock.now_ms())
+    draft = UnitOfWork(saga, actor=env.owner, now_ms=env.clock.now_ms())
     take_over(draft, env)
     ruling = next((r for r in saga.reviews if r.verdict is not None and r.closed_at_ms is None), None)
     if ruling is not None and saga.root.lease_owner is not None:
@@ -149,35 +155,35 @@ async def _claim(env: Env, saga: Saga) -> tuple[Drive, Next] | None:
     try:
         await env.store.commit(draft.unit())
     except LocksHeld as held:
-        await _locked(env, saga, held)
+        await _wait_for_lock(env, saga, held)
         return None
     except Stale:
         return None
-    drive = Drive(env, draft.committed(), definition, authorized)
-    return drive, following if following is not None else await _rule(drive, ruling.review_id if ruling else "")
+    drive = LeasedSaga(env, draft.committed(), definition, authorized)
+    return drive, following if following is not None else await _apply_ruling(drive, ruling.review_id if ruling else "")
 
 
-async def _rule(drive: Drive, review_id: str) -> Next:
+async def _apply_ruling(drive: LeasedSaga, review_id: str) -> Next:
     try:
         try:
-            return await rule(drive, review_id)
-        except Shut:
-            return await drive.commit(put_back)
+            return await apply_ruling(drive, review_id)
+        except SystemPaused:
+            return await drive.commit(requeue)
     except LeaseLost:
         return Wait(until_ms=None)
 
 
-def take_over(draft: Draft, env: Env) -> None:
+def take_over(draft: UnitOfWork, env: WorkerContext) -> None:
     """Raise the epoch and judge what the previous owner left."""
     left, root = draft.saga, draft.root
     if root.lease_owner is not None:
         draft.note(root.command_id, Fact.TAKEN_OVER, {"from": root.lease_owner, "epoch": root.lease_epoch + 1})
     draft.set(root.command_id, lease_owner=env.owner, lease_epoch=root.lease_epoch + 1)
     for row in draft.saga.members:
-        _judge_left(draft, row)
+        _recover_step(draft, row)
     if root.lease_owner is not None:
         definition = env.catalog.definition(root.command_type, root.definition_version)
-        count_loss(draft, left, env.horizon(draft.saga, definition))
+        count_crash(draft, left, env.horizon(draft.saga, definition))
     _deadline(draft, env)
     if root.state is State.QUEUED:
         if Blocker.LOCKED in root.blocked_by:
@@ -187,7 +193,7 @@ def take_over(draft: Draft, env: Env) -> None:
         draft.move(root.command_id, Trigger.STARTED, started_at_ms=draft.now_ms)
 
 
-def _judge_left(draft: Draft, row: Command) -> None:
+def _recover_step(draft: UnitOfWork, row: Command) -> None:
     if row.state is State.DISPATCHING:
         draft.move(row.command_id, Trigger.LEASE_LOST)
     elif row.state is State.RECONCILING:
@@ -196,7 +202,7 @@ def _judge_left(draft: Draft, row: Command) -> None:
         draft.move(row.command_id, Trigger.OUTCOME_LOST, {"code": "owner_lost"}, next_check_at_ms=draft.now_ms)
 
 
-def _deadline(draft: Draft, env: Env) -> None:
+def _deadline(draft: UnitOfWork, env: WorkerContext) -> None:
     """A saga that outlives its deadline is a question for a person; it is not cut off."""
     root = draft.root
     if root.is_terminal or root.deadline_at_ms is None or root.deadline_at_ms > draft.now_ms:
@@ -209,16 +215,16 @@ def _deadline(draft: Draft, env: Env) -> None:
     draft.block(Blocker.FINDING_OPEN)
 
 
-async def _locked(env: Env, saga: Saga, held: LocksHeld) -> None:
+async def _wait_for_lock(env: WorkerContext, saga: Saga, held: LocksHeld) -> None:
     """Another saga owns the resource: wait beside the state and look again."""
-    draft = Draft(saga, actor=env.owner, now_ms=env.clock.now_ms())
+    draft = UnitOfWork(saga, actor=env.owner, now_ms=env.clock.now_ms())
     draft.block(Blocker.LOCKED, {"resource": held.resource, "owner": held.owner})
     due = draft.now_ms + int(env.settings.lock_poll_s * 1000)
     draft.set(saga.root.command_id, next_check_at_ms=due)
-    await _quietly(env, draft)
+    await _commit_unless_stale(env, draft)
 
 
-async def _still_stopped(env: Env, saga: Saga) -> bool:
+async def _poll_blockers(env: WorkerContext, saga: Saga) -> bool:
     """A saga that was held is not claimed again before what held it is gone, or an operator has signed for it: polling
     leaves no trace in the journal."""
     waiting = {Blocker.HELD, Blocker.AWAITING_AUTHORIZATION} & saga.root.blocked_by
@@ -228,25 +234,25 @@ async def _still_stopped(env: Env, saga: Saga) -> bool:
     systems = {row.target_system for row in saga.members if not row.is_terminal}
     scopes = tuple(sorted({scope for system in systems for scope in scopes_of(root, system)}))
     policy = env.catalog.policy_hash(root)
-    hit, lapsed, given = await env.store.hot(lambda conn: _stops(conn, root.command_id, scopes, policy, now))
+    hit, lapsed, given = await env.store.hot(lambda conn: _load_blockers(conn, root.command_id, scopes, policy, now))
     signed = bool(given.acts) and any(_is_signed_for(env, saga, row, given) for row in saga.members)
     held = any(scope.startswith(FREEZING if signed else HOLDING) for scope in hit)
     lapsed = lapsed and not signed
-    draft = Draft(saga, actor=env.owner, now_ms=now)
+    draft = UnitOfWork(saga, actor=env.owner, now_ms=now)
     if not held:
         draft.unblock(Blocker.HELD)
     if not lapsed:
         draft.unblock(Blocker.AWAITING_AUTHORIZATION)
     still = bool({Blocker.HELD, Blocker.AWAITING_AUTHORIZATION} & draft.root.blocked_by)
-    due = min((now + int(env.settings.held_poll_s * 1000), *_own_times(env, saga, now))) if still else now
+    due = min((now + int(env.settings.held_poll_s * 1000), *_due_times(env, saga, now))) if still else now
     draft.set(root.command_id, next_check_at_ms=due)
     if not still:
-        let_go(draft)
-    await _quietly(env, draft)
+        release_held_steps(draft)
+    await _commit_unless_stale(env, draft)
     return True
 
 
-def _needs_no_authority(env: Env, saga: Saga) -> bool:
+def _needs_no_authority(env: WorkerContext, saga: Saga) -> bool:
     """Finding out, counting, ruling, turning back, asking for approval, noticing that a time is over or a question
     answered: that sends nothing, and needs no leave."""
     root, now_ms = saga.root, env.clock.now_ms()
@@ -254,10 +260,10 @@ def _needs_no_authority(env: Env, saga: Saga) -> bool:
     turning = root.ending is not None and root.state is State.RUNNING and root.phase is Phase.PRE_PIVOT
     told = any(answered_late(saga, row) for row in saga.members)
     unasked = Blocker.AWAITING_APPROVAL in root.blocked_by and saga.approval_pending_or_given() is None
-    return ruled or turning or told or unasked or any(due_ms <= now_ms for due_ms in _own_times(env, saga, now_ms))
+    return ruled or turning or told or unasked or any(due_ms <= now_ms for due_ms in _due_times(env, saga, now_ms))
 
 
-def _own_times(env: Env, saga: Saga, now_ms: int) -> Iterator[int]:
+def _due_times(env: WorkerContext, saga: Saga, now_ms: int) -> Iterator[int]:
     """When what is in doubt is looked at next, when its effects are counted again, and when its deadline and the time
     for an answer are over."""
     for row in saga.members:
@@ -271,25 +277,31 @@ def _own_times(env: Env, saga: Saga, now_ms: int) -> Iterator[int]:
         yield asked.expires_at_ms
 
 
-def _is_signed_for(env: Env, saga: Saga, row: Command, given: Given) -> bool:
+def _is_signed_for(env: WorkerContext, saga: Saga, row: Command, given: SignedAuthorizations) -> bool:
     """Whether it was refused at its fence, and an operator's word would let it through."""
     if row.state is not State.QUEUED or row.next_retry_at_ms is None:
         return False
-    return word_for(env, saga.root, row, given, digests_of(saga, row)) is not None
+    return authorization_for(env, saga.root, row, given, digests_of(saga, row)) is not None
 
 
-def _stops(
+def _load_blockers(
     conn: Connection, root_id: str, scopes: tuple[str, ...], policy: str, now_ms: int
-) -> tuple[tuple[str, ...], bool, Given]:
+) -> tuple[tuple[str, ...], bool, SignedAuthorizations]:
     """What restricts it, whether its grant lapsed or is of another policy, and operators' words about it."""
     grant = authority.find_grant(conn, root_id)
-    given = words_about(conn, root_id, now_ms)
+    given = load_authorizations(conn, root_id, now_ms)
     lapsed = grant is None or grant.grant_until_ms <= given.now_ms or grant.policy_hash not in ("", policy)
     return authority.in_force(conn, scopes), lapsed, given
 
 
-async def _quietly(env: Env, draft: Draft) -> None:
+async def _commit_unless_stale(env: WorkerContext, draft: UnitOfWork) -> None:
     try:
         await env.store.commit(draft.unit())
     except Stale:
         return
+
+
+# Former names, kept for compatibility.
+drive_saga = run_saga
+act = dispatch
+put_back = requeue

@@ -16,16 +16,16 @@ from typing import Any, Final
 from execution.core.apply import landed_receipt
 from execution.core.command import Command, Review, Saga
 from execution.core.events import Fact
-from execution.core.next_action import UNSTARTED, Horizon, open_review, turn_down
+from execution.core.next_action import UNSTARTED, DecisionContext, open_review, reject_ruling
 from execution.core.recheck import recounts
 from execution.core.states import Blocker, EffectClass, Kind, ReviewKind, Settlement, State
 from execution.core.transitions import Trigger
-from execution.core.unit_of_work import Draft
+from execution.core.unit_of_work import UnitOfWork
 
 CODE: Final = "claimed_too_often"
 
 
-def count_loss(draft: Draft, left: Saga, at: Horizon) -> None:
+def count_crash(draft: UnitOfWork, left: Saga, at: DecisionContext) -> None:
     """The owner of `left` was lost; `draft` is the takeover, in which what it left was judged."""
     counted = _were_counted(left, draft.now_ms)
     for row in left.members:
@@ -42,24 +42,24 @@ def count_loss(draft: Draft, left: Saga, at: Horizon) -> None:
         _stop_watching(draft, counted, at)
 
 
-def refuse_ruling(draft: Draft, review: Review, at: Horizon) -> bool:
+def refuse_ruling(draft: UnitOfWork, review: Review, at: DecisionContext) -> bool:
     """Whether carrying it out ended so many owners that it is refused; whoever ruled may rule something else."""
     row = draft.row(review.command_id)
     if not _too_often(draft, row, at):
         return False
-    turn_down(draft, review, CODE, before=row.state)
+    reject_ruling(draft, review, CODE, before=row.state)
     draft.set(row.command_id, claim_count=row.attempt_count)
     return True
 
 
-def _too_often(draft: Draft, row: Command, at: Horizon) -> bool:
+def _too_often(draft: UnitOfWork, row: Command, at: DecisionContext) -> bool:
     """Count one more; what attempts were made of is progress."""
     lost = draft.row(row.command_id).claim_count + 1
     draft.set(row.command_id, claim_count=lost)
     return lost - row.attempt_count > at.claims_max
 
 
-def _facts(draft: Draft, row: Command) -> dict[str, Any]:
+def _facts(draft: UnitOfWork, row: Command) -> dict[str, Any]:
     return {"code": CODE, "claims": draft.row(row.command_id).claim_count}
 
 
@@ -83,7 +83,7 @@ def _were_counted(left: Saga, now_ms: int) -> tuple[str, ...]:
     return tuple(command_id for command_id, time in recounts(left, {}).items() if time <= now_ms)
 
 
-def _stop_looking(draft: Draft, row: Command, at: Horizon) -> None:
+def _stop_looking(draft: UnitOfWork, row: Command, at: DecisionContext) -> None:
     if row.state is State.RUNNING:
         draft.move(row.command_id, Trigger.OUTCOME_LOST, {"code": CODE})
     draft.move(row.command_id, Trigger.PROBING)
@@ -92,7 +92,7 @@ def _stop_looking(draft: Draft, row: Command, at: Horizon) -> None:
     draft.set(row.command_id, claim_count=row.attempt_count, next_check_at_ms=None)
 
 
-def _stop_watching(draft: Draft, counted: Iterable[str], at: Horizon) -> None:
+def _stop_watching(draft: UnitOfWork, counted: Iterable[str], at: DecisionContext) -> None:
     """These objects cannot be counted once more: the watch list is closed, and a person is told."""
     facts = _facts(draft, draft.root)
     for command_id in counted:
@@ -106,3 +106,7 @@ def _stop_watching(draft: Draft, counted: Iterable[str], at: Horizon) -> None:
         draft.set(command_id, next_check_at_ms=None, look_count=0)
         draft.block(Blocker.FINDING_OPEN)
     draft.set(draft.root.command_id, claim_count=0)
+
+
+# Former names, kept for compatibility.
+count_loss = count_crash

@@ -14,7 +14,7 @@ from execution.core.states import Settlement
 from execution.ports import Clock
 
 
-class Doubts:
+class QuiescenceTimer:
     """First sightings of open attempts, by attempt id."""
 
     def __init__(self, clock: Clock) -> None:
@@ -68,3 +68,7 @@ def _doubt(attempt: Attempt, seen_awake_s: float) -> Doubt:
         shown_s = seen_after_s(terms_of(attempt.terms))
         return Doubt(fenced_ms=attempt.settled_at_ms, q_s=shown_s, seen_awake_s=seen_awake_s)
     return Doubt(fenced_ms=attempt.fenced_at_ms, q_s=attempt.quiescent_after_s, seen_awake_s=seen_awake_s)
+
+
+# Former names, kept for compatibility.
+Doubts = QuiescenceTimer

@@ -19,7 +19,7 @@ from execution.core.definition import SagaDefinition, Step
 from execution.core.next_action import UNSTARTED, forward_rows
 from execution.core.states import CompensationState, EffectClass, Kind, Phase, State
 from execution.core.unit_of_work import Authorization
-from execution.engine.leased_saga import Drive, Env
+from execution.engine.leased_saga import LeasedSaga, WorkerContext
 from execution.policy import signed_acts as acts
 from execution.policy.fence import scopes_of
 from execution.store.acts import Act, about
@@ -36,7 +36,7 @@ _STANDS_IN_FOR: Final = frozenset(
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
-class Given:
+class SignedAuthorizations:
     """Acts that give one command authority anew, and the time by which they are judged."""
 
     acts: tuple[Act, ...]
@@ -79,25 +79,26 @@ def _terms(root: Command, step: str, *, policy_hash: str, in_window: bool) -> di
     return {**terms, IN_WINDOW: True} if in_window else terms
 
 
-async def authorized(drive: Drive, command_id: str, digest: str, refused: FenceRefused) -> Authorization | None:
+async def authorized(drive: LeasedSaga, command_id: str, digest: str, refused: FenceRefused) -> Authorization | None:
     """An operator's word that lets this request through although its grant does not; None when nobody gave one."""
     if refused.reason not in _STANDS_IN_FOR or any(scope.startswith(FREEZING) for scope in refused.scopes):
         return None
     saga, now_ms = drive.saga, drive.env.clock.now_ms()
-    given = await drive.env.store.hot(lambda conn: words_about(conn, saga.root.command_id, now_ms))
+    given = await drive.env.store.hot(lambda conn: load_authorizations(conn, saga.root.command_id, now_ms))
     in_window = refused.reason is Refusal.FREEZE_WINDOW
-    return word_for(drive.env, saga.root, saga.member(command_id), given, {digest}, in_window=in_window)
+    return authorization_for(drive.env, saga.root, saga.member(command_id), given, {digest}, in_window=in_window)
 
 
-async def let_through(env: Env, saga: Saga, definition: SagaDefinition[Any]) -> dict[str, Authorization]:
+async def let_through(env: WorkerContext, saga: Saga, definition: SagaDefinition[Any]) -> dict[str, Authorization]:
     """Operators' words for steps that a freeze window holds now, by command id."""
     windows, now_ms = env.settings.windows.binding(definition), env.clock.now_ms()
     held = [row for row in saga.members if row.state in UNSTARTED and windows.holding(row).closed(now_ms)]
     if not held:
         return {}
-    given = await env.store.hot(lambda conn: words_about(conn, saga.root.command_id, now_ms))
+    given = await env.store.hot(lambda conn: load_authorizations(conn, saga.root.command_id, now_ms))
     words = {
-        row.command_id: word_for(env, saga.root, row, given, digests_of(saga, row), in_window=True) for row in held
+        row.command_id: authorization_for(env, saga.root, row, given, digests_of(saga, row), in_window=True)
+        for row in held
     }
     return {command_id: word for command_id, word in words.items() if word is not None}
 
@@ -107,13 +108,19 @@ def digests_of(saga: Saga, row: Command) -> frozenset[str]:
     return frozenset(attempt.request_digest for attempt in saga.attempts_of(row.command_id))
 
 
-def words_about(conn: Connection, root_id: str, now_ms: int) -> Given:
+def load_authorizations(conn: Connection, root_id: str, now_ms: int) -> SignedAuthorizations:
     """What the journal holds of them, believable or not."""
-    return Given(acts=about(conn, root_id, acts.REAUTHORIZE), now_ms=judged_ms(conn, now_ms))
+    return SignedAuthorizations(acts=about(conn, root_id, acts.REAUTHORIZE), now_ms=judged_ms(conn, now_ms))
 
 
-def word_for(
-    env: Env, root: Command, row: Command, given: Given, digests: Collection[str], *, in_window: bool = False
+def authorization_for(
+    env: WorkerContext,
+    root: Command,
+    row: Command,
+    given: SignedAuthorizations,
+    digests: Collection[str],
+    *,
+    in_window: bool = False,
 ) -> Authorization | None:
     """Which of them speaks for that row now, and has let nothing through but requests of these digests. Whoever signed
     meant nothing that was revoked later, whatever the journal says of its use. in_window: it has to hold in a freeze
@@ -135,3 +142,9 @@ def word_for(
                 in_window=said.get(IN_WINDOW, False),
             )
     return None
+
+
+# Former names, kept for compatibility.
+word_for = authorization_for
+words_about = load_authorizations
+Given = SignedAuthorizations

@@ -17,16 +17,16 @@ from execution.core.outcomes import Absent, CannotTell, FailureClass, Foreign, P
 from execution.core.recheck import recount_ms, settle_quiet
 from execution.core.states import Blocker, CompensationState, Repeat, ReviewKind, State
 from execution.core.transitions import Trigger
-from execution.core.unit_of_work import Draft
-from execution.engine.conflict_diff import carrying, three_ways
-from execution.engine.leased_saga import Drive
+from execution.core.unit_of_work import UnitOfWork
+from execution.engine.conflict_diff import conflict_facts, with_facts
+from execution.engine.leased_saga import LeasedSaga
 
 ANSWERED: Final = Decision(
     moves=(Trigger.STILL_UNKNOWN,), failure=FailureClass.UNKNOWN, code="answered_meanwhile", retry_in_s=0.0
 )
 
 
-async def verify(drive: Drive, command_id: str) -> Next:
+async def verify(drive: LeasedSaga, command_id: str) -> Next:
     """RUNNING with a receipt on record: success is what a read-back shows, not what the answer said."""
     action = drive.action(command_id)
     receipt = landed_receipt(drive.saga, drive.saga.member(command_id))
@@ -36,32 +36,32 @@ async def verify(drive: Drive, command_id: str) -> Next:
         return await drive.commit(lambda draft: apply(draft, command_id, plain, drive.horizon(draft.saga)))
     async with drive.turn(command_id):
         asked = drive.env.clock.now_ms()
-        sighting = await drive.keeping(drive.env.performer.verify(action, drive.context(command_id), receipt))
+        sighting = await drive.with_heartbeat(drive.env.performer.verify(action, drive.context(command_id), receipt))
     drive.learn(command_id, sighting)
-    texts = await three_ways(drive, command_id, sighting)
+    texts = await conflict_facts(drive, command_id, sighting)
 
-    def change(draft: Draft) -> None:
+    def change(draft: UnitOfWork) -> None:
         draft.note(command_id, Fact.VERIFIED, _body(sighting, action.system, asked, "verify"))
         at = drive.standing(draft.saga, command_id)
-        decision = carrying(decide.after_verify(at, sighting, drive.jitter()), texts)
+        decision = with_facts(decide.after_verify(at, sighting, drive.jitter()), texts)
         apply(draft, command_id, decision, drive.horizon(draft.saga))
 
     return await drive.commit(change)
 
 
-async def reconcile(drive: Drive, command_id: str) -> Next:
+async def reconcile(drive: LeasedSaga, command_id: str) -> Next:
     """OUTCOME_UNKNOWN: look, and let the answer decide. Giving up takes two conclusive looks, and no look counts beside
     a receipt that came in after it."""
     if drive.saga.member(command_id).state is State.OUTCOME_UNKNOWN:
         await drive.commit(lambda draft: _start_probing(draft, command_id), fold=False)
-    decision, asked, sighting = await _look(drive, command_id, second=False)
+    decision, asked, sighting = await _lookup(drive, command_id, second=False)
     if decision.again:
-        decision, asked, sighting = await _look(drive, command_id, second=True)
+        decision, asked, sighting = await _lookup(drive, command_id, second=True)
     known = landed_receipt(drive.saga, drive.saga.member(command_id))
-    decision = carrying(decision, await three_ways(drive, command_id, sighting))
+    decision = with_facts(decision, await conflict_facts(drive, command_id, sighting))
     system = drive.action(command_id).system
 
-    def change(draft: Draft) -> None:
+    def change(draft: UnitOfWork) -> None:
         answered = landed_receipt(draft.saga, draft.row(command_id)) != known
         if sighting is not None:
             draft.note(command_id, Fact.OBSERVED, _body(sighting, system, asked, "reconcile"))
@@ -76,12 +76,12 @@ async def reconcile(drive: Drive, command_id: str) -> Next:
     return await drive.commit(change)
 
 
-def _start_probing(draft: Draft, command_id: str) -> None:
+def _start_probing(draft: UnitOfWork, command_id: str) -> None:
     draft.set(command_id, look_count=draft.row(command_id).look_count + 1)
     draft.move(command_id, Trigger.PROBING)
 
 
-async def _look(drive: Drive, command_id: str, *, second: bool) -> tuple[Decision, int, Sighting | None]:
+async def _lookup(drive: LeasedSaga, command_id: str, *, second: bool) -> tuple[Decision, int, Sighting | None]:
     """One read-back. Quiescence is judged at the moment the read begins."""
     async with drive.turn(command_id):
         asked = drive.env.clock.now_ms()
@@ -94,7 +94,7 @@ async def _look(drive: Drive, command_id: str, *, second: bool) -> tuple[Decisio
     at = replace(known, looks=looks, quiet_in_s=quiet, shown_in_s=shown, fresh_in_s=fresh)
     if isinstance(sighting, CannotTell) and sighting.unasked and _is_over_before(drive.saga, command_id):
         at, sighting = replace(at, repeat=Repeat.NEVER), replace(sighting, hopeless=True)
-    return decide.after_look(at, sighting, drive.jitter(), second=second), asked, sighting
+    return decide.after_lookup(at, sighting, drive.jitter(), second=second), asked, sighting
 
 
 def _is_over_before(saga: Saga, command_id: str) -> bool:
@@ -103,32 +103,32 @@ def _is_over_before(saga: Saga, command_id: str) -> bool:
     return all(row.is_terminal for row in saga.members if row.compensates is None and row.position < own.position)
 
 
-async def watch(drive: Drive, command_ids: tuple[str, ...]) -> Next:
+async def watch(drive: LeasedSaga, command_ids: tuple[str, ...]) -> Next:
     """Quiescence passed: count our objects again. After the end that is the last time, and settles the watch list."""
     seen: list[tuple[str, int, Sighting | None, Mapping[str, Any], float]] = []
     for command_id in command_ids:
         async with drive.turn(command_id):
             asked, shown = drive.env.clock.now_ms(), _shown_in_s(drive)
             sighting = await drive.observe(command_id)
-        seen.append((command_id, asked, sighting, await three_ways(drive, command_id, sighting), shown))
+        seen.append((command_id, asked, sighting, await conflict_facts(drive, command_id, sighting), shown))
 
-    def change(draft: Draft) -> None:
+    def change(draft: UnitOfWork) -> None:
         for command_id, asked, sighting, texts, shown in seen:
-            _watched(drive, draft, command_id, asked, sighting, texts, shown)
+            _record_recheck(drive, draft, command_id, asked, sighting, texts, shown)
         draft.set(draft.root.command_id, claim_count=0)  # whoever counted lives
 
     return await drive.commit(change)
 
 
-def _shown_in_s(drive: Drive) -> float:
+def _shown_in_s(drive: LeasedSaga) -> float:
     """Until then a stale read may lack what landed last, which may be a later step's write to the same object."""
     saga = drive.saga
     return drive.env.doubts.shown_in_s(a for row in saga.members for a in saga.effective_attempts(row.command_id))
 
 
-def _watched(
-    drive: Drive,
-    draft: Draft,
+def _record_recheck(
+    drive: LeasedSaga,
+    draft: UnitOfWork,
     command_id: str,
     asked: int,
     sighting: Sighting | None,
@@ -137,7 +137,7 @@ def _watched(
 ) -> None:
     row, over = draft.row(command_id), draft.root.is_terminal
     watched = draft.saga.open_attempts(command_id)
-    finding = _odd(draft, row, sighting)
+    finding = _finding(draft, row, sighting)
     if over and sighting is None and any(attempt.receipt for attempt in watched):
         finding = ReviewKind.LATE_FACT, {"code": "landed_late"}
     if sighting is not None:
@@ -160,7 +160,7 @@ def _watched(
         settle_quiet(draft, command_id)
 
 
-def _again_in_s(drive: Drive, sighting: Sighting | None, looks: int) -> float | None:
+def _again_in_s(drive: LeasedSaga, sighting: Sighting | None, looks: int) -> float | None:
     """Seconds until the next look where this one could not tell and another may; a person is asked after several."""
     policy = drive.env.settings.looks
     if not isinstance(sighting, CannotTell) or sighting.hopeless or not policy.allows(looks):
@@ -168,18 +168,18 @@ def _again_in_s(drive: Drive, sighting: Sighting | None, looks: int) -> float | 
     return policy.delay_s(looks, drive.jitter(), sighting.retry_after_s)
 
 
-def _odd(draft: Draft, row: Command, sighting: Sighting | None) -> tuple[ReviewKind, dict[str, Any]] | None:
+def _finding(draft: UnitOfWork, row: Command, sighting: Sighting | None) -> tuple[ReviewKind, dict[str, Any]] | None:
     """What a person is to be asked. What became of the one object is for the last count, and for the steps that go on
     with it; that there are two is said at once, and once."""
     over = draft.root.is_terminal
     undone = over and draft.root.state is not State.SUCCESS and row.compensates is None
-    found = _not_undone(row, sighting) if undone else _not_as_it_was(row, sighting)
+    found = _leftover(row, sighting) if undone else _drift(row, sighting)
     if found is not None and found[0] is ReviewKind.DUPLICATE:
         return None if told(draft.saga.reviews, row, found[1]) else found
     return found if over else None
 
 
-def _not_as_it_was(row: Command, sighting: Sighting | None) -> tuple[ReviewKind, dict[str, Any]] | None:
+def _drift(row: Command, sighting: Sighting | None) -> tuple[ReviewKind, dict[str, Any]] | None:
     """What is odd about an effect that should exist, once."""
     match sighting:
         case Present(rows=rows) if rows > 1:
@@ -194,7 +194,7 @@ def _not_as_it_was(row: Command, sighting: Sighting | None) -> tuple[ReviewKind,
             return None
 
 
-def _not_undone(row: Command, sighting: Sighting | None) -> tuple[ReviewKind, dict[str, Any]] | None:
+def _leftover(row: Command, sighting: Sighting | None) -> tuple[ReviewKind, dict[str, Any]] | None:
     """What is odd about an effect that was undone or given up: that something of ours is still there."""
     match sighting:
         case Present(rows=1) if row.compensation_state is CompensationState.FAILED:

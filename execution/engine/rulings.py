@@ -25,7 +25,7 @@ from execution.core.command import Command, Review
 from execution.core.compensation import plan_removals
 from execution.core.duplicates import further, removable, removed_by, ruled_in, stands
 from execution.core.events import Fact
-from execution.core.next_action import Next, ended, open_review, ruled, turn_down
+from execution.core.next_action import Next, ended, open_review, reject_ruling, ruled
 from execution.core.outcomes import Absent, CannotTell, Foreign, Present, Receipt, Sighting
 from execution.core.stale_gates import pivot_done, tell_nobody
 from execution.core.states import (
@@ -41,9 +41,9 @@ from execution.core.states import (
     Verdict,
 )
 from execution.core.transitions import Trigger
-from execution.core.unit_of_work import Draft
+from execution.core.unit_of_work import UnitOfWork
 from execution.core.verdicts import FINDINGS, untried
-from execution.engine.leased_saga import Drive
+from execution.engine.leased_saga import LeasedSaga
 from execution.policy import signed_acts
 from execution.store.errors import FenceRefused, Refusal
 
@@ -51,14 +51,14 @@ _LOG: Final = logging.getLogger("remit.rulings")
 NOT_QUIESCENT: Final = "not_quiescent"
 
 
-async def rule(drive: Drive, review_id: str) -> Next:
+async def apply_ruling(drive: LeasedSaga, review_id: str) -> Next:
     """Carry out the ruling that was requested on that review, or refuse it with the reason journaled."""
     review = drive.saga.review(review_id)
     row = drive.saga.member(review.command_id)
     unproven = _unproven(drive, review)
     sighting, quiet = await _evidence(drive, review) if unproven is None else (None, None)
 
-    def change(draft: Draft) -> None:
+    def change(draft: UnitOfWork) -> None:
         known = draft.saga.review(review_id)
         refusal = (
             unproven
@@ -72,7 +72,7 @@ async def rule(drive: Drive, review_id: str) -> Next:
             evidence = sighting_body(sighting, source=row.target_system, asked_at_ms=draft.now_ms, purpose="ruling")
             found["evidence"] = evidence
         if refusal is not None:
-            turn_down(draft, known, refusal, **found)
+            reject_ruling(draft, known, refusal, **found)
             return
         draft.put_review(replace(known, closed_at_ms=draft.now_ms))
         _carry_out(drive, draft, known, sighting)
@@ -83,12 +83,12 @@ async def rule(drive: Drive, review_id: str) -> Next:
     return await drive.commit(change)
 
 
-def _unproven(drive: Drive, review: Review) -> str | None:
+def _unproven(drive: LeasedSaga, review: Review) -> str | None:
     """Why it is no ruling of a person who may rule; None when it is."""
     return signed_acts.refused(signed_acts.ruling_of(review), drive.env.operators)
 
 
-def check_removal(drive: Drive, draft: Draft, row: Command) -> None:
+def check_removal(drive: LeasedSaga, draft: UnitOfWork, row: Command) -> None:
     """What removes an object that is one too many does so on the word of a person who may still rule."""
     if not row.removes:
         return
@@ -101,7 +101,7 @@ def check_removal(drive: Drive, draft: Draft, row: Command) -> None:
         raise FenceRefused(Refusal.OUT_OF_SCOPE, (why,))
 
 
-def _observable(drive: Drive, review: Review) -> bool:
+def _observable(drive: LeasedSaga, review: Review) -> bool:
     row = drive.saga.member(review.command_id)
     if row.kind not in (Kind.STEP, Kind.COMPENSATION):
         return False
@@ -114,7 +114,7 @@ def _observable(drive: Drive, review: Review) -> bool:
     return drive.action(review.command_id).observe is not None
 
 
-async def _evidence(drive: Drive, review: Review) -> tuple[Sighting | None, float | None]:
+async def _evidence(drive: LeasedSaga, review: Review) -> tuple[Sighting | None, float | None]:
     quiet = drive.env.doubts.remaining_s(drive.saga.open_attempts(review.command_id))
     if not _observable(drive, review):
         return None, quiet
@@ -123,7 +123,7 @@ async def _evidence(drive: Drive, review: Review) -> tuple[Sighting | None, floa
 
 
 def objection(
-    draft: Draft, review: Review, sighting: Sighting | None, quiet: float | None, *, observable: bool
+    draft: UnitOfWork, review: Review, sighting: Sighting | None, quiet: float | None, *, observable: bool
 ) -> str | None:
     """Why the facts do not allow it; None when they do."""
     row = draft.row(review.command_id)
@@ -142,7 +142,7 @@ def objection(
 
 
 def _refusal_in_review(
-    draft: Draft, review: Review, sighting: Sighting | None, quiet: float | None, *, observable: bool
+    draft: UnitOfWork, review: Review, sighting: Sighting | None, quiet: float | None, *, observable: bool
 ) -> str | None:
     """While the step itself waits for the answer."""
     row = draft.row(review.command_id)
@@ -182,7 +182,7 @@ def _refusal_to_remove(row: Command, sighting: Sighting | None, quiet: float | N
 
 
 def _refusal_in_doubt(
-    draft: Draft, review: Review, sighting: Sighting | None, quiet: float | None, *, observable: bool
+    draft: UnitOfWork, review: Review, sighting: Sighting | None, quiet: float | None, *, observable: bool
 ) -> str | None:
     """While an attempt may still land. What we sent to make public may be what is there, changed since: it stays."""
     row = draft.row(review.command_id)
@@ -203,7 +203,7 @@ def _is_no_base(sighting: Sighting | None) -> bool:
     return isinstance(sighting, Foreign) and sighting.is_no_base
 
 
-def _only_tells(draft: Draft, row: Command) -> bool:
+def _only_tells(draft: UnitOfWork, row: Command) -> bool:
     """Whether it is a gate behind which, after the pivot, only messages are left."""
     return row.kind is Kind.GATE and pivot_done(draft.saga)
 
@@ -222,14 +222,14 @@ def _unasked(sighting: Sighting | None, row: Command) -> bool:
     return isinstance(sighting, CannotTell) and sighting.unasked and row.effect_class is not EffectClass.PIVOT
 
 
-def _looked_early(draft: Draft, review: Review) -> bool:
+def _looked_early(draft: UnitOfWork, review: Review) -> bool:
     """Nobody can read it back but the person, and when they answered, something could still land."""
     answered = review.answered_at_ms or 0
     known = [(a.fenced_at_ms, a.quiescent_after_s) for a in draft.saga.open_attempts(review.command_id)]
     return any(after_s is not None and fenced + after_s * 1000 > answered for fenced, after_s in known)
 
 
-def _carry_out(drive: Drive, draft: Draft, review: Review, sighting: Sighting | None) -> None:
+def _carry_out(drive: LeasedSaga, draft: UnitOfWork, review: Review, sighting: Sighting | None) -> None:
     command_id = review.command_id
     row = draft.row(command_id)
     if review.verdict == Verdict.COMPENSATE:
@@ -254,7 +254,7 @@ def _carry_out(drive: Drive, draft: Draft, review: Review, sighting: Sighting | 
             _present(draft, command_id, sighting)
         case Verdict.ABSENT:
             _close_attempts(draft, command_id)
-            _anew(draft, command_id, Trigger.RULED_ABSENT, next_retry_at_ms=draft.now_ms)
+            _restart(draft, command_id, Trigger.RULED_ABSENT, next_retry_at_ms=draft.now_ms)
         case Verdict.ABANDON:
             _abandon(draft, command_id)
         case Verdict.REBASE:
@@ -263,7 +263,7 @@ def _carry_out(drive: Drive, draft: Draft, review: Review, sighting: Sighting | 
             _continue(drive, draft, command_id)
 
 
-def _remove(drive: Drive, draft: Draft, review: Review, sighting: Sighting | None) -> None:
+def _remove(drive: LeasedSaga, draft: UnitOfWork, review: Review, sighting: Sighting | None) -> None:
     """Exactly what the person was told of goes. What has come since is a question of its own."""
     row, at = draft.row(review.command_id), drive.horizon(draft.saga)
     plan_removals(draft, drive.definition, review, at)
@@ -279,7 +279,7 @@ def _ends_the_saga(row: Command, review: Review) -> bool:
     return review.verdict == Verdict.ABANDON and (row.is_root or (review.kind is ReviewKind.STUCK and not begun))
 
 
-def _end(draft: Draft, row: Command) -> None:
+def _end(draft: UnitOfWork, row: Command) -> None:
     if _only_tells(draft, row):
         tell_nobody(draft)
         return
@@ -290,7 +290,7 @@ def _whole(sighting: Sighting | None) -> bool:
     return isinstance(sighting, Present) and sighting.complete and sighting.rows == 1
 
 
-def _rule_untried(draft: Draft, row: Command, verdict: str | None) -> None:
+def _rule_untried(draft: UnitOfWork, row: Command, verdict: str | None) -> None:
     """The person answers for the open attempts: undo it now, it is gone already, or leave it."""
     if verdict == Verdict.ABANDON:
         return
@@ -302,14 +302,14 @@ def _rule_untried(draft: Draft, row: Command, verdict: str | None) -> None:
     _resume_unwinding(draft)
 
 
-def _end_unwinding(draft: Draft) -> None:
+def _end_unwinding(draft: UnitOfWork) -> None:
     """What a person left is left: with the last answer, whatever it was about, the unwinding ends and says so."""
     if draft.root.state is State.NEEDS_REVIEW and not any(r.closed_at_ms is None for r in draft.saga.reviews):
         draft.move(draft.root.command_id, Trigger.RULED_ABANDON, {"code": "not_compensated"})
         ended(draft)
 
 
-def _present(draft: Draft, command_id: str, sighting: Sighting | None) -> None:
+def _present(draft: UnitOfWork, command_id: str, sighting: Sighting | None) -> None:
     if isinstance(sighting, Present):
         settle_found(draft, command_id, sighting)
         record_receipt(draft, command_id, sighting.receipt, verified=sighting.seen)
@@ -322,13 +322,13 @@ def _present(draft: Draft, command_id: str, sighting: Sighting | None) -> None:
     _resume_unwinding(draft)
 
 
-def _close_attempts(draft: Draft, command_id: str, code: str = RULED_ABSENT) -> None:
+def _close_attempts(draft: UnitOfWork, command_id: str, code: str = RULED_ABSENT) -> None:
     """A person answered for them after quiescence; they leave the watch list with that on record."""
     for attempt in draft.saga.open_attempts(command_id):
         draft.put_attempt(replace(attempt, settlement=Settlement.QUIET, settled_at_ms=draft.now_ms, code=code))
 
 
-def _back_before_pivot(draft: Draft, command_id: str) -> None:
+def _back_before_pivot(draft: UnitOfWork, command_id: str) -> None:
     """Nothing is public after all; where an earlier step was given up meanwhile, nothing can follow it either."""
     if draft.row(command_id).effect_class is not EffectClass.PIVOT or draft.root.phase is not Phase.POST_PIVOT:
         return
@@ -337,7 +337,7 @@ def _back_before_pivot(draft: Draft, command_id: str) -> None:
         draft.set(draft.root.command_id, ending=draft.root.ending or "abandoned")
 
 
-def _abandon(draft: Draft, command_id: str) -> None:
+def _abandon(draft: UnitOfWork, command_id: str) -> None:
     """Before the pivot the saga unwinds; after it only this step is given up, and the ending says so."""
     _close_attempts(draft, command_id)
     draft.move(command_id, Trigger.RULED_ABANDON)
@@ -351,14 +351,14 @@ def _abandon(draft: Draft, command_id: str) -> None:
         draft.set(draft.root.command_id, ending=draft.root.ending or "abandoned")
 
 
-def _continue(drive: Drive, draft: Draft, command_id: str) -> None:
+def _continue(drive: LeasedSaga, draft: UnitOfWork, command_id: str) -> None:
     if draft.row(command_id).kind is Kind.GATE:
         draft.move(command_id, Trigger.RULED_ACCEPT)
         return
-    _anew(draft, command_id, Trigger.RULED_CONTINUE, attempt_count=0, next_retry_at_ms=None, error_class=None)
+    _restart(draft, command_id, Trigger.RULED_CONTINUE, attempt_count=0, next_retry_at_ms=None, error_class=None)
 
 
-def _anew(draft: Draft, command_id: str, trigger: Trigger, **columns: Any) -> None:
+def _restart(draft: UnitOfWork, command_id: str, trigger: Trigger, **columns: Any) -> None:
     """It is done again, and now: nobody is asked once more whether it is too late."""
     draft.move(command_id, trigger, claim_count=0, **columns)
     if draft.row(command_id).effect_class is EffectClass.PIVOT:
@@ -367,12 +367,12 @@ def _anew(draft: Draft, command_id: str, trigger: Trigger, **columns: Any) -> No
     _resume_unwinding(draft)
 
 
-def _resume_unwinding(draft: Draft) -> None:
+def _resume_unwinding(draft: UnitOfWork) -> None:
     if draft.root.state is State.NEEDS_REVIEW:
         draft.move(draft.root.command_id, Trigger.RULED_COMPENSATE)
 
 
-def _rebase(draft: Draft, command_id: str, sighting: Sighting | None) -> None:
+def _rebase(draft: UnitOfWork, command_id: str, sighting: Sighting | None) -> None:
     """What is there now becomes what is expected, and is to be approved anew. What we had sent is answered for."""
     found = sighting.receipt if isinstance(sighting, Foreign | Absent) else None
     _close_attempts(draft, command_id, REBASED)
@@ -389,7 +389,7 @@ def _rebase(draft: Draft, command_id: str, sighting: Sighting | None) -> None:
     _resume_unwinding(draft)
 
 
-def _lower_flags(draft: Draft, command_id: str) -> None:
+def _lower_flags(draft: UnitOfWork, command_id: str) -> None:
     """Nothing asks for a person any more once the last open question is answered."""
     still_open = [r for r in draft.saga.reviews if r.closed_at_ms is None]
     if not any(r.command_id == command_id for r in still_open):
@@ -398,3 +398,7 @@ def _lower_flags(draft: Draft, command_id: str) -> None:
         draft.set(draft.root.command_id, human_review_required=False)
         if not draft.saga.removing:
             draft.unblock(Blocker.FINDING_OPEN)
+
+
+# Former names, kept for compatibility.
+rule = apply_ruling

@@ -18,7 +18,8 @@ from collections.abc import Mapping
 from dataclasses import dataclass, field
 from typing import Final
 
-from execution.bus.fair_queue import Rotation
+from execution.bus.fair_queue import FairQueue
+from execution.core.outage import Pause
 from execution.core.outcomes import Answer, CannotTell, Lost, Refused, Sighting, Unsent
 from execution.ports import Clock
 
@@ -33,7 +34,7 @@ _ANSWERED: Final = frozenset({"not_authorised", "not_permitted", "table_missing"
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
-class Rules:
+class ThrottleRules:
     """The pace of one system.
 
     concurrent: exchanges under way at once. per_minute, burst: what its plan allows; None: nothing is known. waiting:
@@ -56,34 +57,26 @@ class Rules:
             raise ValueError("a pace per minute is positive")
 
 
-class Shut(Exception):
+class SystemPaused(Exception):
     """The system takes nothing for a while. Whoever waited for a turn does something else until then."""
-
-
-@dataclass(frozen=True, slots=True, kw_only=True)
-class Closed:
-    """A system takes no new exchange until then (Unix milliseconds), because of `code`."""
-
-    until_ms: int
-    code: str
 
 
 @dataclass(slots=True)
 class _System:
     """What is known about one system in this process."""
 
-    rules: Rules
+    rules: ThrottleRules
     limit: int
     tokens: float
     refilled_s: float
     under_way: int = 0
     silent: int = 0
     pauses: int = 0
-    closed: Closed | None = None
+    closed: Pause | None = None
     timer: asyncio.TimerHandle | None = None
     full_since_s: float | None = None
-    urgent: Rotation[asyncio.Future[None]] = field(default_factory=Rotation)
-    waiting: Rotation[asyncio.Future[None]] = field(default_factory=Rotation)
+    urgent: FairQueue[asyncio.Future[None]] = field(default_factory=FairQueue)
+    waiting: FairQueue[asyncio.Future[None]] = field(default_factory=FairQueue)
 
     @property
     def queued(self) -> int:
@@ -96,15 +89,17 @@ class _System:
         return taken >= places and queue.of(tenant) >= queue.share(tenant, places)
 
 
-class Pace:
+class Throttle:
     """The systems of one worker. `rules` by name of the system; others have `common`."""
 
-    def __init__(self, clock: Clock, rules: Mapping[str, Rules] | None = None, common: Rules | None = None) -> None:
+    def __init__(
+        self, clock: Clock, rules: Mapping[str, ThrottleRules] | None = None, common: ThrottleRules | None = None
+    ) -> None:
         self._clock = clock
         self._rules = dict(rules or {})
-        self._common = common or Rules()
+        self._common = common or ThrottleRules()
         self._systems: dict[str, _System] = {}
-        self._news: dict[str, Closed] = {}
+        self._news: dict[str, Pause] = {}
 
     # -- turns -----------------------------------------------------------------------------------------------------
 
@@ -127,7 +122,7 @@ class Pace:
         """Take a turn as soon as there is room. Raises Shut when the system is closed, or is while it is waited for."""
         at = self._system(system)
         if self._closed_for_s(at) > 0.0:
-            raise Shut(system)
+            raise SystemPaused(system)
         place: asyncio.Future[None] = asyncio.get_running_loop().create_future()
         queue = at.urgent if urgent else at.waiting
         queue.put(tenant, place)
@@ -218,14 +213,14 @@ class Pace:
         at.pauses, at.limit = min(at.pauses + 1, 16), 1
         until = self._clock.now_ms() + int(wait_s * 1000)
         if at.closed is None or until > at.closed.until_ms:
-            at.closed = self._news[system] = Closed(until_ms=until, code=code)
-        self._send_away(at, system)
+            at.closed = self._news[system] = Pause(until_ms=until, code=code)
+        self._reject_waiters(at, system)
 
-    def _send_away(self, at: _System, system: str) -> None:
+    def _reject_waiters(self, at: _System, system: str) -> None:
         while at.queued:
             place = (at.urgent or at.waiting).take()
             if not place.done():
-                place.set_exception(Shut(system))
+                place.set_exception(SystemPaused(system))
 
     def _closed_for_s(self, at: _System) -> float:
         return 0.0 if at.closed is None else (at.closed.until_ms - self._clock.now_ms()) / 1000.0
@@ -249,18 +244,18 @@ class Pace:
         wait_s = {name: min(full_s[name] / FULL_FOR, FULL_MAX_S) for name in crowded}
         return {name: now + int(max(1.0, wait_s[name], self._until_room_s(at)) * 1000) for name, at in crowded.items()}
 
-    def news(self) -> dict[str, Closed]:
+    def news(self) -> dict[str, Pause]:
         """Closures that were not shared yet; they are told once."""
         news, self._news = self._news, {}
         return news
 
-    def share(self, closed: Mapping[str, Closed]) -> None:
+    def share(self, closed: Mapping[str, Pause]) -> None:
         """Closures that other processes learnt of."""
         for name, found in closed.items():
             at = self._system(name)
             if at.closed is None or found.until_ms > at.closed.until_ms:
                 at.closed, at.limit = found, 1
-                self._send_away(at, name)
+                self._reject_waiters(at, name)
 
     def _system(self, name: str) -> _System:
         at = self._systems.get(name)
@@ -268,3 +263,10 @@ class Pace:
             rules = self._rules.get(name) or self._rules.get(name.partition("/")[0]) or self._common
             at = self._systems[name] = _System(rules, rules.concurrent, float(rules.burst), self._clock.awake_s())
         return at
+
+
+# Former names, kept for compatibility.
+Pace = Throttle
+Rules = ThrottleRules
+Shut = SystemPaused
+Closed = Pause

@@ -16,11 +16,12 @@ from typing import Final
 from execution.bus.memory import MemoryBus
 from execution.catalog import Catalog
 from execution.core.command import Due
-from execution.engine.leased_saga import Env
-from execution.engine.orchestrator import drive_saga
+from execution.core.outage import Pause
+from execution.engine.leased_saga import WorkerContext
+from execution.engine.orchestrator import run_saga
 from execution.engine.performer import Performer
-from execution.engine.quiescence_timer import Doubts
-from execution.engine.throttle import Closed, Pace
+from execution.engine.quiescence_timer import QuiescenceTimer
+from execution.engine.throttle import Throttle
 from execution.policy.approvers import Approvers
 from execution.policy.restrictions import Restraints, Seen
 from execution.ports import Chance, Clock, Ids, Ports
@@ -59,7 +60,7 @@ class Worker:
         approvers: Approvers,
         operators: Approvers,
         bus: MemoryBus | None = None,
-        pace: Pace | None = None,
+        pace: Throttle | None = None,
     ) -> None:
         self._settings = settings
         self._clock = clock
@@ -69,7 +70,7 @@ class Worker:
         self._again: set[str] = set()
         self._announced: dict[Due, float] = {}
         self._timers: dict[str, asyncio.TimerHandle] = {}
-        self.env = Env(
+        self.env = WorkerContext(
             store=store,
             catalog=catalog,
             performer=Performer(ports=ports, observe_deadline_s=settings.observe_deadline_s),
@@ -77,8 +78,8 @@ class Worker:
             ids=ids,
             chance=chance,
             settings=settings,
-            doubts=Doubts(clock),
-            pace=pace or Pace(clock),
+            doubts=QuiescenceTimer(clock),
+            pace=pace or Throttle(clock),
             owner=owner,
             installation=installation,
             incarnation=incarnation,
@@ -139,13 +140,13 @@ class Worker:
                 continue
             await self.env.slots.acquire()
             task = asyncio.create_task(self._drive(due), name=f"remit-{due.root_id}")
-            task.add_done_callback(_tell)
+            task.add_done_callback(_report_crash)
             self._driving[due.root_id] = task
 
     async def _drive(self, due: Due) -> None:
         root_id, next_ms = due.root_id, None
         try:
-            next_ms = await drive_saga(self.env, root_id)
+            next_ms = await run_saga(self.env, root_id)
         except StoreError as error:
             _LOG.warning("drive_interrupted", extra={"root_id": root_id, "code": error.code})
         finally:
@@ -207,7 +208,7 @@ class Worker:
 
         restraints = self.env.restraints
 
-        def look(conn: Connection) -> tuple[tuple[Due, ...], dict[str, Closed], Seen]:
+        def look(conn: Connection) -> tuple[tuple[Due, ...], dict[str, Pause], Seen]:
             return due_roots(conn, now, batch, known, but=busy), pauses.in_force(conn, now), restraints.look(conn)
 
         found, closed, seen = await self._store.hot(look)
@@ -219,7 +220,7 @@ class Worker:
                 self._bus.publish(due)
 
 
-def _tell(ended: asyncio.Task[None]) -> None:
+def _report_crash(ended: asyncio.Task[None]) -> None:
     """A drive that a fault of ours ended is told at once; its saga is taken up again when the lease is over."""
     error = None if ended.cancelled() else ended.exception()
     if error is not None:

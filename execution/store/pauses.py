@@ -7,7 +7,7 @@ from typing import Final
 
 from sqlalchemy import Connection, bindparam, select, update
 
-from execution.engine.throttle import Closed
+from execution.core.outage import Pause
 from execution.store import schema
 from execution.store.statements import Query, insert_new
 
@@ -15,7 +15,7 @@ _P: Final = schema.PAUSES.c
 _IN_FORCE: Final = Query(select(_P.system, _P.code, _P.until_ms).where(_P.until_ms > bindparam("now_")), "now_")
 
 
-def note(conn: Connection, closed: Mapping[str, Closed]) -> None:
+def note(conn: Connection, closed: Mapping[str, Pause]) -> None:
     """Remember each pause, unless a longer one is known."""
     for system, pause in sorted(closed.items()):
         values = {"code": pause.code, "until_ms": pause.until_ms}
@@ -24,6 +24,6 @@ def note(conn: Connection, closed: Mapping[str, Closed]) -> None:
             conn.execute(shorter.values(**values))
 
 
-def in_force(conn: Connection, now_ms: int) -> dict[str, Closed]:
+def in_force(conn: Connection, now_ms: int) -> dict[str, Pause]:
     """The pauses that last."""
-    return {system: Closed(until_ms=until, code=code) for system, code, until in _IN_FORCE.rows(conn, now_ms)}
+    return {system: Pause(until_ms=until, code=code) for system, code, until in _IN_FORCE.rows(conn, now_ms)}

@@ -16,9 +16,9 @@ from execution.core.quiescence import Bounds
 from execution.core.states import Verdict
 from execution.core.unit_of_work import Unit
 from execution.engine import attempts, late_results
-from execution.engine.late_results import file_evidence
-from execution.engine.leased_saga import Env
-from execution.engine.orchestrator import drive_saga
+from execution.engine.late_results import record_late_result
+from execution.engine.leased_saga import WorkerContext
+from execution.engine.orchestrator import run_saga
 from execution.engine.performer import Performer
 from execution.ports import Ports
 from execution.proposal import CommandView
@@ -53,7 +53,7 @@ async def test_a_draft_that_lands_after_everything_is_asked_about_and_can_be_rem
             assert (await world.settle(command_id, second)).state == "SUCCESS"
 
         world.passage.before_send[CREATE] = overtaken(world, publish)
-        await drive_saga(world.first.worker.env, command_id)
+        await run_saga(world.first.worker.env, command_id)
         assert len(world.reality().posts) == 2
         view = await world.settle(command_id, second)
         assert [(asked.kind, asked.step) for asked in view.reviews] == [("DUPLICATE", "CREATE_WORDPRESS_DRAFT")]
@@ -71,7 +71,7 @@ async def test_a_draft_that_lands_after_it_was_given_up_is_asked_about(world: Wo
             assert (await world.settle(command_id, second)).state == "FAILED"
 
         world.passage.before_send[CREATE] = overtaken(world, cancel)
-        await drive_saga(world.first.worker.env, command_id)
+        await run_saga(world.first.worker.env, command_id)
         assert len(world.reality().posts) == 1
         view = await world.settle(command_id, second)
     assert [(asked.kind, asked.step) for asked in view.reviews] == [("DUPLICATE", "CREATE_WORDPRESS_DRAFT")]
@@ -95,7 +95,7 @@ async def test_a_receipt_that_comes_between_look_and_fence_is_used_instead_of_se
 
         others: list[asyncio.Task[CommandView]] = []
         world.passage.before_send[CREATE] = overtaken(world, look_again)
-        await drive_saga(world.first.worker.env, command_id)
+        await run_saga(world.first.worker.env, command_id)
         goes_on.set()
         view = await others[0]
     assert view.state == "AWAITING_APPROVAL"
@@ -129,7 +129,7 @@ async def test_a_receipt_that_comes_between_look_and_verdict_is_not_given_up(wor
         second.worker.env = replace(env, performer=performer)
         others: list[asyncio.Task[CommandView]] = []
         world.passage.before_send[CREATE] = overtaken(world, cancel)
-        await drive_saga(world.first.worker.env, command_id)
+        await run_saga(world.first.worker.env, command_id)
         goes_on.set()
         view = await others[0]
     assert (view.state, view.ending) == ("COMPENSATED", "cancelled")
@@ -157,7 +157,7 @@ async def test_what_a_person_looked_past_is_not_brought_back_by_a_late_answer(wo
     world.clock.move_on(3600)
     await world.rule(command_id, Verdict.REBASE)
     (lost,) = (await world.saga(command_id)).attempts_of((await world.step(command_id, PIVOT)).command_id)
-    await file_evidence(env, lost, Landed(receipt=Receipt(resource_id="1", version="late")), None)
+    await record_late_result(env, lost, Landed(receipt=Receipt(resource_id="1", version="late")), None)
     await world.approve(command_id)
     view = await world.settle(command_id)
     assert (view.state, view.live, view.reviews) == ("SUCCESS", True, ())
@@ -176,7 +176,7 @@ async def test_a_second_draft_that_is_proven_is_asked_about_where_nobody_knows_h
         await world.rule(command_id, Verdict.ABSENT)
         extra = await arrives(world)
         first, *_ = (await world.saga(command_id)).attempts_of((await world.step(command_id, DRAFT)).command_id)
-        await file_evidence(world.first.worker.env, first, Landed(receipt=Receipt(resource_id=extra)), None)
+        await record_late_result(world.first.worker.env, first, Landed(receipt=Receipt(resource_id=extra)), None)
         await world.settle(command_id)
         world.clock.move_on(4 * 3600)
         view = await world.settle(command_id)
@@ -201,7 +201,7 @@ async def test_a_message_that_left_after_another_was_sent_in_its_place_is_told(w
             assert (await world.settle(command_id, second)).state == "SUCCESS"
 
         world.passage.before_send[NOTIFY] = overtaken(world, send_again)
-        await drive_saga(world.first.worker.env, command_id)
+        await run_saga(world.first.worker.env, command_id)
         assert len(world.reality().messages) == 2
         view = await world.settle(command_id, second)
     review = await world.review(command_id)
@@ -220,7 +220,7 @@ async def test_a_second_draft_that_lands_while_an_approver_is_awaited_is_asked_a
             assert (await world.settle(command_id, second)).state == "AWAITING_APPROVAL"
 
         world.passage.before_send[CREATE] = overtaken(world, until_asked)
-        await drive_saga(world.first.worker.env, command_id)
+        await run_saga(world.first.worker.env, command_id)
         assert len(world.reality().posts) == 2
         view = await world.settle(command_id, second)
     assert (view.state, [asked.kind for asked in view.reviews]) == ("AWAITING_APPROVAL", ["DUPLICATE"])
@@ -262,7 +262,7 @@ async def lost_notice(world: World) -> tuple[str, Attempt]:
 async def test_a_question_is_answered_by_the_receipt_that_comes_in_after_it(world: World) -> None:
     command_id, lost = await lost_notice(world)
     world.clock.move_on(-30)  # the sender's clock is behind
-    await file_evidence(world.first.worker.env, lost, Landed(receipt=Receipt(resource_id="<m@example.org>")), None)
+    await record_late_result(world.first.worker.env, lost, Landed(receipt=Receipt(resource_id="<m@example.org>")), None)
     world.clock.move_on(30)
     view = await world.settle(command_id)
     assert (view.state, view.reviews, len(world.reality().messages)) == ("SUCCESS", (), 1)
@@ -273,10 +273,10 @@ async def test_what_provably_never_left_is_sent_after_all_whoever_asked_about_it
 ) -> None:
     command_id = await world.until_approval(proposal(notify=["team"]))
     await world.approve(command_id)
-    on_record, asked = attempts._on_record, list[str]()
+    on_record, asked = attempts._mark_restore_point, list[str]()
     async with world.another() as second:
 
-        async def stands_still(env: Env, action: Action[Ports]) -> bool:
+        async def stands_still(env: WorkerContext, action: Action[Ports]) -> bool:
             if action.system == "mail" and env is world.first.worker.env and not asked:
                 world.clock.move_on(world.settings.lease_s + 1)
                 view = await world.settle(command_id, second)
@@ -284,8 +284,8 @@ async def test_what_provably_never_left_is_sent_after_all_whoever_asked_about_it
                 world.clock.move_on(1)
             return await on_record(env, action)
 
-        monkeypatch.setattr(attempts, "_on_record", stands_still)
-        await drive_saga(world.first.worker.env, command_id)
+        monkeypatch.setattr(attempts, "_mark_restore_point", stands_still)
+        await run_saga(world.first.worker.env, command_id)
         view = await world.settle(command_id, second)
     assert asked == ["OUTCOME_UNKNOWN"]
     assert (view.state, view.reviews, len(world.reality().messages)) == ("SUCCESS", (), 1)
@@ -315,7 +315,7 @@ async def test_a_fence_whose_commit_was_not_answered_sends_nothing_and_leaves_no
 
 async def test_what_has_a_receipt_is_not_given_up(world: World) -> None:
     command_id, lost = await lost_notice(world)
-    await file_evidence(world.first.worker.env, lost, Landed(receipt=Receipt(resource_id="<m@example.org>")), None)
+    await record_late_result(world.first.worker.env, lost, Landed(receipt=Receipt(resource_id="<m@example.org>")), None)
     await world.rule(command_id, Verdict.ABANDON)
     view = await world.settle(command_id)
     assert (view.state, view.ending) == ("SUCCESS", "completed")

@@ -33,7 +33,7 @@ from execution.core.outcomes import (
 from execution.core.request import Prepared
 from execution.core.states import Kind, Phase, Repeat, Settlement, State, Verdict
 from execution.core.transitions import Trigger
-from execution.core.unit_of_work import Draft
+from execution.core.unit_of_work import UnitOfWork
 from execution.engine import (
     after_restore,
     gates,
@@ -148,7 +148,7 @@ def queues_what_is_unknown(patch: Patch) -> None:
 
 
 def waits_for_no_quiescence(patch: Patch) -> None:
-    patch.setattr(quiescence_timer.Doubts, "remaining_s", lambda self, attempts: 0.0)
+    patch.setattr(quiescence_timer.QuiescenceTimer, "remaining_s", lambda self, attempts: 0.0)
 
 
 def forgets_the_way_to_the_server(patch: Patch) -> None:
@@ -167,15 +167,15 @@ def remembers_the_last_attempt_only(patch: Patch) -> None:
 
 
 def commits_under_any_epoch(patch: Patch) -> None:
-    async def reload(self: drive.Drive) -> None:
+    async def reload(self: drive.LeasedSaga) -> None:
         root_id = self.saga.root.command_id
         self.saga = await self.env.store.hot(lambda conn: load_saga(conn, root_id))
 
-    patch.setattr(drive.Drive, "_reload", reload)
+    patch.setattr(drive.LeasedSaga, "_reload", reload)
 
 
 def queues_what_a_dead_owner_left(patch: Patch) -> None:
-    judge = orchestrator._judge_left
+    judge = orchestrator._recover_step
 
     def judged(draft: Any, row: command.Command) -> None:
         if row.state is not State.RUNNING or row.kind is Kind.GATE:
@@ -185,7 +185,7 @@ def queues_what_a_dead_owner_left(patch: Patch) -> None:
             draft.put_attempt(replace(attempt, settlement=Settlement.UNSENT))
         draft.move(row.command_id, Trigger.NOT_APPLIED)
 
-    patch.setattr(orchestrator, "_judge_left", judged)
+    patch.setattr(orchestrator, "_recover_step", judged)
 
 
 def believes_the_wall_clock(patch: Patch) -> None:
@@ -213,7 +213,7 @@ def rules_before_quiescence(patch: Patch) -> None:
     """Two guards: the engine waits, and where nobody but the person can look, their look must come after the wait."""
     evidence = rulings._evidence
 
-    async def quiet(work: drive.Drive, review: command.Review) -> Any:
+    async def quiet(work: drive.LeasedSaga, review: command.Review) -> Any:
         sighting, _ = await evidence(work, review)
         return sighting, 0.0
 
@@ -229,7 +229,7 @@ def sweeps_nothing(patch: Patch) -> None:
 
 
 def fails_and_unwinds_in_two_transactions(patch: Patch) -> None:
-    begin, run = compensation.start_unwinding, orchestrator.drive_saga
+    begin, run = compensation.start_compensation, orchestrator.run_saga
 
     def fail_only(draft: Any, reason: str, at: Any) -> None:
         draft.move(draft.root.command_id, Trigger.REFUSED, {"reason": reason}, ending=draft.root.ending or reason)
@@ -242,21 +242,21 @@ def fails_and_unwinds_in_two_transactions(patch: Patch) -> None:
         )
         begin(draft, reason, at)
 
-    async def in_two_steps(env: drive.Env, root_id: str) -> int | None:
+    async def in_two_steps(env: drive.WorkerContext, root_id: str) -> int | None:
         due = await run(env, root_id)
         saga = await env.store.hot(lambda conn: load_saga(conn, root_id))
         if saga.root.state is not State.FAILED or saga.root.phase is not Phase.PRE_PIVOT:
             return due
         definition = env.catalog.definition(saga.root.command_type, saga.root.definition_version)
-        work = drive.Drive(env, saga, definition)
-        draft = Draft(saga, actor=env.owner, now_ms=env.clock.now_ms())
+        work = drive.LeasedSaga(env, saga, definition)
+        draft = UnitOfWork(saga, actor=env.owner, now_ms=env.clock.now_ms())
         unwind_later(draft, saga.root.ending or "failed", work.horizon(saga))
         draft.set(root_id, next_check_at_ms=draft.now_ms)
         await env.store.commit(draft.unit())
         return draft.now_ms
 
-    patch.setattr(compensation, "start_unwinding", fail_only)
-    patch.setattr(worker, "drive_saga", in_two_steps)
+    patch.setattr(compensation, "start_compensation", fail_only)
+    patch.setattr(worker, "run_saga", in_two_steps)
 
 
 def adopts_what_is_foreign(patch: Patch) -> None:
@@ -310,7 +310,7 @@ def sends_while_frozen(patch: Patch) -> None:
 
 
 def settles_nothing_after_the_end(patch: Patch) -> None:
-    patch.setattr(reconciliation, "_watched", lambda *given: None)
+    patch.setattr(reconciliation, "_record_recheck", lambda *given: None)
 
 
 def counts_nothing_before_the_end(patch: Patch) -> None:
@@ -320,7 +320,7 @@ def counts_nothing_before_the_end(patch: Patch) -> None:
 def claims_under_the_same_epoch(patch: Patch) -> None:
     take_over = orchestrator.take_over
 
-    def same(draft: Draft, env: drive.Env) -> None:
+    def same(draft: UnitOfWork, env: drive.WorkerContext) -> None:
         epoch = draft.root.lease_epoch
         take_over(draft, env)
         draft.set(draft.root.command_id, lease_epoch=epoch)
@@ -333,24 +333,24 @@ def looks_at_no_clock_before_the_write(patch: Patch) -> None:
 
 
 def counts_from_the_commits_answer(patch: Patch) -> None:
-    commit, fresh = drive.Drive.commit, attempting.Stamp.of
-    late: list[attempting.Stamp] = []
+    commit, fresh = drive.LeasedSaga.commit, attempting.Timestamp.of
+    late: list[attempting.Timestamp] = []
 
-    def elapsed(self: attempting.Stamp, clock: Any) -> float:
+    def elapsed(self: attempting.Timestamp, clock: Any) -> float:
         since = late[-1] if late else self
         return max(float(clock.now_ms() - since.wall_ms) / 1000.0, float(clock.boot_s() - since.boot_s))
 
-    async def commits(self: drive.Drive, change: Any, *, fold: bool = True) -> Any:
+    async def commits(self: drive.LeasedSaga, change: Any, *, fold: bool = True) -> Any:
         following = await commit(self, change, fold=fold)
         late.append(fresh(self.env.clock))
         return following
 
-    patch.setattr(drive.Drive, "commit", commits)
-    patch.setattr(attempting.Stamp, "elapsed_s", elapsed)
+    patch.setattr(drive.LeasedSaga, "commit", commits)
+    patch.setattr(attempting.Timestamp, "elapsed_s", elapsed)
 
 
 def calls_a_lost_compensation_done(patch: Patch) -> None:
-    decide_answer = decide.after_answer
+    decide_answer = decide.after_response
 
     def done(at: Any, answer: Answer, jitter: float) -> Any:
         landed = Landed(receipt=Receipt(resource_id="1"))
@@ -358,7 +358,7 @@ def calls_a_lost_compensation_done(patch: Patch) -> None:
             return decide_answer(replace(at, observable=False), landed, jitter)
         return decide_answer(at, answer, jitter)
 
-    patch.setattr(decide, "after_answer", done)
+    patch.setattr(decide, "after_response", done)
 
 
 def asks_leave_to_find_out(patch: Patch) -> None:
@@ -380,7 +380,7 @@ def supersedes_nothing(patch: Patch) -> None:
     is waited for after it (`execution.admission.precedence`), and a lock on the article. Without the lock alone nothing
     shows; without both, expected versions keep anything from being written over, and the sagas are in each other's
     way."""
-    patch.setattr(Draft, "take_locks", lambda self, resources: None)
+    patch.setattr(UnitOfWork, "take_locks", lambda self, resources: None)
     patch.setattr(intake.Intake, "_supersede", lambda self, conn, pending, incoming: None)
 
 
@@ -405,7 +405,7 @@ def forgets_what_it_counted(patch: Patch) -> None:
     """Tries and claims are known only to the process that made them."""
     take_over = orchestrator.take_over
 
-    def anew(draft: Draft, env: drive.Env) -> None:
+    def anew(draft: UnitOfWork, env: drive.WorkerContext) -> None:
         for row in draft.saga.members:
             draft.set(row.command_id, attempt_count=0, claim_count=0)
         take_over(draft, env)
@@ -417,12 +417,12 @@ def holds_what_is_unknown(patch: Patch) -> None:
     """A freeze overwrites the doubt; what is released is sent again."""
     found_out = reconciliation.reconcile
 
-    async def held(work: drive.Drive, command_id: str) -> Any:
+    async def held(work: drive.LeasedSaga, command_id: str) -> Any:
         row, scopes = work.saga.member(command_id), scopes_of(work.saga.root, None)
         if not await work.env.store.hot(lambda conn: authority.in_force(conn, scopes)):
             return await found_out(work, command_id)
 
-        def change(draft: Draft) -> None:
+        def change(draft: UnitOfWork) -> None:
             for attempt in draft.saga.open_attempts(command_id):
                 draft.put_attempt(replace(attempt, settlement=Settlement.UNSENT))
             if row.state is State.OUTCOME_UNKNOWN:
@@ -444,7 +444,7 @@ def takes_back_what_is_being_sent(patch: Patch) -> None:
         except operations.OperationRefused as refused:
             too_late = refused
 
-            def change(saga: command.Saga, draft: Draft) -> None:
+            def change(saga: command.Saga, draft: UnitOfWork) -> None:
                 pivot = saga.named("PUBLISH_WORDPRESS_POST")
                 if pivot is None or pivot.state is not State.RUNNING:
                     raise too_late
@@ -466,16 +466,16 @@ def repeats_unread_what_must_not_be(patch: Patch) -> None:
 
 
 def gives_up_before_quiescence(patch: Patch) -> None:
-    after = decide.after_look
+    after = decide.after_lookup
 
-    def hopeful(at: decide.Standing, seen: Any, jitter: float, *, second: bool = False) -> decide.Decision:
+    def hopeful(at: decide.StepState, seen: Any, jitter: float, *, second: bool = False) -> decide.Decision:
         return after(replace(at, quiet_in_s=0.0) if at.abandon else at, seen, jitter, second=second)
 
-    patch.setattr(decide, "after_look", hopeful)
+    patch.setattr(decide, "after_lookup", hopeful)
 
 
 def files_no_lateness(patch: Patch) -> None:
-    patch.setattr(attempting.Lateness, "note", lambda self: None)
+    patch.setattr(attempting.SendBudget, "note", lambda self: None)
 
 
 def says_live_from_the_fence_on(patch: Patch) -> None:
@@ -510,9 +510,9 @@ def keys_without_the_site(patch: Patch) -> None:
 
 
 def locks_each_step_against_its_own_saga(patch: Patch) -> None:
-    fence, take = attempting._draw_up, units._take_locks
+    fence, take = attempting._write_ahead, units._take_locks
 
-    def nested(work: drive.Drive, draft: Draft, attempt: command.Attempt, look: Any, *, mends: bool) -> None:
+    def nested(work: drive.LeasedSaga, draft: UnitOfWork, attempt: command.Attempt, look: Any, *, mends: bool) -> None:
         fence(work, draft, attempt, look, mends=mends)
         draft.take_locks(tuple(json.loads(draft.root.params)["resources"]))
 
@@ -523,7 +523,7 @@ def locks_each_step_against_its_own_saga(patch: Patch) -> None:
                 refusals[number] = LocksHeld(unit.root_id, held[0].resource)
         take(conn, sql, wave, refusals)
 
-    patch.setattr(attempting, "_draw_up", nested)
+    patch.setattr(attempting, "_write_ahead", nested)
     patch.setattr(units, "_take_locks", jealous)
 
 
@@ -548,45 +548,49 @@ def numbers_repetitions_by_count(patch: Patch) -> None:
 
 
 def sends_a_message_again_for_want_of_an_answer(patch: Patch) -> None:
-    look = attempting._first_look
+    look = attempting._lookup_before_send
 
-    def again(at: decide.Standing, code: str, *, hopeless: bool, asked: float | None, jitter: float) -> decide.Decision:
-        return decide._again(Trigger.REPEATABLE, at, code, jitter)
+    def again(
+        at: decide.StepState, code: str, *, hopeless: bool, asked: float | None, jitter: float
+    ) -> decide.Decision:
+        return decide._retry(Trigger.REPEATABLE, at, code, jitter)
 
     async def unasked(drive: Any, command_id: str, action: Any) -> tuple[decide.Decision, Any]:
         decision, seen = await look(drive, command_id, action)
         return (decide.Decision(proceed=True) if seen is None else decision), seen
 
-    patch.setattr(decide, "_no_answer", again)
-    patch.setattr(attempting, "_first_look", unasked)
+    patch.setattr(decide, "_lookup_failed", again)
+    patch.setattr(attempting, "_lookup_before_send", unasked)
 
 
 def forgets_that_it_passed_the_pivot(patch: Patch) -> None:
-    phase = Draft.phase
-    patch.setattr(Draft, "phase", lambda self, to: None if to is Phase.POST_PIVOT else phase(self, to))
+    phase = UnitOfWork.phase
+    patch.setattr(UnitOfWork, "phase", lambda self, to: None if to is Phase.POST_PIVOT else phase(self, to))
 
 
 def chokes_on_an_answer(patch: Patch) -> None:
-    def learn(self: drive.Drive, command_id: str, seen: Any) -> None:
+    def learn(self: drive.LeasedSaga, command_id: str, seen: Any) -> None:
         raise KeyError(command_id)
 
-    patch.setattr(drive.Drive, "learn", learn)
+    patch.setattr(drive.LeasedSaga, "learn", learn)
 
 
 def goes_on_by_the_newest_definition(patch: Patch) -> None:
-    begin = drive.Drive.__init__
+    begin = drive.LeasedSaga.__init__
 
-    def newest(self: drive.Drive, env: drive.Env, saga: command.Saga, definition: Any, *more: Any) -> None:
+    def newest(
+        self: drive.LeasedSaga, env: drive.WorkerContext, saga: command.Saga, definition: Any, *more: Any
+    ) -> None:
         begin(self, env, saga, env.catalog.intents[definition.intent].definition, *more)
 
-    patch.setattr(drive.Drive, "__init__", newest)
+    patch.setattr(drive.LeasedSaga, "__init__", newest)
 
 
 def claims_what_it_has_no_definition_for(patch: Patch) -> None:
-    ours = orchestrator._is_ours
+    ours = orchestrator._is_claimable
     patch.setattr(
         orchestrator,
-        "_is_ours",
+        "_is_claimable",
         lambda root, now_ms, known: ours(root, now_ms, {(root.command_type, root.definition_version)}),
     )
 
@@ -612,7 +616,7 @@ def leaves_a_question_without_an_answer(patch: Patch) -> None:
 def takes_down_whatever_stands_there(patch: Patch) -> None:
     """Nothing keeps a later version and a withdrawal apart, and the withdrawal asks nobody what it takes down."""
     patch.setattr(intake, "giving_way", lambda *given: ())
-    patch.setattr(Draft, "take_locks", lambda self, resources: None)
+    patch.setattr(UnitOfWork, "take_locks", lambda self, resources: None)
     looks(patch, expected, "unpublish")
 
 
@@ -639,12 +643,12 @@ def stops_every_tenant_at_once(patch: Patch) -> None:
 
 def keeps_what_came_late_to_itself(patch: Patch) -> None:
     """Whoever lost its lease while it waited for an answer says that it was late, and not what it heard."""
-    file = evidence.file_evidence
+    file = evidence.record_late_result
 
-    async def unheard(env: drive.Env, attempt: command.Attempt, answer: Answer, late_s: float | None) -> None:
+    async def unheard(env: drive.WorkerContext, attempt: command.Attempt, answer: Answer, late_s: float | None) -> None:
         await file(env, attempt, Lost(code="no_answer_in_time"), late_s)
 
-    patch.setattr(attempting, "file_evidence", unheard)
+    patch.setattr(attempting, "record_late_result", unheard)
 
 
 def takes_what_is_shared_for_its_own(patch: Patch) -> None:

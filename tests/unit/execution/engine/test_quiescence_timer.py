@@ -6,7 +6,7 @@ from typing import Any, Final
 
 from execution.core.states import ReviewKind, Settlement, State
 from execution.engine import orchestrator
-from execution.engine.quiescence_timer import Doubts
+from execution.engine.quiescence_timer import QuiescenceTimer
 from tests.unit.execution.engine.sagas import attempt, review, saga
 
 RECEIPT: Final = '{"data":{},"reference":"","resource_id":"<m@example.org>","version":""}'
@@ -31,7 +31,7 @@ class Ticking:
 
 def test_what_is_over_is_so_at_the_time_with_which_it_is_compared() -> None:
     clock = Ticking()
-    doubts, doubtful = Doubts(clock), replace(saga(), attempts=(attempt("cmd_1"),))
+    doubts, doubtful = QuiescenceTimer(clock), replace(saga(), attempts=(attempt("cmd_1"),))
     now_ms = clock.now_ms()
     assert (doubts.quiet_at_ms(doubtful, now_ms)["cmd_1"] or 0) > now_ms
     clock.ms += 61_000
@@ -41,7 +41,7 @@ def test_what_is_over_is_so_at_the_time_with_which_it_is_compared() -> None:
 
 def test_a_question_that_its_sender_has_answered_is_closed_though_another_step_waits_for_permission() -> None:
     clock = Ticking()
-    env: Any = SimpleNamespace(clock=clock, doubts=Doubts(clock))
+    env: Any = SimpleNamespace(clock=clock, doubts=QuiescenceTimer(clock))
     asked = saga(notify=State.NEEDS_REVIEW)
     asked = replace(asked, reviews=(review("cmd_4", ReviewKind.OUTCOME_UNKNOWN),), attempts=(attempt("cmd_4"),))
     assert not orchestrator._needs_no_authority(env, asked)
