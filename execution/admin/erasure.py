@@ -1,8 +1,8 @@
-"""Erasing content: the bytes go, their hash stays, and with it every chain that names it.
+"""Erases stored content. The hash is kept, so the journal's hash chains still verify.
 
-What a command that has not ended still needs is not erased. Each command that was about the content says in its journal
-who erased it and why; what was published under it elsewhere is not touched. What comes back with an older journal is
-erased again, whoever needs it there: by the history that was left nobody did.
+Content that an unfinished command needs cannot be erased. Every command that used the content records who erased it and
+why. Published copies are not touched. Content that returns with a restored backup is erased again, even if a restored
+command needs it, because no command needed it at the time of the erasure.
 """
 
 from __future__ import annotations
@@ -26,8 +26,10 @@ ACTOR: Final = "recovery"
 
 
 async def erase(store: Store, clock: Clock, sha256: str, *, operator: str, reason: str) -> tuple[str, ...]:
-    """Remove the bytes; ids of the commands that were about them. Raises OperationRefused: artifact_missing,
-    artifact_erased, artifact_in_use (with who needs it), reason_too_long."""
+    """Erase the content and return the IDs of the commands that used it.
+
+    Raises OperationRefused: artifact_missing, artifact_erased, artifact_in_use, reason_too_long.
+    """
     if len(reason) > REASON_CHARS_MAX:
         raise OperationRefused("reason_too_long", f"{len(reason)} > {REASON_CHARS_MAX}")
     now_ms = clock.now_ms()
@@ -50,7 +52,7 @@ async def erase(store: Store, clock: Clock, sha256: str, *, operator: str, reaso
 
 
 async def erase_again(store: Store, clock: Clock) -> tuple[str, ...]:
-    """What the list beside the journal says was erased, and an older journal has brought back; the hashes of that."""
+    """Erase content that is in the erasure log but returned with a restored journal. Return its hashes."""
     again: list[str] = []
     for each in await store.hot(erased.came_back):
         if not await store.transact(partial(artifacts.erase, sha256=each.sha256, now_ms=clock.now_ms())):

@@ -1,8 +1,8 @@
-"""Taking in facts from outside: webhooks, bounces, receipts that come late, what operators saw.
+"""Records reports from outside Remit: webhooks, bounces, late receipts and operators' observations.
 
-A fact is kept once for each source and delivery id, written into the chain of the command that it is about, and changes
-nothing else (`execution.core.inbound`). Whoever calls this has authenticated the source. A fact about nobody we know is
-kept as unmatched. No text of a provider is kept: a stable code, and the hash of everything that was said.
+A report is stored once per source and delivery ID and appended to its command's journal. It can open a review but never
+changes an outcome (`execution.core.inbound`). A report that matches no command is stored as unmatched. Only a stable
+code and a hash of a provider's report are stored, never its text. The caller authenticates the source.
 """
 
 from __future__ import annotations
@@ -40,7 +40,7 @@ _CODE: Final = re.compile(r"[a-z][a-z0-9_]{0,63}")
 
 
 class InboxRefused(Exception):
-    """Nothing was kept. Codes: invalid_fact (with field), unknown_command, unknown_step, delivery_conflict, busy."""
+    """The report was not stored. Codes: invalid_fact, unknown_command, unknown_step, delivery_conflict, busy."""
 
     def __init__(self, code: str, field: str = "") -> None:
         super().__init__(f"{code}: {field}" if field else code)
@@ -50,8 +50,10 @@ class InboxRefused(Exception):
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Inbound:
-    """One fact. It is about the step of a command (without a name: its pivot), or about the message that a system knows
-    under `resource_id`. `code`: what happened, in a stable word (`bounced`). `note`: an operator's own words."""
+    """A report about a command's step (default: its pivot), or about the message `resource_id` in `system`.
+
+    `code` is a stable name for the event, such as `bounced`. `note` is an operator's free text.
+    """
 
     source: str
     delivery_id: str
@@ -64,21 +66,21 @@ class Inbound:
     note: str = ""
 
     def digest(self) -> str:
-        """SHA-256 of everything that is said."""
+        """Return the SHA-256 of the report's contents."""
         said = [self.says, self.code, self.command_id, self.step, self.system, self.resource_id, self.note]
         return hashlib.sha256(canonical(said).encode()).hexdigest()
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Received:
-    """What became of it. `again`: that delivery had been kept before."""
+    """The stored report. `again` is true if this delivery was already stored."""
 
     delivery: Delivery
     again: bool
 
 
 class Inbox:
-    """Takes in facts for one tenant."""
+    """Receives reports for one tenant."""
 
     def __init__(self, store: Store, clock: Clock, ids: Ids, tenant: str) -> None:
         self._store = store
@@ -87,7 +89,7 @@ class Inbox:
         self._tenant = tenant
 
     async def receive(self, fact: Inbound) -> Received:
-        """Keep it and say what became of it. Raises InboxRefused."""
+        """Store a report and return the result. Raises InboxRefused."""
         _check(fact)
         for _ in range(TRIES):
             try:
@@ -108,7 +110,7 @@ class Inbox:
         return Received(delivery=delivery, again=False)
 
     def _concerned(self, conn: Connection, fact: Inbound) -> tuple[Saga, Command] | None:
-        """Whom it is about; None when nobody is known under that name."""
+        """Return the saga and step the report refers to, or None if nothing matches."""
         command_id = fact.command_id or inbox.message(conn, self._tenant, fact.system, fact.resource_id) or ""
         found = registry.find(conn, command_id)
         if found is None or found.tenant != self._tenant:
@@ -122,7 +124,7 @@ class Inbox:
         return saga, row
 
     def _noted(self, conn: Connection, fact: Inbound, saga: Saga, row: Command) -> Delivery:
-        """Written into its chain; against what it says of an ending, a person is asked."""
+        """Journal the report, and open a review if it contradicts the recorded outcome."""
         draft = Draft(saga, actor=fact.source, now_ms=self._clock.now_ms())
         told = {"source": fact.source, "delivery_id": fact.delivery_id, "says": fact.says, "reported": fact.code}
         body: dict[str, Any] = {**told, "digest": fact.digest()}
@@ -168,7 +170,7 @@ def _check(fact: Inbound) -> None:
 
 
 def _is_replaced(conn: Connection, saga: Saga, row: Command) -> bool:
-    """Whether another command has written there since. A message that was sent stays sent."""
+    """Whether a later command has overwritten this effect. A sent message cannot be overwritten."""
     if row.effect_class is EffectClass.IRREVERSIBLE:
         return False
     standing = standing_of(conn, row.tenant, row.workflow_id)

@@ -1,7 +1,7 @@
-"""What operators do to commands: approve, reject, cancel, hold, rule. Agents have no way to call any of it.
+"""Operator actions on commands: approve, reject, cancel, hold and rule. Agents cannot call them.
 
-Each is one guarded commit on the saga; whoever drives it sees the change at its next commit. An approval is signed with
-an operator's key and binds one content hash; `execution.policy.approvers` judges who may approve what.
+Each action is one guarded commit on the saga, which the worker notices at its own next commit. An approval is signed
+with an operator's key and covers one content hash. `execution.policy.approvers` decides who may approve.
 """
 
 from __future__ import annotations
@@ -58,8 +58,11 @@ class OperationRefused(Exception):
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Revoked:
-    """What a revocation met. fresh: it was not in force before. stopped: sagas that end and are undone. past_pivot:
-    sagas that finish what needs no new authority. held: sagas of which nothing runs until it is lifted."""
+    """The result of a revocation.
+
+    `fresh`: it was not already in force. `stopped`: sagas that roll back. `past_pivot`: sagas that finish only the
+    steps that need no new authorization. `held`: sagas paused until the revocation is lifted.
+    """
 
     fresh: bool
     stopped: tuple[str, ...] = ()
@@ -69,11 +72,11 @@ class Revoked:
 
 Change = Callable[[Saga, Draft], None]
 Beside = Callable[[Connection], object]
-"""What is written in the same transaction as the change, before it."""
+"""An extra write that runs before the change, in the same transaction."""
 
 
 class Operations:
-    """Operators' verbs. `wake` is called with the root id after each change."""
+    """Applies operator actions. `wake` is called with the root ID after each change."""
 
     def __init__(self, store: Store, clock: Clock, wake: Callable[[Due], None] | None = None) -> None:
         self._store = store
@@ -91,12 +94,12 @@ class Operations:
     async def approve(
         self, command_id: str, *, content_hash: str, operator: str, signature: str, approvers: Approvers
     ) -> Approval:
-        """A signed yes (`approval_statement`) to exactly that content, which is approved once enough people said it."""
+        """Record a signature over `approval_statement`. The request is approved once it has enough signatures."""
 
         def change(saga: Saga, draft: Draft) -> None:
             approval = _decidable(saga)
             if approval.content_hash != content_hash:
-                raise OperationRefused("hash_differs", f"what is asked for now is {approval.content_hash}")
+                raise OperationRefused("hash_differs", f"the current hash is {approval.content_hash}")
             if approval.expires_at_ms <= draft.now_ms:
                 raise OperationRefused("approval_expired")
             given = joined(approval, (operator, signature), saga, approvers)
@@ -111,7 +114,7 @@ class Operations:
         return (await self._change(command_id, operator, change)).approvals[-1]
 
     async def reject(self, command_id: str, *, operator: str, reason: str, because: Because = Because.OTHER) -> None:
-        """A no, or the withdrawal of a yes that was not used: the saga unwinds with the reason."""
+        """Reject a pending or unused approval, which rolls the saga back."""
         _check_reason(reason)
 
         def change(saga: Saga, draft: Draft) -> None:
@@ -138,8 +141,10 @@ class Operations:
         await self._change(command_id, operator, change)
 
     async def unapprove(self, command_id: str, *, operator: str, reason: str) -> bool:
-        """Withdraw one's own yes, or all that others gave. Before its effect was begun it is asked for anew: True.
-        Afterwards that is on record, and a person is asked what follows."""
+        """Withdraw this operator's approval, or all approvals if this operator gave none.
+
+        Return True if approval is requested again. If the effect has already started, open a review instead.
+        """
         _check_reason(reason)
 
         def change(saga: Saga, draft: Draft) -> None:
@@ -161,7 +166,7 @@ class Operations:
         return Blocker.AWAITING_APPROVAL in saga.root.blocked_by
 
     async def cancel(self, command_id: str, *, operator: str, reason: str) -> None:
-        """Legal before the pivot's fence; afterwards the refusal says what exists."""
+        """Cancel a command. Refused once the pivot's fence is committed."""
         _check_reason(reason)
 
         def change(saga: Saga, draft: Draft) -> None:
@@ -171,14 +176,14 @@ class Operations:
             if root.phase is not Phase.PRE_PIVOT:
                 raise OperationRefused("too_late", standing(saga))
             if root.ending is not None:
-                raise OperationRefused("already_ended", f"it is ending: {root.ending}")
+                raise OperationRefused("already_ended", f"it is already being stopped: {root.ending}")
             draft.note(root.command_id, Fact.CANCEL_REQUESTED, {"by": operator, "reason": reason})
             draft.set(root.command_id, ending="cancelled")
 
         await self._change(command_id, operator, change)
 
     async def hold(self, command_id: str, *, operator: str, reason: str) -> None:
-        """Nothing of this command is sent from its next fence on, compensations included. Looking goes on."""
+        """Block the command's writes, including compensations, from its next fence. Lookups continue."""
         _check_reason(reason)
         now_ms = self._clock.now_ms()
 
@@ -195,7 +200,7 @@ class Operations:
         await self._change(root_id, operator, change, partial(restrict, hold_scope(root_id)))
 
     async def resume(self, command_id: str, *, operator: str) -> None:
-        """End a hold. Whatever else holds the command shows at its next fence."""
+        """Lift a hold. Other restrictions still apply at the next fence."""
 
         def change(saga: Saga, draft: Draft) -> None:
             draft.note(saga.root.command_id, Fact.RESUME_REQUESTED, {"by": operator})
@@ -219,9 +224,10 @@ class Operations:
         policy_hash: str,
         given: Sequence[Act],
     ) -> None:
-        """An operator's words for steps that the grant does not permit any more, signed as
-        `execution.engine.reauthorization` reads them. A yes under other rules is void: it is asked for anew. What is
-        frozen stays so."""
+        """Record signed authorizations for steps the grant no longer covers (`execution.engine.reauthorization`).
+
+        An approval given under a different policy is voided and requested again. Freezes stay in force.
+        """
         _check_reason(reason)
         root_id = (await self._load(command_id)).root.command_id
 
@@ -243,9 +249,12 @@ class Operations:
         await self._change(root_id, operator, change, keep)
 
     async def revoke(self, scope: RevocationScope, *, operator: str, reason: str) -> Revoked:
-        """In force at every next fence. What waits before its pivot is told to end now, so that it is undone without
-        waiting for one; a compromise (key, tenant) only holds, because undoing would be an effect too. What operators
-        gave anew before counts no more: nobody who signed then knew of this."""
+        """Revoke a scope, effective at each command's next fence.
+
+        Sagas before their pivot are told to roll back now. Revoking a key or tenant signals a compromise and only
+        pauses them, because a rollback also writes. Earlier reauthorizations are cancelled, because their signers did
+        not know of this revocation.
+        """
         _check_reason(reason)
         name, now_ms = authority.revocation(scope), self._clock.now_ms()
 
@@ -275,8 +284,7 @@ class Operations:
     async def request_ruling(
         self, review_id: str, *, verdict: Verdict, operator: str, reason: str, at_ms: int, signature: str
     ) -> Review:
-        """Ask a worker to carry the verdict out; it reads back first and refuses what the facts contradict, and what is
-        not signed as `execution.policy.signed_acts.ruling` is."""
+        """Queue a ruling. A worker first verifies its signature and checks it against the target system."""
         _check_reason(reason)
         review = await self._asked(review_id)
 
@@ -294,7 +302,7 @@ class Operations:
         return (await self._change(review.root_id, operator, change)).review(review_id)
 
     async def assign(self, review_id: str, *, owner: str, operator: str, take_over: bool) -> Review:
-        """Say whose question it is. Without `take_over` one that somebody else has taken stays theirs."""
+        """Assign a review. Unless `take_over` is set, refuse if another operator owns it."""
         review = await self._asked(review_id)
 
         def given(known: Review) -> Review:
@@ -313,11 +321,11 @@ class Operations:
         return (await self._change(review.root_id, operator, change)).review(review_id)
 
     async def reviews(self, wanted: questions.Filter, limit: int = PAGE_MAX) -> questions.Listed:
-        """Open questions, the oldest first: at most so many, and how many there are."""
+        """Return up to `limit` open reviews, oldest first, and the total count."""
         return await self._store.read(lambda conn: questions.open_questions(conn, wanted, limit))
 
     async def review(self, review_id: str) -> Review | None:
-        """One review."""
+        """Return the review, or None."""
         return await self._store.read(lambda conn: questions.find_review(conn, review_id))
 
     async def _asked(self, review_id: str) -> Review:
@@ -330,7 +338,7 @@ class Operations:
         return saga
 
     async def _load_now(self, command_id: str) -> tuple[Saga, int]:
-        """The saga, and the time by which an operator's act on it is judged and dated."""
+        """Return the saga and the time used to check and date an action on it."""
 
         def read(conn: Connection) -> tuple[Saga, int] | None:
             found = registry.find(conn, command_id)
@@ -371,7 +379,7 @@ def _together(beside: Beside, unit: Unit, conn: Connection) -> None:
 
 
 def _ask_about(draft: Draft, yes: Approval, facts: dict[str, Any]) -> None:
-    """What a withdrawn yes has led to is there. A yes is withdrawn once: the question has its number."""
+    """Open a review for an approval withdrawn too late. It reuses the approval's number, so it opens only once."""
     number = yes.approval_id.partition("_")[2]
     if any(review.review_id == f"rev_{number}" for review in draft.saga.reviews):
         raise OperationRefused("already_withdrawn")
@@ -389,7 +397,7 @@ def _decidable(saga: Saga) -> Approval:
         by = " and ".join(name for name, _ in newest.given) or "the system"
         raise OperationRefused("already_decided", f"{newest.state} by {by}")
     if saga.root.ending is not None:
-        raise OperationRefused("too_late", f"it is ending: {saga.root.ending}")
+        raise OperationRefused("too_late", f"it is already being stopped: {saga.root.ending}")
     return newest
 
 

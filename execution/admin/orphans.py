@@ -1,7 +1,7 @@
-"""Questions about what bears our marker and belongs to no command: asked by an audit, closed by it once they need no
-answer, answered by a person (`execution.core.orphan`).
+"""Reviews of orphans: external objects that have a Remit marker but belong to no command.
 
-There is no chain to write them to, and nothing for a worker to do. An answer stands among what operators signed.
+An audit opens these reviews and closes those that no longer apply (`execution.core.orphan`). An orphan has no event
+chain and needs no worker, so a ruling on it is stored with the signed operator actions.
 """
 
 from __future__ import annotations
@@ -19,8 +19,11 @@ from execution.store.connection import Connection
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Seen:
-    """What one system listed. at_ms: when it was asked. orphans: the facts of each, by its id; claimed: what commands
-    account for. whole: it listed everything, so that what is missing is gone."""
+    """One system's listing at `at_ms`.
+
+    `orphans` maps resource IDs to their facts. `claimed` holds the IDs that belong to commands. `whole` means the
+    listing is complete, so an unlisted object no longer exists.
+    """
 
     tenant: str
     system: str
@@ -30,12 +33,11 @@ class Seen:
     whole: bool
 
     def shows(self, orphan: Orphan) -> bool:
-        """Whether it is there as the question about it says."""
+        """Whether the listing matches the facts in the orphan's review."""
         return self.orphans.get(orphan.resource_id) == orphan.review.facts
 
     def ended(self, orphan: Orphan) -> Ended | None:
-        """Why the question about it needs no answer any more; None while it does, or when that is not known: whoever
-        looked later knows better."""
+        """Return why the review no longer applies. None if it may still apply, or if a newer listing exists."""
         if orphan.seen_at_ms >= self.at_ms:
             return None
         if orphan.resource_id in self.orphans:
@@ -46,7 +48,7 @@ class Seen:
 
 
 def ask(conn: Connection, seen: Seen, new_id: Callable[[], str], *, owner: str, by: str, now_ms: int) -> None:
-    """One question for each object as it is now; what was asked or answered before is not asked again."""
+    """Open one review per new or changed orphan, and close the reviews that no longer apply."""
     standing = orphans.standing(conn, seen.tenant, seen.system)
     for orphan in standing:
         why = seen.ended(orphan)
@@ -63,7 +65,7 @@ def ask(conn: Connection, seen: Seen, new_id: Callable[[], str], *, owner: str, 
 
 
 def settle(conn: Connection, review_id: str, answered: Callable[[Review], Review]) -> Review:
-    """Write a person's answer down, and close the question with it; what `answered` raises leaves it open."""
+    """Record a ruling and close the review. The review stays open if `answered` raises."""
 
     def closed(known: Review) -> Review:
         said = answered(known)

@@ -1,9 +1,8 @@
-"""What ended long ago moves to an archive, so that the journal does not grow for ever.
+"""Moves old finished commands to an archive to limit the journal's size, and prunes old refusals.
 
-One command after the other, each in a small transaction of its own, with a pause in which whoever works writes. What is
-not over stays: an open question, an attempt that is still watched, a lock, what was written about lately. So does what
-stands at its article's place, which later versions and a withdrawal are held against. Nothing waits for anything older:
-a command that has been open for a year keeps itself here, and nobody else. What was refused so long ago is forgotten.
+Each command moves in its own transaction, followed by a pause that lets workers write. A command stays if it has an
+open review, an open attempt, a lock or recent events. An article's current publication also stays, because later
+versions and withdrawals are compared with it. A command that stays does not block any other.
 """
 
 from __future__ import annotations
@@ -22,13 +21,13 @@ from execution.store.connection import Connection
 from execution.store.writer import Store
 
 PAGE: Final = 200
-"""How many are looked for at once."""
+"""Commands read per query."""
 PAUSE_S: Final = 0.01
-"""After each command that was looked at."""
+"""Pause after each command."""
 
 
 async def archive_ended(store: Store, archive: Store, *, file: str, before_ms: int) -> int:
-    """Move what was over before then to the archive that is kept in `file`; how many commands left."""
+    """Move commands that finished before `before_ms` to the archive in `file`. Return how many moved."""
     needed, moved, after = await _needed(store), 0, ""
     while True:
         ended = await store.read(partial(archives.ended, before_ms=before_ms, after=after, limit=PAGE))
@@ -50,7 +49,7 @@ async def archive_ended(store: Store, archive: Store, *, file: str, before_ms: i
 
 
 async def _needed(store: Store) -> dict[str, set[str]]:
-    """Which commands that are here name each content. What is accepted later marks its own as wanted."""
+    """Map each content hash to the commands that use it. Commands accepted later protect their own content."""
     needed: dict[str, set[str]] = defaultdict(set)
     after = ""
     while True:
@@ -64,7 +63,7 @@ async def _needed(store: Store) -> dict[str, set[str]]:
 
 
 def _whole(conn: Connection, root_id: str, before_ms: int) -> Whole | None:
-    """All of a saga that may leave. The newest event stays: by its position a journal that was put back is known."""
+    """Read a saga if it can be archived. The journal's newest event stays: restore detection uses its position."""
     if not _is_over(conn, registry.load_saga(conn, root_id), before_ms):
         return None
     whole = archives.read(conn, root_id)
@@ -72,7 +71,7 @@ def _whole(conn: Connection, root_id: str, before_ms: int) -> Whole | None:
 
 
 async def _write(store: Store, archive: Store, whole: Whole) -> None:
-    """What was erased since it was read is erased there, too: whoever did that may have looked there before."""
+    """Write to the archive, then repeat any concurrent erasure, which may have checked the archive too early."""
     await archive.transact(partial(archives.write, whole=whole))
     for each in whole.contents:
         erased_ms = await store.read(partial(artifacts.erased_at_ms, sha256=each.sha256))
@@ -90,7 +89,7 @@ async def _move(store: Store, whole: Whole, file: str, needed: dict[str, set[str
 
 
 def _is_over(conn: Connection, saga: Saga, before_ms: int) -> bool:
-    """Whether nobody works on it, is asked about it or builds on it, and nothing was written about it since then."""
+    """Whether the saga has no open work, no dependants and no events since `before_ms`."""
     root = saga.root
     watched = any(attempt.settlement is Settlement.OPEN for attempt in saga.attempts)
     asked = any(review.closed_at_ms is None for review in saga.reviews)
@@ -101,7 +100,7 @@ def _is_over(conn: Connection, saga: Saga, before_ms: int) -> bool:
 
 
 def _standing(conn: Connection, saga: Saga) -> set[str | None]:
-    """The command whose effect stands at that article's place, and the newest publication."""
+    """Return the IDs of the command that last changed the article and of its newest publication."""
     root = saga.root
     standing = standing_of(conn, root.tenant, root.workflow_id)
     previous = history_of(conn, root.tenant, root.workflow_id).previous

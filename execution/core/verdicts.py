@@ -1,5 +1,7 @@
-"""What a review asks, and what each verdict would do, in sentences for the person who has to choose. Carried out in
-`rulings`."""
+"""Operator-facing text for reviews: what happened, and what each verdict would do.
+
+`execution.engine.rulings` applies the verdicts.
+"""
 
 from __future__ import annotations
 
@@ -24,55 +26,91 @@ from execution.core.states import (
 FINDINGS: Final = frozenset(
     {ReviewKind.DRIFT, ReviewKind.DUPLICATE, ReviewKind.LATE_FACT, ReviewKind.STUCK, ReviewKind.GHOST_RUNNING}
 )
-"""What is told about an effect that stays as it is, whatever is ruled."""
+"""Review kinds that report on an effect without changing its recorded outcome."""
 PERSON: Final = "operator:"
-"""How the owner of a question begins once a person has taken it."""
+"""Prefix of a review's owner once the review is assigned to an operator."""
 
 _ASKS: Final[Mapping[ReviewKind, str]] = MappingProxyType(
     {
-        ReviewKind.VALIDATION_FINDINGS: "{step} found something. Is it right as it is?",
-        ReviewKind.CONFLICT: "What {step} was to change is not what it expected. What is to stand there?",
-        ReviewKind.DRIFT: "What {step} made is gone or was changed, by no command of Remit. Is that as it should be?",
-        ReviewKind.DUPLICATE: "What {step} makes is there more than once. Is one of them to go?",
-        ReviewKind.OUTCOME_UNKNOWN: "Did {step} happen? Nothing that Remit can see proves it: look there yourself.",
-        ReviewKind.PERMANENT_FAILURE: "{step} was refused for good. Is the reason out of the way now?",
-        ReviewKind.DEAD_LETTER: "{step} was tried as often as it may be. Is it to be tried again?",
-        ReviewKind.COMPENSATION_FAILED: "{step} could not be carried out, so something is left. What becomes of it?",
-        ReviewKind.POISON: "Whoever worked on {step} broke off, again and again. Is it to be tried once more?",
-        ReviewKind.STUCK: "{step} does not get on. Is it to be tried again?",
-        ReviewKind.GHOST_RUNNING: "{step} says that it runs, and nobody works on it. Is it to go on?",
-        ReviewKind.LATE_FACT: "Something became known of {step} after it was settled. Is it noted?",
-        ReviewKind.REVOKED_AFTER_PIVOT: "The authority for {step} was withdrawn after its article went public. Go on?",
+        ReviewKind.VALIDATION_FINDINGS: (
+            "The check {step} reported problems. Read the findings, then continue or abandon."
+        ),
+        ReviewKind.CONFLICT: "Step {step} found unexpected content in the target system. Decide which version to keep.",
+        ReviewKind.DRIFT: (
+            "The result of step {step} was changed or deleted outside Remit. Check whether that was intended."
+        ),
+        ReviewKind.DUPLICATE: (
+            "The object created by step {step} exists more than once. Decide whether to remove the duplicate."
+        ),
+        ReviewKind.OUTCOME_UNKNOWN: (
+            "Remit cannot tell whether step {step} took effect. Check the target system, then record what you found."
+        ),
+        ReviewKind.PERMANENT_FAILURE: (
+            "Step {step} failed with a permanent error. Fix the cause and retry, or abandon the step."
+        ),
+        ReviewKind.DEAD_LETTER: "Step {step} ran out of retries. Fix the cause and retry, or abandon the step.",
+        ReviewKind.COMPENSATION_FAILED: (
+            "The rollback failed at step {step}, so a change remains in the target system. Retry the rollback or "
+            "keep the change."
+        ),
+        ReviewKind.POISON: (
+            "Workers crashed repeatedly while running step {step}. Check the worker log, then decide whether to retry."
+        ),
+        ReviewKind.STUCK: "Step {step} is making no progress. Decide whether to retry it.",
+        ReviewKind.GHOST_RUNNING: (
+            "Step {step} is marked as running, but no worker is running it. Check that a worker is up, then continue."
+        ),
+        ReviewKind.LATE_FACT: (
+            "New information about step {step} arrived after the step had finished. Check the target system, then "
+            "acknowledge."
+        ),
+        ReviewKind.REVOKED_AFTER_PIVOT: (
+            "Authorization for step {step} was revoked after the main change went live. Decide whether the step "
+            "should still run."
+        ),
     }
 )
 _ASKS_ABOUT: Final[Mapping[tuple[ReviewKind, str], str]] = MappingProxyType(
     {
         (ReviewKind.LATE_FACT, "quiescence_unknown"): (
-            "Can an earlier request of {step} still arrive? Nobody knows when it is over, as after a restored backup. "
-            "Answer once nothing is at work any more that could have sent it."
+            "An earlier request for step {step} may still complete, for example after a restore from backup. "
+            "Stop any old Remit process that could have sent it, then continue."
         ),
         (ReviewKind.LATE_FACT, "approval_withdrawn"): (
-            "A yes was taken back after what it allowed had begun. Is what came of it to stay? `remit withdraw` takes "
-            "an article down."
+            "An approval was withdrawn after the approved change had started. Decide whether to keep the "
+            "change. To unpublish an article, use `remit withdraw`."
         ),
         (ReviewKind.COMPENSATION_FAILED, "quiescence_unknown"): (
-            "What {step} left is to be undone, and nobody knows when its earlier requests are over. Are they?"
+            "Step {step} must be rolled back, but an earlier request for it may still complete. Stop any old "
+            "Remit process that could have sent it, then continue."
         ),
-        (ReviewKind.STUCK, "too_late"): "{step} was due while nobody worked. Is it still to happen?",
+        (
+            ReviewKind.LATE_FACT,
+            "reported_gone",
+        ): "{source} reported that the result of step {step} is missing. Check the target system, then acknowledge.",
+        (
+            ReviewKind.LATE_FACT,
+            "reported_there",
+        ): (
+            "{source} reported that the result of step {step} exists, although the journal says it should not. "
+            "Check the target system, then acknowledge."
+        ),
+        (ReviewKind.STUCK, "too_late"): "Step {step} missed its scheduled time. Decide whether it should still run.",
     }
 )
-"""Where the cause makes it another question."""
+"""More specific text for some combinations of kind and cause."""
 
 
 def asks(saga: Saga, review: Review) -> str:
-    """The question itself."""
-    cause = str(json.loads(review.facts).get("code"))
+    """Describe what happened and what the operator must decide."""
+    facts = json.loads(review.facts)
+    cause, source = str(facts.get("code")), str(facts.get("source", "Someone")).removeprefix(PERSON)
     words = _ASKS_ABOUT.get((review.kind, cause)) or _ASKS[review.kind]
-    return words.format(step=saga.member(review.command_id).command_type)
+    return words.format(source=source, step=saga.member(review.command_id).command_type)
 
 
 def would(saga: Saga, review: Review, verdict: Verdict) -> str:
-    """In one or two sentences. A worker reads reality back first and refuses what it contradicts."""
+    """Describe the effect of a verdict. A worker first checks the verdict against the target system."""
     row = saga.member(review.command_id)
     if untried(review, row):
         return _of_untried(row, verdict)
@@ -81,8 +119,8 @@ def would(saga: Saga, review: Review, verdict: Verdict) -> str:
             return _present(row)
         case Verdict.ABSENT:
             return (
-                f"{row.command_type} counts as not done and is sent again. Refused when it is seen there, or while an "
-                "earlier attempt could still land."
+                f"Mark {row.command_type} as not done and send it again. Refused if the target system has the "
+                "change, or if an earlier request may still complete."
             )
         case Verdict.ABANDON:
             return _abandon(saga, row)
@@ -91,89 +129,93 @@ def would(saga: Saga, review: Review, verdict: Verdict) -> str:
         case Verdict.COMPENSATE:
             return _removal(review, row)
         case Verdict.REBASE if row.kind is Kind.COMPENSATION:
-            return f"{row.command_type} undoes what stands there now, in spite of what somebody changed."
+            return f"Run the rollback step {row.command_type} even though the object was edited outside Remit."
         case Verdict.REBASE:
             return (
-                "What stands there now becomes what is expected, the approval is void, and a person is asked to "
-                "approve anew."
+                "Use the current content as the new baseline. This cancels the existing approval and requests a new"
+                " one."
             )
         case _:
             assert_never(verdict)
 
 
 def untried(review: Review, row: Command) -> bool:
-    """Whether it asks about a step whose compensation could not even be begun: nobody knows when its attempts are over.
-    What is asked beside it about the same step is another question."""
+    """Whether this review is about a compensation that could not start because earlier attempts may still complete.
+
+    Other reviews of the same step do not count.
+    """
     unbegun = row.compensation_state is CompensationState.FAILED and row.compensation_command is None
     return review.kind is ReviewKind.COMPENSATION_FAILED and unbegun
 
 
 def _of_untried(row: Command, verdict: Verdict) -> str:
     if verdict is Verdict.ABANDON:
-        return f"What {row.command_type} left stays where it is, and the ending says so."
+        return f"Skip the rollback of {row.command_type}. Its change stays, and the final status reports that."
     if verdict is Verdict.PRESENT:
-        return f"What {row.command_type} left is gone already; refused when it is seen there."
-    return f"Its attempts are taken to be over, and what {row.command_type} left is undone now."
+        return f"Confirm that the change made by {row.command_type} is already gone. Refused if Remit still finds it."
+    return f"Confirm that no earlier request is still running, and roll back {row.command_type} now."
 
 
 def _present(row: Command) -> str:
-    done = "counts as undone" if row.kind is Kind.COMPENSATION else "counts as done"
+    done = "rolled back" if row.kind is Kind.COMPENSATION else "done"
     if row.effect_class is EffectClass.IRREVERSIBLE:
-        return f"{row.command_type} {done} on your word, because its system cannot be asked; nothing is sent."
-    return f"{row.command_type} {done}, with what is read back as its receipt. Refused when it is not seen there."
+        return (
+            f"Mark {row.command_type} as {done}. Remit cannot check this system and relies on your ruling. Nothing "
+            "is sent."
+        )
+    return f"Mark {row.command_type} as {done}. Refused if the target system does not confirm it."
 
 
 def _removal(review: Review, row: Command) -> str:
     extra = ", ".join(" ".join(filter(None, (one.resource_id, one.reference))) for one in removable(review))
-    stays = f"; {row.external_resource_id} stays" if stands(row) else ""
+    stays = f" and keep {row.external_resource_id}" if stands(row) else ""
     return (
-        f"{extra} goes, as when {row.command_type} is undone{stays}. Refused while another could still come; what "
-        "somebody changes before it goes is left, and asked about."
+        f"Remove the duplicate {extra}{stays}, using the rollback of {row.command_type}. Refused while another "
+        "duplicate may still appear. If someone edits the duplicate first, it is kept and a new review opens."
     )
 
 
 def _abandon(saga: Saga, row: Command) -> str:
     if row.removes:
-        return f"{row.command_type} is given up: the object that is one too many stays."
+        return f"Skip {row.command_type} and keep the duplicate."
     if row.kind is Kind.COMPENSATION:
-        return f"{row.command_type} is given up: what it was to undo stays, and the ending says so."
+        return f"Skip the rollback step {row.command_type}. The change stays, and the final status reports that."
     if saga.root.phase is Phase.PRE_PIVOT:
         return _undone(saga)
     if row.kind is Kind.GATE:
-        return "Whoever was to be told of it is not told, and the ending says so; what was done stays."
-    return f"{row.command_type} alone is given up; the other steps go on, and the ending names the gap."
+        return "Skip the notifications and keep the completed steps. The final status reports what was skipped."
+    return f"Skip {row.command_type} only. The other steps continue, and the final status reports the skipped step."
 
 
 def _undone(saga: Saga) -> str:
     steps = [step.command_type for step in to_compensate(saga)]
     if not steps:
-        return "The command ends; nothing was done that would have to be undone."
-    return f"The command ends, and what was done is undone, newest first: {', '.join(steps)}."
+        return "End the command. There is nothing to roll back."
+    return f"End the command and roll back these steps, newest first: {', '.join(steps)}."
 
 
 def _continue(review: Review, row: Command) -> str:
     if review.kind is ReviewKind.STUCK and not row.is_root and row.state is not State.NEEDS_REVIEW:
-        return f"{row.command_type} is tried again; refused or not, nothing is sent before it is permitted."
+        return f"Retry {row.command_type}. The usual authorization checks still apply before anything is sent."
     if review.kind in FINDINGS and (row.is_root or row.state is not State.NEEDS_REVIEW):
-        return "Noted as seen: nothing is sent and nothing changes, and what waited for this answer goes on."
+        return "Acknowledge and close this review. The ruling itself sends nothing; steps waiting for it continue."
     if row.kind is Kind.GATE:
-        return f"{row.command_type} passes in spite of what it found, and the command goes on."
+        return f"Accept the findings of {row.command_type} and continue the command."
     if row.kind is Kind.COMPENSATION:
-        return f"{row.command_type} is tried again with a fresh number of attempts."
+        return f"Reset the retry limit and retry {row.command_type}."
     if review.kind is ReviewKind.CONFLICT:
         return (
-            f"{row.command_type} counts as done when it is seen there after all, else it is tried again with a fresh "
-            "number of attempts. Refused while something else stands in its way."
+            f"Mark {row.command_type} as done if the target system now has the change; otherwise retry it. Refused "
+            "while the conflict remains."
         )
     return (
-        f"{row.command_type} is tried again with a fresh number of attempts. Refused when it is seen there, or while "
-        "something else stands in its way."
+        f"Reset the retry limit and retry {row.command_type}. Refused if the target system already has the change, "
+        "or has conflicting content."
     )
 
 
 def unruled(review: Review, verdict: Verdict, stands: str) -> tuple[str, str] | None:
-    """Why a person cannot say that to it any more, or at all: a code and its detail; None when they can. stands: what
-    has become of its command."""
+    """Return the error code and detail if the verdict is not allowed, else None. `stands` describes the command."""
     if review.closed_at_ms is not None:
         return "already_decided", "; ".join(filter(None, (_decided(review), stands)))
     if review.verdict is not None:
@@ -183,7 +225,10 @@ def unruled(review: Review, verdict: Verdict, stands: str) -> tuple[str, str] | 
 
 
 def unassigned(review: Review, taker: str | None) -> tuple[str, str] | None:
-    """The same for whose question it is. taker: who takes it for themselves; None where somebody hands it over."""
+    """Return the error code and detail if the review cannot be assigned, else None.
+
+    `taker` is the operator taking the review, or None for a reassignment.
+    """
     if review.closed_at_ms is not None:
         return "already_decided", _decided(review)
     theirs = review.owner.startswith(PERSON) and review.owner != taker

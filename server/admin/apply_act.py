@@ -1,7 +1,7 @@
-"""What a signed act of an operator does: one way for the command line and for the console.
+"""Applies a signed operator action. The command line and the console both use this path.
 
-The signature is judged first, then the act is kept, then it is done. Rulings and approvals are kept with what they are
-about, and workers judge their signatures again.
+The signature is verified, the action is recorded, and then it is applied. Rulings and approvals are stored with their
+review or command, and workers verify those signatures again.
 """
 
 from __future__ import annotations
@@ -22,11 +22,11 @@ from server.exits import CommandFailed, Exit
 
 FREEZE: Final = "freeze"
 KINDS: Final = ("all", "site", "system", "tenant")
-"""Of what is frozen. One command is held (`hold`), and authority is revoked: both end in other ways."""
+"""Freeze scopes. Holds and revocations are lifted by other commands."""
 
 
 async def carry_out(at: Installation, act: Act) -> bool:
-    """Do it; whether that changed anything. Raises CommandFailed, and then nothing but the act itself was kept."""
+    """Apply the action and return whether anything changed. On CommandFailed, at most the action is recorded."""
     what, verb = json.loads(act.what), Verb(act.verb)
     async with operating():
         if verb in (Verb.REVIEW_TAKE, Verb.REVIEW_ASSIGN, Verb.REVIEW_RULE):
@@ -40,7 +40,7 @@ async def carry_out(at: Installation, act: Act) -> bool:
         if verb is Verb.FREEZE_OFF:
             _check_kind(act.subject)
         if verb is Verb.HOLD and (await saga_of(at, act.subject)).root.is_terminal:
-            return await _done(at, verb, act, what)  # refused, and not kept: workers hold on to what is
+            return await _done(at, verb, act, what)  # refused without a record: workers enforce recorded holds
         await keep(at, act)
         return await _done(at, verb, act, what)
 
@@ -72,7 +72,7 @@ async def _done(at: Installation, verb: Verb, act: Act, what: dict[str, Any]) ->
                 check_known(at, act.subject)
             return lifted
         case _:
-            raise ValueError(f"{verb} is done elsewhere")
+            raise ValueError(f"carry_out does not handle {verb}")
     return True
 
 
@@ -88,7 +88,7 @@ async def _rule(at: Installation, act: Act, what: dict[str, Any]) -> None:
 
 
 def freezable(at: Installation) -> tuple[str, ...]:
-    """What may be frozen here, by the names of the restrictions: `freeze:all`, `freeze:site:blog` …"""
+    """Return the valid freeze scopes, such as `freeze:all` and `freeze:site:blog`."""
     kinds = {
         "site": (*at.config.settings.site, *at.config.settings.service),
         "system": at.catalog.systems,
@@ -98,18 +98,18 @@ def freezable(at: Installation) -> tuple[str, ...]:
 
 
 def check_known(at: Installation, restriction: str) -> None:
-    """A freeze of what does not exist would hold nothing, and somebody would rely on it. Raises CommandFailed."""
+    """Raise CommandFailed for an unknown scope, so that nobody relies on a freeze that blocks nothing."""
     kind, known = _check_kind(restriction), freezable(at)
     if restriction not in known:
         others = [name.removeprefix(f"{FREEZE}:") for name in known if name.split(":")[1] == kind]
         fix = f"Nothing was changed. Use one of: {', '.join(others)}."
-        raise CommandFailed(f"unknown_{kind}", f"There is no such {kind} here.", fix, Exit.USAGE)
+        raise CommandFailed(f"unknown_{kind}", f'Unknown {kind} "{restriction.split(":", 2)[-1]}".', fix, Exit.USAGE)
 
 
 def _check_kind(restriction: str) -> str:
     verb, _, scope = restriction.partition(":")
     kind = scope.partition(":")[0]
     if verb != FREEZE or kind not in KINDS:
-        fix = "Use --all, or --scope with site:NAME (also of a service), system:NAME or tenant:NAME."
-        raise CommandFailed("usage", "There is no such scope.", fix, Exit.USAGE)
+        fix = "Use --all, or --scope with site:NAME (a site or service), system:NAME or tenant:NAME."
+        raise CommandFailed("usage", f'Invalid freeze scope "{scope}".', fix, Exit.USAGE)
     return kind

@@ -1,12 +1,11 @@
-"""What an agent's host has to be told: one JSON document in the host's own form, ready to be pasted.
+"""Builds the JSON configuration that connects an MCP client to Remit.
 
-The default way is `connect`: the host starts `remit connect URL --token-file F` and knows a path, so that a renewed
-token takes effect at the next call. `stdio` starts the whole gateway beside the agent. `http` lets the host send the
-header itself, each in its own way of keeping a token out of the file; hosts that cannot are refused.
+With the default transport, `connect`, the client runs `remit connect URL --token-file FILE`, so a renewed token takes
+effect on the next call. `stdio` runs the whole gateway as the client's child process. With `http`, the client sends the
+Authorization header itself; clients that cannot are refused.
 
-Forms, as these hosts document them: Claude Desktop `claude_desktop_config.json`; Claude Code `.mcp.json`, with
-`headersHelper`, a command that prints headers; Cursor `mcp.json`, with `${env:NAME}`; VS Code `mcp.json`, with
-`servers` and `inputs`; the MCP Inspector's `--config` file, which has no reference to a secret.
+To keep the token out of the file, Claude Code uses `headersHelper`, Cursor uses `${env:NAME}` and VS Code uses
+`inputs`. The MCP Inspector has no such mechanism.
 """
 
 from __future__ import annotations
@@ -24,7 +23,7 @@ INPUT: Final = "remit-token"
 
 
 class Host(StrEnum):
-    """Who starts agents."""
+    """Supported MCP clients."""
 
     CLAUDE_DESKTOP = "claude-desktop"
     CLAUDE_CODE = "claude-code"
@@ -42,19 +41,19 @@ class Way(StrEnum):
 
 
 HEADERLESS: Final = frozenset({Host.CLAUDE_DESKTOP})
-"""Hosts that cannot send a header of their own."""
+"""Clients that cannot send a custom header."""
 FILES: Final[Mapping[Host, str]] = {
     Host.CLAUDE_DESKTOP: "claude_desktop_config.json (Settings > Developer > Edit Config opens its folder)",
     Host.CLAUDE_CODE: ".mcp.json",
     Host.CURSOR: ".cursor/mcp.json",
     Host.VSCODE: ".vscode/mcp.json",
-    Host.INSPECTOR: "a file for --config FILE --server remit",
+    Host.INSPECTOR: "a file that you pass to the Inspector with --config FILE --server remit",
 }
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Reach:
-    """What leads to a gateway from this machine. Paths are absolute; `remit`: how this very installation is called."""
+    """Connection details for a gateway. Paths are absolute; `remit` is the command that runs this installation."""
 
     remit: tuple[str, ...]
     url: str
@@ -63,7 +62,7 @@ class Reach:
 
 
 def configuration(host: Host, way: Way, at: Reach) -> Mapping[str, Any]:
-    """The document. For the Inspector over HTTP it holds the token."""
+    """Return the client's configuration. For the Inspector over HTTP it contains the token."""
     match way:
         case Way.CONNECT:
             return _started(host, (*at.remit, "connect", at.url, "--token-file", str(at.token_file)))

@@ -1,7 +1,6 @@
-"""Events of the journal in a line each, for people: what was decided, sent, seen and ruled.
+"""Summarizes journal events in one line each.
 
-How a worker takes its work up is left out, and of each event the one thing that says most is shown. The documents that
-`--json` prints leave nothing out.
+Scheduling events and minor fields are omitted. `--json` output is not summarized.
 """
 
 from __future__ import annotations
@@ -26,20 +25,20 @@ MACHINERY: Final[frozenset[EventType]] = frozenset(
         Fact.UNBLOCKED,
     }
 )
-"""What only says that work was taken up, or repeats what the events of other steps say."""
+"""Events that only record scheduling, or that repeat another step's events."""
 
 GIST_CHARS_MAX: Final = 100
 _SAYS: Final = ("verdict", "kind", "says", "code", "query", "cause", "blocker", "key", "reason", "note")
-"""Members of an event's body that say something to a person, in the order in which they are read."""
+"""Body fields included in a summary, in display order."""
 
 
 def is_told(event: Event) -> bool:
-    """Whether a person is shown it."""
+    """Whether the event appears in human-readable output."""
     return event.type not in MACHINERY
 
 
 def gist(event: Event) -> str:
-    """What an event says, short enough for its line."""
+    """Return a one-line summary of the event."""
     body: dict[str, Any] = json.loads(event.body)
     said = [str(body[name]) for name in _SAYS if isinstance(body.get(name), str) and body[name]]
     if event.type is Trigger.FENCED:
@@ -53,13 +52,13 @@ def gist(event: Event) -> str:
 
 
 def _named(receipt: Mapping[str, Any] | None) -> list[str]:
-    """What an external system calls its object."""
+    """Return the object's URL or ID in the external system."""
     name = (receipt.get("reference") or receipt.get("resource_id")) if receipt else None
     return [str(name)] if name else []
 
 
 def told(value: Any) -> str:
-    """A fact in a line."""
+    """Format a JSON value on one line."""
     if isinstance(value, list):
         return ", ".join(told(item) for item in value)
     if isinstance(value, dict):

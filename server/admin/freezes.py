@@ -1,4 +1,4 @@
-"""What stands still on an operator's word, for whoever looks at the work that it stops."""
+"""Finds and describes the freezes and holds that block commands."""
 
 from __future__ import annotations
 
@@ -18,18 +18,18 @@ _ONE: Final = "freeze:command:"
 
 
 async def frozen(at: Installation) -> tuple[Restriction, ...]:
-    """The freezes of more than one command, that of everything first."""
+    """Return the active freezes, global freeze first. Holds on single commands are excluded."""
     return widest_first(await at.store.read(authority.restrictions))
 
 
 def widest_first(found: Iterable[Restriction]) -> tuple[Restriction, ...]:
-    """Of these, the freezes of more than one command."""
+    """Filter restrictions to freezes, global freeze first. Holds on single commands are excluded."""
     wide = (each for each in found if each.kind is RestrictionKind.FREEZE and not each.scope.startswith(_ONE))
     return tuple(sorted(wide, key=lambda each: (each.scope != FROZEN_ALL, each.scope)))
 
 
 async def stopping(at: Installation, saga: Saga) -> tuple[Restriction, ...]:
-    """What lets nothing more of this command out, or not all of it: its own hold, and freezes of what it touches."""
+    """Return the holds and freezes that block any step of this command."""
     if saga.root.is_terminal:
         return ()
     scopes = {scope for row in saga.members for scope in scopes_of(saga.root, row.target_system)}
@@ -38,25 +38,25 @@ async def stopping(at: Installation, saga: Saga) -> tuple[Restriction, ...]:
 
 
 def in_words(scope: str) -> str:
-    """What a restriction holds: `everything`, `site blog`."""
+    """Describe a scope, for example `everything` or `site blog`."""
     _, _, held = scope.partition(":")
     kind, _, name = held.partition(":")
     return "everything" if kind == "all" else f"{kind} {name}"
 
 
 def ending(scope: str) -> str:
-    """What an operator types to end that freeze."""
+    """Return the command that lifts the freeze or hold."""
     if scope.startswith(_ONE):
         return f"remit resume {scope.removeprefix(_ONE)}"
     return "remit freeze off" + ("" if scope == FROZEN_ALL else f" --scope {scope.partition(':')[2]}")
 
 
 def since(found: Restriction) -> str:
-    """Since when, on whose word and why."""
+    """Describe when a restriction was set, by whom and why."""
     return f"since {spelt(found.since_ms)}, by {found.by.removeprefix('operator:')}: {found.reason}"
 
 
 def told(found: Restriction) -> str:
-    """A sentence about it, and how it ends."""
+    """Describe a freeze and how to lift it."""
     what = in_words(found.scope)
-    return f"{what[0].upper()}{what[1:]} is frozen {since(found)}. `{ending(found.scope)}` ends that."
+    return f"{what[0].upper()}{what[1:]} is frozen {since(found)}. To resume, run `{ending(found.scope)}`."

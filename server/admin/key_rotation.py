@@ -1,12 +1,9 @@
-"""Changing the issuer's key while tokens of the old one are out.
+"""Rotates the token signing key without invalidating issued tokens.
 
-A rotation makes a new private key, adds its public half to the key set, notes what it replaces, and lets
-`[issuer] key_file` name it; each of these is one whole step, in an order in which a process that dies between two of
-them leaves everything working under the old key or the new one. The old public half stays in the set until no token
-that it signed can still be accepted anywhere; then the next rotation, or `retire`, takes it out and destroys the
-private half. Keys that no rotation replaced (another issuer's, put there by hand) are never taken out by themselves.
-
-The configuration says which key signs; `rotations.jsonl` beside it says since when an older one does not.
+A rotation creates a private key, adds its public key to the key set, logs the replacement in `rotations.jsonl`, and
+updates `[issuer] key_file`. Each step is atomic, and a crash between steps leaves either the old or the new key
+working. The old public key stays until all its tokens have expired. After that, the next rotation or `retire` removes
+it and deletes the private key. Keys added by hand are never removed automatically.
 """
 
 from __future__ import annotations
@@ -28,7 +25,7 @@ from capabilities.token import LIFETIME_S_MAX, SKEW_S
 from server.configuration.loader import CONFIG_NAME, Config, ConfigError, load_config, parse_settings
 
 RELOAD_S: Final = 60
-"""Within this a gateway has the newest key set: at once on the issuer's machine, else when whoever copies it has."""
+"""Time allowed for a new key set to be copied to gateways on other machines."""
 OVERLAP_S: Final = LIFETIME_S_MAX + SKEW_S + RELOAD_S
 ROTATIONS_NAME: Final = "rotations.jsonl"
 _SECTION: Final = re.compile(r"^\[issuer\][^\n]*\n(?:(?!\[)[^\n]*\n)*", re.MULTILINE)
@@ -47,8 +44,11 @@ class RotationRefused(Exception):
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class KnownKey:
-    """One key of the set. signs: new tokens carry it. replaced_s, leaves_s (epoch seconds): since when it does not,
-    and when it may leave the set; None while it signs, and for keys that no rotation replaced."""
+    """A key in the key set. `signs` marks the current signing key.
+
+    `replaced_s` and `leaves_s` are the epoch seconds at which it was replaced and may be removed. Both are None unless
+    a rotation replaced it.
+    """
 
     kid: str
     algorithm: str
@@ -59,7 +59,7 @@ class KnownKey:
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Rotated:
-    """What a rotation did. pruned: keys whose overlap was over, out of the set."""
+    """The result of a rotation. `pruned` lists the expired keys that were removed."""
 
     kid: str
     replaced: str
@@ -69,7 +69,7 @@ class Rotated:
 
 
 def known_keys(config: Config) -> tuple[KnownKey, ...]:
-    """The public set, the key that signs first. Raises KeyFileError."""
+    """Return the public keys, signing key first. Raises KeyFileError."""
     keys, signing, replaced = load_key_set(_set_file(config)), _signing_kid(config), _replaced(config)
     found = [
         KnownKey(
@@ -85,12 +85,12 @@ def known_keys(config: Config) -> tuple[KnownKey, ...]:
 
 
 def key_set_digest(config: Config) -> str:
-    """Of the public set as it lies there. Raises KeyFileError."""
+    """Return the digest of the key set on disk. Raises KeyFileError."""
     return load_key_set(_set_file(config)).digest
 
 
 def rotate(home: Path, now_s: int, *, by: str) -> Rotated:
-    """Sign with a new key from now on. Raises ConfigError, KeyFileError; then the old key still signs."""
+    """Switch to a new signing key. On ConfigError or KeyFileError the old key stays in use."""
     with _alone(home) as config:
         old, folder = load_signing_key(_key_file(config)), _key_file(config).parent
         keys = load_key_set(_set_file(config))
@@ -108,19 +108,23 @@ def rotate(home: Path, now_s: int, *, by: str) -> Rotated:
 
 
 def retire(home: Path, kid: str, now_s: int, *, at_once: bool) -> None:
-    """Take a key out of the set: its tokens are refused from now on. Raises RotationRefused, KeyFileError.
+    """Remove a key, which invalidates its tokens. Raises RotationRefused, KeyFileError.
 
-    at_once: although tokens that it signed may be out.
+    With `at_once`, remove it even if it may have unexpired tokens.
     """
     with _alone(home) as config:
         key = next((key for key in known_keys(config) if key.kid == kid), None)
         if key is None:
-            raise RotationRefused("unknown_key", "There is no such key in the set.", "See `remit keys ls`.")
+            raise RotationRefused(
+                "unknown_key", f"Key {kid} is not in the key set.", "Run `remit keys ls` to list the keys."
+            )
         if key.signs:
-            raise RotationRefused("key_in_use", "New tokens are signed with it.", "First: `remit keys rotate`.")
+            raise RotationRefused(
+                "key_in_use", f"Key {kid} is the current signing key.", "Run `remit keys rotate` first."
+            )
         if not at_once and (key.leaves_s is None or now_s < key.leaves_s):
-            fix = "Wait for what `remit keys ls` says, or add --now: tokens that it signed then end at once."
-            raise RotationRefused("overlap_running", "Tokens that it signed may still be out.", fix)
+            fix = "Wait until the time shown by `remit keys ls`, or add --now to invalidate those tokens immediately."
+            raise RotationRefused("overlap_running", f"Tokens signed with key {kid} may still be in use.", fix)
         left = [found for found in load_key_set(_set_file(config)).by_kid.values() if found.kid != kid]
         write_key_set(_set_file(config), KeySet.of(left))
         _destroy(_key_file(config).parent, (kid,))
@@ -175,7 +179,7 @@ def _renamed(config: Config, file: Path) -> str:
 
 
 def _destroy(folder: Path, kids: tuple[str, ...]) -> None:
-    """The private halves of keys that left the set: they could only sign what nobody accepts."""
+    """Delete the private keys of keys removed from the set."""
     for kid in kids:
         (folder / f"{kid}.pem").unlink(missing_ok=True)
 
@@ -191,7 +195,7 @@ def _signing_kid(config: Config) -> str | None:
 def _key_file(config: Config) -> Path:
     section = config.settings.issuer
     if section is None:
-        fix = "Rotate keys where the issuer's key is, or add [issuer] key_file."
+        fix = "Rotate keys on the machine that has the issuer key, or set [issuer] key_file in remit.toml."
         raise ConfigError(str(config.home), "this home has no issuer key", fix)
     return config.path(section.key_file)
 
@@ -206,7 +210,7 @@ def _config_file(config: Config) -> Path:
 
 @contextmanager
 def _alone(home: Path) -> Iterator[Config]:
-    """The configuration as it is now, for one process at a time (flock(2): it ends with the process)."""
+    """Lock the home and yield its current configuration. The lock is released if the process dies."""
     try:
         descriptor = os.open(home, os.O_RDONLY | os.O_DIRECTORY | os.O_CLOEXEC)
     except OSError as error:

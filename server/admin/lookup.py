@@ -1,4 +1,4 @@
-"""The command or the question that an operator names."""
+"""Looks up the command or review that an operator names."""
 
 from __future__ import annotations
 
@@ -15,26 +15,26 @@ if TYPE_CHECKING:
 
 
 async def find(at: Installation, command: str) -> CommandView:
-    """The command by id or key."""
+    """Return a command's status by ID or idempotency key. Raises CommandFailed if not found."""
     by_id = command.startswith("cmd_")
     view = await (at.status.view(command) if by_id else at.status.by_key(at.tenant, command))
     if view is None:
-        raise CommandFailed("unknown_command", f"There is no command {command} here.", WHICH_COMMAND)
+        raise CommandFailed("unknown_command", f"Command {command} was not found.", WHICH_COMMAND)
     return view
 
 
 async def saga_of(at: Installation, command_id: str) -> Saga:
-    """The command. Raises CommandFailed when there is none."""
+    """Return a command's saga. Raises CommandFailed if not found."""
     saga = await at.status.saga(command_id)
     if saga is None:
-        raise CommandFailed("unknown_command", f"There is no command {command_id} here.", WHICH_COMMAND)
+        raise CommandFailed("unknown_command", f"Command {command_id} was not found.", WHICH_COMMAND)
     return saga
 
 
 async def question_of(at: Installation, review_id: str) -> Question:
-    """The question, open or not. Raises CommandFailed when this tenant has none of that id."""
+    """Return one of this tenant's reviews, open or closed. Raises CommandFailed if not found."""
     question = await at.store.read(lambda conn: pending.find(conn, at.tenant, review_id))
     if question is None:
-        fix = "`remit review ls` lists the open ones."
-        raise CommandFailed("unknown_review", f"There is no question {review_id} here.", fix)
+        fix = "Run `remit review ls` to list open reviews."
+        raise CommandFailed("unknown_review", f"Review {review_id} was not found.", fix)
     return question

@@ -1,4 +1,4 @@
-"""What operators set in motion: a proposal without a token, under their own name, judged like any other."""
+"""Proposals made by operators: repeats and withdrawals. They need no token but pass the usual admission checks."""
 
 from __future__ import annotations
 
@@ -25,7 +25,7 @@ from server.operators import check_others_approve
 
 
 async def repeat(at: Installation, command_id: str, *, operator: str, reason: str) -> Accepted:
-    """Open the next generation of a command. Raises CommandFailed with what acceptance refused."""
+    """Start the next generation of a command. Raises CommandFailed if admission refuses it."""
     saga = await saga_of(at, command_id)
     await _check_others_approve(at, saga, operator)
     now_ms = at.clock.now_ms()
@@ -38,7 +38,7 @@ async def repeat(at: Installation, command_id: str, *, operator: str, reason: st
 
 
 async def _check_others_approve(at: Installation, saga: Saga, operator: str) -> None:
-    """At high risk whoever repeats it does not approve it."""
+    """Check that enough approvers remain: an operator cannot approve their own repeat of a high-risk command."""
     decision = await at.store.read(lambda conn: authority.find_decision(conn, saga.root.decision_id))
     least = at.catalog.least(saga.root)
     if RiskClass.HIGH in (least.risk, None if decision is None else decision.risk_class):
@@ -47,19 +47,20 @@ async def _check_others_approve(at: Installation, saga: Saga, operator: str) -> 
 
 
 async def published_by(at: Installation, command_id: str) -> Saga:
-    """The command that is to be taken down. Raises CommandFailed where it is not about an article."""
+    """Return the publication to withdraw. Raises CommandFailed if the command is not about an article."""
     found = await saga_of(at, command_id)
     if found.root.object_kind != ARTICLE:
-        fix = "End it in the company's own records; an audit then asks what is to follow here."
-        raise CommandFailed("not_an_article", "Only an article can be taken down.", fix)
+        fix = "To end a service, change it in your business database, then run `remit audit --open-reviews`."
+        raise CommandFailed(
+            "not_an_article", f"Command {command_id} did not publish an article. Only articles can be withdrawn.", fix
+        )
     return found
 
 
 async def withdraw(at: Installation, command_id: str, *, operator: str, reason: str) -> Accepted:
-    """Have what a command published taken down. Raises CommandFailed with what acceptance refused.
+    """Propose withdrawing a published article. Raises CommandFailed if admission refuses it.
 
-    The operator's decision is recorded first; under it no token can be issued. Where somebody else could approve it,
-    somebody else must.
+    A decision that allows no tokens is recorded first. If there are other operators, one of them must approve.
     """
     publication, now_ms = await published_by(at, command_id), at.clock.now_ms()
     decision = _decision(at, publication, operator=operator, reason=reason, now_ms=now_ms)
@@ -76,7 +77,7 @@ async def withdraw(at: Installation, command_id: str, *, operator: str, reason: 
 
 
 def own_proposer(at: Installation, operator: str, decision_id: str) -> Proposer:
-    """An operator who proposes something of their own."""
+    """Return the proposer for an operator's own proposal."""
     return proposer_for(
         operator,
         tenant=at.tenant,
@@ -111,45 +112,56 @@ def _decision(at: Installation, publication: Saga, *, operator: str, reason: str
 
 
 async def propose(at: Installation, proposal: Proposal, proposer: Proposer) -> Accepted:
-    """Hand over to intake."""
+    """Submit a proposal to admission."""
     with refusals_said():
         try:
             return await at.intake().propose(proposal, proposer)
         except IntakeRefused as error:
             if not is_for_another_reason(error, proposal):
                 raise
-            said = f"Nothing was accepted: {error.command_id} was asked for before, for another reason."
+            said = f"This withdrawal was already requested as {error.command_id}, with a different reason."
             fix = (
-                f"See `remit why {error.command_id}`; when it has ended, `remit repeat {error.command_id}` asks again."
+                f"Check it with `remit why {error.command_id}`. Once it has ended, you can retry it with `remit "
+                f"repeat {error.command_id}`."
             )
             raise CommandFailed(error.code, said, fix) from None
 
 
 def is_for_another_reason(error: IntakeRefused, proposal: Proposal) -> bool:
-    """The same thing was asked for already, and only why it is asked for differs."""
+    """Whether the same withdrawal was already requested with a different reason."""
     return error.code == "idempotency_conflict" and proposal.intent == WITHDRAW and error.command_id is not None
 
 
 @contextmanager
 def refusals_said() -> Iterator[None]:
-    """What acceptance refuses becomes a line for the operator."""
+    """Convert an admission refusal into CommandFailed."""
     try:
         yield
     except IntakeRefused as error:
         found = from_intake(error)
-        known = f" It is {error.command_id}." if error.command_id else ""
-        said = f"Nothing was accepted: {error.code.replace('_', ' ')}.{known}"
+        known = f" Related command: {error.command_id}." if error.command_id else ""
+        said = f"The request was refused: {error.code.replace('_', ' ')}.{known}"
         raise CommandFailed(error.code, said, _FIXES.get(error.code, found.fix)) from None
 
 
 _FIXES = {
-    "earlier_version_in_doubt": "A later version may have been published: see `remit ls`, and ask again once it ended.",
-    "frozen": "It is frozen: see `remit freeze ls`.",
-    "not_live": "Name the command that published what is live now: see `remit ls`.",
-    "not_repeatable_yet": "It has not ended beyond doubt: see `remit why`.",
-    "payload_missing": "Its content was erased, or lies in an archive: see `remit archive restore`.",
-    "repeat_of_not_newest": "It was repeated already: see `remit ls` for the newest.",
-    "revoked": "The agent, decision or client that proposed it was revoked; have it proposed anew.",
-    "withdrawal_under_way": "It is being withdrawn already: see `remit ls`.",
-    "stale_version": "A version as high is live or under way; there is nothing to repeat.",
+    "earlier_version_in_doubt": (
+        "Another version may have been published. Wait until `remit ls` shows it as finished, then try again."
+    ),
+    "frozen": "A freeze blocks this request. Run `remit freeze ls` for details.",
+    "not_live": "Use the command that published the live version. Find it with `remit ls`.",
+    "not_repeatable_yet": (
+        "The command is unfinished or its outcome is unknown. Wait until `remit ls` shows it as finished."
+    ),
+    "payload_missing": (
+        "The content was erased or archived. If it was archived, run `remit archive restore COMMAND` first."
+    ),
+    "repeat_of_not_newest": (
+        "The command has already been repeated. Find the latest repeat with `remit ls` and use that ID."
+    ),
+    "revoked": (
+        "The agent, decision or client behind this command was revoked. Submit a new proposal with a valid token."
+    ),
+    "withdrawal_under_way": "A withdrawal of this article is already in progress. Find it with `remit ls`.",
+    "stale_version": "The same or a newer version is already live or in progress, so there is nothing to repeat.",
 }

@@ -1,9 +1,8 @@
-"""Who acts: whoever holds an operator's key, never who says that name.
+"""Builds, verifies and records signed operator actions. An operator is identified by key, never by name alone.
 
-What is asked for is a statement (`asked`) that is signed with that key, judged by the configured public half
-(`believe`) and kept with its signature. At a command line the key lies in a file and signs here (`Acting`); at the
-console it never leaves its owner's browser, and the signature comes from there. From then on both go the same way
-(`server.admin.apply_act`).
+`asked` builds the statement, `believe` verifies its signature against the configured public key, and `keep` records it.
+The command line signs with a key file (`Acting`). The console signs in the browser, which never sends the key. Both
+then call `server.admin.apply_act`.
 """
 
 from __future__ import annotations
@@ -29,15 +28,17 @@ from server.exits import CommandFailed, Exit
 from server.operators import check_role, known_operators, named_operator, proven_operator
 
 OPERATOR: Final = "operator:"
-"""How the journal names operators."""
+"""Prefix of operator names in the journal."""
 _ORDERED: Final = IMPOSING | ENDING
-_NOT_THEIRS: Final = "Use the key that belongs to the public half in [operator.NAME]."
+_NOT_THEIRS: Final = "Use the private key that matches your [operator.NAME] section in remit.toml."
 
 
 async def following_ms(at: Installation, verb: Verb, subject: str, *, but: str = "") -> int:
-    """The earliest time that such an act may bear. What stops something and what ends that, or is meant in spite of it,
-    are told apart by their order, and a clock may have been set back between them. but: the id of one that does not
-    count."""
+    """Return the earliest timestamp this action may have, ignoring the action with ID `but`.
+
+    Restrictions and the actions that lift or override them are ordered by timestamp, and the clock may have been set
+    back between them.
+    """
     subjects: tuple[str, ...] = (subject,) if verb in _ORDERED else ()
     if verb is Verb.REAUTHORIZE:
         subjects = scopes_of((await saga_of(at, subject)).root, None)
@@ -54,14 +55,16 @@ async def asked(
     act_id: str | None = None,
     **what: Any,
 ) -> Act:
-    """What that operator has to sign for it. act_id: of what comes of it, where that has one.
+    """Build the unsigned action. `act_id` is the ID of the token or decision it creates, if any.
 
     Raises CommandFailed (unknown_operator, role_missing, reason_too_long, unknown_command, unknown_review).
     """
     settings = at.config.settings
     check_role(settings, named_operator(settings, name), verb)
     if len(what.get("reason") or "") > REASON_CHARS_MAX:
-        raise CommandFailed("reason_too_long", f"A reason has {REASON_CHARS_MAX} characters at most.", "Say less.")
+        raise CommandFailed(
+            "reason_too_long", f"The reason is longer than {REASON_CHARS_MAX} characters.", "Shorten it and try again."
+        )
     if verb in OF_ONE_COMMAND:
         subject = (await saga_of(at, subject)).root.command_id
     by, at_ms = OPERATOR + name, max(at.clock.now_ms(), await following_ms(at, verb, subject))
@@ -72,7 +75,7 @@ async def asked(
 
 
 def believe(at: Installation, act: Act) -> None:
-    """Raises CommandFailed unless an operator of that name, who may do that now, signed exactly this."""
+    """Raise CommandFailed unless the named operator signed this action and currently has the required role."""
     settings = at.config.settings
     check_role(settings, named_operator(settings, act.by), Verb(act.verb))
     why = signed_acts.invalid(act, known_operators(settings))
@@ -81,9 +84,9 @@ def believe(at: Installation, act: Act) -> None:
 
 
 async def keep(at: Installation, act: Act) -> None:
-    """Write down what was asked for, with its signature; once, though what was refused then is asked for again.
+    """Verify and record a signed action. Submitting it again does not add a second record.
 
-    Raises what `believe` raises, and CommandFailed (overtaken).
+    Raises CommandFailed as `believe` does, or with the code `overtaken`.
     """
     believe(at, act)
     await at.store.transact(lambda conn: _keep(conn, act))
@@ -93,13 +96,17 @@ def _keep(conn: Connection, act: Act) -> None:
     if done_by(conn, act.act_id) is not None:
         return
     if act.verb in ENDING and newest_ms(conn, (act.subject,), IMPOSING) > act.at_ms:
-        raise CommandFailed("overtaken", "Nothing was changed: it was put in force anew meanwhile.", "Look again.")
+        raise CommandFailed(
+            "overtaken",
+            "Nothing was changed: the restriction was set again after you signed.",
+            "Check `remit freeze ls`, then try again.",
+        )
     record(conn, act)
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Acting:
-    """An operator whose key lies in a file here, and who may do that."""
+    """An operator who has a local key file and the role required for `verb`."""
 
     at: Installation
     verb: Verb
@@ -107,29 +114,29 @@ class Acting:
 
     @property
     def by(self) -> str:
-        """How the journal names them."""
+        """The operator's name in the journal."""
         return OPERATOR + self.key.name
 
     async def signed(self, subject: str, /, **what: Any) -> Act:
-        """What they ask for, with their signature."""
+        """Build and sign an action."""
         return signed_acts.signed(await asked(self.at, self.key.name, self.verb, subject, **what), self.key)
 
     async def signs(self, subject: str, /, **what: Any) -> str:
-        """Sign that it is asked for, and keep that; who asks."""
+        """Sign and record an action. Return the operator's journal name."""
         act = await self.signed(subject, **what)
         await keep(self.at, act)
         return act.by
 
 
 def acting_with_key(at: Installation, named: str | None, verb: Verb) -> Acting:
-    """Who acts. named: an operator or a key file. Raises what `proven_operator` and `check_role` raise."""
+    """Identify the operator by name or key file. Raises the errors of `proven_operator` and `check_role`."""
     key = proven_operator(at.config, named)
     check_role(at.config.settings, key.name, verb)
     return Acting(at=at, verb=verb, key=key)
 
 
 def as_document(act: Act, believed: Approvers) -> dict[str, Any]:
-    """What was done, and whether whoever is named signed it."""
+    """Return an action as JSON data, with the result of its signature check."""
     return {
         "act_id": act.act_id,
         "at": moment(act.at_ms),

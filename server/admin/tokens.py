@@ -1,7 +1,7 @@
-"""Decisions and the tokens issued under them, for operators.
+"""Opens decisions and issues tokens under them.
 
-The store keeps decisions; a token's text exists only in the file it is written to. What was issued is noted beside the
-issuer's key (`issued.jsonl`: ids, times and whose it is, no token), so that a token nobody issued can be told.
+Decisions are stored in the database; tokens are not. `issued.jsonl`, next to the issuer key, logs each token's ID,
+times and owner, so that a token this installation did not issue can be detected.
 """
 
 from __future__ import annotations
@@ -53,13 +53,12 @@ ISSUED_LINES_MAX: Final = 5_000
 
 
 class AskedTwice(Exception):
-    """What proves who asks was used already."""
+    """The client's proof of identity was already used."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Wanted:
-    """What a decision allows, as an operator says it. `agent` is a name; `site` is one, or a service; `article` is one,
-    or an application, or `*`."""
+    """The requested scope of a decision. `site` may name a service and `article` an application; `*` means any."""
 
     agent: str
     intents: tuple[Intent, ...] = (Intent.PUBLISH,)
@@ -71,7 +70,7 @@ class Wanted:
 
 
 def decided(at: Installation, wanted: Wanted, *, by: str, tokens: int, uses: int, days: float) -> authority.Decision:
-    """Who allowed what on which evidence, not recorded yet."""
+    """Build a decision without recording it."""
     now_ms = at.clock.now_ms()
     resources = [f"command/by-agent/{wanted.agent}", *(["command/any"] if wanted.any_query else [])]
     return authority.Decision(
@@ -92,7 +91,7 @@ def decided(at: Installation, wanted: Wanted, *, by: str, tokens: int, uses: int
 
 
 def particulars(decision: authority.Decision) -> dict[str, Any]:
-    """All of it that stays as it is: what its opener signs."""
+    """Return the decision's immutable fields, which the operator signs."""
     return {
         "intents": json.loads(decision.intents),
         "resources": json.loads(decision.resources),
@@ -106,17 +105,21 @@ def particulars(decision: authority.Decision) -> dict[str, Any]:
 
 
 def patterns(at: Installation, wanted: Wanted) -> tuple[str, ...]:
-    """Resource patterns: a wildcard may only be the last segment, so that every site, or service, is spelt out."""
+    """Return resource patterns, one per site or service, because only the last segment may be a wildcard."""
     kind, known = _kind(wanted), sorted(_configured(at.config.settings, wanted))
     if wanted.site != "*" and known and wanted.site not in known:
-        raise ConfigError(f"--site {wanted.site}", "there is no such site here", f"Use one of: {', '.join(known)}.")
+        raise ConfigError(
+            f"--site {wanted.site}",
+            "no site or service with this name is configured",
+            f"Use one of: {', '.join(known)}.",
+        )
     if kind == SERVICE and not known:
-        raise ConfigError("[service.NAME]", "no service is configured here", "Say first which database it has.")
+        raise ConfigError("[service.NAME]", "no service is configured", "Add a [service.NAME] section to remit.toml.")
     return tuple(resource_name(kind, place, wanted.article) for place in places(at.config.settings, wanted))
 
 
 def places(settings: Settings, wanted: Wanted) -> tuple[str, ...]:
-    """The sites or services that it is about."""
+    """Return the sites or services in scope."""
     return tuple(sorted(_configured(settings, wanted))) if wanted.site == "*" else (wanted.site,)
 
 
@@ -129,15 +132,15 @@ def _configured(settings: Settings, wanted: Wanted) -> Iterable[str]:
 
 
 async def allowed_by(at: Installation, decision_id: str) -> tuple[Intent, ...]:
-    """What tokens of that decision are for. Raises as `believed` does."""
+    """Return the intents a decision allows. Raises the errors of `believed`."""
     return tuple(permission.intent for permission in (await believed(at, decision_id)).permissions)
 
 
 async def believed(at: Installation, decision_id: str) -> DecisionRecord:
-    """What tokens may be issued for under that decision: what an operator signed who may open decisions now. Its row
-    alone says nothing: whoever can write the database can change it, and take back that it was closed.
+    """Load a decision and verify that an operator who may still open decisions signed it.
 
-    Raises IssueError (decision_not_found, decision_not_signed, decision_closed), ConfigError.
+    The row alone is not trusted: anyone who can write to the database could edit or reopen it. Raises IssueError
+    (decision_not_found, decision_not_signed, decision_closed), ConfigError.
     """
     operators = known_operators(load_config(at.config.home).settings)
     return await at.store.read(lambda conn: _believed(conn, decision_id, operators))
@@ -149,7 +152,7 @@ def _believed(conn: Connection, decision_id: str, operators: Approvers) -> Decis
         raise IssueError(IssueCode.DECISION_NOT_FOUND)
     try:
         record = _record_of(decision)
-    except (TypeError, ValueError):  # an operator's own, or not even what `decided` says
+    except (TypeError, ValueError):  # a decision for an operator's own proposal, or a malformed row
         raise IssueError(IssueCode.DECISION_NOT_SIGNED) from None
     if not is_signed(decision, find(conn, decision_id), operators):
         raise IssueError(IssueCode.DECISION_NOT_SIGNED)
@@ -159,7 +162,7 @@ def _believed(conn: Connection, decision_id: str, operators: Approvers) -> Decis
 
 
 def is_signed(decision: authority.Decision, opened: Act | None, operators: Approvers) -> bool:
-    """Whether that act is its opener's, who may still do that, and says the same as the row."""
+    """Whether the signed action matches the decision and its signer may still open decisions."""
     if opened is None or (opened.verb, opened.by) != (Verb.DECISION_OPEN, decision.opened_by):
         return False
     if signed_acts.refused(opened, operators) is not None:
@@ -202,10 +205,10 @@ async def issue(
     by: str,
     once: Callable[[Connection], bool] = lambda _: True,
 ) -> tuple[str, Claims]:
-    """Sign one token and count it. `decision`: as it is `believed`; `by`: the operator whose token it is; `once` says
-    in the same transaction whether whoever asks may have one.
+    """Sign a token for operator `by` and count it against `decision`, which must come from `believed`.
 
-    Raises IssueError, ConfigError, KeyFileError; AskedTwice when `once` says no.
+    `once` runs in the counting transaction; if it returns False, AskedTwice is raised. Also raises IssueError,
+    ConfigError, KeyFileError.
     """
     issuer = issuer_of(at)
     now_ms = await at.store.read(lambda conn: judged_ms(conn, at.clock.now_ms()))
@@ -219,34 +222,34 @@ async def issue(
     if spent is None:
         raise AskedTwice
     if not spent:
-        raise IssueError(IssueCode.BUDGET_EXHAUSTED)  # somebody else took the last one, or closed it, meanwhile
+        raise IssueError(IssueCode.BUDGET_EXHAUSTED)  # the decision was spent or closed concurrently
     note_issued(issued_file(at), claims, issuer.key.kid, by)
     return raw, claims
 
 
 def queries_of(record: DecisionRecord) -> tuple[QueryScope, ...]:
-    """What a token of this decision may ask about: everything when the decision says so, else the agent's own."""
+    """Return the commands a token may query: all if the decision allows that, otherwise the agent's own."""
     return (QueryScope(),) if QueryScope() in record.queries else (QueryScope(agent=record.agent),)
 
 
 def agent_subject(name: str) -> str:
-    """`agent:NAME`; a name that already says what it is stays."""
+    """Add the `agent:` prefix if it is missing."""
     return name if name.startswith(AGENT_PREFIX) else AGENT_PREFIX + name
 
 
 def write_token(path: Path, raw: str) -> None:
-    """Replace the token file in one step, for its owner alone."""
+    """Atomically replace the token file, readable only by its owner."""
     replace_file(path, raw.encode() + b"\n", mode=PRIVATE_MODE)
 
 
 def issued_file(at: Installation) -> Path:
-    """Where the issuer notes what it signed."""
+    """Return the path of the log of issued tokens."""
     section = at.config.settings.issuer
     return at.config.path(section.key_file if section else "keys/none").parent / ISSUED_NAME
 
 
 def note_issued(path: Path, claims: Claims, kid: str, by: str) -> None:
-    """Append one line."""
+    """Append a token's metadata to the log."""
     line = {
         "jti": claims.jti,
         "sub": claims.sub,
@@ -263,7 +266,7 @@ def note_issued(path: Path, claims: Claims, kid: str, by: str) -> None:
 
 
 def _is_cut(path: Path) -> bool:
-    """Whether the file ends within a line: a full disk took half of it."""
+    """Whether the last line is incomplete, for example after the disk filled up."""
     with path.open("rb") as file:
         end = file.seek(0, os.SEEK_END)
         file.seek(max(0, end - 1))
@@ -271,7 +274,7 @@ def _is_cut(path: Path) -> bool:
 
 
 def read_issued(path: Path) -> list[dict[str, Any]]:
-    """What was issued, oldest first; the newest ISSUED_LINES_MAX."""
+    """Return the last ISSUED_LINES_MAX log entries, oldest first."""
     if not path.exists():
         return []
     lines = path.read_text(encoding="utf-8", errors="replace").splitlines()[-ISSUED_LINES_MAX:]
@@ -279,7 +282,7 @@ def read_issued(path: Path) -> list[dict[str, Any]]:
 
 
 def _noted(line: str) -> dict[str, Any] | None:
-    """None for what a full disk cut off, or a failing one damaged: a token that is not noted is told as such."""
+    """Parse a log line. Return None for a damaged line, whose token then counts as not logged."""
     try:
         row = json.loads(line)
     except ValueError:
@@ -288,7 +291,7 @@ def _noted(line: str) -> dict[str, Any] | None:
 
 
 async def _check_revoked(at: Installation, decision: DecisionRecord, request: TokenRequest, kid: str) -> None:
-    """What is revoked gets no new token: every gateway would refuse it."""
+    """Refuse to issue a token that a revocation would make useless."""
     named = {
         RevocationKind.DECISION: decision.dec,
         RevocationKind.AGENT: decision.agent,
@@ -303,12 +306,13 @@ async def _check_revoked(at: Installation, decision: DecisionRecord, request: To
 
 
 def issuer_of(at: Installation) -> Issuer:
-    """What signs tokens. Raises ConfigError, KeyFileError.
+    """Return the token issuer. Raises ConfigError, KeyFileError.
 
-    The configuration is read anew: a key that was rotated meanwhile signs from now on (`token issue --watch`)."""
+    The configuration is reread so that `token issue --watch` picks up a rotated key.
+    """
     section, gateway = load_config(at.config.home).settings.issuer, at.config.settings.gateway
     if section is None:
-        fix = "Issue tokens where the issuer's key is, or add [issuer] key_file."
+        fix = "Issue tokens on the machine that has the issuer key, or set [issuer] key_file in remit.toml."
         raise ConfigError(str(at.config.home), "this home has no issuer key", fix)
     key = load_signing_key(at.config.path(section.key_file))
     return Issuer(key=key, issuer=gateway.issuer, audience=gateway.audience, tenant=gateway.tenant)

@@ -1,7 +1,7 @@
-"""A command finishes on the definition that it began with. What becomes of those that a release does not have?
+"""Finds unfinished commands that this release cannot run.
 
-Before a release is put in place it says itself what it could not finish (`remit upgrade --check`). A worker leaves such
-commands to others; when nobody takes them, operators are told.
+A command must finish on the saga definition it started with. `remit upgrade --check` lists commands whose definition is
+missing. Workers skip such commands, and alert operators if no other worker picks them up.
 """
 
 from __future__ import annotations
@@ -26,12 +26,12 @@ from server.configuration.loader import Config
 from server.intents.registry import catalog_of
 
 TURN_S: Final = 60.0
-"""How often a worker looks for what nobody takes; what was due for longer than that is left."""
+"""Interval between checks. A command overdue by more than this counts as stranded."""
 NAMED_MAX: Final = 20
-"""Commands that are named for each definition."""
+"""Command IDs listed per definition in an alert."""
 _FINISH: Final = (
-    "Keep a worker of the release that accepted them (`remit worker`) until they have ended; it works beside this "
-    "release as long as the journal need not be migrated. Or let it end them first: `remit cancel COMMAND`."
+    "Keep `remit worker` from the previous release running until these commands finish, or cancel them with that "
+    "release (`remit cancel COMMAND`). Both releases can run together unless the journal needs a migration."
 )
 
 log = logging.getLogger("remit.upgrading")
@@ -39,8 +39,11 @@ log = logging.getLogger("remit.upgrading")
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Outlook:
-    """What a release finds in a journal. schema: the journal's, None when none was begun. unfinished: commands by
-    definition; known: the definitions that this release has. unread: those of them whose plan it cannot read."""
+    """The result of an upgrade check.
+
+    `schema`: the journal's schema, or None without a journal. `unfinished`: commands by definition. `known`: this
+    release's definitions. `unread`: commands whose stored plan this release cannot read.
+    """
 
     schema: str | None
     unfinished: ByDefinition
@@ -49,24 +52,24 @@ class Outlook:
 
     @property
     def stranded(self) -> ByDefinition:
-        """What this release could not finish."""
+        """The commands this release cannot finish."""
         return {named: ids for named, ids in self.unfinished.items() if named not in self.known} | dict(self.unread)
 
     @property
     def opens(self) -> bool:
-        """Whether this release can work on that journal, if need be once it is migrated."""
+        """Whether this release can use the journal, after a migration if needed."""
         return self.schema is None or self.schema in REVISIONS
 
     @property
     def ok(self) -> bool:
-        """Whether the release can be put in place as things are."""
+        """Whether it is safe to upgrade now."""
         return self.opens and not self.stranded
 
     @property
     def fixes(self) -> tuple[str, ...]:
-        """What is to be done, in this order."""
-        newer = f"The journal has schema {self.schema}, which this release does not know: take a newer one."
-        older = "Then stop every process of the old release and run `remit migrate` with this one."
+        """The steps the operator must take, in order."""
+        newer = f"This release does not support journal schema {self.schema}. Install a newer release."
+        older = "Stop every process of the old release, then run `remit migrate` with the new one."
         migrates = self.opens and self.schema not in (None, HEAD)
         return (
             *((newer,) if not self.opens else ()),
@@ -75,7 +78,7 @@ class Outlook:
         )
 
     def document(self) -> Mapping[str, Any]:
-        """For programs."""
+        """Return the result as JSON data."""
         return {
             "ok": self.ok,
             "schema": {"journal": self.schema, "release": HEAD},
@@ -93,7 +96,7 @@ class Outlook:
 
 
 async def outlook(config: Config) -> Outlook:
-    """Read the journal as it is, also one that another release has open. Raises StoreError."""
+    """Check the journal without changing it, even while another release is running. Raises StoreError."""
 
     catalog = catalog_of(config)
 
@@ -112,7 +115,7 @@ async def outlook(config: Config) -> Outlook:
 
 
 def _unread(conn: Connection, definition: SagaDefinition[Ports] | None, ids: Collection[str]) -> tuple[str, ...]:
-    """Those whose frozen plan is not what that definition goes by."""
+    """Return the commands whose frozen plan the definition cannot read."""
     if definition is None:
         return ()
     return tuple(root_id for root_id in ids if not _reads(definition, frozen_params(conn, root_id)))
@@ -130,13 +133,12 @@ def _reads(definition: SagaDefinition[Ports], params: str) -> bool:
 
 
 def told(commands: ByDefinition) -> str:
-    """`3 of SEO_ARTICLE_PUBLISH v1`, and so on."""
+    """Format counts per definition, such as `3 of SEO_ARTICLE_PUBLISH v1`."""
     return ", ".join(f"{len(ids)} of {name} v{version}" for (name, version), ids in sorted(commands.items()))
 
 
 async def tell_of_left(at: Installation, notifier: Notifier) -> None:
-    """Until it is cancelled: an alert about each definition that this release lacks, once its commands are due and no
-    worker takes them."""
+    """Alert once per missing definition whose commands are overdue. Runs until cancelled."""
     said: frozenset[tuple[str, int]] = frozenset()
     while True:
         try:
@@ -146,15 +148,15 @@ async def tell_of_left(at: Installation, notifier: Notifier) -> None:
                 await notifier.alert(alert_of(left))
             said = frozenset(left)
         except StoreError as error:
-            log.warning("nobody looked for what is left: %s", error.code)
+            log.warning("could not check for stranded commands: %s", error.code)
         await asyncio.sleep(TURN_S)
 
 
 def alert_of(left: ByDefinition) -> Alert:
-    """Which commands, and what to do."""
+    """Build the alert for stranded commands."""
     lines = [
         f"{name} v{version}: {', '.join(ids[:NAMED_MAX])}{' …' if len(ids) > NAMED_MAX else ''}"
         for (name, version), ids in sorted(left.items())
     ]
-    summary = f"no worker has the definition that these need: {told(left)}"
+    summary = f"no running worker supports the workflow version of these commands: {told(left)}"
     return Alert(kind="definition.missing", summary=summary, lines=(*lines, _FINISH))

@@ -1,4 +1,4 @@
-"""`acts`: what operators did, and whether it was them."""
+"""`remit acts`: lists signed operator actions."""
 
 from __future__ import annotations
 
@@ -20,12 +20,14 @@ def register(app: typer.Typer) -> None:
 
 
 def acts(
-    limit: Annotated[int, typer.Option("--limit", min=1, max=500)] = 50,
+    limit: Annotated[int, typer.Option("--limit", min=1, max=500, help="Maximum number of actions to list.")] = 50,
     home: HomeOption = None,
     as_json: JsonOption = False,
 ) -> None:
-    """What operators asked for, newest first. Each is held against the key of whoever is named. Approvals and rulings
-    stand with what they are about (`remit journal`). Exit code 1: one of them nobody of that name signed."""
+    """List operator actions and check their signatures.
+
+    Newest first. For approvals and rulings, use `remit journal`. Exits with 1 if a signature is invalid.
+    """
     from execution.store.acts import recent
     from server.admin.signing import as_document
     from server.operators import known_operators

@@ -1,7 +1,7 @@
-"""`approve`, `unapprove`, `reject`, `cancel`: decisions about what has not happened yet.
+"""`remit approve`, `unapprove`, `reject` and `cancel`.
 
-An approval is signed with an operator's key over one hash. The person sees what exactly would be done first; on a
-terminal the home's key is found by itself, elsewhere it is named, so that no script approves by accident.
+An approval signs one content hash with an operator's key, after the change has been shown. The key is selected
+automatically only on a terminal, so that a script cannot approve by accident.
 """
 
 from __future__ import annotations
@@ -35,7 +35,7 @@ if TYPE_CHECKING:
     from server.app import Installation
     from server.configuration.loader import Config
 
-CommandArgument = Annotated[str, typer.Argument(help="cmd_…")]
+CommandArgument = Annotated[str, typer.Argument(help="Command ID (cmd_…).")]
 
 
 def register(app: typer.Typer) -> None:
@@ -47,28 +47,33 @@ def register(app: typer.Typer) -> None:
 
 
 def approve(
-    command: Annotated[str | None, typer.Argument(help="cmd_…; without it --many.")] = None,
+    command: Annotated[str | None, typer.Argument(help="Command ID (cmd_…). Omit it with --many.")] = None,
     hashes: Annotated[
         list[str] | None,
-        typer.Option("--hash", metavar="HASH", help="What you approve, as shown; --many: one for each."),
+        typer.Option(
+            "--hash", metavar="HASH", help="Content hash printed by --show. With --many, repeat for each proposal."
+        ),
     ] = None,
     operator_key: Annotated[
-        Path | None, typer.Option("--operator-key", help="Your key file; at a terminal else the only one of the home.")
+        Path | None,
+        typer.Option("--operator-key", help="Your private key file. Optional on a terminal if the home has only one."),
     ] = None,
-    show: Annotated[bool, typer.Option("--show", help="Only show what would be approved.")] = False,
+    show: Annotated[bool, typer.Option("--show", help="Show the proposal without approving it.")] = False,
     full: FullOption = False,
-    many: Annotated[bool, typer.Option("--many", help="All that wait, where the decision's risk is low.")] = False,
-    decision: Annotated[str | None, typer.Option("--decision", help="--many: only under this one.")] = None,
-    agent: Annotated[str | None, typer.Option("--agent", help="--many: only this agent's.")] = None,
-    site: Annotated[str | None, typer.Option("--site", help="--many: only for this site.")] = None,
-    limit: Annotated[int, typer.Option("--limit", min=1, max=50, help="--many: at most so many, oldest first.")] = 10,
+    many: Annotated[bool, typer.Option("--many", help="Approve several low-risk proposals at once.")] = False,
+    decision: Annotated[str | None, typer.Option("--decision", help="With --many: filter by decision ID.")] = None,
+    agent: Annotated[str | None, typer.Option("--agent", help="With --many: filter by agent.")] = None,
+    site: Annotated[str | None, typer.Option("--site", help="With --many: filter by site.")] = None,
+    limit: Annotated[
+        int, typer.Option("--limit", min=1, max=50, help="With --many: maximum number, oldest first.")
+    ] = 10,
     home: HomeOption = None,
     as_json: JsonOption = False,
 ) -> None:
-    """Show what would be published, and approve exactly that."""
+    """Show a proposal and approve it."""
     if many == (command is not None) or (not many and (decision or agent or site or len(hashes or ()) > 1)):
-        fix = "Either COMMAND, or --many with --decision, --agent or --site."
-        raise CommandFailed("usage", "It is not clear what to approve.", fix, Exit.USAGE)
+        fix = "The options --decision, --agent, --site and a repeated --hash require --many."
+        raise CommandFailed("usage", "Specify either one command ID or --many.", fix, Exit.USAGE)
     if command is not None:
         _approve_one(home, command, next(iter(hashes or ()), None), operator_key, show=show, full=full, as_json=as_json)
         return
@@ -80,7 +85,9 @@ def approve(
         from server.cli.decisions import decision_of
 
         if site is not None and site not in {*at.config.settings.site, *at.config.settings.service}:
-            raise CommandFailed("unknown_site", "There is no such site here.", "See `remit ls`.", Exit.USAGE)
+            raise CommandFailed(
+                "unknown_site", f'Unknown site "{site}".', "Use a site name from remit.toml.", Exit.USAGE
+            )
         if decision is not None:
             await decision_of(at, decision)
         chosen = Chosen(decision_id=decision, principal=agent and agent_subject(agent), site=site)
@@ -114,16 +121,21 @@ def _approve_one(
             held = approvals.held_until(at, shown)
             screen = rendered(shown, whole=full, now_ms=at.clock.now_ms(), held=held)
             screen += standing(await stopping(at, shown.saga))
-            if show or not as_json:  # else the error is the one document
+            if show or not as_json:  # with --json, the error must be the only document
                 output.show(shown.document(), *screen, *follows)
             if show:
                 return
             if not asks:
                 signed = " ".join(_options(at.config, home, operator_key))
-                fix = f"Look at it, then: remit approve {command} --hash {shown.approval.content_hash} {signed}"
-                raise CommandFailed("hash_needed", "Nothing was approved: the hash is missing.", fix, Exit.USAGE)
+                fix = (
+                    f"Read the proposal, then run: remit approve {command} --hash {shown.approval.content_hash} "
+                    f"{signed}"
+                )
+                raise CommandFailed(
+                    "hash_needed", "Nothing was approved: --hash is required in non-interactive use.", fix, Exit.USAGE
+                )
             if typer.prompt(f"Type {visible(shown.slug)} to approve exactly this") != shown.slug:
-                raise CommandFailed("not_confirmed", "Nothing was approved.")
+                raise CommandFailed("not_confirmed", "Nothing was approved: the confirmation did not match.")
         key = _key(at.config, operator_key)
         given = content_hash or shown.approval.content_hash
         decided = await approvals.approve(at, shown, given, key.name, approvals.signed(shown, key))
@@ -133,10 +145,10 @@ def _approve_one(
 
 
 def _show_approved(output: Output, command: str, by: str, decided: ApprovalView) -> None:
-    """`approved`: nobody else has to say yes."""
+    """Print the result. In JSON, `approved` means that no further approval is needed."""
     known = {"approved": decided.enough, "approvals_needed": decided.needed, "approved_by": list(decided.given)}
     told = [line(f"Approved by {by}: {decided.content_hash}", "bold green")]
-    told += [] if decided.enough else [line(f"{decided.progress}: somebody else must approve it too.")]
+    told += [] if decided.enough else [line(f"{decided.progress}: another operator must also approve.")]
     output.show({"command_id": command, "content_hash": decided.content_hash, "by": by, **known}, *told)
 
 
@@ -147,13 +159,21 @@ def unapprove(
     home: HomeOption = None,
     as_json: JsonOption = False,
 ) -> None:
-    """Take back a yes: it is asked for anew. Once its effect was begun that is kept, and a person is asked."""
+    """Withdraw an approval.
+
+    This removes your approval. If you did not approve, it removes all approvals. If the approved change has already
+    started, it is kept and a review opens.
+    """
 
     async def work(at: Installation) -> None:
         anew = await does(acting(at, operator, Verb.UNAPPROVE), command, reason=reason)
-        follows = "it is asked for anew" if anew else "too late to stop it; a person is asked (`remit review ls`)"
+        follows = (
+            "The command needs approval again"
+            if anew
+            else "The change had already started, so a review was opened. Run `remit review ls`"
+        )
         data = {"command_id": command, "withdrawn": True, "asked_anew": anew}
-        Output(as_json).show(data, line(f"The approval of {command} is withdrawn; {follows}."))
+        Output(as_json).show(data, line(f"Withdrew the approval of {command}. {follows}."))
 
     with_installation(home, work)
 
@@ -165,7 +185,10 @@ def reject(
         typer.Option(
             "--because",
             metavar="CODE",
-            help="What the agent is told: factual_error, wrong_target, not_now, duplicate, style, policy or other.",
+            help=(
+                "Reason code sent to the agent: factual_error, wrong_target, not_now, duplicate, style, policy or "
+                "other."
+            ),
         ),
     ] = "other",
     reason: ReasonOption = "rejected by an operator",
@@ -173,24 +196,29 @@ def reject(
     home: HomeOption = None,
     as_json: JsonOption = False,
 ) -> None:
-    """Say no: what was prepared is undone. Also after a yes that was not used yet."""
+    """Reject a proposal and roll back its draft.
+
+    This also works after approval, until the approved change starts.
+    """
     code = _because(because)
 
     async def work(at: Installation) -> None:
         await does(acting(at, operator, Verb.REJECT), command, because=code, reason=reason)
         data = {"command_id": command, "rejected": True, "because": code.value}
-        Output(as_json).show(data, line(f"{command} is rejected; it unwinds."))
+        Output(as_json).show(data, line(f"Rejected {command}. Its completed steps will be rolled back."))
 
     with_installation(home, work)
 
 
 def _because(name: str) -> Because:
-    """Raises CommandFailed."""
+    """Parse a rejection code. Raises CommandFailed."""
     from execution.core.states import Because
 
     known = [because.value for because in Because]
     if name not in known:
-        raise CommandFailed("usage", "There is no such code for a no.", f"Use one of: {', '.join(known)}.", Exit.USAGE)
+        raise CommandFailed(
+            "usage", f'Unknown --because code "{name}".', f"Use one of: {', '.join(known)}.", Exit.USAGE
+        )
     return Because(name)
 
 
@@ -201,24 +229,27 @@ def cancel(
     home: HomeOption = None,
     as_json: JsonOption = False,
 ) -> None:
-    """Stop before it is published: what was prepared is undone."""
+    """Cancel a command before it publishes, and roll it back."""
 
     async def work(at: Installation) -> None:
         await does(acting(at, operator, Verb.CANCEL), command, reason=reason)
-        Output(as_json).show({"command_id": command, "cancelled": True}, line(f"{command} is cancelled; it unwinds."))
+        Output(as_json).show(
+            {"command_id": command, "cancelled": True},
+            line(f"Cancelled {command}. Its completed steps will be rolled back."),
+        )
 
     with_installation(home, work)
 
 
 def _options(config: Config, home: Path | None, operator_key: Path | None) -> list[str]:
-    """What the next command needs, ready to be pasted."""
+    """Return the shell-quoted options for a suggested command."""
     key = _key_file(config, operator_key, picks=True)
     signed = "--operator-key " + ("FILE" if key is None else shlex.quote(str(key)))
     return [signed] if home is None else [signed, f"--home {shlex.quote(str(home))}"]
 
 
 def _key_file(config: Config, named: Path | None, *, picks: bool) -> Path | None:
-    """The one that is named (option or REMIT_OPERATOR_KEY); `picks`: else the only one of the home."""
+    """Return the key file from the option or REMIT_OPERATOR_KEY. With `picks`, default to the home's only key."""
     from server.configuration.loader import operator_key_from_environment
 
     path = named or operator_key_from_environment()
@@ -227,11 +258,11 @@ def _key_file(config: Config, named: Path | None, *, picks: bool) -> Path | None
 
 
 def _key(config: Config, named: Path | None) -> OperatorKey:
-    """The key that is named; on a terminal the only one of the home."""
+    """Load the operator's key. On a terminal, default to the home's only key."""
     from capabilities.keys import load_operator_key
 
     path = _key_file(config, named, picks=on_terminal())
     if path is None:
-        fix = "Add --operator-key FILE (the home's operators/NAME.pem). Off a terminal no key is picked by itself."
-        raise CommandFailed("operator_key_needed", "An approval is signed with an operator's key.", fix, Exit.AUTH)
+        fix = "Add --operator-key FILE, usually operators/NAME.pem in the Remit home."
+        raise CommandFailed("operator_key_needed", "An operator key is required to sign the approval.", fix, Exit.AUTH)
     return load_operator_key(path)

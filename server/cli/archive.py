@@ -1,4 +1,4 @@
-"""`archive`: what ended long ago, out of the journal and back."""
+"""`remit archive`: archives and restores old commands."""
 
 from __future__ import annotations
 
@@ -8,14 +8,14 @@ import typer
 
 from server.cli.help_text import group
 from server.cli.options import HomeOption, JsonOption, OperatorOption, acting, duration_s, with_installation
-from server.cli.output import Output, line
+from server.cli.output import Output, counted, line
 from server.configuration.roles import Verb
 from server.exits import CommandFailed, Exit
 
 if TYPE_CHECKING:
     from server.app import Installation
 
-archive = group("What ended long ago, out of the journal and back.", alone=True)
+archive = group("Archive or restore old commands.", alone=True)
 
 
 def register(app: typer.Typer) -> None:
@@ -27,16 +27,16 @@ def register(app: typer.Typer) -> None:
 def move(
     context: typer.Context,
     older_than: Annotated[
-        str | None, typer.Option("--older-than", help="What ended so long ago, e.g. 180d (else as configured).")
+        str | None, typer.Option("--older-than", help="Minimum age, e.g. 180d (default: [retention] older_than_days).")
     ] = None,
     shrink: Annotated[
-        bool, typer.Option("--shrink", help="Then give the room to the disk; nothing can be written meanwhile.")
+        bool, typer.Option("--shrink", help="Compact the database afterwards. Blocks writes while it runs.")
     ] = False,
     operator: OperatorOption = None,
     home: HomeOption = None,
     as_json: JsonOption = False,
 ) -> None:
-    """Move the events and contents of what ended long ago to an archive. Answers and proofs stay as they are."""
+    """Move the events and content of old commands to an archive. Status queries and proofs keep working."""
     if context.invoked_subcommand is not None:
         return
 
@@ -47,15 +47,17 @@ def move(
         days = at.config.settings.retention.older_than_days
         if older_than is None and days is None:
             fix = "Add --older-than 180d, or set older_than_days under [retention]."
-            raise CommandFailed("usage", "It is not said how old.", fix, Exit.USAGE)
+            raise CommandFailed("usage", "No minimum age for archiving is set.", fix, Exit.USAGE)
         older_than_s = duration_s(older_than) if older_than is not None else (days or 0) * 86_400
         await acting(at, operator, Verb.ARCHIVE).signs("journal", older_than_s=older_than_s)
         done = await archive_now(at, older_than_s)
         freed = shrink_file(at.config.database) if shrink else 0
         data = {"commands": done.commands, "file": str(done.file), "freed_bytes": freed}
-        rest = f" {freed // 1024} KiB went back to the disk." if shrink else ""
+        rest = f" Freed {freed // 1024} KiB of disk space." if shrink else ""
         told = (
-            f"{done.commands} commands were moved to {done.file}." if done.commands else "Nothing that old may leave."
+            f"Archived {counted(done.commands, 'command')} to {done.file}."
+            if done.commands
+            else "No commands of that age can be archived."
         )
         Output(as_json).show(data, line(told + rest))
 
@@ -64,12 +66,12 @@ def move(
 
 @archive.command("restore")
 def restore(
-    command: Annotated[str, typer.Argument(help="cmd_… or its key.")],
+    command: Annotated[str, typer.Argument(help="Command ID (cmd_…) or idempotency key.")],
     operator: OperatorOption = None,
     home: HomeOption = None,
     as_json: JsonOption = False,
 ) -> None:
-    """Bring the events and contents of a command back into the journal."""
+    """Restore an archived command's events and content to the journal."""
     from server.admin.lookup import find
 
     async def work(at: Installation) -> None:
@@ -78,7 +80,7 @@ def restore(
         root_id = (await find(at, command)).command_id
         await acting(at, operator, Verb.ARCHIVE).signs(root_id, restore=True)
         back = await bring_back(at, root_id)
-        told = "is back in the journal, whole" if back else "was in the journal, whole"
+        told = "was restored from the archive" if back else "is not archived, so there is nothing to restore"
         Output(as_json).show({"command_id": root_id, "restored": back}, line(f"{root_id} {told}."))
 
     with_installation(home, work)

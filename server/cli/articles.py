@@ -1,4 +1,4 @@
-"""Articles and what has become of them, for `remit ls --articles`."""
+"""Formats the article list for `remit ls --articles`."""
 
 from __future__ import annotations
 
@@ -14,17 +14,15 @@ if TYPE_CHECKING:
     from execution.views.objects import Article
     from server.app import Installation
 
-_COLUMNS = ("site", "article", "is", "version", "since", "address", "under way")
+_COLUMNS = ("site", "article", "status", "version", "since", "url", "in progress")
 
 
 async def listing(at: Installation, site: str | None, limit: int) -> tuple[dict[str, Any], RenderableType]:
-    """The document, and what a person sees of it."""
+    """Return the list as JSON data and as a table."""
     documents = [_document(found) for found in await at.status.articles(at.tenant, site, limit)]
     known = sorted(at.config.settings.site)
     if not documents and site is not None and site not in known:
-        raise CommandFailed(
-            "unknown_site", f"There is no site {site} here.", f"Use one of: {', '.join(known)}.", Exit.USAGE
-        )
+        raise CommandFailed("unknown_site", f'Unknown site "{site}".', f"Use one of: {', '.join(known)}.", Exit.USAGE)
     rows = [
         (d["site"], d["article_id"], d["content"], d["version"], d["since"], d["url"], _coming(d["under_way"]))
         for d in documents

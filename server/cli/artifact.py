@@ -1,4 +1,4 @@
-"""`artifact`: content by its hash, so that an agent need not carry it."""
+"""`remit artifact`: stores content by hash, so that an agent can pass a reference instead of the content."""
 
 from __future__ import annotations
 
@@ -11,7 +11,7 @@ import typer
 
 from server.cli.help_text import group
 from server.cli.options import HomeOption, JsonOption, OperatorOption, ReasonOption, acting, with_installation
-from server.cli.output import Output, line, on_terminal
+from server.cli.output import Output, counted, line, on_terminal
 from server.configuration.roles import Verb
 from server.exits import CommandFailed, Exit
 
@@ -20,7 +20,7 @@ if TYPE_CHECKING:
     from server.app import Installation
 
 SCHEME = "artifact://"
-artifact = group("Stored content.")
+artifact = group("Store, read or erase article text and images.")
 
 
 def register(app: typer.Typer) -> None:
@@ -32,28 +32,28 @@ def register(app: typer.Typer) -> None:
 def put(
     file: Annotated[Path, typer.Argument(help="The file to store.", exists=True, dir_okay=False)],
     name: Annotated[
-        str | None, typer.Option("--name", help="Bind a name to it for good, e.g. article/0028/v1.")
+        str | None, typer.Option("--name", help="Permanent name for the content, e.g. article/0028/v1.")
     ] = None,
     format_: Annotated[
-        str, typer.Option("--format", help="What a text is: markdown, html or blocks. Images are recognised.")
+        str, typer.Option("--format", help="Text format: markdown, html or blocks. Images are detected automatically.")
     ] = "markdown",
     operator: OperatorOption = None,
     home: HomeOption = None,
     as_json: JsonOption = False,
 ) -> None:
-    """Store a text or an image. Prints the reference for `payload_ref` or `featured_image`."""
+    """Store a text or image file. Prints a reference to use as `payload_ref` or `featured_image`."""
     from capabilities.resources import is_resource
     from execution.sagas.publishing.images import IMAGE_BYTES_MAX
     from execution.store import artifacts
     from server.agent_api.request import MEDIA_TYPES
 
     if name is not None and not (is_resource(name) and not name.startswith("sha256/")):
-        fix = "Segments of a-z, 0-9, '.', '_', '-', joined by '/', for example article/0028/v1."
-        raise CommandFailed("usage", "That name is not usable.", fix, Exit.USAGE)
+        fix = "Use segments of a-z, 0-9, '.', '_' and '-' joined by '/', for example article/0028/v1."
+        raise CommandFailed("usage", f'Invalid artifact name "{name}".', fix, Exit.USAGE)
     if format_ not in MEDIA_TYPES:
         fix = f"Use one of: {', '.join(MEDIA_TYPES)}."
-        raise CommandFailed("usage", "There is no such format.", fix, Exit.USAGE)
-    if file.stat().st_size > IMAGE_BYTES_MAX:  # whatever it is; nothing larger need be read to say so
+        raise CommandFailed("usage", f'Unknown format "{format_}".', fix, Exit.USAGE)
+    if file.stat().st_size > IMAGE_BYTES_MAX:  # the largest limit of any type, checked before reading
         raise _too_large(file.stat().st_size, IMAGE_BYTES_MAX)
 
     async def work(at: Installation) -> None:
@@ -77,7 +77,7 @@ def put(
 
 
 def _kind(content: bytes, text_type: str) -> tuple[str, int]:
-    """The media type, and how many bytes of it are taken."""
+    """Validate the content. Return its media type and the size limit for that type."""
     from execution.sagas.publishing.images import IMAGE_BYTES_MAX, image_type, is_whole
     from server.agent_api.arguments import CONTENT_BYTES_MAX
 
@@ -86,39 +86,47 @@ def _kind(content: bytes, text_type: str) -> tuple[str, int]:
     if len(content) > limit:
         raise _too_large(len(content), limit)
     if image is not None and not is_whole(content, image):
-        fix = "Save it again, or copy it again: its end may be missing."
-        raise CommandFailed("damaged_image", f"That begins like an image ({image}) and is none that can be shown.", fix)
+        fix = "Export or copy the image again."
+        raise CommandFailed("damaged_image", f"The image ({image}) is damaged or truncated.", fix)
     if image is None:
         try:
             content.decode("utf-8")
         except UnicodeDecodeError:
-            fix = "Save the text as UTF-8. Images that are taken: PNG, JPEG, GIF, WebP."
-            raise CommandFailed("not_text", "That is neither text nor an image that is taken.", fix) from None
+            fix = "Save text as UTF-8, and images as PNG, JPEG, GIF or WebP."
+            raise CommandFailed("not_text", "The file is neither UTF-8 text nor a supported image.", fix) from None
     return image or text_type, limit
 
 
 def _too_large(actual: int, limit: int) -> CommandFailed:
-    return CommandFailed("too_long", "The file is too large.", f"At most {limit} bytes; this is {actual}.")
+    return CommandFailed("too_long", "The file is too large.", f"The limit is {limit} bytes; the file has {actual}.")
 
 
 @artifact.command("get")
 def get(
-    ref: Annotated[str, typer.Argument(help="artifact://sha256/…, or artifact://NAME.")],
+    ref: Annotated[str, typer.Argument(help="Artifact reference: artifact://sha256/… or artifact://NAME.")],
     out: Annotated[Path | None, typer.Option("--out", help="Write to this file instead of stdout.")] = None,
     home: HomeOption = None,
     as_json: JsonOption = False,
 ) -> None:
-    """Read stored content back."""
+    """Print stored content or save it to a file."""
     from server.jobs.archive import content_of
 
     async def work(at: Installation) -> None:
         digest = await _digest(at, ref)
         found = await content_of(at, digest)
         if found is None:
-            raise CommandFailed("artifact_missing", "Nothing is stored under that reference.", "Check the reference.")
+            raise CommandFailed(
+                "artifact_missing",
+                f"Artifact {ref} was not found.",
+                "Use the reference printed by `remit artifact put`.",
+            )
         if found.content is None:
-            what = "It was erased, or lies in an archive that is not here; its hash alone is kept."
-            raise CommandFailed("artifact_erased", what, "Store it again if you must.")
+            what = f"Artifact {ref} was erased, or its archive file is missing."
+            raise CommandFailed(
+                "artifact_erased",
+                what,
+                "Restore the archive file, or store the content again with `remit artifact put FILE`.",
+            )
         if out is not None:
             out.write_bytes(found.content)
         elif not as_json:
@@ -132,14 +140,14 @@ def get(
 
 @artifact.command("erase")
 def erase(
-    ref: Annotated[str, typer.Argument(help="artifact://sha256/…, or artifact://NAME.")],
+    ref: Annotated[str, typer.Argument(help="Artifact reference: artifact://sha256/… or artifact://NAME.")],
     reason: ReasonOption = "erased by an operator",
-    yes: Annotated[bool, typer.Option("--yes", help="Do it without asking.")] = False,
+    yes: Annotated[bool, typer.Option("--yes", help="Skip the confirmation prompt.")] = False,
     operator: OperatorOption = None,
     home: HomeOption = None,
     as_json: JsonOption = False,
 ) -> None:
-    """Remove stored content for good. Its hash stays, so that the journal's chains stay whole."""
+    """Permanently erase stored content. Its hash is kept, so the journal still verifies."""
 
     async def work(at: Installation) -> None:
         from execution.store.diagnostics import empty_log
@@ -154,9 +162,13 @@ def erase(
         emptied, absent = empty_log(at.config.database), ", ".join(done.absent)
         data = {"sha256": digest, "erased": True, "commands": list(done.commands), "log_emptied": emptied}
         data |= {"absent_archives": list(done.absent)}
-        rest = "" if emptied else " A reader holds the write-ahead log: a copy stays in it until that ends."
-        rest += f" Put back what is not there and may hold a copy, then erase once more: {absent}." if absent else ""
-        Output(as_json).show(data, line(f"{digest} is erased; {len(done.commands)} commands say so.{rest}"))
+        rest = (
+            ""
+            if emptied
+            else " A copy remains in the write-ahead log until another process stops reading the database."
+        )
+        rest += f" These missing archives may contain a copy. Restore them and erase again: {absent}." if absent else ""
+        Output(as_json).show(data, line(f"Erased {digest}, used by {counted(len(done.commands), 'command')}.{rest}"))
 
     with_installation(home, work)
 
@@ -165,13 +177,21 @@ def _confirm(digest: str, *, yes: bool, as_json: bool) -> None:
     if yes:
         return
     if as_json or not on_terminal():
-        raise CommandFailed("confirmation_needed", "Nothing was erased.", "Add --yes.", Exit.USAGE)
-    if typer.prompt("It cannot be brought back. Type the first eight digits of its hash") != digest[:8]:
-        raise CommandFailed("not_confirmed", "Nothing was erased.")
+        raise CommandFailed(
+            "confirmation_needed",
+            "Nothing was erased: the erasure was not confirmed.",
+            "Add --yes to confirm.",
+            Exit.USAGE,
+        )
+    if (
+        typer.prompt(f"Erasing {digest} cannot be undone. Type the first eight characters of this hash to confirm")
+        != digest[:8]
+    ):
+        raise CommandFailed("not_confirmed", "Nothing was erased: the erasure was not confirmed.")
 
 
 async def _digest(at: Installation, ref: str) -> str:
-    """The SHA-256 that a reference means."""
+    """Resolve a reference to a SHA-256 hash."""
     from execution.store import artifacts
     from server.agent_api.request import BY_HASH
 
@@ -180,5 +200,7 @@ async def _digest(at: Installation, ref: str) -> str:
     name = ref.removeprefix(SCHEME)
     found = await at.store.read(lambda conn: artifacts.resolve(conn, name))
     if found is None:
-        raise CommandFailed("artifact_missing", "Nothing is stored under that reference.", "Check the reference.")
+        raise CommandFailed(
+            "artifact_missing", f"Artifact {ref} was not found.", "Use the reference printed by `remit artifact put`."
+        )
     return found

@@ -1,9 +1,8 @@
-"""Many approvals at once, for the routine of agents whose decisions were opened at low risk.
+"""`remit approve --many`: approves several low-risk proposals at once.
 
-Every item is shown with its target, its size, what it changes and its hash, and every one is signed by itself, for that
-hash: what changed between the look and the yes is not approved, and neither is what came meanwhile. What a list cannot
-show (hidden characters, text that was taken out) has to be looked at by itself, and whoever may not approve one of them
-may not do it here either.
+Each proposal is listed with its target, size, changes and hash, and is signed separately. A proposal that changed or
+arrived after the list was shown is not approved. Proposals with details a list cannot show, such as hidden characters
+or removed text, must be approved one at a time. The usual rules on who may approve apply to each.
 """
 
 from __future__ import annotations
@@ -30,26 +29,26 @@ if TYPE_CHECKING:
 
 _OWN_LOOK: Final = ("hidden", "removed")
 _WHY: Final = {
-    "risk_not_low": "its risk is not low, by its decision or by [policy]",
-    "needs_own_look": "there is more to see than a list shows",
-    "needs_others": "several people must approve it",
+    "risk_not_low": "its decision or [policy] rates it above low risk",
+    "needs_own_look": "it has content warnings that this list cannot show",
+    "needs_others": "it needs more than one approver",
 }
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Item:
-    """One request for approval, and why it is approved by itself or not at all."""
+    """A pending approval. `apart` is the reason it cannot be approved in bulk, if any."""
 
     shown: Shown
     apart: str | None
 
     @property
     def content_hash(self) -> str:
-        """What a yes to it is for."""
+        """The hash that the approval signs."""
         return self.shown.approval.content_hash
 
     def document(self) -> dict[str, Any]:
-        """What a yes in a list has to go by."""
+        """Return the summary shown in the list."""
         subject, changed = self.shown.subject, self.shown.diff(whole=True)[2:]
         target = subject["target"]
         return {
@@ -76,9 +75,9 @@ async def approve_many(
     key: Callable[[], OperatorKey] | None,
     output: Output,
 ) -> int:
-    """Show them, and approve those that were looked at; exit code 1 when one was refused.
+    """List the proposals and approve the confirmed ones. Return exit code 1 if any is refused.
 
-    hashes: of which, as they were shown; without them a person is asked. key: None to show only.
+    Without `hashes`, prompt for confirmation. Without `key`, only list them.
     """
     waiting = await at.store.read(lambda conn: pending.awaiting(conn, at.tenant, chosen, limit))
     items = [await _item(at, command_id) for command_id in waiting]
@@ -98,12 +97,12 @@ async def approve_many(
                 approved.append(item.shown.approval.root_id)
             else:
                 refused.append({"content_hash": item.content_hash, "code": why})
-    finally:  # also when somebody breaks it off: what was signed is signed
+    finally:  # report the approvals already given, even after Ctrl-C
         told = [
             line(f"Not approved: {each['content_hash']}: {each['code'].replace('_', ' ')}", "yellow")
             for each in refused
         ]
-        done = line(f"{len(approved)} approved by operator:{signing.name}, each by itself.", "bold green")
+        done = line(f"{len(approved)} approved by operator:{signing.name}.", "bold green")
         output.show({"items": documents, "approved": approved, "refused": refused}, *told, done)
     return Exit.FAILED if refused else Exit.OK
 
@@ -121,7 +120,7 @@ async def _item(at: Installation, command_id: str) -> Item:
 
 
 async def _approved(at: Installation, item: Item, key: OperatorKey) -> str | None:
-    """None when it is; else why not."""
+    """Approve one proposal. Return the error code if it is refused, else None."""
     try:
         await approvals.approve(at, item.shown, item.content_hash, key.name, approvals.signed(item.shown, key))
     except CommandFailed as error:
@@ -130,29 +129,31 @@ async def _approved(at: Installation, item: Item, key: OperatorKey) -> str | Non
 
 
 def _asked(items: Sequence[Item], documents: list[dict[str, Any]], output: Output) -> list[Item]:
-    """Those that a person says yes to after they have seen all of them."""
+    """Show the list, prompt for confirmation, and return the confirmed items."""
     routine = [item for item in items if item.apart is None]
     if output.as_json or not on_terminal():
-        fix = "Look at them with --show, then name each that you approve: --hash HASH --hash HASH …"
-        raise CommandFailed("hash_needed", "Nothing was approved: no hash is named.", fix, Exit.USAGE)
+        fix = "List the proposals with --show, then pass --hash HASH for each one you approve."
+        raise CommandFailed(
+            "hash_needed", "Nothing was approved: --hash is required in non-interactive use.", fix, Exit.USAGE
+        )
     output.show({}, *_rendered(documents))
     if not routine:
-        raise CommandFailed("nothing_routine", "None of these is approved in a list.", "Approve each by itself.")
+        raise CommandFailed(
+            "nothing_routine",
+            "None of these proposals can be approved with --many.",
+            "Approve them one at a time with the commands above.",
+        )
     if typer.prompt(f"Type {len(routine)} to approve {len(routine)} of {len(items)}") != str(len(routine)):
-        raise CommandFailed("not_confirmed", "Nothing was approved.")
+        raise CommandFailed("not_confirmed", "Nothing was approved: the confirmation did not match.")
     return routine
 
 
 def _rendered(documents: list[dict[str, Any]]) -> list[RenderableType]:
     if not documents:
-        return [line("Nothing that is meant here waits for an approval.")]
+        return [line("No matching proposals are awaiting approval.")]
     told = [part for place, each in enumerate(documents, 1) for part in _one(place, len(documents), each)]
-    apart = any(each["by_itself"] for each in documents)
-    return (
-        [*told, line("What is not approved in a list is approved by itself: `remit approve COMMAND`.")]
-        if apart
-        else told
-    )
+    apart = [line(f"  remit approve {each['command_id']}") for each in documents if each["by_itself"]]
+    return [*told, line("These must be approved one at a time:"), *apart] if apart else told
 
 
 def _one(place: int, count: int, each: dict[str, Any]) -> tuple[RenderableType, ...]:
@@ -162,11 +163,11 @@ def _one(place: int, count: int, each: dict[str, Any]) -> tuple[RenderableType, 
     facts = [
         ("command", each["command_id"]),
         ("title", each["title"]),
-        ("does", f"{each['does']}: {each['address']}"),
+        ("action", f"{each['does']}: {each['address']}"),
         ("bytes", each["bytes"]),
         ("changes", changes),
         ("stored differently", ", ".join(each["stored_differently"]) or None),
         ("hash", each["content_hash"]),
-        ("not in a list", _WHY.get(each["by_itself"] or "")),
+        ("excluded because", _WHY.get(each["by_itself"] or "")),
     ]
     return line(f"\n{place} of {count}: {each['article']}", "bold"), fields(facts), line("")

@@ -1,7 +1,7 @@
-"""Many rulings at once: shown first, counted by cause, and asked for one after the other.
+"""`remit review rule --as`: applies one verdict to many reviews.
 
-Each is the same request as a single ruling: a worker reads reality back for it and refuses what the facts contradict.
-Nothing is skipped and nothing is decided here.
+The reviews are listed and counted by cause first. Each ruling is then submitted separately, and a worker checks it
+against the target system like any single ruling.
 """
 
 from __future__ import annotations
@@ -19,13 +19,13 @@ from execution.text.timestamps import age
 from server.admin.signing import Acting
 from server.app import Installation
 from server.cli.options import does, duration_s
-from server.cli.output import Output, line, on_terminal, table
+from server.cli.output import Output, counted, line, on_terminal, table
 from server.exits import CommandFailed, Exit
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Wanted:
-    """Which reviews, and what for all of them. older_than, newer_than: how long they are open, as people write it."""
+    """A verdict and the reviews to apply it to. `older_than` and `newer_than` are durations such as `1h`."""
 
     verdict: Verdict
     kind: ReviewKind | None
@@ -36,7 +36,7 @@ class Wanted:
     pace_s: float
 
     def of(self, tenant: str, now_ms: int) -> Filter:
-        """Open, not ruled on yet, offered this verdict, and as wanted. Raises CommandFailed."""
+        """Return a filter for matching open reviews that offer the verdict and have no ruling. Raises CommandFailed."""
 
         def ago_ms(length: str | None) -> int | None:
             return None if length is None else now_ms - duration_s(length) * 1000
@@ -54,10 +54,10 @@ class Wanted:
 async def rule_many(
     at: Installation, wanted: Wanted, by: Acting, reason: str, output: Output, *, dry_run: bool, yes: bool
 ) -> int:
-    """Show, ask, and request them. Exit code 1 when one was refused at once."""
+    """List the reviews, confirm, and submit the rulings. Return exit code 1 if a submission is refused."""
     if wanted.kind is None and wanted.cause is None:
-        fix = "Add --kind or --cause: one answer for different questions is no answer."
-        raise CommandFailed("usage", "Everything at once cannot be ruled.", fix, Exit.USAGE)
+        fix = "Add --kind or --cause. Run `remit review ls` to see the open reviews."
+        raise CommandFailed("usage", "Ruling on many reviews requires a filter.", fix, Exit.USAGE)
     now_ms = at.clock.now_ms()
     matching = await at.operations().reviews(wanted.of(at.tenant, now_ms), wanted.limit)
     chosen = matching.questions
@@ -68,14 +68,21 @@ async def rule_many(
     refused: list[dict[str, str]] = []
     document = preview | {"requested": requested, "refused": refused}
     if dry_run or not chosen:
-        said = f"{len(chosen)} of {matching.count} would be ruled." if chosen else "No open question is like that."
+        said = (
+            f"Dry run: the ruling would apply to {len(chosen)} of {matching.count} matching reviews."
+            if chosen
+            else "No open reviews match."
+        )
         output.show(document, *_shown(chosen, now_ms), line(said))
         return Exit.OK
     try:
         await _request(wanted, chosen, by, reason, requested, refused)
-    finally:  # also when somebody breaks it off: what was asked for is asked for
+    finally:  # report the rulings already submitted, even after Ctrl-C
         told = [line(f"{item['review_id']}: {item['code']}", "yellow") for item in refused]
-        said = f"{len(requested)} of {len(chosen)} rulings requested; a worker checks each against reality."
+        said = (
+            f"{len(requested)} of {len(chosen)} rulings requested. A worker checks each against the target system "
+            "before applying it."
+        )
         output.show(document, *told, line(said))
     return Exit.FAILED if refused else Exit.OK
 
@@ -116,11 +123,13 @@ def _confirm(count: int, output: Output, chosen: tuple[Question, ...], now_ms: i
     if yes:
         return
     if output.as_json or not on_terminal():
-        fix = "Look at --dry-run first, then add --yes."
-        raise CommandFailed("confirmation_needed", f"Nothing was ruled: {count} would be.", fix, Exit.USAGE)
+        fix = "Preview with --dry-run, then add --yes to confirm."
+        raise CommandFailed(
+            "confirmation_needed", f"Ruling on {counted(count, 'review')} requires confirmation.", fix, Exit.USAGE
+        )
     output.show({}, *_shown(chosen, now_ms))
-    if typer.prompt(f"Type {count} to rule all of these") != str(count):
-        raise CommandFailed("not_confirmed", "Nothing was ruled.")
+    if typer.prompt(f"Type {count} to apply the ruling to these reviews") != str(count):
+        raise CommandFailed("not_confirmed", "No ruling was submitted: the confirmation did not match.")
 
 
 async def _request(
@@ -131,7 +140,7 @@ async def _request(
     requested: list[str],
     refused: list[dict[str, str]],
 ) -> None:
-    """Ask for each; what came of it is added to the lists."""
+    """Submit each ruling and append the result to `requested` or `refused`."""
     for place, question in enumerate(chosen):
         if place:
             await asyncio.sleep(wanted.pace_s)

@@ -1,4 +1,4 @@
-"""`checkpoint`: signed statements about the whole journal, and proofs for people who do not trust its keeper."""
+"""`remit checkpoint`: signs the journal's state and creates proofs that a third party can verify."""
 
 from __future__ import annotations
 
@@ -22,7 +22,7 @@ if TYPE_CHECKING:
 
 T = TypeVar("T")
 
-checkpoint = group("Signed statements about the whole journal.", alone=True)
+checkpoint = group("Sign a journal checkpoint, or create and check proofs.", alone=True)
 
 
 def register(app: typer.Typer) -> None:
@@ -34,13 +34,13 @@ def register(app: typer.Typer) -> None:
 def write(
     context: typer.Context,
     restart: Annotated[
-        bool, typer.Option("--restart", help="The history went back on purpose (a restored backup): say so, go on.")
+        bool, typer.Option("--restart", help="Start a new checkpoint history after restoring a backup.")
     ] = False,
     operator: OperatorOption = None,
     home: HomeOption = None,
     as_json: JsonOption = False,
 ) -> None:
-    """Sign how many events the journal has and the root of a tree over them, and export that."""
+    """Sign and export the journal's event count and Merkle root."""
     if context.invoked_subcommand is not None:
         return
 
@@ -57,19 +57,21 @@ def write(
             "file": str(checkpoints.export_file(at.config)),
             "public_key": checkpoints.signing_key(at.config).public_key().encode(),
         }
-        Output(as_json).show(data, line(f"Signed and exported: {made.size} events.", "bold green"), document(data))
+        Output(as_json).show(
+            data, line(f"Signed and exported a checkpoint of {made.size} events.", "bold green"), document(data)
+        )
 
     with_installation(home, work)
 
 
 @checkpoint.command("prove")
 def prove(
-    command: Annotated[str, typer.Argument(help="cmd_… or its key.")],
-    out: Annotated[Path | None, typer.Option("--out", help="Write the proof there instead of stdout.")] = None,
+    command: Annotated[str, typer.Argument(help="Command ID (cmd_…) or idempotency key.")],
+    out: Annotated[Path | None, typer.Option("--out", help="Write the proof to this file instead of stdout.")] = None,
     home: HomeOption = None,
     as_json: JsonOption = False,
 ) -> None:
-    """Prove what happened to whoever has only the public key. The proof shows those events whole."""
+    """Export a proof of a command's history. It contains the full events; checking it needs only the public key."""
     from server.admin.lookup import find
 
     async def work(at: Installation) -> None:
@@ -82,16 +84,16 @@ def prove(
             return
         out.write_text(json.dumps(document, indent=2) + "\n", encoding="utf-8")
         data = {"command_id": root_id, "events": len(document["events"]), "file": str(out)}
-        Output(as_json).show(data, line(f"{len(document['events'])} events of {root_id} are proven in {out}."))
+        Output(as_json).show(data, line(f"Wrote a proof for {len(document['events'])} events of {root_id} to {out}."))
 
     with_installation(home, work)
 
 
 @checkpoint.command("check")
 def check(
-    file: Annotated[Path, typer.Argument(help="What `checkpoint prove` wrote.")],
-    key: Annotated[Path, typer.Option("--key", help="The public key (checkpoints/journal.pub of that home).")],
-    events: Annotated[bool, typer.Option("--events", help="Also list what is proven, event by event.")] = False,
+    file: Annotated[Path, typer.Argument(help="Proof file written by `remit checkpoint prove`.")],
+    key: Annotated[Path, typer.Option("--key", help="The journal's public key (checkpoints/journal.pub in its home).")],
+    events: Annotated[bool, typer.Option("--events", help="Also list the events in the proof.")] = False,
     as_json: JsonOption = False,
 ) -> None:
     """Check a proof. Needs no home and no journal."""
@@ -103,12 +105,10 @@ def check(
     try:
         proven = checked(file.read_bytes(), read_checking_key(key))
     except ProofRefused as error:
-        raise CommandFailed(
-            error.code, f"It proves nothing: {error}", "Ask for it anew, from whoever made it."
-        ) from None
+        raise CommandFailed(error.code, f"The proof is invalid: {error}", "Ask the sender for a new proof.") from None
     except NoteError as error:
-        fix = "Check that the key is the one of that journal."
-        raise CommandFailed(str(error.code), f"It proves nothing: {error}", fix) from None
+        fix = "Check that --key is the public key of the journal the proof came from."
+        raise CommandFailed(str(error.code), f"The proof is invalid: {error}", fix) from None
     _show(Output(as_json), proven, listed=events)
 
 
@@ -121,9 +121,12 @@ def _show(output: Output, proven: Proven, *, listed: bool) -> None:
         for e in proven.events
     ]
     data = {"proven": True, "journal": said.origin, "size": said.size, "signed_at_ms": said.at_ms, "events": events}
-    told = f"Proven: {len(events)} events stood in {said.origin} when it had {said.size} ({moment(said.at_ms)})."
+    told = (
+        f"The proof is valid: {len(events)} events are in journal {said.origin} (checkpoint of {said.size} events, "
+        f"signed {moment(said.at_ms)})."
+    )
     rows = [(e["command_id"], e["seq"], e["type"], e["actor"], moment(int(str(e["at_ms"])))) for e in events]
-    shown = table(["command", "seq", "event", "by", "at"], rows) if listed else line("`--events` lists them.")
+    shown = table(["command", "seq", "event", "by", "at"], rows) if listed else line("Add --events to list the events.")
     output.show(data, line(told, "bold green"), shown)
 
 
@@ -133,5 +136,5 @@ async def _signing(work: Awaitable[T]) -> T:
     try:
         return await work
     except JournalContradicts as error:
-        fix = "See `remit verify`. After a backup was restored on purpose: `remit checkpoint --restart`."
-        raise CommandFailed(error.code, f"Nothing was signed: {error}", fix) from None
+        fix = "Run `remit verify`. If you restored a backup, run `remit checkpoint --restart`."
+        raise CommandFailed(error.code, f"No checkpoint was signed: {error}", fix) from None

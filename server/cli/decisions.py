@@ -1,4 +1,4 @@
-"""`decision`: who may propose what, on which evidence, how often and until when."""
+"""`remit decision`: manages decisions, the signed records of what an agent may propose, how often and until when."""
 
 from __future__ import annotations
 
@@ -23,17 +23,18 @@ if TYPE_CHECKING:
     from server.admin.tokens import Wanted
     from server.app import Installation
 
-decisions = group("Who allowed what, on which evidence.")
+decisions = group("Manage decisions, which set what an agent may propose.")
 
+DecisionArgument = Annotated[str, typer.Argument(help="Decision ID (dec_…).")]
 AgentOption = Annotated[str, typer.Option("--agent", help="Name of the agent (or person), e.g. writer.")]
 IntentOption = Annotated[
-    str | None, typer.Option("--intent", help="publish, which it is without this, or provision: to open services.")
+    str | None, typer.Option("--intent", help="Type of proposal to allow: publish (default) or provision.")
 ]
 SiteOption = Annotated[
-    str, typer.Option("--site", "--service", help="Name of a site, or of a service; * for all configured ones.")
+    str, typer.Option("--site", "--service", help="Site or service to allow; * allows all configured ones.")
 ]
 ArticleOption = Annotated[
-    str, typer.Option("--article", "--application", help="Id of an article, or of an application; * for any.")
+    str, typer.Option("--article", "--application", help="Article or application ID to allow; * allows any.")
 ]
 
 
@@ -48,20 +49,28 @@ def open_(
     intent: IntentOption = None,
     site: SiteOption = "*",
     article: ArticleOption = "*",
-    budget: Annotated[int, typer.Option("--tokens", min=1, help="How many tokens it is worth.")] = 100,
-    uses: Annotated[int, typer.Option("--uses", min=1, help="How many proposals over all of them.")] = 100,
-    days: Annotated[float, typer.Option("--days", min=0.001, max=365)] = 7,
+    budget: Annotated[int, typer.Option("--tokens", min=1, help="Maximum number of tokens to issue.")] = 100,
+    uses: Annotated[int, typer.Option("--uses", min=1, help="Maximum proposals across all tokens.")] = 100,
+    days: Annotated[float, typer.Option("--days", min=0.001, max=365, help="Days until the decision expires.")] = 7,
     evidence: Annotated[
-        list[str] | None, typer.Option("--evidence", help="Why: a reference that a person can follow; repeat it.")
+        list[str] | None,
+        typer.Option("--evidence", help="Reference that justifies the decision, e.g. a ticket URL. Repeatable."),
     ] = None,
     risk: Annotated[
-        str, typer.Option("--risk", help="low, medium, or high: neither its opener nor who issues tokens approves.")
+        str,
+        typer.Option(
+            "--risk",
+            help=(
+                "low (allows `approve --many`), medium, or high (operators who open the decision or issue its "
+                "tokens cannot approve)."
+            ),
+        ),
     ] = "medium",
     operator: OperatorOption = None,
     home: HomeOption = None,
     as_json: JsonOption = False,
 ) -> None:
-    """Decide that an agent may propose something."""
+    """Open a decision that allows an agent to make proposals."""
     from server.admin.tokens import Wanted
 
     wanted = Wanted(
@@ -84,11 +93,11 @@ def open_(
 
 @decisions.command("ls")
 def list_decisions(
-    ended: Annotated[bool, typer.Option("--all", help="Also those that are closed or over.")] = False,
+    ended: Annotated[bool, typer.Option("--all", help="Include closed and expired decisions.")] = False,
     home: HomeOption = None,
     as_json: JsonOption = False,
 ) -> None:
-    """Open decisions, newest first."""
+    """List open decisions, newest first."""
     from execution.store import authority
 
     async def work(at: Installation) -> None:
@@ -97,14 +106,16 @@ def list_decisions(
         known = await at.store.read(lambda conn: authority.decisions(conn, at.tenant, open_at_ms=open_at_ms))
         found = [_decision_json(decision, now_ms) for decision in known]
         cells = [(d["decision_id"], d["opened_by"], " ".join(d["resources"]), d["tokens"], d["state"]) for d in found]
-        Output(as_json).show({"decisions": found}, table(["decision", "by", "for", "tokens", ""], cells))
+        Output(as_json).show(
+            {"decisions": found}, table(["decision", "opened by", "resources", "tokens", "state"], cells)
+        )
 
     with_installation(home, work)
 
 
 @decisions.command("show")
-def show_decision(decision_id: str, home: HomeOption = None, as_json: JsonOption = False) -> None:
-    """One decision."""
+def show_decision(decision_id: DecisionArgument, home: HomeOption = None, as_json: JsonOption = False) -> None:
+    """Show a decision's scope, limits and usage."""
 
     async def work(at: Installation) -> None:
         data = _decision_json(await decision_of(at, decision_id), at.clock.now_ms())
@@ -115,9 +126,9 @@ def show_decision(decision_id: str, home: HomeOption = None, as_json: JsonOption
 
 @decisions.command("close")
 def close(
-    decision_id: str, operator: OperatorOption = None, home: HomeOption = None, as_json: JsonOption = False
+    decision_id: DecisionArgument, operator: OperatorOption = None, home: HomeOption = None, as_json: JsonOption = False
 ) -> None:
-    """No more tokens, and no more proposals with those there are. What was accepted goes on (`remit revoke`)."""
+    """Close a decision, blocking new tokens and proposals. Accepted commands continue; `remit revoke` stops them."""
     from execution.store import authority
 
     async def work(at: Installation) -> None:
@@ -125,14 +136,14 @@ def close(
         await decision_of(at, decision_id)
         by = await who.signs(decision_id)
         closed = await at.store.transact(lambda conn: authority.close_decision(conn, decision_id, by=by, now_ms=now_ms))
-        text = f"{decision_id} is closed." if closed else f"{decision_id} was closed already."
+        text = f"{decision_id} is closed." if closed else f"{decision_id} was already closed."
         Output(as_json).show({"decision_id": decision_id, "closed": True, "fresh": closed}, line(text))
 
     with_installation(home, work)
 
 
 async def decide(who: Acting, wanted: Wanted, *, tokens: int, uses: int, days: float) -> Decision:
-    """Record a decision, signed by its opener as it stands there."""
+    """Sign and record a decision."""
     from execution.store import authority
     from server.admin.tokens import decided, particulars
 
@@ -144,19 +155,18 @@ async def decide(who: Acting, wanted: Wanted, *, tokens: int, uses: int, days: f
 
 
 def risk_named(name: str) -> RiskClass:
-    """Raises CommandFailed."""
+    """Parse a risk class. Raises CommandFailed."""
     from capabilities.issuer import RiskClass
 
     try:
         return RiskClass(name)
     except ValueError:
         known = ", ".join(RiskClass)
-        raise CommandFailed("usage", "There is no such risk class.", f"Known: {known}.", Exit.USAGE) from None
+        raise CommandFailed("usage", f'Unknown risk class "{name}".', f"Use one of: {known}.", Exit.USAGE) from None
 
 
 def check_approvers(at: Installation, wanted: Wanted, deciding: Collection[str], people: int = 1) -> None:
-    """Whether so many could approve what the agent proposes. deciding: who allows it; at high risk they approve nothing
-    of it."""
+    """Check that enough operators could approve the agent's proposals. At high risk, those in `deciding` cannot."""
     from capabilities.issuer import RiskClass
     from server.admin.tokens import places
     from server.configuration.policy import least_within
@@ -170,12 +180,16 @@ def check_approvers(at: Installation, wanted: Wanted, deciding: Collection[str],
 
 
 async def decision_of(at: Installation, decision_id: str) -> Decision:
-    """The decision. Raises CommandFailed when there is none."""
+    """Return the decision. Raises CommandFailed if not found."""
     from execution.store import authority
 
     found = await at.store.read(lambda conn: authority.find_decision(conn, decision_id))
     if found is None:
-        raise CommandFailed("decision_not_found", "There is no such decision.", "See `remit decision ls`.")
+        raise CommandFailed(
+            "decision_not_found",
+            f"Decision {decision_id} was not found.",
+            "Run `remit decision ls --all` to list decisions.",
+        )
     return found
 
 
@@ -202,23 +216,23 @@ def _decision_json(found: Decision, now_ms: int) -> dict[str, Any]:
 
 
 def agent_named(name: str) -> str:
-    """The agent's bare name. Raises CommandFailed."""
+    """Validate an agent name and strip its prefix. Raises CommandFailed."""
     from capabilities.identifiers import is_segment
 
     bare = name.removeprefix("agent:")
     if not is_segment(bare):
-        fix = "Use 1 to 64 characters out of a-z, 0-9, '.', '_' and '-'."
-        raise CommandFailed("invalid_name", "That is not a usable agent name.", fix, Exit.USAGE)
+        fix = "Use 1 to 64 characters from a-z, 0-9, '.', '_' and '-'."
+        raise CommandFailed("invalid_name", f'Invalid agent name "{name}".', fix, Exit.USAGE)
     return bare
 
 
 def intent_named(name: str | None) -> Intent:
-    """Publishing, where nothing is named. Raises CommandFailed."""
+    """Parse an intent; the default is publish. Raises CommandFailed."""
     from capabilities.details import Intent
 
     known = {intent.value: intent for intent in (Intent.PUBLISH, Intent.PROVISION)}
     found = known.get(name or Intent.PUBLISH.value)
     if found is None:
         fix = f"Use {' or '.join(known)}."
-        raise CommandFailed("unknown_intent", "There is no such intent here.", fix, Exit.USAGE)
+        raise CommandFailed("unknown_intent", f'Unknown intent "{name}".', fix, Exit.USAGE)
     return found

@@ -1,5 +1,4 @@
-"""`doctor`: is this installation fit for its work? `audit`: is reality still what the journal says? `clock`: what time
-does the journal go by?"""
+"""`remit doctor`, `audit` and `clock`: checks of the installation, the external systems and the system clock."""
 
 from __future__ import annotations
 
@@ -11,7 +10,7 @@ from rich.console import RenderableType
 
 from server.admin.lookup import find
 from server.cli.options import HomeOption, JsonOption, OperatorOption, acting, duration_s, with_installation
-from server.cli.output import Output, document, line, table
+from server.cli.output import Output, counted, document, line, table
 from server.configuration.roles import Verb
 from server.exits import Exit
 
@@ -32,11 +31,14 @@ def register(app: typer.Typer) -> None:
 
 
 def doctor(
-    offline: Annotated[bool, typer.Option("--offline", help="Ask no external system.")] = False,
+    offline: Annotated[bool, typer.Option("--offline", help="Skip checks that contact external systems.")] = False,
     home: HomeOption = None,
     as_json: JsonOption = False,
 ) -> None:
-    """Is all well? Looks at clock, disk, keys, journal and systems. Exit code 1: something is broken."""
+    """Check the clock, disk, keys, journal and external systems.
+
+    Exits with 1 if a problem is found.
+    """
     from server.configuration.loader import find_home
     from server.doctor import examine
     from server.observability.logs import start_logging
@@ -48,16 +50,25 @@ def doctor(
 
 
 def audit(
-    since: Annotated[str, typer.Option("--since", help="Commands accepted since then, e.g. 24h, 7d.")] = "7d",
-    command: Annotated[str | None, typer.Option("--command", help="Only this one (cmd_… or its key).")] = None,
-    limit: Annotated[int, typer.Option("--limit", min=1, max=500, help="At most so many commands, the newest.")] = 500,
-    pace: Annotated[float, typer.Option("--pace", min=0.0, max=60.0, help="Seconds between two looks.")] = 0.1,
-    open_reviews: Annotated[bool, typer.Option("--open-reviews", help="Ask a person about what is new.")] = False,
+    since: Annotated[
+        str, typer.Option("--since", help="Audit commands accepted in this period, e.g. 24h or 7d.")
+    ] = "7d",
+    command: Annotated[
+        str | None, typer.Option("--command", help="Audit one command, by ID or idempotency key.")
+    ] = None,
+    limit: Annotated[
+        int, typer.Option("--limit", min=1, max=500, help="Maximum number of commands, newest first.")
+    ] = 500,
+    pace: Annotated[float, typer.Option("--pace", min=0.0, max=60.0, help="Seconds between lookups.")] = 0.1,
+    open_reviews: Annotated[bool, typer.Option("--open-reviews", help="Open a review for each new finding.")] = False,
     operator: OperatorOption = None,
     home: HomeOption = None,
     as_json: JsonOption = False,
 ) -> None:
-    """Compare what the journal calls done with what is there. Mends nothing. Exit code 1: something is wrong."""
+    """Compare the journal with the external systems.
+
+    Reports differences without fixing them. Exits with 1 if there are findings.
+    """
     from execution.audit import Wanted
     from server.jobs.audit import run_audit
 
@@ -82,13 +93,16 @@ def audit(
 
 def clock(
     trust: Annotated[
-        bool, typer.Option("--trust", help="This clock is right: it was wrong when the journal saw a later time.")
+        bool, typer.Option("--trust", help="Accept the system time after correcting a clock that ran ahead.")
     ] = False,
     operator: OperatorOption = None,
     home: HomeOption = None,
     as_json: JsonOption = False,
 ) -> None:
-    """The time here, and the latest that a worker saw. What was over by then stays over."""
+    """Compare the system time with the journal's latest time.
+
+    Expiry is checked against the later of the two, so setting the clock back does not extend a token or approval.
+    """
     from execution.store.incarnation import clock_high_ms, take_back
     from server.agent_api.results import moment
 
@@ -114,21 +128,21 @@ def _findings(report: AuditReport) -> list[RenderableType]:
             f.about,
             f.step,
             f.command_id,
-            f.review_id or ("asked before" if f.known else None),
+            f.review_id or ("already reported" if f.known else None),
             moment(f.asked_at_ms),
         )
         for f in report.findings
     ]
-    looked = f"{report.commands} commands, {report.looks} looks"
-    moving = f"; {report.in_motion} are being changed and were left out" if report.in_motion else ""
-    more = "; there are more: go on with a shorter --since or a higher --limit" if report.reached else ""
-    told = line(f"{looked}{moving}{more}: {'nothing is wrong' if not rows else f'{len(rows)} findings'}.", "bold")
+    looked = f"Audited {counted(report.commands, 'command')} with {counted(report.looks, 'lookup')}"
+    moving = f"; skipped {report.in_motion} still in progress" if report.in_motion else ""
+    more = "; limit reached (use a shorter --since or a higher --limit)" if report.reached else ""
+    told = line(f"{looked}{moving}{more}: {counted(len(rows), 'finding') if rows else 'no problems found'}.", "bold")
     columns = ["finding", "code", "about", "step", "command", "review", "seen"]
     return [table(columns, rows), told] if rows else [told]
 
 
 def _rendered(report: Report) -> list[RenderableType]:
-    """What is not as it should be comes first; of what is fine only that it was looked at."""
+    """List problems first, then summarize the checks that passed."""
     fine = [checked.subject for checked in report.checked if checked.symptom.severity == _FINE]
     shown: list[RenderableType] = []
     for checked in report.worst_first[: len(report.checked) - len(fine)]:
@@ -139,6 +153,6 @@ def _rendered(report: Report) -> list[RenderableType]:
     shown.append(line(f"{_FINE:8} {len(fine)} checks: {', '.join(dict.fromkeys(fine))}", _STYLES[_FINE]))
     asked = {c.subject: c.symptom.detail for c in reversed(report.checked) if c.symptom.severity == _FINE}
     bounds = [(b.name, asked.get(b.name), b.max_run_s, b.max_run_source, b.in_doubt) for b in report.bounds]
-    columns = ["system", "says", "runs at most (s)", "enforced by", "in doubt"]
+    columns = ["system", "status", "request time limit (s)", "enforced by", "if a response is lost"]
     shown += [line(""), table(columns, bounds)] if bounds else []
-    return [*shown, line(f"\n{report.verdict} --json: every check, and how far each read-back can be trusted.", "bold")]
+    return [*shown, line(f"\n{report.verdict} Use --json for the details of every check.", "bold")]

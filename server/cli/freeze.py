@@ -1,4 +1,4 @@
-"""`freeze`, `hold`, `resume`: nothing more is sent, of everything, of one part or of one command."""
+"""`remit freeze`, `hold` and `resume`: pauses writes globally, for one scope or for one command."""
 
 from __future__ import annotations
 
@@ -20,12 +20,12 @@ if TYPE_CHECKING:
     from server.admin.signing import Acting
     from server.app import Installation
 
-freeze = group("Hold everything, or one site, system or tenant.")
-CommandArgument = Annotated[str, typer.Argument(help="cmd_…")]
+freeze = group("Pause all writes, or those of one site, system or tenant.")
+CommandArgument = Annotated[str, typer.Argument(help="Command ID (cmd_…).")]
 ScopeOption = Annotated[
     str | None, typer.Option("--scope", help="site:NAME, system:NAME or tenant:NAME; default: everything.")
 ]
-AllOption = Annotated[bool, typer.Option("--all", help="Everything, said out loud.")]
+AllOption = Annotated[bool, typer.Option("--all", help="Select the global freeze (the default without --scope).")]
 
 
 def register(app: typer.Typer) -> None:
@@ -42,7 +42,7 @@ def hold(
     home: HomeOption = None,
     as_json: JsonOption = False,
 ) -> None:
-    """Send nothing more of one command, from its next fence on. Looking and finding out go on."""
+    """Pause a command before its next write. Status checks continue."""
 
     async def work(at: Installation) -> None:
         from execution.policy.fence import hold_scope
@@ -50,7 +50,7 @@ def hold(
         who = acting(at, operator, Verb.HOLD)
         await does(who, command, reason=reason)
         before = await said_before(who, hold_scope((await find(at, command)).command_id), reason)
-        text = f"{command} is held until `remit resume`.{before}"
+        text = f"{command} is on hold. To continue, run `remit resume {command}`.{before}"
         Output(as_json).show({"command_id": command, "held": True}, line(text))
 
     with_installation(home, work)
@@ -59,11 +59,11 @@ def hold(
 def resume(
     command: CommandArgument, operator: OperatorOption = None, home: HomeOption = None, as_json: JsonOption = False
 ) -> None:
-    """Let a held command go on. A freeze that stands beside the hold stays."""
+    """Resume a command that is on hold. Freezes still apply."""
 
     async def work(at: Installation) -> None:
         await does(acting(at, operator, Verb.RESUME), command)
-        Output(as_json).show({"command_id": command, "held": False}, line(f"{command} goes on."))
+        Output(as_json).show({"command_id": command, "held": False}, line(f"Resumed {command}."))
 
     with_installation(home, work)
 
@@ -77,13 +77,18 @@ def freeze_on(
     home: HomeOption = None,
     as_json: JsonOption = False,
 ) -> None:
-    """From the next fence on nothing of that scope is sent. Looking and finding out go on."""
+    """Stop new writes in a scope. Status checks continue."""
     named = _restriction(scope, everything=everything)
 
     async def work(at: Installation) -> None:
+        from server.admin.freezes import ending, in_words
+
         who = acting(at, operator, Verb.FREEZE_ON)
         fresh = await does(who, named, reason=reason)
-        text = f"{named} is in force.{await said_before(who, named, reason)}"
+        text = (
+            f"Writes are frozen for {in_words(named)}. To resume, run "
+            f"`{ending(named)}`.{await said_before(who, named, reason)}"
+        )
         Output(as_json).show({"scope": named, "frozen": True, "fresh": fresh}, line(text))
 
     with_installation(home, work)
@@ -97,14 +102,14 @@ def freeze_off(
     home: HomeOption = None,
     as_json: JsonOption = False,
 ) -> None:
-    """Let it go on."""
+    """Lift a freeze so that writes resume."""
     named = _restriction(scope, everything=everything)
 
     async def work(at: Installation) -> None:
-        from server.admin.freezes import frozen
+        from server.admin.freezes import frozen, in_words
 
         lifted = await does(acting(at, operator, Verb.FREEZE_OFF), named)
-        text = f"{named} is lifted." if lifted else f"{named} was not in force."
+        text = f"Lifted the freeze on {in_words(named)}." if lifted else f"Nothing was changed: {named} is not active."
         left = await frozen(at)
         data = {"scope": named, "frozen": False, "fresh": lifted, "still": [each.scope for each in left]}
         Output(as_json).show(data, line(text), *standing(left))
@@ -114,7 +119,7 @@ def freeze_off(
 
 @freeze.command("ls")
 def freeze_list(home: HomeOption = None, as_json: JsonOption = False) -> None:
-    """Freezes, holds, revocations and freeze windows in force."""
+    """List active freezes, holds, revocations and freeze windows."""
     from execution.store import authority
     from server.agent_api.results import moment
 
@@ -135,14 +140,14 @@ def freeze_list(home: HomeOption = None, as_json: JsonOption = False) -> None:
 
 
 def standing(stops: Iterable[Restriction]) -> list[RenderableType]:
-    """What stands still, a line each."""
+    """Format one line per freeze or hold."""
     from server.admin.freezes import told
 
     return [line(told(each), "bold") for each in stops]
 
 
 async def said_before(who: Acting, scope: str, reason: str) -> str:
-    """What is in force keeps the name and the reason that it began with: told to whoever gave others."""
+    """Tell the operator if the restriction already existed, because it keeps its original author and reason."""
     from execution.store import authority
     from server.agent_api.results import moment
 
@@ -150,12 +155,12 @@ async def said_before(who: Acting, scope: str, reason: str) -> str:
     first = next((each for each in known if each.scope == scope), None)
     if first is None or (first.by, first.reason) == (who.by, reason):
         return ""
-    since = f" It was already, since {moment(first.since_ms)}, by {first.by}: {first.reason}."
-    return f"{since} What you said stands in `remit acts`."
+    since = f" This was already set at {moment(first.since_ms)} by {first.by}: {first.reason}."
+    return f"{since} Your reason is recorded in `remit acts`."
 
 
 def _restriction(text: str | None, *, everything: bool) -> str:
-    """What is to be frozen, as the journal names it."""
+    """Return the journal's name for the selected freeze scope."""
     if text is not None and everything:
-        raise CommandFailed("usage", "--all and --scope exclude each other.", "Use one of them.", Exit.USAGE)
+        raise CommandFailed("usage", "--all and --scope cannot be combined.", "Use one of them.", Exit.USAGE)
     return f"freeze:{text or 'all'}"

@@ -1,6 +1,6 @@
-"""What help says: the verbs by what people want of them, and for each an example that works as it is written.
+"""Groups the commands in `remit --help` by task and adds examples to each command's help.
 
-Capitals stand for what other commands print: COMMAND for `remit ls`, REVIEW for `remit review ls`, and so on.
+Capitalized words in the examples are placeholders: COMMAND is an ID from `remit ls`, REVIEW from `remit review ls`.
 """
 
 from __future__ import annotations
@@ -15,8 +15,8 @@ if TYPE_CHECKING:
     from typer._click import Command, Context, HelpFormatter
 
 WANTED: Final[Mapping[str, tuple[str, ...]]] = {
-    "First steps": ("demo", "init", "serve", "token", "console"),
-    "Look": ("ls", "status", "why", "watch", "journal", "acts", "plan", "card"),
+    "Get started": ("demo", "init", "serve", "token", "console"),
+    "Inspect": ("ls", "status", "why", "watch", "journal", "acts", "plan", "card"),
     "Approve and repair": (
         "approve",
         "reject",
@@ -30,7 +30,7 @@ WANTED: Final[Mapping[str, tuple[str, ...]]] = {
         "withdraw",
         "repeat",
     ),
-    "Authority": ("decision", "reauthorize", "revoke", "reinstate", "keys"),
+    "Manage access": ("decision", "reauthorize", "revoke", "reinstate", "keys"),
     "Operate": (
         "worker",
         "connect",
@@ -47,7 +47,7 @@ WANTED: Final[Mapping[str, tuple[str, ...]]] = {
         "migrate",
         "version",
     ),
-    "Proof": ("simulate", "prove"),
+    "Test the engine": ("simulate", "prove"),
 }
 
 EXAMPLES: Final = """\
@@ -79,7 +79,7 @@ approve COMMAND
 approve COMMAND --show
 approve COMMAND --hash HASH --operator-key anna.pem
 approve --many --decision DECISION
-reject COMMAND --because factual_error --reason "the figures are of last year"
+reject COMMAND --because factual_error --reason "the figures are out of date"
 unapprove COMMAND --reason "the lawyer has not read it"
 review ls
 review show REVIEW --look
@@ -87,7 +87,7 @@ review take REVIEW
 review assign REVIEW anna
 review rule REVIEW continue --reason "the site is up again"
 review rule --kind OUTCOME_UNKNOWN --as present --older-than 1h --dry-run
-inbox add gone --about COMMAND --note "the page answers 404"
+inbox add gone --about COMMAND --note "the page returns 404"
 inbox ls --unmatched
 freeze on --scope site:blog --reason "the site is moving"
 freeze on --all --reason "something is wrong"
@@ -95,10 +95,10 @@ freeze off --scope site:blog
 freeze ls
 hold COMMAND --reason "the author wants to look again"
 resume COMMAND
-cancel COMMAND --reason "not wanted any more"
+cancel COMMAND --reason "no longer needed"
 withdraw COMMAND --reason "the figures are wrong"
 repeat COMMAND --reason "the image is there now"
-decision open --agent writer --site blog --days 30 --evidence "minutes of Monday"
+decision open --agent writer --site blog --days 30 --evidence "ticket OPS-142"
 decision ls
 decision show DECISION
 decision close DECISION
@@ -126,7 +126,7 @@ archive restore COMMAND
 clock
 artifact put picture.png
 artifact get REF --out article.md
-artifact erase REF --reason "somebody asked to be forgotten" --yes
+artifact erase REF --reason "data deletion request" --yes
 upgrade --check
 migrate
 version
@@ -138,10 +138,10 @@ _NEVER_CUT: Final = 1_000
 
 
 class Verbs(TyperGroup):
-    """Commands with their whole first sentence; the parser's own help cuts it."""
+    """A command group whose help does not truncate the command summaries."""
 
     def format_commands(self, ctx: Context, formatter: HelpFormatter) -> None:
-        """A section for each thing that people want."""
+        """List the commands in sections by task."""
         sections = WANTED if ctx.parent is None else {"Commands": tuple(self.commands)}
         width = max(map(len, self.commands))
         for wanted, names in sections.items():
@@ -151,22 +151,22 @@ class Verbs(TyperGroup):
 
 
 def group(help: str, *, alone: bool = False) -> typer.Typer:
-    """A verb that has verbs of its own. alone: it does something without one of them, too."""
+    """Create a command group. With `alone`, it also runs without a subcommand."""
     return typer.Typer(cls=Verbs, help=help, no_args_is_help=not alone, invoke_without_command=alone)
 
 
 def explained(app: typer.Typer) -> Command:
-    """The parser, with an example in the help of each verb."""
+    """Build the parser and add examples to each command's help."""
     root = typer.main.get_command(app)
     for words, verb in each(root):
         shown = [f"  remit {line}" for line in EXAMPLES if f"{line} ".startswith(f"{words} ")]
         verb.epilog = "\n".join(("\b", "Example:" if len(shown) == 1 else "Examples:", *shown))
-    root.epilog = "`remit COMMAND --help` says more of each, with an example."
+    root.epilog = "Run `remit COMMAND --help` for options and examples."
     return root
 
 
 def each(verb: Command, words: str = "") -> Iterator[tuple[str, Command]]:
-    """Every verb below that one, by what is typed for it."""
+    """Yield every subcommand, recursively, with its full name."""
     for name, inner in getattr(verb, "commands", {}).items():
         yield f"{words}{name}", inner
         yield from each(inner, f"{words}{name} ")

@@ -1,4 +1,4 @@
-"""`inbox`: facts from outside, as operators saw them or as systems reported them. Evidence; nothing is done by it."""
+"""`remit inbox`: records and lists outside reports about a command's effects. A report never triggers a write."""
 
 from __future__ import annotations
 
@@ -17,23 +17,23 @@ if TYPE_CHECKING:
     from execution.store.inbox import Delivery
     from server.app import Installation
 
-inbox = group("Facts from outside: what was seen, and by whom.")
+inbox = group("Record or list reports such as a missing post or a bounce.")
 
 _EXAMPLE = "remit inbox add gone --about cmd_…`, or `remit inbox add gone --message 'mail=<ID>' --code bounced"
 _FIXES = {
     "unknown_command": WHICH_COMMAND,
-    "unknown_step": "`remit status` lists the steps of that command.",
-    "delivery_conflict": "Another fact has that id: give this one its own with --delivery.",
-    "busy": "Ask again.",
+    "unknown_step": "Run `remit status COMMAND` to list the step names.",
+    "delivery_conflict": "A different report already has this ID. Pass a new ID with --delivery.",
+    "busy": "The command is being updated. Try again.",
 }
 _INVALID = {
-    "source": "An operator's name has another form.",
-    "delivery_id": "--delivery is 1 to 200 visible characters without spaces.",
-    "code": "--code is one word of a-z, 0-9 and _ that begins with a letter, for example bounced.",
-    "note": "--note is too long: a few sentences.",
-    "command_id": f"Say whom it is about, in one of two ways: `{_EXAMPLE}`.",
+    "source": "The operator name is not a valid report source. Use a lower-case name.",
+    "delivery_id": "--delivery must be 1 to 200 printable ASCII characters without spaces.",
+    "code": "--code must start with a letter and contain only a-z, 0-9 and _, for example bounced.",
+    "note": "--note must be at most 500 characters.",
+    "command_id": f"Pass either --about or --message: `{_EXAMPLE}`.",
 }
-"""What to do about a fact that has not the form of one, by what is wrong with it."""
+"""Advice for each invalid field."""
 
 
 def register(app: typer.Typer) -> None:
@@ -43,29 +43,32 @@ def register(app: typer.Typer) -> None:
 
 @inbox.command("add")
 def add(
-    says: Annotated[str, typer.Argument(help="there, or gone.")],
-    command: Annotated[str | None, typer.Option("--about", help="cmd_… whose effect it is.")] = None,
+    says: Annotated[str, typer.Argument(help="What you observed: there (it exists) or gone (it is missing).")],
+    command: Annotated[str | None, typer.Option("--about", help="ID of the command the report is about.")] = None,
     step: Annotated[
-        str | None, typer.Option("--step", help="Which of its steps; without it what it published.")
+        str | None, typer.Option("--step", help="Step the report is about (default: the publishing step).")
     ] = None,
     message: Annotated[
-        str | None, typer.Option("--message", help="Instead of --about: SYSTEM=ID, as in mail=<remit.…@…>.")
+        str | None,
+        typer.Option(
+            "--message", help="Report on a sent message instead of a command: SYSTEM=ID, e.g. mail=<remit.…@…>."
+        ),
     ] = None,
-    code: Annotated[str, typer.Option("--code", help="What happened, in one word of a-z, 0-9 and _.")] = "seen",
+    code: Annotated[str, typer.Option("--code", help="Label for the event, e.g. bounced (a-z, 0-9 and _).")] = "seen",
     delivery: Annotated[
-        str | None, typer.Option("--delivery", help="The id of this observation; the same id is kept once.")
+        str | None, typer.Option("--delivery", help="Unique report ID, used to ignore duplicates.")
     ] = None,
-    note: Annotated[str, typer.Option("--note", help="In your own words; it stands in the journal.")] = "",
+    note: Annotated[str, typer.Option("--note", help="Free text to record in the journal.")] = "",
     operator: OperatorOption = None,
     home: HomeOption = None,
     as_json: JsonOption = False,
 ) -> None:
-    """Note what you saw of an effect. What contradicts how it ended becomes a question."""
+    """Report that a post or message exists or is missing. Opens a review if the journal disagrees."""
     from execution.admin.inbox import Inbound, InboxRefused
     from execution.core.inbound import Says
 
     if says not in set(Says):
-        said = f"What was seen is said as there or as gone, not as {says}."
+        said = f'The observation must be "there" or "gone", not "{says}".'
         raise CommandFailed("usage", said, f"For example `{_EXAMPLE}`.", Exit.USAGE)
     system, _, name = (message or "").partition("=")
 
@@ -95,12 +98,12 @@ def add(
 
 @inbox.command("ls")
 def ls(
-    unmatched: Annotated[bool, typer.Option("--unmatched", help="Only what is about nobody we know.")] = False,
-    limit: Annotated[int, typer.Option("--limit", min=1, max=500)] = 50,
+    unmatched: Annotated[bool, typer.Option("--unmatched", help="List only reports that match no command.")] = False,
+    limit: Annotated[int, typer.Option("--limit", min=1, max=500, help="Maximum number of reports to list.")] = 50,
     home: HomeOption = None,
     as_json: JsonOption = False,
 ) -> None:
-    """What reached us, newest first."""
+    """List received reports, newest first."""
     from execution.admin.inbox import UNMATCHED
     from execution.store import inbox as stored
 
@@ -112,8 +115,8 @@ def ls(
             (d["received_at"], d["source"], d["delivery_id"], d["says"], d["code"], d["about"], d["outcome"])
             for d in documents
         ]
-        columns = ("at", "from", "delivery", "says", "code", "about", "outcome")
-        Output(as_json).show({"facts": documents}, table(columns, rows) if rows else line("Nothing came in."))
+        columns = ("time", "from", "delivery", "observed", "code", "about", "outcome")
+        Output(as_json).show({"facts": documents}, table(columns, rows) if rows else line("No reports found."))
 
     with_installation(home, work)
 
@@ -121,19 +124,22 @@ def ls(
 def _failed(error: Any) -> CommandFailed:
     usage = error.code == "invalid_fact"
     fix = _INVALID.get(error.field, "") if usage else _FIXES.get(error.code, "")
-    said = f"Nothing was kept: {error.code.replace('_', ' ')}."
+    said = f"The report was not recorded: {error.code.replace('_', ' ')}."
     return CommandFailed(error.code, said, fix, Exit.USAGE if usage else Exit.FAILED)
 
 
 def _told(delivery: Delivery, *, again: bool) -> str:
-    known = " It had been kept before." if again else ""
+    known = " This report was already received." if again else ""
     match delivery.outcome:
         case "contradicts":
-            return f"That contradicts how it ended: `remit review show {delivery.review_id}`.{known}"
+            return (
+                "The report contradicts the journal and needs a review. Run `remit review show "
+                f"{delivery.review_id}`.{known}"
+            )
         case "unmatched":
-            return f"It is kept; nobody here is known under that name.{known}"
+            return f"Recorded the report, but it matches no command or message.{known}"
         case _:
-            return f"It is kept as evidence of {delivery.command_id}.{known}"
+            return f"Recorded the report for {delivery.command_id}.{known}"
 
 
 def _document(delivery: Delivery) -> dict[str, Any]:

@@ -1,4 +1,4 @@
-"""`keys`: the issuer's keys, changing the one that signs, and a key for one more operator."""
+"""`remit keys`: lists, rotates and retires token signing keys, and creates operator keys."""
 
 from __future__ import annotations
 
@@ -18,7 +18,7 @@ if TYPE_CHECKING:
     from server.app import Installation
     from server.configuration.loader import Config
 
-keys = group("Keys that sign tokens, and a new one for an operator.")
+keys = group("Manage token signing keys and create operator keys.")
 _SECTION: Final = """\
 [operator.{name}]
 key = "{key}"
@@ -32,8 +32,10 @@ def register(app: typer.Typer) -> None:
 
 @keys.command("ls")
 def list_keys(home: HomeOption = None, as_json: JsonOption = False) -> None:
-    """Which key signs, and until when older ones are accepted. The digest of this public set stands in the journal
-    with every command that was accepted under it."""
+    """List the token signing keys and their status.
+
+    Also prints the key set's digest, which the journal records with each accepted command.
+    """
     from server.admin.key_rotation import key_set_digest
     from server.agent_api.results import moment
 
@@ -47,8 +49,8 @@ def list_keys(home: HomeOption = None, as_json: JsonOption = False) -> None:
         digest = key_set_digest(at.config)
         Output(as_json).show(
             {"keys": found, "digest": digest},
-            table(["key", "algorithm", "standing", "replaced", "leaves the set after"], rows),
-            line(f"The set is {digest}."),
+            table(["key", "algorithm", "status", "replaced", "can be retired after"], rows),
+            line(f"Key set digest: {digest}"),
         )
 
     with_installation(home, work)
@@ -56,7 +58,7 @@ def list_keys(home: HomeOption = None, as_json: JsonOption = False) -> None:
 
 @keys.command("rotate")
 def rotate(operator: OperatorOption = None, home: HomeOption = None, as_json: JsonOption = False) -> None:
-    """Sign with a new key from now on. Tokens of the old one are accepted until they have expired."""
+    """Switch to a new signing key. Existing tokens stay valid until they expire."""
     from server.admin import key_rotation
     from server.agent_api.results import moment
 
@@ -72,9 +74,9 @@ def rotate(operator: OperatorOption = None, home: HomeOption = None, as_json: Js
         }
         told = data | {"replaced_leaves": moment(done.leaves_s * 1000)}
         output = Output(as_json)
-        output.show(data, line(f"{done.kid} signs from now on.", "bold green"), document(told))
+        output.show(data, line(f"New tokens are now signed with {done.kid}.", "bold green"), document(told))
         output.note(
-            f"Gateways on other machines need the new {at.config.settings.gateway.jwks} before its first token."
+            f"Copy {at.config.settings.gateway.jwks} to any gateways on other machines before you issue a new token."
         )
 
     with_installation(home, work)
@@ -82,13 +84,13 @@ def rotate(operator: OperatorOption = None, home: HomeOption = None, as_json: Js
 
 @keys.command("retire")
 def retire(
-    kid: Annotated[str, typer.Argument(help="See `remit keys ls`.")],
-    now: Annotated[bool, typer.Option("--now", help="Although tokens that it signed may still be out.")] = False,
+    kid: Annotated[str, typer.Argument(help="Key ID from `remit keys ls`.")],
+    now: Annotated[bool, typer.Option("--now", help="Retire the key even if it has unexpired tokens.")] = False,
     operator: OperatorOption = None,
     home: HomeOption = None,
     as_json: JsonOption = False,
 ) -> None:
-    """Take an old key out of the set. After a compromise also: `remit revoke key`, which holds what it allowed."""
+    """Remove an old signing key. If it was compromised, also run `remit revoke key KID` to pause its commands."""
     from server.admin import key_rotation
 
     async def work(at: Installation) -> None:
@@ -97,32 +99,37 @@ def retire(
             key_rotation.retire(at.config.home, kid, at.clock.now_ms() // 1000, at_once=now)
         except key_rotation.RotationRefused as error:
             raise CommandFailed(error.code, error.message, error.fix, Exit.AUTH) from None
-        Output(as_json).show({"kid": kid, "retired": True}, line(f"{kid} is not accepted any more."))
+        Output(as_json).show(
+            {"kid": kid, "retired": True}, line(f"Retired key {kid}. Its tokens are no longer accepted.")
+        )
 
     with_installation(home, work)
 
 
 @keys.command("operator")
 def operator_key(
-    name: Annotated[str, typer.Argument(help="Of the new operator, e.g. ben.")],
-    out: Annotated[Path | None, typer.Option(help="Where the key goes (0600); else NAME.pem in this folder.")] = None,
+    name: Annotated[str, typer.Argument(help="Name of the new operator, e.g. ben.")],
+    out: Annotated[Path | None, typer.Option(help="File for the private key (default: ./NAME.pem).")] = None,
     as_json: JsonOption = False,
 ) -> None:
-    """Make a key for one more operator, and print what goes into `remit.toml`. It needs no home: whoever is to have the
-    key runs it on their own machine, and hands over what was printed. Nothing is allowed before that stands there."""
+    """Create an operator key and print its section for remit.toml.
+
+    New operators can run this on their own machine, without a Remit home. The key has no permissions until the printed
+    section is added to remit.toml.
+    """
     from capabilities.identifiers import is_segment
     from capabilities.keys import generate_operator_key, save_private_key
 
     if not is_segment(name):
         fix = "Use lower-case letters, digits, dots and dashes."
-        raise CommandFailed("usage", f"{name} cannot be an operator's name.", fix, Exit.USAGE)
+        raise CommandFailed("usage", f'Invalid operator name "{name}".', fix, Exit.USAGE)
     path = (out or Path(f"{name}.pem")).absolute()
     key = generate_operator_key(name)
     save_private_key(key, path)
     public = key.public_key().encode()
     output = Output(as_json)
     output.show({"operator": name, "key": public, "key_file": str(path)}, line(_SECTION.format(name=name, key=public)))
-    output.note(f"These lines go into remit.toml. {path} belongs to {name} alone, who names it with --operator-key.")
+    output.note(f"Add these lines to remit.toml. Keep {path} private; {name} passes it with --operator-key.")
 
 
 def _known(config: Config) -> tuple[KnownKey, ...]:

@@ -1,4 +1,4 @@
-"""`remit`: the commands, and the one place where an error becomes a line and an exit code."""
+"""Entry point of `remit`: registers the commands and converts errors into messages and exit codes."""
 
 from __future__ import annotations
 
@@ -44,7 +44,10 @@ from server.exits import NEW_TOKEN, CommandFailed, Exit
 app = typer.Typer(
     cls=Verbs,
     name="remit",
-    help="AI proposes, governance authorises, the journal remembers, people decide what machines cannot.",
+    help=(
+        "Remit lets AI agents propose changes to production systems. People approve the changes, and Remit carries "
+        "them out and records each step."
+    ),
     no_args_is_help=True,
     add_completion=False,
     pretty_exceptions_enable=False,
@@ -77,7 +80,7 @@ parser = explained(app)
 
 
 UNREADABLE: Final = re.compile("[\ud800-\udfff]")
-"""What stands in an argument for bytes that are no text."""
+"""Surrogates, which Python substitutes for undecodable bytes in arguments."""
 
 
 def main(arguments: Sequence[str] | None = None) -> None:
@@ -91,10 +94,14 @@ def main(arguments: Sequence[str] | None = None) -> None:
 
 
 def run(arguments: Sequence[str]) -> int:
-    """Run one command; its exit code."""
+    """Run one command and return its exit code."""
     output = Output(as_json="--json" in arguments)
     if any(UNREADABLE.search(word) for word in arguments):
-        return output.fail(CommandFailed("usage", "What was typed is not valid UTF-8.", "Type it anew.", Exit.USAGE))
+        return output.fail(
+            CommandFailed(
+                "usage", "An argument is not valid UTF-8.", "Check your terminal's encoding and try again.", Exit.USAGE
+            )
+        )
     try:
         words = ["version"] if list(arguments) == ["--version"] else list(arguments)
         result = parser(args=words, prog_name="remit", standalone_mode=False)
@@ -111,8 +118,8 @@ def run(arguments: Sequence[str]) -> int:
     except StoreError as error:
         fix = f"{error.fix[:1].upper()}{error.fix[1:]}." if error.fix else ""
         return output.fail(CommandFailed(error.code, f"{error.what[:1].upper()}{error.what[1:]}", fix))
-    except (json.JSONDecodeError, NotFound):  # what somebody asked for and is not there has an error of its own
-        return output.fail(CommandFailed("damaged", "Something that is stored here is not what was written", _DAMAGED))
+    except (json.JSONDecodeError, NotFound):  # an unknown ID from the user raises CommandFailed instead
+        return output.fail(CommandFailed("damaged", "Data stored in the Remit home is damaged or missing", _DAMAGED))
     except BrokenPipeError:
         return output.unread()
     except OSError as error:
@@ -122,7 +129,7 @@ def run(arguments: Sequence[str]) -> int:
 
 
 def _misused(output: Output, error: typer.TyperException) -> int:
-    """Wrong words. A group that was called without a command shows its help, and programs one line."""
+    """Report a usage error. A group called without a subcommand shows its help, except with --json."""
     context = getattr(error, "ctx", None)
     if context is None:
         return output.fail(CommandFailed("usage", error.format_message(), "See `remit --help`.", Exit.USAGE))
@@ -131,7 +138,7 @@ def _misused(output: Output, error: typer.TyperException) -> int:
         if not output.as_json:
             print(said, file=sys.stderr)
             return Exit.USAGE
-        said = "A command is missing."
+        said = "A subcommand is required."
     message = " ".join(said.replace("Value error, ", "").split())
     return output.fail(CommandFailed("usage", message, fix, Exit.USAGE))
 
@@ -146,7 +153,9 @@ def _from_capability(error: CapabilityError) -> CommandFailed:
                 str(error.code), f"The token was not issued: its {error.field} is revoked", _BACK, Exit.AUTH
             )
         case IssueError(code=IssueCode.DECISION_NOT_SIGNED):
-            said = "The token was not issued: nobody who may open decisions now signed what this one says"
+            said = (
+                "The token was not issued: the decision has no valid signature from an operator who may open decisions"
+            )
             return CommandFailed(str(error.code), said, _ANEW, Exit.AUTH)
         case IssueError():
             return CommandFailed(str(error.code), f"The token was not issued: {error}", _ISSUE_FIX, Exit.AUTH)
@@ -157,9 +166,9 @@ def _from_capability(error: CapabilityError) -> CommandFailed:
             return CommandFailed(str(error.code), f"Not permitted: {error}", "", Exit.AUTH)
 
 
-_DAMAGED = "See `remit doctor` and `remit verify`; then put back the newest backup."
-_WRITABLE = "Let this user read and write there: look at the owner, the mode and the mount."
-_ROOM = "Make room there, then do it again."
+_DAMAGED = "Run `remit doctor` and `remit verify`, then restore the latest backup."
+_WRITABLE = "Give this user read and write access. Check the owner, permissions and mount options."
+_ROOM = "Free some disk space and try again."
 _PATH = "Check the path."
 _OS_FIXES = {
     errno.ENOENT: _PATH,
@@ -171,9 +180,9 @@ _OS_FIXES = {
     errno.EPERM: _WRITABLE,
     errno.EROFS: _WRITABLE,
 }
-_BACK = "See `remit freeze ls`; `remit reinstate` takes a revocation back."
-_ANEW = "Look at it (`remit decision show`, `remit acts`), close it, and open it anew (`remit decision open`)."
-_ISSUE_FIX = "See `remit decision ls`; open another decision, or ask for less."
+_BACK = "List revocations with `remit freeze ls`, and lift one with `remit reinstate KIND NAME`."
+_ANEW = "Check `remit acts`, then replace the decision using `remit decision close` and `remit decision open`."
+_ISSUE_FIX = "Check the decision's limits with `remit decision ls`. Request less, or open a new decision."
 
 if __name__ == "__main__":
     main()

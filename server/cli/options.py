@@ -1,4 +1,4 @@
-"""Options that every command has, and the way from a command to its work."""
+"""Options and helpers shared by the CLI commands."""
 
 from __future__ import annotations
 
@@ -20,26 +20,26 @@ HomeOption = Annotated[
     Path | None,
     typer.Option(
         "--home",
-        help="Folder of configuration, keys and database (else REMIT_HOME, else ./remit-home).",
-        readable=False,  # a folder that this user cannot read is told by whoever reads the configuration
+        help="Directory with the configuration, keys and database (default: REMIT_HOME, then ./remit-home).",
+        readable=False,  # the configuration loader reports an unreadable directory
     ),
 ]
-JsonOption = Annotated[bool, typer.Option("--json", help="Print one JSON document.")]
-FullOption = Annotated[bool, typer.Option("--full", help="Differences whole, however long they are.")]
-ReasonOption = Annotated[str, typer.Option("--reason", help="Why; it stands in the journal.")]
+JsonOption = Annotated[bool, typer.Option("--json", help="Print the result as JSON.")]
+FullOption = Annotated[bool, typer.Option("--full", help="Show all details and complete diffs.")]
+ReasonOption = Annotated[str, typer.Option("--reason", help="Reason to record in the journal.")]
 OperatorOption = Annotated[
     str | None,
     typer.Option(
         "--operator",
         "--operator-key",
         metavar="NAME|FILE",
-        help="Who acts: a name whose key this home holds, or a key file (else REMIT_OPERATOR_KEY, else the only one).",
+        help="Operator name or key file to sign with (default: REMIT_OPERATOR_KEY, then the home's only operator).",
     ),
 ]
 
 
 def with_installation(home: Path | None, work: Callable[[Installation], Awaitable[T]]) -> T:
-    """Open the home's journal, do the work, close it. Nothing of MCP is imported, and no credential is read."""
+    """Run `work` with the home's journal open. Does not import MCP or read credentials."""
     from server.app import opened
     from server.configuration.loader import load_config
     from server.observability.logs import start_logging
@@ -58,25 +58,25 @@ _UNITS: Final = {"s": 1, "m": 60, "h": 3_600, "d": 86_400}
 
 
 def duration_s(text: str) -> int:
-    """90s, 15m, 12h, 7d. Raises CommandFailed for anything else."""
+    """Parse a duration such as 90s, 15m, 12h or 7d. Raises CommandFailed."""
     from server.exits import CommandFailed, Exit
 
     number, unit = text[:-1], text[-1:]
     if not number.isdecimal() or len(number) > 6 or unit not in _UNITS:
-        fix = "For example 90s, 15m, 12h or 7d."
-        raise CommandFailed("usage", "That is not a length of time.", fix, Exit.USAGE)
+        fix = "Use a whole number and a unit, for example 90s, 15m, 12h or 7d."
+        raise CommandFailed("usage", f'Invalid duration "{text}".', fix, Exit.USAGE)
     return int(number) * _UNITS[unit]
 
 
 def acting(at: Installation, named: str | None, verb: Verb) -> Acting:
-    """The operator who acts, by their key; and may they do that?"""
+    """Identify the operator by key and check that their role allows `verb`."""
     from server.admin.signing import acting_with_key
 
     return acting_with_key(at, named, verb)
 
 
 async def does(who: Acting, subject: str, /, **what: Any) -> bool:
-    """Sign it and do it; whether that changed anything."""
+    """Sign and apply an action. Return whether anything changed."""
     from server.admin.apply_act import carry_out
 
     return await carry_out(who.at, await who.signed(subject, **what))

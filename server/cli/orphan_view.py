@@ -1,4 +1,4 @@
-"""A question about what belongs to no command, for people and for programs."""
+"""Formats the review of an orphan: an external object that belongs to no command."""
 
 from __future__ import annotations
 
@@ -17,7 +17,7 @@ from server.operators import having
 
 
 def document_of(orphan: Orphan, at: Installation, now: str | None) -> dict[str, Any]:
-    """As of any other question, where it has that. now: what its system said of it just now."""
+    """Return the review as JSON data. `now` is the object's current state, if it was looked up."""
     found, now_ms = orphan.review, at.clock.now_ms()
     record = {"system": orphan.system, "resource_id": orphan.resource_id}
     record |= {"seen": now or json.loads(found.facts)["state"]}
@@ -43,19 +43,19 @@ def document_of(orphan: Orphan, at: Installation, now: str | None) -> dict[str, 
 
 
 def rendered(document: dict[str, Any]) -> list[RenderableType]:
-    """The same for a person."""
+    """Format the review for the terminal."""
     (record,), facts = document["records"], document["facts"]
     ended = f"{document['ruling'] or document['reason']} by {document['by']}" if document["closed"] else None
     head = [
-        ("question", f"{document['kind']} ({document['cause']})"),
+        ("review", f"{document['kind']} ({document['cause']})"),
         ("about", f"{record['resource_id']} on {record['system']}, tenant {document['tenant']}"),
-        ("key", f"not known: no step here has the marker {facts['marker']}"),
-        ("when asked", facts["state"]),
+        ("key", f"unknown: no step in this journal has the marker {facts['marker']}"),
+        ("state when found", facts["state"]),
         ("last seen", f"{record['seen']}, {moment(record['asked_at_ms'])}, listed by {record['system']}"),
         ("owner", f"{document['owner']}, open for {age(document['age_s'])}"),
-        ("may rule", ", ".join(document["may_rule"])),
+        ("who can rule", ", ".join(document["may_rule"])),
         ("closed", ended),
-        ("last said", document["reason"] if document["ruling"] else None),
+        ("reason", document["reason"] if document["ruling"] else None),
     ]
     verdicts = [(option["verdict"], option["would"]) for option in document["verdicts"]]
     return [fields(head), line("\nVerdicts", "bold"), fields(verdicts), line(f"\n{document['by_hand']}")]

@@ -1,8 +1,7 @@
-"""What commands print: a rich table for people or one JSON document for programs, and errors as one clear line.
+"""Prints command results as tables or JSON, and errors as one line.
 
-Text of agents, sites and people is shown with every hidden character made visible and never interpreted as markup or
-terminal control. stdout has the result alone; errors go to stderr (with `--json` as JSON on stdout as well, so that a
-program reads one stream).
+Untrusted text is printed with hidden characters made visible and is never interpreted as markup or terminal control.
+Results go to stdout and errors to stderr. With `--json`, errors also go to stdout, so programs read one stream.
 """
 
 from __future__ import annotations
@@ -26,20 +25,20 @@ from server.exits import CommandFailed, Exit
 
 _GAP: Final = 2
 _WORD_MAX: Final = 30
-"""Columns of the longest word that stays whole: as many as an id has, which people copy into the next command."""
+"""Longest word that is never wrapped: the length of an ID, which users copy into the next command."""
 _UNFOLDED: Final = 10_000
-"""Columns off a terminal: each row is one line, for `grep` and for files, and ends where its text ends."""
+"""Width when not on a terminal, so that each row is one line for `grep`."""
 _UNIT: Final = re.compile(r"_m?s$")
 
 
 @dataclass(frozen=True, slots=True)
 class Output:
-    """Where results go. `as_json`: one JSON document and nothing else on stdout."""
+    """Prints results. With `as_json`, stdout gets exactly one JSON document."""
 
     as_json: bool
 
     def show(self, data: Any, *shown: RenderableType) -> None:
-        """Print the document, or what a person sees of it."""
+        """Print `data` as JSON, or `shown` as text."""
         if self.as_json:
             print(json.dumps(data, indent=2, ensure_ascii=True, default=str))
             return
@@ -53,7 +52,7 @@ class Output:
             print(row.rstrip())
 
     def note(self, line: str) -> None:
-        """A remark for people, on stderr."""
+        """Print a hint to stderr, except with `--json`."""
         if not self.as_json:
             Console(stderr=True, highlight=False, soft_wrap=True).print(Text(visible(line), style="dim"))
 
@@ -68,7 +67,7 @@ class Output:
         return int(error.exit_code)
 
     def unread(self) -> int:
-        """Whoever read our output has seen enough (`remit watch … | head`): that is no error, and nobody hears one."""
+        """Exit quietly when the reader closes the pipe, as in `remit watch … | head`."""
         os.dup2(os.open(os.devnull, os.O_WRONLY), sys.stdout.fileno())
         return Exit.OK
 
@@ -90,8 +89,7 @@ def table(columns: Sequence[str], rows: Iterable[Sequence[object]]) -> Renderabl
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class _Rows:
-    """Drawn for the window it stands in: text folds between words, and where not even the words have room, each row is
-    a list of its own."""
+    """A table that wraps between words, and prints each row as a list if the terminal is too narrow."""
 
     columns: tuple[str, ...]
     rows: tuple[tuple[str, ...], ...]
@@ -113,7 +111,7 @@ class _Rows:
         yield drawn
 
     def _widths(self, width: int) -> list[int] | None:
-        """Of each column; None where words would break. Those that need little more get it, and the others share."""
+        """Return column widths, or None if words would break. Columns that need little extra space get it first."""
         columns = list(zip(self.columns, *self.rows, strict=True))
         widths = [max(_word_width(cell) for cell in cells) for cells in columns]
         wanted = [max(map(cell_len, cells)) - least for cells, least in zip(columns, widths, strict=True)]
@@ -128,12 +126,12 @@ class _Rows:
 
 
 def _word_width(cell: str) -> int:
-    """Columns that its longest word takes; an address or a hash may fold."""
+    """Return the width of the longest word, capped so that URLs and hashes may wrap."""
     return max((min(cell_len(word), _WORD_MAX) for word in cell.split()), default=0)
 
 
 def fields(pairs: Iterable[tuple[str, object]]) -> Table:
-    """Name and value in two columns; what is None is left out."""
+    """Format names and values in two columns, omitting None values."""
     drawn = Table(box=None, pad_edge=False, show_header=False)
     drawn.add_column(style="bold", overflow="fold")
     drawn.add_column(overflow="fold")
@@ -144,12 +142,12 @@ def fields(pairs: Iterable[tuple[str, object]]) -> Table:
 
 
 def document(data: Mapping[str, Any]) -> Table:
-    """What programs get, as people read it: times as times, lists without brackets, names without underscores."""
+    """Format JSON data as fields, with readable names, times and lists."""
     return fields(_told(data))
 
 
 def particulars(data: Mapping[str, Any]) -> str:
-    """The same in one cell; what says nothing is left out."""
+    """Format JSON data on one line, omitting empty values."""
     return ", ".join(f"{name}: {value}" for name, value in _told(data) if value not in (None, "", "no", "{}"))
 
 
@@ -172,6 +170,11 @@ def line(text: str, style: str = "") -> Text:
     return Text(visible(text, keep="\n"), style=style)
 
 
+def counted(count: int, noun: str) -> str:
+    """Format a count with a regular noun: `1 command`, `2 commands`."""
+    return f"{count} {noun}{'s' * (count != 1)}"
+
+
 def on_terminal() -> bool:
-    """Whether a person sits at both ends."""
+    """Whether stdin and stdout are both terminals."""
     return sys.stdin.isatty() and sys.stdout.isatty()

@@ -1,4 +1,4 @@
-"""What waits for people, as `remit ls` begins with it: questions that are alike are one line, however many they are."""
+"""Formats the tables of `remit ls`. Similar approvals and reviews are grouped into one row."""
 
 from __future__ import annotations
 
@@ -22,7 +22,7 @@ COLUMNS: Final = ("command", "state", "about", "by")
 
 
 async def waiting(at: Installation, principal: str | None) -> tuple[list[dict[str, Any]], list[RenderableType]]:
-    """The documents, and what a person sees of them: nothing when nothing waits."""
+    """Return pending approvals and reviews as JSON data and as a table, which is omitted if empty."""
     now_ms = at.clock.now_ms()
     every = await at.store.read(lambda conn: pending.alike(conn, at.tenant, after_ms=0, until_ms=now_ms))
     groups = [group for group in every if principal in (None, group.principal)]
@@ -40,12 +40,12 @@ async def waiting(at: Installation, principal: str | None) -> tuple[list[dict[st
     ]
     if not rows:
         return documents, []
-    told = table(("waiting", "for", "site", "by", "since", "answer with"), rows)
+    told = table(("waiting", "for", "site", "by", "age", "next step"), rows)
     return documents, [told, line("")]
 
 
 def rows_of(views: Sequence[CommandView]) -> Iterator[tuple[object, ...]]:
-    """A row for each command, the newest first; of those that wait alike a few, and how many more there are."""
+    """Yield a row per command, newest first. Long runs of similar waiting commands are reduced to a count."""
     alike = Counter(map(_alike, views))
     listed: Counter[object] = Counter()
     for view in views:
@@ -61,7 +61,7 @@ def rows_of(views: Sequence[CommandView]) -> Iterator[tuple[object, ...]]:
 
 
 def _state(view: CommandView) -> str:
-    """Of what several people have to approve also how many have; of what a freeze window holds until when."""
+    """Format the state, with the approval count or the end of a freeze window where relevant."""
     if view.waiting_for is not None and view.waiting_for.window_ends_ms is not None:
         return f"{view.state} until {spelt(view.waiting_for.window_ends_ms)}"
     several = view.approval.progress if view.state == "AWAITING_APPROVAL" else None
@@ -69,7 +69,7 @@ def _state(view: CommandView) -> str:
 
 
 def _alike(view: CommandView) -> object:
-    """What is the same of those that wait for the same answer; None of those that wait for nobody."""
+    """Return the grouping key of a command that waits for an operator, else None."""
     if view.waiting_for is None or not view.waiting_for.needs_person:
         return None
     return view.principal, view.decision_id, view.site, view.intent, view.state

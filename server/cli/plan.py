@@ -1,4 +1,4 @@
-"""`plan`, `card`: what would happen, what was planned, and what a definition promises. Nothing is written."""
+"""`remit plan` and `card`: dry runs, stored plans and workflow descriptions. These commands write nothing."""
 
 from __future__ import annotations
 
@@ -20,9 +20,11 @@ if TYPE_CHECKING:
     from server.agent_api.results import PlannedStep, Preview
     from server.app import Installation
 
-plan = group("What would happen, with keys, times and approvals.")
-NameOption = Annotated[str | None, typer.Option("--operator", help="Whose it would be; default: the home's operator.")]
-CommandArgument = Annotated[str, typer.Argument(help="cmd_…")]
+plan = group("Preview a command's steps without running them.")
+NameOption = Annotated[
+    str | None, typer.Option("--operator", help="Operator to preview as (default: the home's operator).")
+]
+CommandArgument = Annotated[str, typer.Argument(help="Command ID (cmd_…).")]
 
 
 def register(app: typer.Typer) -> None:
@@ -33,15 +35,15 @@ def register(app: typer.Typer) -> None:
 
 @plan.command("publish")
 def publish(
-    file: Annotated[Path, typer.Argument(help="The arguments of propose_publish as JSON; - reads stdin.")],
+    file: Annotated[Path, typer.Argument(help="JSON file with propose_publish arguments, or - for stdin.")],
     content: Annotated[
-        Path | None, typer.Option("--content", help="A file with the text, instead of `content`.", exists=True)
+        Path | None, typer.Option("--content", help="Read the article's `content` from this file.", exists=True)
     ] = None,
     operator: NameOption = None,
     home: HomeOption = None,
     as_json: JsonOption = False,
 ) -> None:
-    """What a proposal with these arguments would come to."""
+    """Preview a publication (dry run)."""
     given = _arguments(file)
     if content is not None:
         given["content"] = _text(content)
@@ -56,12 +58,12 @@ def publish(
 
 @plan.command("withdraw")
 def withdraw(
-    command: Annotated[str, typer.Argument(help="cmd_… that published it.")],
+    command: Annotated[str, typer.Argument(help="ID of the command that published the article.")],
     operator: NameOption = None,
     home: HomeOption = None,
     as_json: JsonOption = False,
 ) -> None:
-    """What taking it down would come to."""
+    """Preview the withdrawal of an article (dry run)."""
 
     async def work(at: Installation) -> Preview:
         from server.admin import plans
@@ -78,7 +80,7 @@ def repeat(
     home: HomeOption = None,
     as_json: JsonOption = False,
 ) -> None:
-    """What doing it once more would come to."""
+    """Preview a repeat of a finished command (dry run)."""
 
     async def work(at: Installation) -> Preview:
         from server.admin import plans
@@ -89,7 +91,7 @@ def repeat(
 
 
 def _whoever(at: Installation, operator: str | None) -> str:
-    """Looking ahead needs no role, only a name."""
+    """Return the operator's journal name. A preview needs no key or role."""
     from server.operators import named_operator
 
     return f"operator:{named_operator(at.config.settings, operator)}"
@@ -97,7 +99,7 @@ def _whoever(at: Installation, operator: str | None) -> str:
 
 @plan.command("show")
 def show(command: CommandArgument, home: HomeOption = None, as_json: JsonOption = False) -> None:
-    """What was planned for a command when it was accepted."""
+    """Show the plan stored when a command was accepted."""
 
     async def work(at: Installation) -> Preview:
         from server.admin import plans
@@ -108,11 +110,11 @@ def show(command: CommandArgument, home: HomeOption = None, as_json: JsonOption 
 
 
 def card(
-    name: Annotated[str | None, typer.Argument(help="A definition or an intent; without one they are listed.")] = None,
+    name: Annotated[str | None, typer.Argument(help="Workflow name or intent. Omit it to list them.")] = None,
     home: HomeOption = None,
     as_json: JsonOption = False,
 ) -> None:
-    """What a definition promises, step by step. Ten blocks, with the times that are configured here."""
+    """Describe a workflow's steps, guarantees and time limits."""
 
     async def work(at: Installation) -> None:
         from execution.views.definition_card import card_of
@@ -121,12 +123,12 @@ def card(
         if name is None:
             rows = [(each.name, f"v{each.version}", each.intent, each.summary) for each in definitions]
             known = [{"name": n, "version": v, "intent": i, "summary": s} for n, v, i, s in rows]
-            Output(as_json).show({"definitions": known}, table(("definition", "version", "intent", "for"), rows))
+            Output(as_json).show({"definitions": known}, table(("workflow", "version", "intent", "purpose"), rows))
             return
         found = next((each for each in definitions if name in (each.name, each.intent)), None)
         if found is None:
             names = ", ".join(f"{each.name} ({each.intent})" for each in definitions)
-            raise CommandFailed("unknown_definition", f"There is no definition {name} here.", f"Use one of: {names}.")
+            raise CommandFailed("unknown_definition", f'Unknown workflow "{name}".', f"Use one of: {names}.")
         blocks = card_of(found)
         shown = [part for block, lines in blocks.items() for part in (line(f"\n{block}", "bold"), *map(line, lines))]
         data = {"name": found.name, "version": found.version, "intent": found.intent, "blocks": blocks}
@@ -164,38 +166,38 @@ def _text(file: Path) -> str:
 
 
 def rendered(plan: Preview) -> list[RenderableType]:
-    """For a person: the facts, then the steps with the pivot between what can be undone and what cannot."""
+    """Format a plan: its details, then its steps with the pivot marked."""
     facts: list[tuple[str, object]] = [
-        ("what", plan.target),
+        ("target", plan.target),
         ("mode", plan.mode),
-        ("address", plan.url or plan.slug),
+        ("url", plan.url or plan.slug),
         ("slug", plan.slug),
-        ("over version", plan.base_version),
-        ("not before", plan.publish_at),
-        ("on the site's clock", plan.publish_at_local),
-        ("takes the place of", ", ".join(plan.gives_way or ()) or None),
-        ("approval", "a person has to say yes" if plan.approval.required else "none is asked for"),
+        ("replaces version", plan.base_version),
+        ("scheduled for", plan.publish_at),
+        ("site local time", plan.publish_at_local),
+        ("supersedes", ", ".join(plan.gives_way or ()) or None),
+        ("approval", "required" if plan.approval.required else "not required"),
         ("key", plan.idempotency_key),
         ("content", plan.content_sha256),
-        ("known as", plan.command_id),
-        ("to be known", ", ".join(plan.notes or ()) or None),
+        ("existing command", plan.command_id),
+        *(("warning", note) for note in plan.notes or ()),
     ]
     return [line(plan.say_to_user, "bold"), fields(facts), line(""), table(_COLUMNS, _rows(plan))]
 
 
-_COLUMNS = ("", "step", "system", "effect", "in doubt", "undone by", "key")
+_COLUMNS = ("", "step", "system", "effect", "if outcome unknown", "undone by", "key")
 
 
 def _rows(plan: Preview) -> Iterable[tuple[object, ...]]:
     for number, step in enumerate(plan.steps, start=1):
         if step.name == plan.pivot:
-            yield ("", "-- pivot: forward only --", "", "", "", "", "")
+            yield ("", "-- pivot: no rollback from here --", "", "", "", "", "")
         yield (number, step.name, step.system, step.effect, _in_doubt(step), step.undone_by, step.key)
 
 
 def _in_doubt(step: PlannedStep) -> str | None:
-    """What is done when nobody knows whether it happened."""
+    """Describe how the step recovers from an unknown outcome."""
     if step.repeat is None:
         return None
-    look = "a person is asked" if step.lookup == "cannot be asked" else "looked up"
-    return {"never": look, "by_key": "sent again under its key", "natural": "sent again"}[step.repeat]
+    look = "operator review" if step.lookup == "cannot be asked" else "look it up"
+    return {"never": look, "by_key": "resend with the same key", "natural": "resend"}[step.repeat]

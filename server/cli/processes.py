@@ -1,4 +1,4 @@
-"""`serve`, `connect`, `worker`, `issuer`, `console`, `sandbox`: what runs until it is told to stop."""
+"""Long-running commands: `remit serve`, `connect`, `worker`, `issuer`, `console` and `sandbox`."""
 
 from __future__ import annotations
 
@@ -18,7 +18,8 @@ from server.cli.setup import installed
 from server.exits import CommandFailed, Exit
 
 TokenFile = Annotated[
-    Path | None, typer.Option("--token-file", help="The agent's token (else REMIT_TOKEN_FILE); reopened on every call.")
+    Path | None,
+    typer.Option("--token-file", help="Agent token file, reread on every call (default: REMIT_TOKEN_FILE)."),
 ]
 
 
@@ -35,18 +36,22 @@ def register(app: typer.Typer) -> None:
 def serve(
     home: HomeOption = None,
     no_worker: Annotated[
-        bool, typer.Option("--no-worker", help="Only the gateway; run `remit worker` elsewhere.")
+        bool, typer.Option("--no-worker", help="Run only the gateway. Start `remit worker` separately.")
     ] = False,
     http: Annotated[
         bool | None,
-        typer.Option("--http/--stdio", help="Over HTTP, or over stdin and stdout; default: [http] enabled."),
+        typer.Option(
+            "--http/--stdio", help="MCP transport (default: HTTP if [http] enabled is true, otherwise stdio)."
+        ),
     ] = None,
-    host: Annotated[str | None, typer.Option("--host", help="Listen there instead of [http] host.")] = None,
-    port: Annotated[int | None, typer.Option("--port", min=0, max=65535, help="Instead of [http] port.")] = None,
+    host: Annotated[str | None, typer.Option("--host", help="Address to listen on (default: [http] host).")] = None,
+    port: Annotated[
+        int | None, typer.Option("--port", min=0, max=65535, help="Port to listen on (default: [http] port).")
+    ] = None,
     token_file: TokenFile = None,
     as_json: JsonOption = False,
 ) -> None:
-    """Serve agents (MCP) over HTTP, or one over stdin and stdout."""
+    """Run the MCP gateway and a worker."""
     from server.configuration.loader import load_config
     from server.observability.logs import start_logging
     from server.processes import over_http, over_stdio, run_gateway
@@ -56,27 +61,27 @@ def serve(
     if http is None:
         http = section.enabled
     if not http and (host, port) != (None, None):
-        raise CommandFailed("usage", "--host and --port are for HTTP.", "Add --http.", Exit.USAGE)
+        raise CommandFailed("usage", "--host and --port require the HTTP transport.", "Add --http.", Exit.USAGE)
     if http and token_file is not None:
-        fix = "Over HTTP every request brings its token; leave --token-file out."
-        raise CommandFailed("usage", "--token-file is for stdin and stdout.", fix, Exit.USAGE)
+        fix = "Remove --token-file. Over HTTP, each request carries its own token."
+        raise CommandFailed("usage", "--token-file requires the stdio transport.", fix, Exit.USAGE)
     if http:
         figures = config.settings.metrics
-        metrics = _listening(figures.host, figures.port) if figures.enabled else None
-        listener = _listening(section.host, section.port)
+        metrics = _listening(figures.host, figures.port, "[metrics] port in remit.toml") if figures.enabled else None
+        listener = _listening(section.host, section.port, "--port")
         front = over_http(listener, installed(), with_worker=not no_worker, metrics=metrics)
     else:
         from server.transport.mcp_stdio import take_wire
 
         if sys.stdin.isatty():
-            Output(as_json).note("This waits for MCP messages on its stdin. For agents: `remit serve --http`.")
+            Output(as_json).note("Waiting for MCP messages on stdin. To serve over HTTP, run `remit serve --http`.")
         front = over_stdio(take_wire(), installed())
     formatter = start_logging(config.log_level)
     asyncio.run(run_gateway(config, front, formatter, with_worker=not no_worker))
 
 
-def _listening(host: str, port: int) -> socket.socket:
-    """A socket for agents, or for whoever reads figures."""
+def _listening(host: str, port: int, setting: str) -> socket.socket:
+    """Bind a listening socket. `setting` tells the user where to change the port."""
     from server.transport.http_server import bind
 
     try:
@@ -84,37 +89,39 @@ def _listening(host: str, port: int) -> socket.socket:
     except OSError as error:
         if error.errno != errno.EADDRINUSE:
             raise
-        fix = "If this home is served already, leave it to that, or stop it first; else name another with --port."
-        raise CommandFailed("address_in_use", f"Somebody listens at {host} port {port} already.", fix) from None
+        fix = f"Stop the other process, or choose another port with {setting}."
+        raise CommandFailed("address_in_use", f"Port {port} on {host} is in use.", fix) from None
 
 
 def connect(
-    url: Annotated[str, typer.Argument(help="Address of the gateway, e.g. https://remit.example.org/mcp.")],
-    token_file: Annotated[Path, typer.Option("--token-file", help="The agent's token; reopened on every call.")],
+    url: Annotated[str, typer.Argument(help="Gateway URL, e.g. https://remit.example.org/mcp.")],
+    token_file: Annotated[Path, typer.Option("--token-file", help="Agent token file, reread on every call.")],
     ca: Annotated[
         Path | None, typer.Option("--ca", help="Certificates to trust instead of the system's (PEM).")
     ] = None,
     as_json: JsonOption = False,
 ) -> None:
-    """Connect an agent's host to a gateway. For hosts that start processes: it speaks MCP over stdin and stdout."""
+    """Connect a stdio MCP client to an HTTP gateway."""
     from server.configuration.validation import is_safe_url
     from server.observability.logs import start_logging
     from server.processes import run_connect
     from server.transport.mcp_stdio import take_wire
 
     if not is_safe_url(url):
-        fix = "Use https://…; http:// only for an address of this machine (127.0.0.1, localhost). No query or password."
-        raise CommandFailed("usage", "A token is not sent to that address.", fix, Exit.USAGE)
+        fix = "Use an https:// URL without a query or password. http:// is allowed only for 127.0.0.1 and localhost."
+        raise CommandFailed("usage", "The gateway URL is not safe for sending a token.", fix, Exit.USAGE)
     wire = take_wire()
     start_logging("info")
     file = token_file.expanduser().absolute()
     if not file.exists():
-        getLogger("remit.server").warning("there is no token at %s yet: every call is refused until there is", file)
+        getLogger("remit.server").warning(
+            "token file %s does not exist; calls will fail until `remit token issue` creates it", file
+        )
     asyncio.run(run_connect(url, file, wire, installed(), ca))
 
 
 def worker(home: HomeOption = None, as_json: JsonOption = False) -> None:
-    """Carry out what was accepted, until a signal."""
+    """Run a worker that executes accepted commands."""
     from server.configuration.loader import load_config
     from server.observability.logs import start_logging
     from server.processes import run_worker
@@ -124,8 +131,11 @@ def worker(home: HomeOption = None, as_json: JsonOption = False) -> None:
 
 
 def issuer(home: HomeOption = None, as_json: JsonOption = False) -> None:
-    """Issue tokens to programs that prove their own key. They are registered as [client.NAME] (OAuth 2.1 client
-    credentials)."""
+    """Run the OAuth token endpoint for registered clients.
+
+    Clients are registered as [client.NAME] in remit.toml and authenticate with their own key (OAuth 2.1 client
+    credentials).
+    """
     from server.configuration.loader import load_config
     from server.observability.logs import start_logging
     from server.processes import run_issuer
@@ -133,15 +143,18 @@ def issuer(home: HomeOption = None, as_json: JsonOption = False) -> None:
     config = load_config(home)
     section = config.settings.token_endpoint
     if not section.enabled or config.settings.issuer is None:
-        fix = "Set [token_endpoint] enabled = true, where [issuer] names the key."
-        raise CommandFailed("no_token_endpoint", "This home is not configured to issue tokens to programs.", fix)
-    listener = _listening(section.host, section.port)
+        fix = "Set [token_endpoint] enabled = true and [issuer] key_file in remit.toml."
+        raise CommandFailed("no_token_endpoint", "The token endpoint is disabled or has no issuer key.", fix)
+    listener = _listening(section.host, section.port, "[token_endpoint] port in remit.toml")
     start_logging(config.log_level)
     asyncio.run(run_issuer(config, listener))
 
 
 def console(home: HomeOption = None, as_json: JsonOption = False) -> None:
-    """Show operators in a browser what needs them. What they do there they sign with their own key."""
+    """Run the web console for approvals and reviews.
+
+    Operators log in and sign their actions with their own key.
+    """
     from server.cli.output import line
     from server.configuration.loader import load_config
     from server.observability.logs import start_logging
@@ -150,18 +163,18 @@ def console(home: HomeOption = None, as_json: JsonOption = False) -> None:
     config = load_config(home)
     section = config.settings.console
     if not section.enabled:
-        fix = "Set [console] enabled = true."
-        raise CommandFailed("no_console", "This home is not configured to have a console.", fix)
-    listener = _listening(section.host, section.port)
+        fix = "Set [console] enabled = true in remit.toml."
+        raise CommandFailed("no_console", "The console is disabled.", fix)
+    listener = _listening(section.host, section.port, "[console] port in remit.toml")
     start_logging(config.log_level)
     address = section.url(listener.getsockname()[1])
-    told = f"Open {address} in a browser, and log in with your operator's key (operators/NAME.pem)."
+    told = f"Open {address} in a browser and log in with your operator key (operators/NAME.pem in the Remit home)."
     Output(as_json).show({"url": address}, line(told))
     asyncio.run(run_console(config, listener))
 
 
 def sandbox(home: HomeOption = None, as_json: JsonOption = False) -> None:
-    """Run the home's sandbox in the foreground."""
+    """Run fake WordPress, mail and other services for testing."""
     import os
 
     from server.configuration.loader import child_environment, load_config
@@ -169,6 +182,8 @@ def sandbox(home: HomeOption = None, as_json: JsonOption = False) -> None:
 
     config = load_config(home)
     if is_listening(config):
-        raise CommandFailed("already_running", "The sandbox of this home is running already.", "Nothing to do.")
+        raise CommandFailed(
+            "already_running", "The sandbox for this home is already running.", "You do not need to start it again."
+        )
     words = command(config)
     os.execve(words[0], words, child_environment())  # noqa: S606 (our own interpreter and module, no shell)

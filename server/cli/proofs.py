@@ -1,4 +1,4 @@
-"""`verify`, `simulate`, `prove`, `demo`: seeing for oneself."""
+"""`remit verify`, `simulate`, `prove` and `demo`: commands that check Remit's guarantees."""
 
 from __future__ import annotations
 
@@ -11,7 +11,7 @@ import typer
 from rich.console import RenderableType
 
 from server.cli.options import HomeOption, JsonOption, with_installation
-from server.cli.output import Output, line, table
+from server.cli.output import Output, counted, line, table
 from server.exits import CommandFailed, Exit
 
 if TYPE_CHECKING:
@@ -32,13 +32,16 @@ def register(app: typer.Typer) -> None:
 def verify(
     checkpoints: Annotated[
         Path | None,
-        typer.Option("--checkpoints", help="A copy of the exported file, instead of the configured one.", exists=True),
+        typer.Option("--checkpoints", help="Checkpoint file to use instead of the configured one.", exists=True),
     ] = None,
-    key: Annotated[Path | None, typer.Option("--key", help="The checkpoints' public key, kept elsewhere.")] = None,
+    key: Annotated[Path | None, typer.Option("--key", help="Public key file for verifying the checkpoints.")] = None,
     home: HomeOption = None,
     as_json: JsonOption = False,
 ) -> None:
-    """Check the journal: every chain, registry, checkpoint, archive. Exit code 1: something does not agree."""
+    """Check the journal for damage or tampering.
+
+    Checks hash chains, command states, checkpoints and archives. Exits with 1 on any mismatch.
+    """
     from server.jobs.archive import examine
 
     async def work(at: Installation) -> int:
@@ -59,7 +62,7 @@ def verify(
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class _Chains:
-    """What was found in all of them."""
+    """Totals and findings for all hash chains."""
 
     commands: int
     events: int
@@ -98,49 +101,61 @@ def _rendered(chains: _Chains, said: Compared) -> Iterator[RenderableType]:
         rows = [(f.command_id, f.kind.value, f.seq, f.detail) for f in chains.findings]
         yield table(["command", "finding", "seq", "detail"], rows)
     else:
-        yield line(f"{chains.commands} commands and steps, {chains.events} events: every chain is whole.", "bold green")
+        yield line(
+            f"All hash chains are intact ({chains.commands} commands and steps, {chains.events} events).", "bold green"
+        )
     if said.findings or said.unreadable:
         told_of = [(c.checkpoint.size, moment(c.checkpoint.at_ms), c.kind.value, c.events) for c in said.findings]
-        yield table(["checkpoint of", "signed", "finding", "events now"], told_of)
-        yield line(f"{said.unreadable} notes in the file are not signed by its key.") if said.unreadable else line("")
+        yield table(["events at checkpoint", "signed", "finding", "events now"], told_of)
+        yield line(f"Checkpoints without a valid signature: {said.unreadable}.") if said.unreadable else line("")
     elif said.checkpoints:
         newest = said.checkpoints[-1]
-        told = f"{len(said.checkpoints)} checkpoints, the newest of {newest.size} events: the journal bears them out."
+        told = (
+            f"The journal matches {counted(len(said.checkpoints), 'checkpoint')} (the latest covers {newest.size} "
+            "events)."
+        )
         yield line(told, "bold green")
     else:
-        yield line("No checkpoint was exported: that the end was cut off or put back could not be seen.")
+        yield line(
+            "No checkpoint exists, so a truncated or restored journal cannot be detected. Run `remit checkpoint`."
+        )
     for restart in said.restarts:
-        yield line(f"The history was restarted on {moment(restart.at_ms)} at {restart.size} events.", "yellow")
+        yield line(
+            f"The checkpoint history was restarted on {moment(restart.at_ms)} at {restart.size} events.", "yellow"
+        )
 
 
 def _archives(kept: Sequence[Examined]) -> Iterator[RenderableType]:
     for each in kept:
         match each.ok:
             case True:
-                yield line(
-                    f"The archive {each.file} holds {each.events} events more, as they were moved.", "bold green"
-                )
+                yield line(f"Archive {each.file} is intact ({each.events} events).", "bold green")
             case False:
-                yield line(f"The archive {each.file} is not what was moved there, or cannot be read.", "bold red")
+                yield line(f"Archive {each.file} was altered or cannot be read. Restore it from a backup.", "bold red")
             case None:
-                yield line(f"The archive {each.file} is not here: {each.events} events could not be read.", "yellow")
+                yield line(f"Archive {each.file} is missing, so {each.events} events were not checked.", "yellow")
 
 
 def simulate(
-    seeds: Annotated[int, typer.Option("--seeds", min=1, help="How many schedules.")] = 1_000,
-    first_seed: Annotated[int, typer.Option("--first-seed", min=0, help="The first seed of each world.")] = 0,
-    world: Annotated[str, typer.Option("--world", help="Which world they play in; `all`: every one.")] = "mixed",
-    jobs: Annotated[int, typer.Option("--jobs", min=1, help="Processes that share the work.")] = 1,
+    seeds: Annotated[int, typer.Option("--seeds", min=1, help="Number of random fault schedules to run.")] = 1_000,
+    first_seed: Annotated[
+        int, typer.Option("--first-seed", min=0, help="First random seed for each fault profile.")
+    ] = 0,
+    world: Annotated[str, typer.Option("--world", help="Fault profile to simulate, or `all`.")] = "mixed",
+    jobs: Annotated[int, typer.Option("--jobs", min=1, help="Number of parallel processes.")] = 1,
     home: HomeOption = None,
     as_json: JsonOption = False,
 ) -> None:
-    """Run the real engine through seeded faults, check every law. Exit code 1: one was broken."""
+    """Test the engine against simulated crashes and outages.
+
+    Exits with 1 if an invariant is violated.
+    """
     from execution.simulation.report import ALL, document, examine_all, lines
     from execution.simulation.scenario import Kind
 
     if world not in (ALL, *Kind):
         raise CommandFailed(
-            "unknown_world", f"There is no world {world}", f"Use one of: {ALL}, {', '.join(Kind)}.", Exit.USAGE
+            "unknown_world", f'Unknown fault profile "{world}".', f"Use one of: {ALL}, {', '.join(Kind)}.", Exit.USAGE
         )
     report = examine_all(seeds, first_seed, jobs, world)
     Output(as_json).show(document(report, first_seed), *(line(text) for text in lines(report, first_seed)))
@@ -148,11 +163,15 @@ def simulate(
 
 
 def prove(
-    long: Annotated[bool, typer.Option("--long", help="Also the worlds that take minutes.")] = False,
+    long: Annotated[bool, typer.Option("--long", help="Include the cases that take minutes.")] = False,
     home: HomeOption = None,
     as_json: JsonOption = False,
 ) -> None:
-    """Check the protocol for one key in every order of events. With all laws, and without each. Needs no home."""
+    """Model-check the protocol that prevents duplicate writes.
+
+    Explores every order of events for one idempotency key, with all safety rules and then with each rule removed. Needs
+    no Remit home.
+    """
     from execution.simulation.model_cases import cases
 
     output, searched = Output(as_json), []
@@ -166,11 +185,13 @@ def prove(
 
 
 def demo(
-    keep: Annotated[Path | None, typer.Option("--keep", help="Make the home here and leave it.")] = None,
+    keep: Annotated[
+        Path | None, typer.Option("--keep", help="Create the demo's home in this directory and keep it.")
+    ] = None,
     home: HomeOption = None,
     as_json: JsonOption = False,
 ) -> None:
-    """See it work: a lost answer, a killed worker, one post. Needs no home."""
+    """Watch a publication survive a worker crash. Needs no setup."""
     from server.demo import run
 
     raise typer.Exit(run(keep, as_json=as_json))

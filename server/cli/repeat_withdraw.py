@@ -1,4 +1,4 @@
-"""`repeat`, `withdraw`: what an operator sets in motion, to be approved like anything else."""
+"""`remit repeat` and `withdraw`: operator proposals, which need approval like any other."""
 
 from __future__ import annotations
 
@@ -16,7 +16,7 @@ if TYPE_CHECKING:
     from execution.proposal import Accepted
     from server.app import Installation
 
-CommandArgument = Annotated[str, typer.Argument(help="cmd_…")]
+CommandArgument = Annotated[str, typer.Argument(help="Command ID (cmd_…).")]
 
 
 def register(app: typer.Typer) -> None:
@@ -26,20 +26,20 @@ def register(app: typer.Typer) -> None:
 
 
 def withdraw(
-    command: Annotated[str, typer.Argument(help="cmd_… that published it.")],
+    command: Annotated[str, typer.Argument(help="ID of the command that published the article.")],
     reason: ReasonOption = "withdrawn by an operator",
     operator: OperatorOption = None,
     home: HomeOption = None,
     as_json: JsonOption = False,
 ) -> None:
-    """Take down what a command published, once that is approved. A later version can publish it again."""
+    """Unpublish an article, after approval. A later version can publish it again."""
 
     async def work(at: Installation) -> None:
         from server.admin import proposals
 
         by = await acting(at, operator, Verb.WITHDRAW).signs(command, reason=reason)
         accepted = await proposals.withdraw(at, command, operator=by, reason=reason)
-        text = f"{accepted.command_id} takes it down once it is approved: `remit approve {accepted.command_id}`."
+        text = f"Withdrawal {accepted.command_id} needs approval. Run `remit approve {accepted.command_id}`."
         await _show(at, accepted, text, as_json=as_json, withdraws=command)
 
     with_installation(home, work)
@@ -52,14 +52,14 @@ def repeat(
     home: HomeOption = None,
     as_json: JsonOption = False,
 ) -> None:
-    """Do an ended command once more, as a command of its own. What was undone stays undone."""
+    """Run a finished command again as a new command. The original command does not change."""
 
     async def work(at: Installation) -> None:
         from server.admin import proposals
 
         by = await acting(at, operator, Verb.REPEAT).signs(command, reason=reason)
         accepted = await proposals.repeat(at, command, operator=by, reason=reason)
-        text = f"{accepted.command_id} does it once more: `remit status {accepted.command_id}` says where it stands."
+        text = f"Started the repeat as {accepted.command_id}. Check it with `remit status {accepted.command_id}`."
         await _show(at, accepted, text, as_json=as_json, repeats=command)
 
     with_installation(home, work)
@@ -72,9 +72,9 @@ async def _show(at: Installation, accepted: Accepted, text: str, *, as_json: boo
 
 
 async def _asked_before(at: Installation, accepted: Accepted) -> str:
-    """Where that stands, and what can be done now."""
+    """Describe the existing command and the next step."""
     view = await find(at, accepted.command_id)
-    said = f"It was asked for before: {view.command_id} is {view.state}. {view.say_to_user}"
+    said = f"Already requested: {view.command_id} is {view.state}. {view.say_to_user}"
     if view.done and view.state != "SUCCESS":
-        return f"{said} `remit repeat {view.command_id}` asks for it once more."
+        return f"{said} To try again, run `remit repeat {view.command_id}`."
     return said if view.done else f"{said} {next_for(view)}"

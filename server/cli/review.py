@@ -1,4 +1,4 @@
-"""`review`: questions that machines cannot answer, everything that is known about them, and what people rule."""
+"""`remit review`: lists, shows, assigns and rules on problems that Remit cannot resolve automatically."""
 
 from __future__ import annotations
 
@@ -33,9 +33,9 @@ if TYPE_CHECKING:
     from server.admin.signing import Acting
     from server.app import Installation
 
-review = group("Questions that need a person.")
-ReviewArgument = Annotated[str, typer.Argument(help="rev_…")]
-KindOption = Annotated[str | None, typer.Option("--kind", help="Only this kind, e.g. OUTCOME_UNKNOWN.")]
+review = group("Resolve problems that need an operator's ruling.")
+ReviewArgument = Annotated[str, typer.Argument(help="Review ID (rev_…).")]
+KindOption = Annotated[str | None, typer.Option("--kind", help="Filter by review kind, e.g. OUTCOME_UNKNOWN.")]
 
 
 def register(app: typer.Typer) -> None:
@@ -46,11 +46,11 @@ def register(app: typer.Typer) -> None:
 @review.command("ls")
 def list_reviews(
     kind: KindOption = None,
-    owner: Annotated[str | None, typer.Option("--owner", help="Only whose this is (an operator's name).")] = None,
+    owner: Annotated[str | None, typer.Option("--owner", help="Filter by assigned operator.")] = None,
     home: HomeOption = None,
     as_json: JsonOption = False,
 ) -> None:
-    """Open questions, the oldest first."""
+    """List open reviews, oldest first."""
     from execution.store.pending import Filter
     from execution.text.timestamps import age
 
@@ -65,9 +65,11 @@ def list_reviews(
             for d in documents
         ]
         columns = ["review", "kind", "step", "about", "owner", "age", "verdicts"]
-        shown = [table(columns, rows) if rows else line("No open questions.")]
+        shown = [table(columns, rows) if rows else line("No open reviews.")]
         if found.count > len(rows):
-            shown.append(line(f"The oldest {len(rows)} of {found.count}; --kind and --owner narrow it.", "yellow"))
+            shown.append(
+                line(f"Showing the oldest {len(rows)} of {found.count}. Filter with --kind or --owner.", "yellow")
+            )
         Output(as_json).show({"matched": found.count, "reviews": documents}, *shown)
 
     with_installation(home, work)
@@ -76,12 +78,14 @@ def list_reviews(
 @review.command("show")
 def show(
     review_id: ReviewArgument,
-    look: Annotated[bool, typer.Option("--look", help="Ask every system now; needs its credentials.")] = False,
+    look: Annotated[
+        bool, typer.Option("--look", help="Query the external systems now (needs their credentials).")
+    ] = False,
     full: FullOption = False,
     home: HomeOption = None,
     as_json: JsonOption = False,
 ) -> None:
-    """One question, with all that is needed to answer it. As the journal last saw it, or with --look as it is now."""
+    """Show a review's evidence and available verdicts. Uses the journal's data unless you pass --look."""
     from execution.store import orphans
     from server.admin.diff import read_compared
     from server.admin.lookup import question_of
@@ -111,7 +115,7 @@ def take(
     home: HomeOption = None,
     as_json: JsonOption = False,
 ) -> None:
-    """Say that you look after it. What somebody else has taken stays theirs."""
+    """Assign a review to yourself, unless another operator has it."""
 
     async def work(at: Installation) -> None:
         who = acting(at, operator, Verb.REVIEW_TAKE)
@@ -124,12 +128,12 @@ def take(
 @review.command("assign")
 def assign(
     review_id: ReviewArgument,
-    owner: Annotated[str, typer.Argument(help="Name of an operator.")],
+    owner: Annotated[str, typer.Argument(help="Operator to assign the review to.")],
     operator: OperatorOption = None,
     home: HomeOption = None,
     as_json: JsonOption = False,
 ) -> None:
-    """Give it to somebody, whoever had it."""
+    """Assign or reassign a review to an operator."""
 
     async def work(at: Installation) -> None:
         from server.operators import named_operator
@@ -144,29 +148,40 @@ def assign(
 
 @review.command("rule")
 def rule(
-    review_id: Annotated[str | None, typer.Argument(help="rev_…; without it many at once.")] = None,
-    verdict: Annotated[str | None, typer.Argument(help="One of the offered verdicts.")] = None,
+    review_id: Annotated[str | None, typer.Argument(help="Review ID (rev_…). Omit it to rule in bulk.")] = None,
+    verdict: Annotated[str | None, typer.Argument(help="A verdict listed by `remit review show`.")] = None,
     reason: ReasonOption = "",
-    as_: Annotated[str | None, typer.Option("--as", help="The verdict, where none stands after REVIEW.")] = None,
-    cause: Annotated[str | None, typer.Option("--cause", help="Many at once: only with this code.")] = None,
+    as_: Annotated[str | None, typer.Option("--as", help="The verdict, instead of the VERDICT argument.")] = None,
+    cause: Annotated[str | None, typer.Option("--cause", help="In bulk: filter by cause code.")] = None,
     kind: KindOption = None,
-    older_than: Annotated[str | None, typer.Option("--older-than", help="Only open this long, e.g. 1h.")] = None,
-    newer_than: Annotated[str | None, typer.Option("--newer-than", help="Only open for less, e.g. 2d.")] = None,
-    limit: Annotated[int, typer.Option("--limit", min=1, max=500, help="At most so many, the oldest first.")] = 50,
-    pace: Annotated[float, typer.Option("--pace", min=0.0, max=60.0, help="Seconds between two.")] = 1.0,
-    dry_run: Annotated[bool, typer.Option("--dry-run", help="Only say what would be ruled.")] = False,
-    yes: Annotated[bool, typer.Option("--yes", help="Do it without asking.")] = False,
+    older_than: Annotated[
+        str | None, typer.Option("--older-than", help="In bulk: minimum review age, e.g. 1h.")
+    ] = None,
+    newer_than: Annotated[
+        str | None, typer.Option("--newer-than", help="In bulk: maximum review age, e.g. 2d.")
+    ] = None,
+    limit: Annotated[int, typer.Option("--limit", min=1, max=500, help="In bulk: maximum number, oldest first.")] = 50,
+    pace: Annotated[float, typer.Option("--pace", min=0.0, max=60.0, help="In bulk: seconds between rulings.")] = 1.0,
+    dry_run: Annotated[bool, typer.Option("--dry-run", help="In bulk: list the reviews without ruling.")] = False,
+    yes: Annotated[bool, typer.Option("--yes", help="Skip the confirmation prompt (required in scripts).")] = False,
     operator: OperatorOption = None,
     home: HomeOption = None,
     as_json: JsonOption = False,
 ) -> None:
-    """Answer one question (REVIEW VERDICT or REVIEW --as VERDICT), or many that are alike (--as VERDICT).
+    """Rule on one review, or on many similar reviews.
 
-    A worker reads reality back first, each time, and refuses a verdict that it contradicts."""
+    For one, pass REVIEW VERDICT. For many, pass --as VERDICT with --kind or --cause. A worker checks each ruling
+    against the target system and refuses it if they disagree.
+    """
     from server.cli.bulk_rulings import Wanted, rule_many
 
     if review_id is not None and (cause or kind or older_than or newer_than or dry_run):
-        raise CommandFailed("usage", "Those options are for many at once.", "Leave REVIEW out.", Exit.USAGE)
+        raise CommandFailed(
+            "usage",
+            "Filters and --dry-run cannot be combined with a review ID.",
+            "Remove those options or the ID.",
+            Exit.USAGE,
+        )
     chosen, asked = _verdict(verdict, as_), _kind(kind)
 
     async def work(at: Installation) -> int:
@@ -189,7 +204,7 @@ def rule(
 
 
 def _verdict(after_review: str | None, as_: str | None) -> Verdict:
-    """The one that is named in either way."""
+    """Parse the verdict from the argument or from --as."""
     from execution.core.states import Verdict
 
     if after_review is not None and as_ is not None:
@@ -197,12 +212,12 @@ def _verdict(after_review: str | None, as_: str | None) -> Verdict:
         raise CommandFailed("usage", "The verdict is given twice.", fix, Exit.USAGE)
     name = after_review or as_
     if name is None:
-        fix = "Use REVIEW VERDICT for one question, --as VERDICT with --kind or --cause for many."
-        raise CommandFailed("usage", "It is not clear what to rule.", fix, Exit.USAGE)
+        fix = "Use REVIEW VERDICT for one review, or --as VERDICT with --kind or --cause for many."
+        raise CommandFailed("usage", "A verdict is required.", fix, Exit.USAGE)
     known = [verdict.value for verdict in Verdict]
     if name not in known:
-        fix = f"Use one that `remit review show` offers, out of: {', '.join(known)}."
-        raise CommandFailed("usage", f"There is no verdict {name}.", fix, Exit.USAGE)
+        fix = f"Use one of: {', '.join(known)}. `remit review show REVIEW` lists those that apply."
+        raise CommandFailed("usage", f'Unknown verdict "{name}".', fix, Exit.USAGE)
     return Verdict(name)
 
 
@@ -211,7 +226,7 @@ def _kind(name: str | None) -> ReviewKind | None:
 
     known = [kind.value for kind in ReviewKind]
     if name is not None and name not in known:
-        raise CommandFailed("usage", "There is no such kind.", f"Use one of: {', '.join(known)}.", Exit.USAGE)
+        raise CommandFailed("usage", f'Unknown review kind "{name}".', f"Use one of: {', '.join(known)}.", Exit.USAGE)
     return None if name is None else ReviewKind(name)
 
 
@@ -223,16 +238,16 @@ async def _rule_one(review_id: str, verdict: Verdict, by: Acting, reason: str, *
     await does(by, review_id, verdict=verdict, reason=reason)
     review = (await question_of(by.at, review_id)).review
     removes = named_extra(review) if verdict is Verdict.COMPENSATE else []
-    told = [line(f"You signed that it removes {one['id']} {one['reference']}".rstrip()) for one in removes]
-    follows = "requested; a worker checks it against reality and carries it out"
-    text = f"{verdict} is {'noted' if review.kind is ReviewKind.ORPHAN else follows}."
+    told = [line(f"This ruling removes {one['id']} {one['reference']}".rstrip()) for one in removes]
+    follows = "requested. A worker will check it against the target system and then apply it"
+    text = f"Ruling {verdict} was {'recorded' if review.kind is ReviewKind.ORPHAN else follows}."
     data = {"review_id": review_id, "verdict": verdict.value, "requested": True, "removes": removes}
     Output(as_json).show(data, line(text), *told)
 
 
 def _show_owner(review_id: str, name: str, *, as_json: bool) -> None:
     data = {"review_id": review_id, "owner": f"operator:{name}"}
-    Output(as_json).show(data, line(f"{review_id} is {name}'s."))
+    Output(as_json).show(data, line(f"Assigned {review_id} to {name}."))
 
 
 async def _case(at: Installation, asked: Review, *, look: bool) -> Case:

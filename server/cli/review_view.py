@@ -1,4 +1,4 @@
-"""A review's case, for people and for programs."""
+"""Formats a review for `remit review show`, as text or JSON."""
 
 from __future__ import annotations
 
@@ -16,11 +16,11 @@ from server.agent_api.results import moment
 from server.cli.output import fields, line, table
 
 _VERSION_MAX: Final = 40
-"""Characters of a version that tell it apart for people."""
+"""Characters of a version identifier to display."""
 
 
 def document_of(case: Case, compared: tuple[Compared, ...], may_rule: tuple[str, ...]) -> dict[str, Any]:
-    """For programs. Names stay as they are in the journal; nothing is left out that a person is shown."""
+    """Return everything the text view shows as JSON data, using the journal's names."""
     found, root, row = case.review, case.saga.root, case.row
     return {
         "review_id": found.review_id,
@@ -83,11 +83,11 @@ def _plain(record: dict[str, Any]) -> dict[str, Any]:
 
 
 def rendered(case: Case, compared: tuple[Compared, ...], may_rule: tuple[str, ...]) -> list[RenderableType]:
-    """For a person: what it is about, what is known, what was done, and what each answer would do."""
+    """Format the review's subject, evidence, attempts and available verdicts."""
     found, root = case.review, case.saga.root
     step = case.saga.member(found.command_id).command_type
     head: list[tuple[str, object]] = [
-        ("question", f"{found.kind} ({found.cause})" if found.cause else found.kind),
+        ("review", f"{found.kind} ({found.cause})" if found.cause else found.kind),
         ("about", f"{root.object_kind} {root.object_id} v{root.object_version} on {root.site}, tenant {root.tenant}"),
         ("proposed by", proposed_by(root)),
         ("repeats", root.repeat_of),
@@ -95,9 +95,9 @@ def rendered(case: Case, compared: tuple[Compared, ...], may_rule: tuple[str, ..
         ("key", case.row.idempotency_key),
         ("command", f"{root.command_id}, {root.state}" + (f" ({root.phase})" if root.phase else "")),
         ("owner", f"{found.owner}, open for {age(case.age_s)}"),
-        ("may rule", ", ".join(may_rule)),
+        ("who can rule", ", ".join(may_rule)),
         ("ruling", f"{found.verdict} by {found.closed_by}" if found.verdict else None),
-        ("last said", found.reason),
+        ("reason", found.reason),
     ]
     facts = [(name, told(value)) for name, value in case.facts.items() if value and name != "three_way"]
     known: list[RenderableType] = [line("\nFacts", "bold"), fields(facts)] if facts else []
@@ -107,10 +107,10 @@ def rendered(case: Case, compared: tuple[Compared, ...], may_rule: tuple[str, ..
         *known,
         *_versions(case),
         *(shown for each in compared for shown in _three_ways(each)),
-        line("\nWhat each system holds", "bold"),
-        table(["step", "record", "seen", "asked", "how"], [_record(record) for record in case.records]),
-        line("\nWhat was done", "bold"),
-        table(["step", "state", "attempts", "may be sent again"], [_done(tried) for tried in case.tried]),
+        line("\nState in each system", "bold"),
+        table(["step", "record", "result", "checked at", "lookup"], [_record(record) for record in case.records]),
+        line("\nSteps and attempts", "bold"),
+        table(["step", "state", "attempts", "safe to retry"], [_done(tried) for tried in case.tried]),
         line("\nVerdicts", "bold"),
         fields([(option.verdict.value, option.would) for option in case.options]),
     ]
@@ -119,19 +119,19 @@ def rendered(case: Case, compared: tuple[Compared, ...], may_rule: tuple[str, ..
 def _versions(case: Case) -> list[RenderableType]:
     if not case.versions:
         return []
-    same = "; ".join(" = ".join(names) for names in case.agreeing if len(names) > 1) or "none agree"
+    same = "; ".join(" = ".join(names) for names in case.agreeing if len(names) > 1) or "none"
     shown = [
         (name, text if len(text) <= _VERSION_MAX else f"{text[:_VERSION_MAX]}…") for name, text in case.versions.items()
     ]
-    return [line("\nVersions", "bold"), fields([*shown, ("which match", same)])]
+    return [line("\nVersions", "bold"), fields([*shown, ("matching", same)])]
 
 
 def _three_ways(each: Compared) -> list[RenderableType]:
     changed = each.changed or ["(nothing)"]
     return [
-        line(f"\n{each.field.capitalize()}: what was changed since it was approved", "bold"),
+        line(f"\n{each.field.capitalize()}: changes made outside Remit since approval", "bold"),
         *(line(f"  | {text}") for text in changed),
-        line(f"\n{each.field.capitalize()}: what this version would change", "bold"),
+        line(f"\n{each.field.capitalize()}: changes proposed by this version", "bold"),
         *(line(f"  | {text}") for text in each.ours or ["(nothing)"]),
     ]
 
@@ -144,7 +144,7 @@ def _record(record: Record) -> tuple[object, ...]:
         seen += f": {', '.join(record.difference)}"
     how = None if record.query is None else f"{record.system}, {record.query}"
     named = " ".join(part for part in (record.resource_id, record.reference) if part) or None
-    return record.step, named, seen or "never looked at", moment(record.asked_at_ms), how
+    return record.step, named, seen or "not checked", moment(record.asked_at_ms), how
 
 
 def _done(tried: Tried) -> tuple[object, ...]:

@@ -1,5 +1,4 @@
-"""`revoke` and `reinstate`: taking authority back, from one token to everything a key or the tenant ever allowed.
-`reauthorize`: giving it anew to one command."""
+"""`remit revoke`, `reinstate` and `reauthorize`: removes, restores and renews authorization."""
 
 from __future__ import annotations
 
@@ -20,7 +19,7 @@ from server.cli.options import (
     duration_s,
     with_installation,
 )
-from server.cli.output import Output, line
+from server.cli.output import Output, counted, line
 from server.configuration.roles import Verb
 from server.exits import CommandFailed, Exit
 
@@ -32,16 +31,18 @@ if TYPE_CHECKING:
 REVOKED: Final = "revoked by an operator"
 _CLIENT: Final = "mcp-host:"
 _SEE: Final = {
-    RevocationKind.TOKEN: "It looks like tok_01kb9z…; see `remit token ls`.",
+    RevocationKind.TOKEN: "Token IDs start with tok_. List them with `remit token ls`.",
     RevocationKind.DECISION: "See `remit decision ls`.",
     RevocationKind.AGENT: "See `remit decision ls`.",
     RevocationKind.CLIENT: "See `remit token ls`.",
     RevocationKind.KEY: "See `remit keys ls`.",
-    RevocationKind.TENANT: "The tenant stands in remit.toml, [gateway].",
+    RevocationKind.TENANT: "The tenant name is under [gateway] in remit.toml.",
 }
 
-KindArgument = Annotated[RevocationKind, typer.Argument(help="What is revoked.")]
-NameArgument = Annotated[str, typer.Argument(help="Its id or name: tok_…, dec_…, writer, mcp-host:writer, a kid.")]
+KindArgument = Annotated[RevocationKind, typer.Argument(help="Type of credential or identity.")]
+NameArgument = Annotated[
+    str, typer.Argument(help="ID or name, e.g. tok_…, dec_…, writer, mcp-host:writer or a key ID.")
+]
 
 
 def register(app: typer.Typer) -> None:
@@ -59,11 +60,14 @@ def revoke(
     home: HomeOption = None,
     as_json: JsonOption = False,
 ) -> None:
-    """Withdraw authority, and what was accepted under it. In force from the next fence on.
+    """Revoke a token, decision, agent, client, key or tenant.
 
-    token, decision, agent, client: what is not published ends and is undone; what is published finishes what needs no
-    new authority, and a person is asked about the rest. key, tenant: nothing of it runs any more, not even undoing,
-    until `remit reinstate`.
+    Takes effect before each affected command's next write.
+
+    For a token, decision, agent or client, unpublished commands are rolled back. Published commands finish the steps
+    that need no new authorization, and a review opens for the rest.
+
+    For a key or tenant, all affected commands pause, including rollbacks, until you run `remit reinstate`.
     """
     revoke_any(kind, name, reason, operator, home, as_json)
 
@@ -77,7 +81,7 @@ def revoke_any(
     as_json: bool,
     verb: Verb = Verb.REVOKE,
 ) -> None:
-    """The one way to revoke, whatever it is."""
+    """Revoke any kind of scope and print the result."""
 
     async def work(at: Installation) -> None:
         from execution.store import authority
@@ -103,27 +107,28 @@ def revoke_any(
 
 
 def reauthorize(
-    command: Annotated[str, typer.Argument(help="cmd_…")],
-    lasting: Annotated[str, typer.Option("--for", help="How long its effects may begin: 12h, 7d at most.")] = "24h",
-    in_window: Annotated[
-        bool, typer.Option("--in-window", help="Let it go live although a freeze window is in force.")
-    ] = False,
+    command: Annotated[str, typer.Argument(help="Command ID (cmd_…).")],
+    lasting: Annotated[
+        str, typer.Option("--for", help="Length of the new authorization, e.g. 12h (maximum 7d).")
+    ] = "24h",
+    in_window: Annotated[bool, typer.Option("--in-window", help="Allow publishing during a freeze window.")] = False,
     reason: ReasonOption = "reauthorized by an operator",
     operator: OperatorOption = None,
     home: HomeOption = None,
     as_json: JsonOption = False,
 ) -> None:
-    """Let a command go on whose authority is over. It is given anew, for each step that is left, once: its grant
-    lapsed, what judged it is configured otherwise now, or its token or key was revoked and it alone may go on; with
-    --in-window, it waits for the end of a freeze window. A freeze stays in force, and what is revoked afterwards takes
-    it back."""
+    """Renew a command's expired authorization.
+
+    Authorizes each remaining step once. Also use it after a policy change, or to let one command continue after its
+    token or key was revoked. Freezes still apply, and a later revocation cancels the renewal.
+    """
     from execution.admission.repeat import GRANT_S
     from execution.engine.reauthorization import steps_left, words
     from server.agent_api.results import moment
 
     seconds = duration_s(lasting)
     if seconds > GRANT_S:
-        raise CommandFailed("usage", "--for is 7d at most.", "For example --for 12h.", Exit.USAGE)
+        raise CommandFailed("usage", "--for must be at most 7d.", "For example --for 12h.", Exit.USAGE)
 
     async def work(at: Installation) -> None:
         from server.admin.approvals import operating
@@ -133,8 +138,10 @@ def reauthorize(
         root = saga.root
         definition = at.catalog.find(root.command_type, root.definition_version)
         if definition is None:
-            fix = "Do it with the release that its worker runs."
-            raise CommandFailed("definition_unknown", "This release does not know the steps of that command.", fix)
+            fix = "Use the Remit version that accepted the command."
+            raise CommandFailed(
+                "definition_unknown", f"This version of Remit does not support the workflow of {command}.", fix
+            )
         steps = steps_left(saga, definition)
         until_ms, policy = at.clock.now_ms() + seconds * 1000, at.catalog.policy_hash(root)
         bound = words(root, steps, policy_hash=policy, until_ms=until_ms, reason=reason, in_window=in_window)
@@ -144,7 +151,7 @@ def reauthorize(
                 root.command_id, operator=who.by, reason=reason, until_ms=until_ms, policy_hash=policy, given=given
             )
         data = {"command_id": root.command_id, "steps": steps, "until_ms": until_ms}
-        said = f"Until {moment(until_ms)} each of these may be done once, where the grant alone does not do:"
+        said = f"Each of these steps is authorized to run once before {moment(until_ms)}:"
         Output(as_json).show(data, line(said), *(line(f"  {step}") for step in steps))
 
     with_installation(home, work)
@@ -157,7 +164,7 @@ def reinstate(
     home: HomeOption = None,
     as_json: JsonOption = False,
 ) -> None:
-    """Take a revocation back. What it held goes on; what it ended stays ended."""
+    """Lift a revocation. Paused commands resume; commands that were rolled back do not."""
 
     async def work(at: Installation) -> None:
         from execution.store import authority
@@ -173,21 +180,21 @@ def reinstate(
 
 def _told(met: Revoked) -> str:
     parts = [
-        (met.stopped, "end and are undone"),
-        (met.past_pivot, "are past publication and finish what needs no new authority"),
-        (met.held, "are held"),
+        (met.stopped, "will be rolled back"),
+        (met.past_pivot, "already published and will finish the steps that need no new authorization"),
+        (met.held, "will stay on hold until you run `remit reinstate`"),
     ]
-    said = [f"{len(ids)} commands {what}" for ids, what in parts if ids]
+    said = [f"{counted(len(ids), 'command')} {what}" for ids, what in parts if ids]
     return f" {'; '.join(said)}." if said else ""
 
 
 async def _scope(at: Installation, kind: RevocationKind, name: str) -> RevocationScope:
-    """What is meant; a name that nothing here has ever borne is refused, because somebody would rely on it."""
+    """Resolve the scope. Refuse unknown names, so that nobody relies on a revocation that blocks nothing."""
     from capabilities.revocation import RevocationScope
 
     scope = RevocationScope(tenant=at.tenant, kind=kind, value=_value(at, kind, name))
     if not await _is_known(at, kind, scope):
-        message = f"There is no such {kind} here."
+        message = f'Unknown {kind} "{name}".'
         raise CommandFailed(f"unknown_{kind}", message, f"Nothing was changed. {_SEE[kind]}", Exit.USAGE)
     return scope
 
@@ -198,7 +205,7 @@ def _value(at: Installation, kind: RevocationKind, name: str) -> str:
 
     match kind:
         case RevocationKind.TOKEN if not is_id(name, "tok"):
-            raise CommandFailed("usage", "That is not a token id.", _SEE[kind], Exit.USAGE)
+            raise CommandFailed("usage", "The argument is not a token ID.", _SEE[kind], Exit.USAGE)
         case RevocationKind.TOKEN:
             return f"{at.config.settings.gateway.issuer} {name}"
         case RevocationKind.AGENT:
@@ -210,7 +217,7 @@ def _value(at: Installation, kind: RevocationKind, name: str) -> str:
 
 
 async def _is_known(at: Installation, kind: RevocationKind, scope: RevocationScope) -> bool:
-    """Tokens may have been issued elsewhere and not been used yet: any id passes."""
+    """Whether the scope exists. Any token ID passes, because it may have been issued elsewhere and not used yet."""
     from capabilities.jwks import load_key_set
     from execution.store import authority
     from server.admin.tokens import issued_file, read_issued

@@ -1,4 +1,4 @@
-"""`init`, `upgrade`, `migrate`, `version`: a home and what is installed."""
+"""`remit init`, `upgrade`, `migrate` and `version`: creates and upgrades a Remit home."""
 
 from __future__ import annotations
 
@@ -24,28 +24,30 @@ def register(app: typer.Typer) -> None:
 
 def init(
     home: HomeOption = None,
-    tenant: Annotated[str, typer.Option("--tenant", help="Name of the organisation; part of every key.")] = "local",
-    operator: Annotated[str | None, typer.Option("--operator", help="Your name as an operator.")] = None,
+    tenant: Annotated[str, typer.Option("--tenant", help="Organization name, used in idempotency keys.")] = "local",
+    operator: Annotated[str | None, typer.Option("--operator", help="Name of the first operator (you).")] = None,
     as_json: JsonOption = False,
 ) -> None:
-    """Make a home that works at once against the sandbox."""
+    """Create a Remit home with configuration, keys and a sandbox."""
     from capabilities.identifiers import is_segment
     from server.admin.init_home import HomeExists, HomeUnusable, create_home
     from server.app import SystemClock, Ulids
     from server.configuration.loader import CONFIG_NAME, find_home
 
     if not all(is_segment(name) for name in (tenant, operator or "x")):
-        fix = "Use 1 to 64 characters out of a-z, 0-9, '.', '_' and '-', the first a letter or digit."
-        raise CommandFailed("invalid_name", "The tenant's or operator's name is not usable.", fix, Exit.USAGE)
+        fix = "Use 1 to 64 characters from a-z, 0-9, '.', '_' and '-', starting with a letter or digit."
+        raise CommandFailed("invalid_name", "The --tenant or --operator name is invalid.", fix, Exit.USAGE)
     folder = find_home(home)
     try:
         made = create_home(folder, clock=SystemClock(), ids=Ulids(), tenant=tenant, operator=operator)
     except HomeExists:
-        fix = "Name another folder with --home, or remove this one if you are sure. Nothing was touched."
-        raise CommandFailed("home_exists", f"{folder} is there already and not empty.", fix) from None
+        fix = "Nothing was changed. Choose another directory with --home."
+        raise CommandFailed("home_exists", f"{folder} already exists and is not empty.", fix) from None
     except HomeUnusable as error:
-        fix = "Make room there and let this user write to the folder above it, or name another with --home."
-        raise CommandFailed("home_unusable", f"{folder} cannot be made: {error}.", fix) from None
+        fix = (
+            "Check the free disk space and the parent directory's permissions, or choose another directory with --home."
+        )
+        raise CommandFailed("home_unusable", f"Cannot create {folder}: {error}.", fix) from None
     data = {
         "home": str(made.home),
         "installation_id": made.installation_id,
@@ -58,42 +60,45 @@ def init(
     at = shlex.quote(str(made.home))
     Output(as_json).show(
         data,
-        line(f"Made {made.home}. It works at once against the sandbox.", "bold green"),
+        line(f"Created {made.home}. It is ready to use with the sandbox (local fake services).", "bold green"),
         fields([(name.replace("_", " "), value) for name, value in data.items() if name != "home"]),
         line(
-            f"\nNext:\n  remit serve --http --home {at}\n"
-            "and, while that runs, for your agent's host (claude-code, claude-desktop, cursor, vscode, inspector):\n"
+            f"\nNext, start the gateway:\n  remit serve --http --home {at}\n"
+            "In another terminal, set up your MCP client (claude-code, claude-desktop, cursor, vscode, inspector):\n"
             f"  remit token issue --agent writer --for claude-code --home {at}\n"
-            f"What agents propose you see and decide in a browser: remit console --home {at}\n"
-            f'For real systems fill in the lines marked "real:" in {CONFIG_NAME}.'
+            f"Approve proposals in a browser:\n  remit console --home {at}\n"
+            f'To connect production systems, edit the lines marked "real:" in {CONFIG_NAME}.'
         ),
     )
 
 
 def upgrade(
-    check: Annotated[bool, typer.Option("--check", help="Look whether this release may take the place.")] = False,
+    check: Annotated[bool, typer.Option("--check", help="Run the compatibility check (required).")] = False,
     home: HomeOption = None,
     as_json: JsonOption = False,
 ) -> None:
-    """Look whether this release may replace the one that runs. Which unfinished commands can it finish? Changes
-    nothing, and the release that is there may go on working. Exit code 1: some would be stranded."""
+    """Check whether it is safe to upgrade to this release.
+
+    Changes nothing, so the old release can keep running. Exits with 1 if this release cannot open the journal or cannot
+    finish some commands.
+    """
     from server.admin.upgrade import outlook
     from server.configuration.loader import load_config
 
     if not check:
-        fix = "Install the new release beside the one that runs, and let it look: `remit upgrade --check`."
-        raise CommandFailed("usage", "Remit does not replace itself.", fix, Exit.USAGE)
+        fix = "Install the new release in a separate environment, then run `remit upgrade --check` from it."
+        raise CommandFailed("usage", "This command only checks an upgrade; it does not install one.", fix, Exit.USAGE)
     found = asyncio.run(outlook(load_config(home)))
     rows = [
         (
             f"{name} v{version}",
             len(ids),
-            "finishes them" if (name, version) not in found.stranded else "CANNOT FINISH THEM",
+            "supported" if (name, version) not in found.stranded else "NOT SUPPORTED",
         )
         for (name, version), ids in sorted(found.unfinished.items())
     ]
     shown = [table(["definition", "unfinished", f"release {installed()}"], rows)] if rows else []
-    verdict = "This release can take the place." if found.ok else "This release would strand commands."
+    verdict = "It is safe to upgrade to this release." if found.ok else "This release cannot finish some commands."
     verdict = verdict if found.opens else "This release cannot open the journal."
     count = sum(map(len, found.unfinished.values()))
     Output(as_json).show(
@@ -107,8 +112,10 @@ def upgrade(
 
 
 def migrate(home: HomeOption = None, as_json: JsonOption = False) -> None:
-    """Bring the database to this release's schema. Archives, too; and the customer's own tables are made where they
-    are missing."""
+    """Migrate the database to this release's schema.
+
+    Also migrates archives and creates missing tables in your business database.
+    """
     from execution.store.migrate import check
     from execution.store.migrate import migrate as bring
     from server.configuration.loader import load_config
@@ -118,22 +125,24 @@ def migrate(home: HomeOption = None, as_json: JsonOption = False) -> None:
     config = load_config(home)
     archives = sorted(folder(config).glob("*.db"))
     for file in (config.database, *archives):
-        check(file)  # whole or not at all: an old release cannot open what was brought to the new schema
+        check(file)  # check every file first: the old release cannot open a partly migrated home
     before, after = bring(config.database)
     for archive in archives:
         bring(archive)
     make_tables(config)
-    text = "The database is up to date." if before == after else f"The database went from {before} to {after}."
+    text = (
+        "The database is up to date." if before == after else f"Migrated the database from schema {before} to {after}."
+    )
     Output(as_json).show({"before": before, "after": after}, line(text))
 
 
 def version(home: HomeOption = None, as_json: JsonOption = False) -> None:
-    """Which release this is, and where it lies."""
+    """Show the version and install path."""
     found = installed()
     place = str(metadata.distribution("remit").locate_file(""))
     Output(as_json).show({"version": found, "location": place}, line(f"remit {found} ({place})"))
 
 
 def installed() -> str:
-    """The release."""
+    """Return the installed version."""
     return metadata.version("remit")

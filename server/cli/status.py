@@ -1,4 +1,4 @@
-"""`status`, `ls`, `why`, `journal`: what happened, from the journal alone."""
+"""`remit status`, `ls`, `why` and `journal`: reports read from the journal, without contacting external systems."""
 
 from __future__ import annotations
 
@@ -21,12 +21,12 @@ if TYPE_CHECKING:
     from execution.store.authority import Restriction
     from server.app import Installation
 
-CommandArgument = Annotated[str, typer.Argument(help="cmd_…, or an idempotency key.")]
+CommandArgument = Annotated[str, typer.Argument(help="Command ID (cmd_…) or idempotency key.")]
 BundleOption = Annotated[
-    Path | None, typer.Option("--bundle", help="Also write a support bundle (tar.gz): everything about it, no secrets.")
+    Path | None, typer.Option("--bundle", help="Also write a support bundle (tar.gz, without secrets) to this file.")
 ]
-ContentOption = Annotated[bool, typer.Option("--with-content", help="Put the content into the bundle too.")]
-LimitOption = Annotated[int, typer.Option("--limit", min=1, max=200, help="How many.")]
+ContentOption = Annotated[bool, typer.Option("--with-content", help="Include the article content in the bundle.")]
+LimitOption = Annotated[int, typer.Option("--limit", min=1, max=200, help="Maximum number of rows.")]
 
 
 def register(app: typer.Typer) -> None:
@@ -44,7 +44,10 @@ def status(
     home: HomeOption = None,
     as_json: JsonOption = False,
 ) -> None:
-    """Where a command stands. Exit code 5: needs review, 6: awaits approval, 7: outcome unknown."""
+    """Show a command's state and steps.
+
+    Exit codes: 5 needs review, 6 awaiting approval, 7 outcome unknown.
+    """
 
     from server.jobs.archive import journal_in
 
@@ -63,7 +66,7 @@ def status(
             steps_of(view),
             line(f"\n{view.say_to_user}", "bold"),
             *standing(await _stops(at, view)),
-            *(line(f"Left to {duty.owner}: {duty.what}.") for duty in view.follow_ups),
+            *(line(f"Follow-up for {duty.owner}: {duty.what}.") for duty in view.follow_ups),
             *_told(data),
         )
         return exit_code(view)
@@ -78,7 +81,7 @@ def why(
     home: HomeOption = None,
     as_json: JsonOption = False,
 ) -> None:
-    """In a paragraph: what is known, what is not, what comes next. Exit codes as of `status`."""
+    """Explain a command's state and what to do next. Uses the same exit codes as `status`."""
 
     async def work(at: Installation) -> int:
         view = await find(at, command)
@@ -100,17 +103,19 @@ def why(
 
 def list_commands(
     limit: LimitOption = 20,
-    agent: Annotated[str | None, typer.Option("--agent", help="Only this agent's.")] = None,
+    agent: Annotated[str | None, typer.Option("--agent", help="Filter commands by agent.")] = None,
     articles: Annotated[
-        bool, typer.Option("--articles", help="Articles and what has become of them, instead of commands.")
+        bool, typer.Option("--articles", help="List articles and their status instead of commands.")
     ] = False,
-    site: Annotated[str | None, typer.Option("--site", help="Only articles of this site.")] = None,
+    site: Annotated[str | None, typer.Option("--site", help="With --articles: filter by site.")] = None,
     home: HomeOption = None,
     as_json: JsonOption = False,
 ) -> None:
-    """What waits for people, and the newest commands. Or the articles that were worked on last."""
+    """List pending approvals, open reviews and recent commands."""
     if (site is not None and not articles) or (agent is not None and articles):
-        raise CommandFailed("usage", "--site goes with --articles, --agent without it.", "", Exit.USAGE)
+        raise CommandFailed(
+            "usage", "--site requires --articles, and --agent cannot be combined with --articles.", "", Exit.USAGE
+        )
 
     async def work(at: Installation) -> None:
         if articles:
@@ -143,7 +148,7 @@ def journal(
     home: HomeOption = None,
     as_json: JsonOption = False,
 ) -> None:
-    """What happened to a command and its steps, event by event. `--json`: every event whole."""
+    """Show a command's event history. Use --json for all events and fields."""
     from server.admin.event_text import gist, is_told
     from server.agent_api.results import moment
     from server.jobs.archive import journal_of
@@ -175,16 +180,19 @@ def journal(
             "absent_archive": told.absent,
             **await _bundled(at, view, bundle, with_content=with_content),
         }
-        shown = table(["at", "step", "event", "by", "says"], rows)
-        rest = f"\n{len(rows)} of {len(told.events)} events; --json prints every one whole, with its hash."
-        earlier = f"\nWhat was before stands in the archive {told.absent}: put it back where archives lie."
+        shown = table(["time", "step", "event", "by", "details"], rows)
+        rest = f"\nShowing {len(rows)} of {len(told.events)} events. Use --json for all events and their hashes."
+        earlier = (
+            f"\nEarlier events are in the missing archive {told.absent}. Copy it back to the archive directory to "
+            "see them."
+        )
         Output(as_json).show(data, shown, line(rest + (earlier if told.absent else "")), *_told(data))
 
     with_installation(home, work)
 
 
 async def _bundled(at: Installation, view: CommandView, file: Path | None, *, with_content: bool) -> dict[str, Any]:
-    """What a support bundle adds to the answer."""
+    """Write a support bundle if requested, and return its JSON fields."""
     from server.doctor.support_bundle import BundleExists, write_bundle
 
     if file is None:
@@ -192,7 +200,7 @@ async def _bundled(at: Installation, view: CommandView, file: Path | None, *, wi
     try:
         names = await write_bundle(at, view, paragraph(view), file, with_content=with_content)
     except BundleExists:
-        raise CommandFailed("file_exists", f"{file} is there already.", "Name another file.") from None
+        raise CommandFailed("file_exists", f"{file} already exists.", "Pass another file name to --bundle.") from None
     return {"bundle": {"file": str(file), "files": names, "with_content": with_content}}
 
 
@@ -202,21 +210,24 @@ def _told(data: dict[str, Any]) -> list[RenderableType]:
         return []
     without = "" if made["with_content"] else ", without content"
     return [
-        line(f"\nSupport bundle: {made['file']} ({len(made['files'])} files{without}). Look at it before you send it.")
+        line(
+            f"\nSupport bundle: {made['file']} ({len(made['files'])} files{without}). Check its contents before "
+            "you share it."
+        )
     ]
 
 
 def waits_for(waiting: WaitingFor) -> str:
-    """What ends the wait, and who can bring it about."""
+    """Describe what the command is waiting for, and who must act."""
     return f"{waiting.what} ({waiting.who})" if waiting.needs_person else waiting.what
 
 
 def steps_of(view: CommandView) -> RenderableType:
-    """A row for each. What the journal calls authorized has not begun: nobody may read it as a person's approval."""
+    """Format the steps. AUTHORIZED is shown as "not started", so that it is not mistaken for an approval."""
     rows = [
         (
             step.name,
-            "to come" if step.state == "AUTHORIZED" else step.state,
+            "not started" if step.state == "AUTHORIZED" else step.state,
             step.attempts,
             step.reference or step.external_resource_id,
             step.error_code,
@@ -227,7 +238,7 @@ def steps_of(view: CommandView) -> RenderableType:
 
 
 def exit_code(view: CommandView) -> Exit:
-    """What a script wants to know first."""
+    """Return the exit code for the command's state."""
     if view.answers.unknown:
         return Exit.UNKNOWN
     if view.reviews:
@@ -236,7 +247,7 @@ def exit_code(view: CommandView) -> Exit:
 
 
 def as_document(view: CommandView) -> dict[str, Any]:
-    """The whole answer, the same that agents get in detail and not cut to a size, and who approved it."""
+    """Return the full, untruncated status as JSON data, including the approvers."""
     from server.agent_api.results import full
 
     known = {"approvals_needed": view.approval.needed, "approved_by": list(view.approval.given)}
@@ -244,19 +255,19 @@ def as_document(view: CommandView) -> dict[str, Any]:
 
 
 def paragraph(view: CommandView) -> str:
-    """What is known and what is not, in sentences."""
+    """Describe the command's progress in a paragraph."""
     answers = view.answers
     said = [view.say_to_user]
-    said += [f"Done and proven: {', '.join(answers.succeeded)}."] if answers.succeeded else []
-    said += [
-        f"Outcome unknown: {', '.join(answers.unknown)}; Remit reads it back and repeats nothing until then."
-    ] * bool(answers.unknown)
+    said += [f"Completed: {', '.join(answers.succeeded)}."] if answers.succeeded else []
+    said += [f"Outcome unknown: {', '.join(answers.unknown)}. Remit checks the target system before any retry."] * bool(
+        answers.unknown
+    )
     said += [f"Still to do: {', '.join(answers.remaining)}."] if answers.remaining else []
-    said += [f"Compensation: {answers.compensation}."] if answers.compensation not in ("none", "not_needed", "") else []
-    said += ["Reality was seen to differ from the journal."] if answers.diverged else []
+    said += [f"Rollback: {answers.compensation}."] if answers.compensation not in ("none", "not_needed", "") else []
+    said += ["An external system was found to differ from the journal."] if answers.diverged else []
     said += [f"First error: {view.error_code}."] if view.error_code else []
-    said += [f"Its trace: {view.trace_id}."] if view.trace_id else []
-    said += [f"Left to {duty.owner}: {duty.what}." for duty in view.follow_ups]
+    said += [f"Trace ID: {view.trace_id}."] if view.trace_id else []
+    said += [f"Follow-up for {duty.owner}: {duty.what}." for duty in view.follow_ups]
     return " ".join(said)
 
 
@@ -267,34 +278,35 @@ async def _stops(at: Installation, view: CommandView) -> tuple[Restriction, ...]
 
 
 def next_for(view: CommandView, stops: Sequence[Restriction] = ()) -> str:
-    """What a person does now. stops: the freezes that hold it, where they are known."""
+    """Return the operator's next step. `stops` lists the freezes that block the command, if known."""
     if view.reviews:
         review = view.reviews[0]
-        return f"`remit review show {review.review_id}`, then rule: {', '.join(review.verdicts)}."
+        return f"Run `remit review show {review.review_id}`, then choose a verdict: {', '.join(review.verdicts)}."
     if "HELD" in view.blockers and stops:
         from server.admin.freezes import ending
 
-        return f"It goes on when nothing holds it: {', '.join(f'`{ending(each.scope)}`' for each in stops)}."
+        return f"To let the command continue, run {', '.join(f'`{ending(each.scope)}`' for each in stops)}."
     if "HELD" in view.blockers:
         ways = (
-            f"`remit freeze off`, `remit resume {view.command_id}`, after a revocation `remit reauthorize` for it alone"
+            f"`remit freeze off` (freeze), `remit resume {view.command_id}` (hold) or `remit reauthorize "
+            f"{view.command_id}` (revocation)"
         )
-        return f"`remit freeze ls` says what holds it; then {ways}."
+        return f"Run `remit freeze ls` to see what blocks the command, then {ways}."
     if "AWAITING_AUTHORIZATION" in view.blockers:
-        return f"`remit reauthorize {view.command_id}`, or `remit cancel {view.command_id} --reason …`."
+        return f"Run `remit reauthorize {view.command_id}` or `remit cancel {view.command_id}`."
     if _awaits_approval(view):
-        return f"`remit approve {view.command_id}`, or `remit reject {view.command_id} --reason …`."
+        return f"Run `remit approve {view.command_id}` or `remit reject {view.command_id}`."
     if view.waiting_for is None:
-        return "Nothing."
-    yours = "" if view.waiting_for.needs_person else "Nothing by you. "
-    sooner = f" `remit reauthorize {view.command_id} --in-window` lets it go before." * (
+        return "No action needed."
+    yours = "" if view.waiting_for.needs_person else "No action needed. "
+    sooner = f" To publish during the freeze window, run `remit reauthorize {view.command_id} --in-window`." * (
         view.waiting_for.window_ends_ms is not None
     )
-    return f"{yours}It waits for {view.waiting_for.what} (`remit serve` or `remit worker` must run).{sooner}"
+    return f"{yours}Waiting for {view.waiting_for.what} (`remit serve` or `remit worker` must be running).{sooner}"
 
 
 def _awaits_approval(view: CommandView) -> bool:
-    """The blocker stays until a worker has seen the answer; a person is done once it is given."""
+    """Whether approval is still needed. The blocker alone is not enough: it stays until a worker sees the approval."""
     return "AWAITING_APPROVAL" in view.blockers and view.approval.state == "PENDING"
 
 
@@ -330,7 +342,7 @@ def _schedule(view: CommandView) -> str | None:
 
 
 def _public(view: CommandView) -> str | None:
-    """Whether what this command publishes is public; of one that takes down only the article can be."""
+    """Describe whether this version is live. Return None for a withdrawal."""
     from server.agent_api.results import moment
 
     if view.takes_down:
@@ -346,14 +358,14 @@ def _headline(view: CommandView) -> list[tuple[str, object]]:
         ("command", view.command_id),
         (view.object_kind, f"{view.object_id} v{view.object_version} on {view.site}"),
         ("state", f"{view.state} ({view.phase})" if view.phase else view.state),
-        ("article is", view.content),
+        ("article status", view.content),
         ("this version", _public(view)),
         ("scheduled", _schedule(view)),
         ("url", view.reference),
         ("proposed by", view.proposed_by),
         ("repeats", view.repeat_of),
-        ("waits for", f"{waits_for(waiting)} since {moment(waiting.since_ms)}" if waiting else None),
+        ("waiting for", f"{waits_for(waiting)} since {moment(waiting.since_ms)}" if waiting else None),
         ("approval", f"{view.approval.state} {view.approval.content_hash or ''}".strip()),
-        ("given", view.approval.progress),
+        ("approvals", view.approval.progress),
         ("key", view.idempotency_key),
     ]

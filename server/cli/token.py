@@ -1,4 +1,4 @@
-"""`token`: short-lived authority to propose, in the hands of an agent."""
+"""`remit token`: issues, inspects and revokes the short-lived tokens that let agents make proposals."""
 
 from __future__ import annotations
 
@@ -46,10 +46,10 @@ if TYPE_CHECKING:
 
 RENEW_BEFORE_S: Final = 120
 
-tokens = group("Short-lived tokens for agents and people.")
+tokens = group("Issue, inspect and revoke agent tokens.")
 
 OutOption = Annotated[Path | None, typer.Option("--out", help="Write the token to this file (0600) instead of stdout.")]
-TtlOption = Annotated[str, typer.Option("--ttl", help="Lifetime: 15m at most, e.g. 90s, 10m.")]
+TtlOption = Annotated[str, typer.Option("--ttl", help="Token lifetime, e.g. 90s or 10m (maximum 15m).")]
 
 
 def register(app: typer.Typer) -> None:
@@ -64,45 +64,41 @@ def issue(
     site: SiteOption = "*",
     article: ArticleOption = "*",
     ttl: TtlOption = "15m",
-    uses: Annotated[int, typer.Option("--uses", min=1, help="How many proposals.")] = 1,
-    open_commands: Annotated[int, typer.Option("--open", min=1, help="How many unfinished at once.")] = 1,
+    uses: Annotated[int, typer.Option("--uses", min=1, help="Maximum number of proposals.")] = 1,
+    open_commands: Annotated[int, typer.Option("--open", min=1, help="Maximum unfinished commands at a time.")] = 1,
     content_bytes: Annotated[
-        int | None, typer.Option("--bytes", min=1, help="How large the content of each may be; else 262144.")
+        int | None, typer.Option("--bytes", min=1, help="Maximum content size in bytes (default 262144).")
     ] = None,
     effects: Annotated[
         str | None, typer.Option("--effects", help="How long effects may begin, e.g. 2h, 7d at most; else 24h.")
     ] = None,
-    approvals: Annotated[
-        int, typer.Option("--approvals", min=1, max=3, help="How many different people must approve each proposal.")
-    ] = 1,
+    approvals: Annotated[int, typer.Option("--approvals", min=1, max=3, help="Number of approvers per proposal.")] = 1,
     decision: Annotated[
-        str | None, typer.Option("--decision", help="Under this decision instead of a new one.")
+        str | None, typer.Option("--decision", help="Use this decision ID instead of opening a new decision.")
     ] = None,
-    repeat: Annotated[bool, typer.Option("--repeat", help="May repeat ended commands on purpose.")] = False,
-    query_only: Annotated[bool, typer.Option("--query-only", help="May only ask.")] = False,
-    any_query: Annotated[bool, typer.Option("--any", help="With --query-only: about the whole tenant.")] = False,
+    repeat: Annotated[bool, typer.Option("--repeat", help="Allow repeating finished commands.")] = False,
+    query_only: Annotated[bool, typer.Option("--query-only", help="Allow status queries only.")] = False,
+    any_query: Annotated[bool, typer.Option("--any", help="With --query-only: include all agents' commands.")] = False,
     out: OutOption = None,
-    watch: Annotated[bool, typer.Option("--watch", help="Keep renewing --out until the decision is spent.")] = False,
-    host: Annotated[
-        Host | None, typer.Option("--for", help="Print the configuration of this host, ready to be pasted.")
-    ] = None,
-    way: Annotated[
-        Way, typer.Option("--transport", help="With --for: how the host reaches the gateway.")
-    ] = Way.CONNECT,
-    url: Annotated[str | None, typer.Option("--url", help="With --for: the gateway, instead of [http].")] = None,
+    watch: Annotated[
+        bool, typer.Option("--watch", help="Keep renewing the token file until its decision ends.")
+    ] = False,
+    host: Annotated[Host | None, typer.Option("--for", help="Print the configuration for this MCP client.")] = None,
+    way: Annotated[Way, typer.Option("--transport", help="With --for: how the client connects.")] = Way.CONNECT,
+    url: Annotated[str | None, typer.Option("--url", help="With --for: gateway URL (default: from [http]).")] = None,
     operator: OperatorOption = None,
     home: HomeOption = None,
     as_json: JsonOption = False,
 ) -> None:
-    """Issue one token; opens a decision when none is named."""
+    """Issue a token for an agent. Opens a new decision unless you pass --decision."""
     from server.admin.tokens import Wanted, allowed_by
 
     if watch and out is None and host is None:
-        raise CommandFailed("usage", "--watch renews a file.", "Add --out FILE.", Exit.USAGE)
+        raise CommandFailed("usage", "--watch needs a token file to renew.", "Add --out FILE.", Exit.USAGE)
     if any_query and not query_only:
-        raise CommandFailed("usage", "--any is for tokens that only ask.", "Add --query-only.", Exit.USAGE)
+        raise CommandFailed("usage", "--any applies only to query-only tokens.", "Add --query-only.", Exit.USAGE)
     if query_only and intent is not None:
-        raise CommandFailed("usage", "--query-only excludes --intent.", "Use one of them.", Exit.USAGE)
+        raise CommandFailed("usage", "--query-only and --intent cannot be combined.", "Use one of them.", Exit.USAGE)
     wanted = Wanted(
         agent=agent_named(agent),
         intents=() if query_only else (intent_named(intent),),
@@ -143,7 +139,7 @@ async def _issue(
     from server.admin import tokens as issuing
 
     shown = shown.checked(at, wanted.agent)
-    issuing.issuer_of(at)  # without a key no decision is opened for nothing
+    issuing.issuer_of(at)  # fail before opening a decision if there is no issuer key
     if named is not None:
         decision = await issuing.believed(at, named)
         _check_agent(decision, wanted.agent)
@@ -179,31 +175,31 @@ def _lasting_s(text: str) -> int:
 
     found = duration_s(text)
     if not 0 < found <= EFFECT_S_MAX:
-        raise CommandFailed("usage", "--effects is 7d at most.", "For example --effects 12h.", Exit.USAGE)
+        raise CommandFailed("usage", "--effects must be between 1s and 7d.", "For example --effects 12h.", Exit.USAGE)
     return found
 
 
 def renewed_after_s(ttl_s: int) -> float:
-    """Long before a token ends; at half of a short life, because each renewal spends one of the decision's."""
+    """Return the delay before renewal: at least half the lifetime, because each renewal uses the decision's budget."""
     return max(ttl_s / 2, ttl_s - RENEW_BEFORE_S)
 
 
 def _check_agent(decision: DecisionRecord, agent: str) -> None:
-    """A decision is about one agent, and its tokens are that agent's whatever else is asked for."""
+    """Check that the decision belongs to this agent, because its tokens always carry the decision's agent."""
     from server.admin.tokens import agent_subject
 
     if decision.agent != agent_subject(agent):
         bare = decision.agent.removeprefix("agent:")
         fix = f"Use --agent {bare}, or another decision (`remit decision ls`)."
-        raise CommandFailed("agent_differs", f"That decision is about the agent {bare}.", fix, Exit.AUTH)
+        raise CommandFailed("agent_differs", f"Decision {decision.dec} belongs to agent {bare}.", fix, Exit.AUTH)
 
 
 def _warn_about_operators(at: Installation, wanted: Wanted) -> None:
-    """Nobody approves what they proposed, by whatever name: an agent named like an operator takes that one's voice."""
+    """Warn if the agent shares an operator's name, because nobody may approve their own proposal."""
     named = {name for name in at.config.settings.operator if name.casefold() == wanted.agent.casefold()}
     if named and wanted.intents:
         Output(as_json=False).note(
-            f"{wanted.agent} is the name of an operator too: that operator cannot approve what this agent proposes"
+            f"{wanted.agent} is also an operator's name. That operator cannot approve this agent's proposals."
         )
 
 
@@ -219,7 +215,12 @@ def _request(at: Installation, decision: DecisionRecord, wanted: Wanted, limits:
     ]
     if wanted.intents and not permissions:
         allowed = ", ".join(item.intent.value for item in decision.permissions)
-        raise CommandFailed("intent_not_decided", f"That decision is for {allowed}.", "Name another one.", Exit.AUTH)
+        raise CommandFailed(
+            "intent_not_decided",
+            f"Decision {decision.dec} allows only {allowed or 'status queries'}.",
+            "Change --intent, or choose another decision from `remit decision ls`.",
+            Exit.AUTH,
+        )
     return TokenRequest(
         client_id=f"mcp-host:{wanted.agent}",
         permissions=tuple(permissions),
@@ -230,7 +231,7 @@ def _request(at: Installation, decision: DecisionRecord, wanted: Wanted, limits:
 
 @tokens.command("header")
 def header(file: Annotated[Path, typer.Argument(help="A token file.")], as_json: JsonOption = False) -> None:
-    """Print the HTTP header that a token file stands for. For hosts that run a command for it (headersHelper)."""
+    """Print a token file's Authorization header as JSON. Use it as an MCP client's headersHelper."""
     from server.agent_api.callers import read_token
 
     print(json.dumps({"Authorization": f"Bearer {read_token(file)}"}))
@@ -240,7 +241,7 @@ def header(file: Annotated[Path, typer.Argument(help="A token file.")], as_json:
 def inspect(
     file: Annotated[Path, typer.Argument(help="A token file.")], home: HomeOption = None, as_json: JsonOption = False
 ) -> None:
-    """Verify a token file as the gateway would. Shows what it allows, never its text."""
+    """Verify a token file and show its permissions. The token itself is not printed."""
     from capabilities.details import hash_details
     from capabilities.keyfile import read_private_file
     from capabilities.revocation import scopes_of
@@ -253,7 +254,9 @@ def inspect(
         claims, scopes = capability.claims, scopes_of(capability)
         refused = await at.store.read(lambda conn: why_not(conn, scopes, issued_s=claims.iat, expires_s=claims.exp))
         if refused is not None:
-            raise CommandFailed(refused, f"The gateway refuses it: {refused.replace('_', ' ')}", NEW_TOKEN, Exit.AUTH)
+            raise CommandFailed(
+                refused, f"The gateway would refuse this token: {refused.replace('_', ' ')}", NEW_TOKEN, Exit.AUTH
+            )
         data = {
             "token_id": claims.jti,
             "agent": claims.sub,
@@ -275,7 +278,7 @@ def inspect(
 
 @tokens.command("ls")
 def list_tokens(home: HomeOption = None, as_json: JsonOption = False) -> None:
-    """What this home's issuer signed, newest first."""
+    """List the tokens issued from this home, newest first."""
     from capabilities.revocation import scopes_naming
     from execution.store import authority
     from server.admin.tokens import issued_file, read_issued
@@ -295,33 +298,33 @@ def list_tokens(home: HomeOption = None, as_json: JsonOption = False) -> None:
 
         await at.store.read(look)
         cells = [(r["jti"], r["sub"], r["dec"], r["used"], _standing(r)) for r in rows]
-        Output(as_json).show({"tokens": rows}, table(["token", "agent", "decision", "used", ""], cells))
+        Output(as_json).show({"tokens": rows}, table(["token", "agent", "decision", "used", "status"], cells))
 
     with_installation(home, work)
 
 
 def _standing(row: dict[str, Any]) -> str:
-    """What becomes of a token that is shown now."""
+    """Return the token's current status."""
     return "expired" if row["expired"] else str(row["refused"] or "valid").replace("_", " ")
 
 
 @tokens.command("revoke")
 def revoke(
-    token_id: Annotated[str, typer.Argument(help="tok_…")],
+    token_id: Annotated[str, typer.Argument(help="Token ID (tok_…).")],
     reason: ReasonOption = REVOKED,
     operator: OperatorOption = None,
     home: HomeOption = None,
     as_json: JsonOption = False,
 ) -> None:
-    """Withdraw a token, and what was accepted under it. The same as `remit revoke token`."""
+    """Revoke a token and stop its unpublished commands. Same as `remit revoke token`."""
     from capabilities.revocation import RevocationKind
 
     revoke_any(RevocationKind.TOKEN, token_id, reason, operator, home, as_json, Verb.TOKEN_REVOKE)
 
 
 def seconds(text: str) -> int:
-    """90, 90s, 15m."""
+    """Parse a token lifetime such as 90, 90s or 15m."""
     number, factor = (text[:-1], {"s": 1, "m": 60}[text[-1]]) if text[-1:] in ("s", "m") else (text, 1)
     if not number.isdecimal() or not 0 < int(number) * factor <= 900:
-        raise CommandFailed("usage", "--ttl is 1s to 15m.", "For example --ttl 10m.", Exit.USAGE)
+        raise CommandFailed("usage", "--ttl must be between 1s and 15m.", "For example --ttl 10m.", Exit.USAGE)
     return int(number) * factor

@@ -1,4 +1,4 @@
-"""How a token that was issued is shown: its text, the file it lies in, or what a host has to be told about it."""
+"""Prints a newly issued token, its file location, or an MCP client configuration that uses it."""
 
 from __future__ import annotations
 
@@ -20,7 +20,7 @@ if TYPE_CHECKING:
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Shown:
-    """What the operator asked to see. With `host` the token always lies in a file, whose path is absolute."""
+    """Output options of `remit token issue`. With `host`, the token is always written to a file."""
 
     out: Path | None
     host: Host | None
@@ -29,12 +29,14 @@ class Shown:
     as_json: bool
 
     def checked(self, at: Installation, agent: str) -> Shown:
-        """The same with its gaps filled, before anything is issued."""
+        """Validate the options and fill in defaults before a token is issued."""
         if self.host is None and (self.url is not None or self.way is not Way.CONNECT):
-            raise CommandFailed("usage", "--url and --transport go with --for.", "Add --for HOST.", Exit.USAGE)
+            raise CommandFailed(
+                "usage", "--url and --transport require --for.", "Add it, for example --for claude-code.", Exit.USAGE
+            )
         if self.host in HEADERLESS and self.way is Way.HTTP:
-            fix = "Leave --transport out: it then starts `remit connect`, which sends the token."
-            raise CommandFailed("usage", f"{self.host} cannot send a header of its own.", fix, Exit.USAGE)
+            fix = "Remove --transport. The client then runs `remit connect`, which sends the token."
+            raise CommandFailed("usage", f"{self.host} cannot send an Authorization header.", fix, Exit.USAGE)
         out = self.out or (at.config.home / "tokens" / agent if self.host is not None else None)
         if out is None:
             return self
@@ -43,7 +45,7 @@ class Shown:
         return replace(self, out=out, url=self.url if self.host is None else self._address(at))
 
     def show(self, at: Installation, claims: Claims, raw: str) -> None:
-        """Print it: to stdout what is to be copied, remarks to stderr."""
+        """Print the text to copy on stdout, and hints on stderr."""
         output = Output(self.as_json)
         data: dict[str, Any] = {
             "token_id": claims.jti,
@@ -64,7 +66,7 @@ class Shown:
     def _show_configuration(self, at: Installation, host: Host, data: dict[str, Any]) -> None:
         from server.configuration.loader import own_command
 
-        assert self.out is not None, "a host is told where the token lies"
+        assert self.out is not None, "a client configuration needs a token file"
         reach = Reach(remit=own_command(), url=self.url or "", home=at.config.home, token_file=self.out)
         document = configuration(host, self.way, reach)
         output = Output(self.as_json)
@@ -73,20 +75,27 @@ class Shown:
             return
         print(json.dumps(document, indent=2))
         until = spelt(data["expires"] * 1_000)
-        output.note(f"For {FILES[host]}. The token in {self.out} works until {until}; --watch renews it there.")
+        output.note(
+            f"Add this to {FILES[host]}. The token in {self.out} expires at {until}; use --watch to keep renewing it."
+        )
         for remark in self._remarks(at, host):
             output.note(remark)
 
     def _remarks(self, at: Installation, host: Host) -> list[str]:
         if self.way is Way.STDIO:
-            return ["The gateway and its credentials then run as the agent's own user: `--transport connect` is safer."]
+            return [
+                "With stdio, the agent's user account can read the gateway's credentials. `--transport connect`"
+                " is safer."
+            ]
         remarks = []
         if self.url == at.config.settings.http.url() and not at.config.settings.http.enabled:
-            remarks.append(f"The gateway must run: remit serve --http --home {shlex.quote(str(at.config.home))}")
+            remarks.append(
+                f"Start the gateway if it is not running: remit serve --http --home {shlex.quote(str(at.config.home))}"
+            )
         if self.way is Way.HTTP and host is Host.CURSOR:
-            remarks.append(f"Cursor takes the token from {TOKEN_VARIABLE} in its own environment.")
+            remarks.append(f"Set {TOKEN_VARIABLE} to the token in Cursor's environment.")
         if self.way is Way.HTTP and host is Host.INSPECTOR:
-            remarks.append("This document holds the token: delete it afterwards.")
+            remarks.append("This configuration contains the token. Delete it after use.")
         return remarks
 
     def _address(self, at: Installation) -> str | None:
@@ -96,9 +105,9 @@ class Shown:
         if self.way is Way.STDIO:
             return None
         if url is None:
-            fix = "Set [http] public_url, or name the gateway with --url https://…."
-            raise CommandFailed("no_address", "It is not known where agents reach the gateway.", fix)
+            fix = "Set [http] public_url in remit.toml, or pass --url."
+            raise CommandFailed("no_address", "The gateway's public URL is not configured.", fix)
         if not is_safe_url(url):
-            fix = "Use https://…; http:// only for an address of this machine."
-            raise CommandFailed("usage", "A token is not sent to that address.", fix, Exit.USAGE)
+            fix = "Use an https:// URL. http:// is allowed only for 127.0.0.1 and localhost."
+            raise CommandFailed("usage", "The gateway URL is not safe for sending a token.", fix, Exit.USAGE)
         return url

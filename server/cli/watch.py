@@ -1,8 +1,7 @@
-"""`watch`: a command, or everything, as it happens; read from the journal by position.
+"""`remit watch`: follows the journal for one command or for all commands.
 
-On a terminal one command is a table that is redrawn; elsewhere each event that says something to a person is a line,
-with `--json` every event is a JSON document. Of what had happened before only the last is told to people. It ends when
-the command has ended or waits for a person, with the exit code of `status` (1 when it ended without success).
+On a terminal, one command is shown as a live table. Otherwise each event is a line, starting with the most recent past
+events. With `--json`, every event is a JSON document.
 """
 
 from __future__ import annotations
@@ -44,16 +43,23 @@ def register(app: typer.Typer) -> None:
 
 
 def watch(
-    command: Annotated[str | None, typer.Argument(help="cmd_…, or an idempotency key.")] = None,
-    everything: Annotated[bool, typer.Option("--all", help="Every command, from now on, until Ctrl-C.")] = False,
-    forever: Annotated[bool, typer.Option("--forever", help="Also after it ended or waits for a person.")] = False,
+    command: Annotated[str | None, typer.Argument(help="Command ID (cmd_…) or idempotency key.")] = None,
+    everything: Annotated[bool, typer.Option("--all", help="Follow new events of all commands until Ctrl-C.")] = False,
+    forever: Annotated[
+        bool, typer.Option("--forever", help="Keep watching after the command ends or needs an operator.")
+    ] = False,
     timeout: Annotated[str | None, typer.Option("--timeout", help="Stop after this long, e.g. 30s.")] = None,
     home: HomeOption = None,
     as_json: JsonOption = False,
 ) -> None:
-    """Follow a command until it ended or waits for a person. Exit codes as of `status`; 1: ended without success."""
+    """Follow a command until it ends or needs an operator.
+
+    Uses the same exit codes as `status`, and 1 if the command ended without success.
+    """
     if (command is None) != everything:
-        raise CommandFailed("usage", "It is not clear what to watch.", "Name a command, or --all.", Exit.USAGE)
+        raise CommandFailed(
+            "usage", "Specify either one command ID or --all.", "Run `remit ls` to list commands.", Exit.USAGE
+        )
     for_s = None if timeout is None else float(duration_s(timeout))
     endless = everything or forever
     try:
@@ -122,7 +128,7 @@ async def _catch_up(follower: Follower, tell: Callable[[Entry], None]) -> None:
 
 
 def _kept(recent: deque[Entry]) -> Callable[[Entry], None]:
-    """Keeps the last ones that a person is shown."""
+    """Return a callback that collects displayable events in `recent`."""
     from server.admin.event_text import is_told
 
     def keep(entry: Entry) -> None:
@@ -133,7 +139,7 @@ def _kept(recent: deque[Entry]) -> Callable[[Entry], None]:
 
 
 def _rests(view: CommandView) -> bool:
-    """It ended, or nothing goes on before a person acts."""
+    """Whether the command has ended or is waiting for an operator."""
     return view.done or (view.waiting_for is not None and view.waiting_for.needs_person)
 
 
@@ -192,13 +198,13 @@ def _drawn(view: CommandView, recent: deque[Entry]) -> Group:
         ("command", view.command_id),
         (view.object_kind, f"{view.object_id} v{view.object_version} on {view.site}"),
         ("state", f"{view.state} ({view.phase})" if view.phase else view.state),
-        ("waits for", waits_for(waiting) if waiting else None),
+        ("waiting for", waits_for(waiting) if waiting else None),
     ]
     return Group(
         fields(head),
         line(""),
         steps_of(view),
         line(""),
-        table(["at", "step", "event", "by", "says"], events),
+        table(["time", "step", "event", "by", "details"], events),
         line(f"\n{view.say_to_user}", "bold"),
     )

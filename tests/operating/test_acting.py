@@ -58,7 +58,7 @@ def test_what_operators_did_is_told_and_what_nobody_signed_shows(desk: Desk) -> 
 def test_who_freezes_what_is_frozen_hears_whose_reason_stands(desk: Desk) -> None:
     assert desk.remit("freeze", "on", "--all", "--reason", "smoke").code == 0
     again = desk.remit("freeze", "on", "--all", "--reason", "fire", as_json=False)
-    assert again.stdout.startswith("freeze:all is in force. It was already, since ")
+    assert "`remit freeze off`. This was already set at " in again.stdout
     assert f"by operator:{OPERATOR}: smoke." in again.stdout
     assert "fire" in desk.remit("acts", as_json=False).stdout
 

@@ -30,7 +30,7 @@ async def test_a_bounce_is_about_the_message_that_it_names(world: World, office:
     bounce = ("inbox", "add", "gone", "--code", "bounced", "--message")
     assert (await office.asks(*bounce, f"mail={message}")).document["root_id"] == command_id
     assert (await office.asks(*bounce, "mail=<nobody@x>")).document["outcome"] == "unmatched"
-    assert "nobody here is known" in (await office.asks(*bounce, "mail=<nobody@x>", as_json=False)).stdout
+    assert "matches no command" in (await office.asks(*bounce, "mail=<nobody@x>", as_json=False)).stdout
     unmatched = (await office.asks("inbox", "ls", "--unmatched")).document["facts"]
     assert [fact["about"] for fact in unmatched] == ["mail=<nobody@x>"]
 

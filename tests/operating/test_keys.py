@@ -242,13 +242,13 @@ def test_who_configures_a_host_is_told_until_when_its_token_works(desk: Desk) ->
     words = ("token", "issue", "--agent", "writer", "--ttl", "5m", "--for", "claude-code", "--transport", "stdio")
     told = desk.remit(*words, as_json=False).stderr
     ends = desk.remit("token", "inspect", str(desk.home / "tokens" / "writer")).document["expires"]
-    assert f"works until {spelt(ends * 1_000)};" in " ".join(told.split())
+    assert f"expires at {spelt(ends * 1_000)};" in " ".join(told.split())
 
 
 def test_the_gateway_that_a_host_needs_is_started_as_it_says_wherever_the_home_lies(desk: Desk) -> None:
     home = desk.home.rename(desk.home.with_name("my home"))
     told = Desk(home).remit("token", "issue", "--agent", "writer", "--for", "claude-code", as_json=False).stderr
-    _, _, command = told.partition("The gateway must run: ")
+    _, _, command = told.partition("if it is not running: ")
     assert shlex.split(command) == ["remit", "serve", "--http", "--home", str(home)]
 
 

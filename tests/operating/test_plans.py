@@ -57,7 +57,7 @@ async def test_a_publication_is_planned_with_target_times_keys_and_approval(offi
     assert await commands(office) == []
 
     told = (await office.asks("plan", "publish", noted(tmp_path, publish_at=at), as_json=False)).stdout
-    above, below = told.split("-- pivot: forward only --")
+    above, below = told.split("-- pivot: no rollback from here --")
     assert "CREATE_WORDPRESS_DRAFT" in above
     assert "PUBLISH_WORDPRESS_POST" in below
     assert "how-to-brew-coffee" in above

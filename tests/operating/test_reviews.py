@@ -93,8 +93,8 @@ async def test_a_question_shows_all_that_is_needed_to_answer_it(world: World, of
     assert shown["asks"].startswith("Did SEND_NOTIFICATION happen?")
     for word in (saga.root.command_id, "SEND_NOTIFICATION", "cannot be asked", "present", "absent", "abandon"):
         assert word in told
-    (may_rule,) = [line.split() for line in told.splitlines() if line.strip().startswith("may rule")]
-    assert may_rule == ["may", "rule", "olivia"]
+    (may_rule,) = [line.split() for line in told.splitlines() if line.strip().startswith("who can rule")]
+    assert may_rule == ["who", "can", "rule", "olivia"]
 
 
 async def test_a_persons_edit_shows_as_a_version_that_is_not_the_expected_one(world: World, office: Desk) -> None:

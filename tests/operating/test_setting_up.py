@@ -139,5 +139,5 @@ def test_a_decision_about_one_agent_issues_no_token_for_another(desk: Desk) -> N
 def test_an_agent_named_like_an_operator_is_pointed_out(desk: Desk) -> None:
     issued = desk.remit("token", "issue", "--agent", "olivia")
     assert issued.code == 0
-    assert "cannot approve what this agent proposes" in issued.stderr
+    assert "cannot approve this agent's proposals" in issued.stderr
     assert "cannot approve" not in desk.remit("token", "issue", "--agent", "olivia", "--query-only").stderr

@@ -44,7 +44,7 @@ async def test_who_rules_about_a_changed_post_sees_what_was_approved_what_stands
     assert "+<h1>Second</h1>" in content["ours"]
     assert not any(CANARY in changed for changed in content["ours"])
     printed = (await office.asks("review", "show", review.review_id, as_json=False)).stdout
-    assert "what was changed since it was approved" in printed
+    assert "changes made outside Remit since approval" in printed
     assert CANARY in printed
 
 

@@ -40,9 +40,9 @@ async def test_a_release_names_beforehand_what_it_could_not_finish(world: World,
         {"name": NAME, "version": 1, "finishes": True, "commands": [begun]},
         {"name": NAME, "version": 2, "finishes": False, "commands": [later]},
     ]
-    assert "Keep a worker of the release that accepted them" in said.document["fixes"][0]
+    assert "Keep `remit worker` from the previous release" in said.document["fixes"][0]
     shown = (await office.asks("upgrade", "--check", as_json=False)).stdout
-    assert "CANNOT FINISH THEM" in shown
+    assert "NOT SUPPORTED" in shown
     assert later in shown
     assert begun not in shown
     assert (

@@ -97,7 +97,7 @@ async def test_an_article_is_taken_down_on_the_word_of_its_only_operator(world: 
     assert asked.document == {"command_id": command_id, "withdraws": publication, "deduplicated": False}
     assert (await office.asks("withdraw", publication, "--reason", "a wrong name")).document["deduplicated"] is True
     other = await office.asks("withdraw", publication, "--reason", "another")
-    assert (other.error, "for another reason" in other.stdout) == ("idempotency_conflict", True)
+    assert (other.error, "with a different reason" in other.stdout) == ("idempotency_conflict", True)
     assert (await world.settle(command_id)).state == "AWAITING_APPROVAL"
     again = (await office.asks("withdraw", publication, "--reason", "a wrong name", as_json=False)).stdout
     assert f"{command_id} is AWAITING_APPROVAL" in again
