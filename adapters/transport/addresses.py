@@ -1,4 +1,4 @@
-"""Parts of an address, and whose network an IP address belongs to."""
+"""Split URLs, and tell public IP addresses from private ones."""
 
 from __future__ import annotations
 

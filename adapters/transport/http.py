@@ -1,27 +1,25 @@
-"""HTTP exchanges, classed by what they prove about the effect. The only module that speaks HTTP to the outside.
+"""The HTTP client for external systems. No other adapter module opens HTTP connections.
 
-Reads go through one keep-alive client per system. A write has a connection of its own, opened (TLS finished) before the
-fence and used for this write alone (`adapters.transport.writes`; an effect that takes several requests sends them on it
-in turn):
+Reads share one keep-alive client per system. Each write has its own connection, which is fully opened (proxy tunnel and
+TLS included) before the fence:
 
-    write = system.write(method, path, body, judge=…)
-    await write.connect()        before the fence: None, or Unsent
-    ... the attempt is committed ...
-    await write.send(20.0)       on that connection or not at all
-    await write.close()          an abandoned connection is reset, so that the kernel does not go on delivering it
+    write = system.write(method, path, body, judge=...)
+    await write.connect()        # before the fence; returns None or Unsent
+    ...                          # the engine commits the attempt
+    await write.send(20.0)       # on that connection only
+    await write.close()          # resets an abandoned connection, so the kernel stops delivering the request
 
-Nothing connects after the fence, nothing is retried, no redirect is followed, no proxy is taken from the environment,
-no cookie is kept, no body is decompressed, and every body, head and wait has a limit. What the system says never leaves
-an adapter as text: only stable codes do.
+The client never connects after the fence, retries, follows redirects, stores cookies or takes a proxy from the
+environment. Every body, header and wait has a limit. Adapters report stable codes, never the text of a response.
 
-What a write proves: no connection, or one that the peer had closed before the first byte → `Unsent`. Anything that
-goes wrong after that → `Lost`. A complete answer is judged by the system's adapter, which knows what that system
-documents as a refusal; what it leaves open falls to `undocumented`.
+A write is `Unsent` if there was no connection or the peer closed it before the first byte. Any later failure is `Lost`.
+A complete response is classified by the system's adapter, which falls back to `responses.undocumented`.
 """
 
 from __future__ import annotations
 
 import asyncio
+import base64
 import contextlib
 import hashlib
 import math
@@ -29,7 +27,6 @@ import socket
 import ssl
 import struct
 from collections.abc import AsyncIterator, Callable, Iterable, Mapping
-from functools import lru_cache
 from http.cookiejar import CookieJar, DefaultCookiePolicy
 from typing import Any, Final
 
@@ -37,6 +34,8 @@ import httpcore
 import httpx
 
 from adapters.transport.addresses import is_public
+from adapters.transport.compression import Undecodable, decompress
+from adapters.transport.network import DIRECT, LOOPBACK, Network, Proxy, is_certificate_error, tls_context
 from adapters.transport.responses import BODY_BYTES_MAX, NoReply, Reply, retry_after_s
 from adapters.transport.writes import ONLY, Connection, HttpWrite, Judge, Planned, Preparation, bounds_in_turn
 from execution.core.outcomes import FailureClass, Refused, Unsent
@@ -52,19 +51,20 @@ _ABORT: Final = struct.pack("ii", 1, 0)
 _GRACEFUL: Final = struct.pack("ii", 0, 0)
 _TCP_ESTABLISHED: Final = 1
 _NO_TLS: Final = ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT)
-"""For addresses without TLS; it trusts nobody."""
+"""A placeholder for http URLs. It trusts no certificate."""
 _FORM: Final = "url must be http(s)://host[:port][/prefix] without credentials or query"
 MALFORMED: Final = (ValueError, httpx.InvalidURL)
-"""What an address that is none raises."""
+"""The exceptions that a malformed URL raises."""
 
 
 class HttpSystem:
-    """One system: its base URL, its credentials, its limits. Holds one client for reads.
+    """The base URL, credentials and limits of one external system.
 
-    url: scheme, host, port and an optional path prefix; https, or http on loopback unless `plain_http` allows more.
-    headers: sent with every request, credentials included; they are not part of a request's digest. public_only: what
-    the name leads to is looked at when a write connects, and a private address is refused. at: the IP address that it
-    is known to lead to; nobody is asked again.
+    url: scheme, host, port and an optional path prefix. Plain http requires a loopback host or `plain_http`.
+    headers: sent with every request, and excluded from request digests because they contain credentials.
+    public_only: refuse a write if the host resolves to a private address.
+    at: the IP address for writes, if the caller has already resolved the host.
+    ca_file: certificates to trust instead of the operating system's.
     """
 
     def __init__(
@@ -80,6 +80,7 @@ class HttpSystem:
         public_only: bool = False,
         at: str | None = None,
         ca_file: str | None = None,
+        network: Network = DIRECT,
     ) -> None:
         try:
             base = httpx.URL(url.rstrip("/"))
@@ -87,26 +88,46 @@ class HttpSystem:
             raise ValueError(_FORM) from None
         if base.scheme not in ("http", "https") or not base.host or base.userinfo or base.query or base.fragment:
             raise ValueError(_FORM)
-        if base.scheme == "http" and not plain_http and base.host not in ("127.0.0.1", "::1", "localhost"):
-            raise ValueError("credentials travel in every request: use https")
+        if base.scheme == "http" and not plain_http and base.host not in LOOPBACK:
+            raise ValueError("url must use https, because every request contains credentials")
         self.bounds = bounds
         self.url = str(base)
         self._headers = {"Accept-Encoding": "identity", "User-Agent": "remit", "Accept": "application/json", **headers}
         self._connect_s, self._read_s, self._body_bytes_max = connect_s, read_s, body_bytes_max
         self._public_only, self._at = public_only, at
-        self._tls = _tls_context(ca_file) if base.scheme == "https" else _NO_TLS
+        self._tls = tls_context(only=ca_file, also=network.ca_file) if base.scheme == "https" else _NO_TLS
+        self._proxy = network.proxy_for(base.host)
+        secure_proxy = self._proxy is not None and self._proxy.url.startswith("https:")
+        self._proxy_tls = tls_context(also=network.ca_file) if secure_proxy else None
         self._reader: httpx.AsyncClient | None = None
         self._writer = _client(_OnePreparedConnection(self._tls), self._headers)
 
     async def get(self, path: str, params: Mapping[str, str] | None = None) -> Reply | NoReply:
-        """Read; never raises for what the world does. `path` is below the base URL and starts with a slash."""
+        """Read `path`, which starts with a slash and is relative to the base URL. Failures are returned, not raised."""
+        reader = self._read_client()
+        request = reader.build_request("GET", self.url + path, params=params)
+        request.headers["Cache-Control"] = "no-cache, no-store"
+        return await self._exchange(reader, request, self._read_s)
+
+    async def try_request(self, method: str, path: str, body: bytes, content_type: str) -> Reply | NoReply:
+        """Check whether a request gets through. There is no fence, so `path` must name an object that cannot exist."""
+        reader, headers = self._read_client(), {"Content-Type": content_type}
+        request = reader.build_request(method, self.url + self.route(path), content=body, headers=headers)
+        return await self._exchange(reader, request, self._read_s)
+
+    def route(self, path: str) -> str:
+        """Return the path to send a write to. A subclass overrides this if its API has several entry points."""
+        return path
+
+    def _read_client(self) -> httpx.AsyncClient:
         if self._reader is None:
             limits = httpx.Limits(max_connections=READ_CONNECTIONS_MAX, keepalive_expiry=KEEP_ALIVE_S)
-            transport = httpx.AsyncHTTPTransport(verify=self._tls, trust_env=False, retries=0, limits=limits)
+            proxy = self._proxy and httpx.Proxy(self._proxy.url, auth=self._proxy.login, ssl_context=self._proxy_tls)
+            transport = httpx.AsyncHTTPTransport(
+                verify=self._tls, trust_env=False, retries=0, limits=limits, proxy=proxy
+            )
             self._reader = _client(transport, self._headers)
-        request = self._reader.build_request("GET", self.url + path, params=params)
-        request.headers["Cache-Control"] = "no-cache, no-store"
-        return await self._exchange(self._reader, request, self._read_s)
+        return self._reader
 
     def write(
         self,
@@ -144,30 +165,51 @@ class HttpSystem:
     ) -> Planned:
         """One request of a write in turn."""
         extra = {**({"Content-Type": content_type} if body else {}), **(headers or {})}
-        return _Planned(self._writer.build_request(method, self.url + path, content=body, headers=extra), body)
+        return _Planned(self._writer.build_request(method, self.url + path, content=body, headers=extra), path, body)
 
     async def open(self) -> Connection | Unsent | Refused:
-        """A fresh connection with TLS finished."""
-        target = httpx.URL(self.url)
-        secure = target.scheme == "https"
-        stream: httpcore.AsyncNetworkStream | None = None
+        """Open a new connection for one write, including the proxy tunnel and the TLS handshake."""
         try:
-            async with asyncio.timeout(self._connect_s):
-                port = target.port or (443 if secure else 80)
-                host = self._at or target.host
-                stream = await httpcore.AnyIOBackend().connect_tcp(host, port, socket_options=_socket_options())
-                if self._public_only and not is_public(str(stream.get_extra_info("server_addr")[0])):
-                    await _release(stream)
+            async with asyncio.timeout(self._connect_s), contextlib.AsyncExitStack() as on_failure:
+                stream = await self._connect(on_failure)
+                if stream is None:
                     return Refused(failure=FailureClass.PERMANENT, code="private_address")
-                if secure:
-                    stream = await stream.start_tls(self._tls, server_hostname=target.host)
+                on_failure.pop_all()
                 return _Connection(stream)
         except (TimeoutError, httpcore.TimeoutException):
-            await _release(stream)
             return Unsent(code="connect_timeout")
-        except (httpcore.NetworkError, httpcore.ProtocolError, OSError, UnicodeError):
-            await _release(stream)
-            return Unsent(code="connect_failed")
+        except (httpcore.NetworkError, httpcore.ProtocolError, httpx.ProxyError, OSError, UnicodeError) as error:
+            return Unsent(code=self._connect_error(error))
+
+    async def _connect(self, on_failure: contextlib.AsyncExitStack) -> httpcore.AsyncNetworkStream | None:
+        """Return a stream to the system, or None if `public_only` forbids its address."""
+        target = httpx.URL(self.url)
+        host, port = self._at or target.raw_host.decode(), _port(target)
+        if self._proxy is not None and self._public_only:
+            # The proxy gets the checked address, because it could resolve the name differently.
+            found = await asyncio.get_running_loop().getaddrinfo(host, port, type=socket.SOCK_STREAM)
+            host = str(found[0][4][0])
+            if not is_public(host):
+                return None
+        via = self._proxy and httpx.URL(self._proxy.url)
+        peer = (host, port) if via is None else (via.host, _port(via))
+        stream = await httpcore.AnyIOBackend().connect_tcp(*peer, socket_options=_socket_options())
+        on_failure.push_async_callback(_release, stream)
+        if self._proxy is not None:
+            if self._proxy_tls is not None:
+                stream = await stream.start_tls(self._proxy_tls, server_hostname=peer[0])
+            await _tunnel(stream, self._proxy, host, port)
+        elif self._public_only and not is_public(str(stream.get_extra_info("server_addr")[0])):
+            return None
+        return await stream.start_tls(self._tls, server_hostname=target.host) if target.scheme == "https" else stream
+
+    def _connect_error(self, error: Exception) -> str:
+        if is_certificate_error(error):
+            return "certificate_invalid"
+        if isinstance(error, httpx.ProxyError):
+            return "proxy_login_refused" if str(error).startswith("407") else "proxy_refused"
+        direct = self._proxy is None or isinstance(error, socket.gaierror | httpx.PoolTimeout)
+        return "connect_failed" if direct else "proxy_unreachable"
 
     async def exchange(
         self, planned: Planned, connection: Connection, written: Callable[[], None], deadline_s: float, write_s: float
@@ -175,6 +217,7 @@ class HttpSystem:
         """Send one request of a write on its connection; its last byte leaves within `write_s` of its first."""
         assert isinstance(planned, _Planned)
         assert isinstance(connection, _Connection)
+        planned.request.url = httpx.URL(self.url + self.route(planned.path))
         planned.request.extensions["stream"] = _Opened(connection.stream, written, write_s)
         return await self._exchange(self._writer, planned.request, deadline_s)
 
@@ -192,24 +235,26 @@ class HttpSystem:
                     return await self._collect(response)
                 finally:
                     await response.aclose()
-        except (httpx.ConnectError, httpx.ConnectTimeout, httpx.PoolTimeout):
-            return NoReply(code="connect_failed", sent=False)
+        except (httpx.ConnectError, httpx.ConnectTimeout, httpx.PoolTimeout, httpx.ProxyError) as error:
+            return NoReply(code=self._connect_error(error), sent=False)
         except (TimeoutError, httpx.TimeoutException):
             return NoReply(code="no_answer_in_time")
         except (httpx.HTTPError, httpx.InvalidURL, OSError):
             return NoReply(code="connection_lost")
 
     async def _collect(self, response: httpx.Response) -> Reply | NoReply:
-        if response.headers.get("content-encoding", "identity").lower() != "identity":
-            return NoReply(code="unreadable_encoding", status=response.status_code)
         body = bytearray()
         async for part in response.aiter_raw():
             body += part
             if len(body) > self._body_bytes_max:
                 return NoReply(code="answer_too_large", status=response.status_code)
+        try:
+            plain = decompress(bytes(body), response.headers.get("content-encoding", ""), self._body_bytes_max)
+        except Undecodable as error:
+            return NoReply(code=str(error), status=response.status_code)
         return Reply(
             status=response.status_code,
-            body=bytes(body),
+            body=plain,
             retry_after_s=retry_after_s(response.headers.get("retry-after"), response.headers.get("date")),
             headers=dict(response.headers),
             last=response.http_version != "HTTP/1.1" or "close" in response.headers.get("connection", "").lower(),
@@ -219,8 +264,8 @@ class HttpSystem:
 class _Planned:
     """A request of a write; see `adapters.transport.writes.Planned`."""
 
-    def __init__(self, request: httpx.Request, body: bytes) -> None:
-        self.request = request
+    def __init__(self, request: httpx.Request, path: str, body: bytes) -> None:
+        self.request, self.path = request, path
         self.digest = hashlib.sha256(b"%b %b\n%b" % (request.method.encode(), request.url.raw_path, body)).hexdigest()
 
 
@@ -371,20 +416,21 @@ def _client(transport: httpx.AsyncBaseTransport, headers: Mapping[str, str]) -> 
     )
 
 
-@lru_cache(maxsize=16)
-def _tls_context(ca_file: str | None) -> ssl.SSLContext:
-    """Verified TLS 1.2+; unlike `create_default_context` it writes no key log that the environment asks for.
+def _port(url: httpx.URL) -> int:
+    return url.port or (443 if url.scheme == "https" else 80)
 
-    Reading the certificates costs tens of milliseconds: one context serves all adapters that trust the same.
-    """
-    context = ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT)
-    context.minimum_version = ssl.TLSVersion.TLSv1_2
-    context.set_alpn_protocols(["http/1.1"])
-    if ca_file is None:
-        context.load_default_certs()
-    else:
-        context.load_verify_locations(cafile=ca_file)
-    return context
+
+async def _tunnel(stream: httpcore.AsyncNetworkStream, proxy: Proxy, host: str, port: int) -> None:
+    """Ask the proxy on `stream` for a tunnel. Raises httpx.ProxyError, starting with the status, if it refuses."""
+    authority = (f"[{host}]:{port}" if ":" in host else f"{host}:{port}").encode()
+    headers = [(b"Host", authority)]
+    if proxy.login is not None:
+        headers.append((b"Proxy-Authorization", b"Basic " + base64.b64encode(":".join(proxy.login).encode())))
+    url = httpcore.URL(scheme=b"http", host=host, port=port, target=authority)
+    connection = httpcore.AsyncHTTP11Connection(origin=url.origin, stream=stream)
+    response = await connection.handle_async_request(httpcore.Request("CONNECT", url, headers=headers))
+    if not 200 <= response.status < 300:
+        raise httpx.ProxyError(str(response.status))
 
 
 def _socket_options() -> list[tuple[int, int, int]]:

@@ -1,4 +1,4 @@
-"""What an HTTP system answered, and how it is read: bounded, strict, without a clock."""
+"""HTTP response values, and strict, size-limited parsing of their bodies and headers. Uses no local clock."""
 
 from __future__ import annotations
 
@@ -55,7 +55,9 @@ class Unreadable(ValueError):
 
 
 def undocumented(reply: Reply) -> Answer:
-    """What an answer proves that the system's adapter does not know: 429 is a refusal everywhere, all else is doubt."""
+    """Classify a response the adapter does not recognize: 413 and 429 are refusals, any other outcome is unknown."""
+    if reply.status == 413:
+        return Refused(failure=FailureClass.BUSINESS, code="request_too_large")
     if reply.status == 429:
         return Refused(failure=FailureClass.TRANSIENT, code="rate_limited", retry_after_s=reply.retry_after_s)
     return Lost(code=f"http_{reply.status}")

@@ -1,17 +1,15 @@
-"""Prepared writes over one connection: bytes first, connection second, fence third, send last.
+"""Prepared HTTP writes: build the request, connect, pass the fence, then send.
 
-Most writes are one request. Some systems make an effect in several: objects that nobody sees are stored first, then one
-request makes them count. Such a write goes out in turn on the one connection that was opened before the fence:
+Most writes are one request. Some systems need several: invisible objects are stored first, and a final request makes
+the change visible. These are sent in sequence on the connection that was opened before the fence:
 
-* a `Preparation` has no effect of its own. It is content-addressed: sent again it makes the same object. Whatever goes
-  wrong with it proves that the effect was not asked for, `Unsent`, unless the system refuses it with a reason.
-* the effect comes last and alone. Its bytes are known beforehand too: where an answer decides between a few known
-  requests (a system may store a text with or without its last line end), all of them are prepared, one is sent, and the
-  digest covers all.
+* A `Preparation` has no visible effect and is content-addressed, so repeating it creates the same object. If it fails,
+  the final request was never sent: the result is `Unsent`, or `Refused` if the system gave a reason.
+* The final request is also built in advance. If a response selects between variants (a system may store a text with or
+  without its last newline), all variants are prepared and covered by the digest, and one is sent.
 
-Between two requests the connection may have ended: then nothing follows, because nothing connects after the fence.
-`bounds` of such a write say so: its last byte may leave later than that of a single request, and what the system drops
-as incomplete may have begun as late as that.
+If the connection ends between two requests, the write stops, because nothing may connect after the fence. The `bounds`
+of such a write are longer, because its last request can start later than a single request would.
 """
 
 from __future__ import annotations

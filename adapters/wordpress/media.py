@@ -1,12 +1,12 @@
-"""The media library of a WordPress site: the port `execution.ports.MediaLibrary` over its REST interface.
+"""The media library of a WordPress site: `execution.ports.MediaLibrary` over the REST API.
 
-An image of ours is named `remit-<marker>-<hash>`, file and slug alike; WordPress answers a second upload of that name
-with `-2` behind the slug. The bytes travel with their MD5, which WordPress compares before it keeps anything (a
-checksum, no protection). It writes the row first, then the alternative text, then the smaller sizes.
+An upload's file name and slug are `remit-<marker>-<hash>`; WordPress appends `-2` to a duplicate. The request has an
+MD5 checksum, which WordPress checks before storing anything. It then writes the row, the alt text and the resized
+copies, in that order.
 
-An image may be deleted while nothing uses it: no post or page outside the trash has it as parent, shows its file or
-names it as featured image. WordPress cannot be asked for the last, so everything is read that was changed since the
-upload; what a program sets without touching the post's time of change is not seen.
+An image is deleted only if no post or page outside the trash is its parent, embeds it or features it. The API cannot
+filter by featured image, so every post modified since the upload is read. A featured image that a program sets without
+changing the post's modification time is not detected.
 """
 
 from __future__ import annotations

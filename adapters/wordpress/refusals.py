@@ -1,7 +1,7 @@
-"""What WordPress documents as a refusal: by operation, status *and* error code.
+"""The WordPress errors that prove a write changed nothing, by operation, HTTP status and error code.
 
-Only those that it gives before it writes the row; errors that it can also give afterwards (meta, media, terms) are
-doubt. An upload of a file that the site does not take is answered 500: nothing of it is kept.
+Only errors raised before the row is written are listed. Errors that can also follow it (meta, media, terms) leave the
+outcome unknown. WordPress rejects a disallowed upload with status 500 and stores nothing.
 """
 
 from __future__ import annotations
@@ -58,6 +58,7 @@ UPLOAD: Final[Refusals] = {
     (412, "rest_upload_hash_mismatch"): _ALTERED,
     (500, "rest_upload_sideload_error"): _IMAGE,
 }
+CREATE_TAG: Final[Refusals] = _WRITE
 DELETE: Final[Refusals] = _REMOVE
 
 

@@ -1,12 +1,11 @@
-"""Reading a WordPress site: what it answers, never more than that, and with proof that we may see what we ask for.
+"""Authenticated, uncached reads from the WordPress REST API.
 
-Every read is authenticated with context=edit (an anonymous answer is an error there, never an empty list), goes past
-page caches, and names the statuses it wants: the default hides drafts, and `any` hides the trash.
+Posts and media are read with `context=edit`, so a failed login returns an error instead of an empty list. Queries name
+the statuses they need, because the default omits drafts and `any` omits the trash.
 """
 
 from __future__ import annotations
 
-import html
 import secrets
 from dataclasses import dataclass
 from typing import Final
@@ -14,13 +13,16 @@ from typing import Final
 from adapters.transport.http import HttpSystem
 from adapters.transport.responses import NoReply, Reply, Unreadable
 from adapters.wordpress.posts import Post, error_code, marked, parse_answer, parse_list, parse_post
+from adapters.wordpress.term_lookup import TermLookup
 from capabilities.strict_json import JsonValue
 from execution.core.outcomes import CannotTell
 from execution.ports import Listing
+from execution.ports.terms import TermMatch
 
 API: Final = "/wp-json/wp/v2"
 PER_PAGE: Final = 100
-TERMS_MAX: Final = 20
+TERMS_MAX: Final = 30
+"""Kept for importers. The limit on tags and categories is enforced when a proposal is accepted."""
 PLUGIN_VERSION: Final = 1
 _UNAUTHORISED: Final = frozenset((401, 403))
 
@@ -42,7 +44,10 @@ class Authority:
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class UnknownTerm:
-    """The site has no category or tag of that name."""
+    """The site has no category or tag of that name, or several categories."""
+
+    code: str = "unknown_tag"
+    name: str = ""
 
 
 class WordPressReader:
@@ -106,24 +111,20 @@ class WordPressReader:
         return isinstance(found, dict) and found.get("version") == PLUGIN_VERSION
 
     async def term_ids(self, taxonomy: str, names: tuple[str, ...]) -> tuple[int, ...] | UnknownTerm | CannotTell:
-        """Ids of the `categories` or `tags` of these names."""
-        found: list[int] = []
-        for name in names[:TERMS_MAX]:
-            term = await self._term_id(taxonomy, name)
-            if not isinstance(term, int):
-                return term
-            found.append(term)
-        return tuple(found) if len(names) <= TERMS_MAX else UnknownTerm()
+        """Return the IDs of these `categories` or `tags`, or the first name that does not identify one."""
+        matches = await TermLookup(self.listed, taxonomy).find(names)
+        if isinstance(matches, CannotTell):
+            return matches
+        for match in matches:
+            if match.term_id is None:
+                unknown = "unknown_tag" if taxonomy == "tags" else "unknown_category"
+                return UnknownTerm(code="ambiguous_category" if match.candidates else unknown, name=match.name)
+        return _ids(matches)
 
-    async def _term_id(self, taxonomy: str, name: str) -> int | UnknownTerm | CannotTell:
-        stored = html.escape(name, quote=False)  # WordPress keeps names as HTML, and searches what it keeps
-        reply = await self._get(f"/{taxonomy}", {"search": stored, "per_page": str(PER_PAGE)})
-        if isinstance(reply, CannotTell):
-            return reply
-        try:
-            return _refused(reply) or _term_named(parse_answer(reply.body), name)
-        except Unreadable:
-            return CannotTell(code="unreadable_answer")
+    async def existing_tag_ids(self, names: tuple[str, ...]) -> tuple[int, ...] | CannotTell:
+        """Return the IDs of those tags that exist."""
+        matches = await TermLookup(self.listed, "tags").find(names)
+        return matches if isinstance(matches, CannotTell) else _ids(matches)
 
     async def _rows(self, params: dict[str, str]) -> tuple[Post, ...] | CannotTell:
         rows = await self.listed("posts", {**params, "status": "any,trash", "orderby": "id", "order": "asc"})
@@ -188,7 +189,8 @@ class WordPressReader:
 def _refused(reply: Reply) -> CannotTell | None:
     if reply.status == 200:
         return None
-    if reply.status in _UNAUTHORISED or _status_forbidden(reply):
+    from_firewall = reply.status == 403 and not error_code(reply.body, reply.status)
+    if (reply.status in _UNAUTHORISED and not from_firewall) or _status_forbidden(reply):
         return CannotTell(code="not_authorised")
     code = "rate_limited" if reply.status == 429 else f"http_{reply.status}"
     return CannotTell(code=code, retry_after_s=reply.retry_after_s)
@@ -200,11 +202,5 @@ def _status_forbidden(reply: Reply) -> bool:
     return code == "rest_forbidden_status" or (code == "rest_invalid_param" and b"rest_forbidden_status" in reply.body)
 
 
-def _term_named(value: JsonValue, name: str) -> int | UnknownTerm:
-    if not isinstance(value, list):
-        raise Unreadable
-    for row in value:
-        shown, term_id = (row.get("name"), row.get("id")) if isinstance(row, dict) else (None, None)
-        if isinstance(shown, str) and isinstance(term_id, int) and html.unescape(shown).casefold() == name.casefold():
-            return term_id
-    return UnknownTerm()
+def _ids(matches: tuple[TermMatch, ...]) -> tuple[int, ...]:
+    return tuple(match.term_id for match in matches if match.term_id is not None)

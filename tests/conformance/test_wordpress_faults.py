@@ -165,7 +165,7 @@ async def test_a_rename_by_the_site_is_seen(sandbox: Sandbox, site: WordPressSit
         ({"kind": "status_before", "status": 200, "body": "{}"}, "unreadable_answer"),
         ({"kind": "status_before", "status": 503, "body": HTML}, "http_503"),
         ({"kind": "status_before", "status": 404, "body": HTML}, "http_404"),
-        ({"kind": "status_before", "status": 403, "body": HTML}, "not_authorised"),
+        ({"kind": "status_before", "status": 403, "body": HTML}, "http_403"),
         ({"kind": "hang"}, "no_answer_in_time"),
         ({"kind": "truncate"}, "connection_lost"),
     ],

@@ -80,7 +80,7 @@ async def test_a_name_that_does_not_resolve_is_unsent() -> None:
 async def test_a_certificate_that_nobody_trusts_is_unsent(tmp_path: Path) -> None:
     tls, _ = self_signed(tmp_path)
     async with serving(answering(reply(201)), tls) as server:
-        assert await attempt(server.url) == Unsent(code="connect_failed")
+        assert await attempt(server.url) == Unsent(code="certificate_invalid")
         assert server.requests == []
 
 
@@ -159,7 +159,7 @@ async def endless(server: RawServer, reader: asyncio.StreamReader, writer: async
         (answering(reply(201, b'{"id":1,"id":2}')), "unreadable_answer"),
         (answering(reply(201, b'{"id":NaN}')), "unreadable_answer"),
         (answering(reply(201, b"[" * 100_000 + b"]" * 100_000)), "unreadable_answer"),
-        (answering(reply(201, gzip.compress(b'{"id":1}'), "Content-Encoding: gzip")), "unreadable_encoding"),
+        (answering(reply(201, gzip.compress(b'{"id":1}')[:-4], "Content-Encoding: gzip")), "unreadable_encoding"),
         (answering(reply(302, b"", "Location: /elsewhere"), reply(201, b'{"id":1}')), "http_302"),
         (answering(reply(307, b"", "Location: /things"), reply(201, b'{"id":1}')), "http_307"),
         (answering(reply(500, b'{"code":"boom"}')), "http_500"),

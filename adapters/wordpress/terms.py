@@ -1,0 +1,49 @@
+"""The categories and tags of a WordPress site: `execution.ports.Terms` over the REST API."""
+
+from __future__ import annotations
+
+import html
+import json
+import re
+from typing import Final
+
+from adapters.transport.http import HttpSystem
+from adapters.transport.responses import Reply, integer, parse_object
+from adapters.wordpress.posts import error_code
+from adapters.wordpress.refusals import CREATE_TAG, refusal
+from adapters.wordpress.rest import API, WordPressReader
+from adapters.wordpress.term_lookup import TermLookup, plain_name
+from execution.core.outcomes import Answer, CannotTell, Landed, Lost
+from execution.core.request import Prepared
+from execution.ports.terms import TermMatch, tag_receipt
+
+_STRIPPED: Final = re.compile(r"%(?=[0-9a-fA-F]{2})")
+"""WordPress removes anything that looks like a percent-encoded byte from a term name."""
+
+
+class WordPressTerms:
+    """Shares its connections and account with the site's post adapter."""
+
+    def __init__(self, system: HttpSystem) -> None:
+        self._system = system
+        self._read = WordPressReader(system)
+
+    async def find(self, taxonomy: str, names: tuple[str, ...]) -> tuple[TermMatch, ...] | CannotTell:
+        return await TermLookup(self._read.listed, taxonomy).find(names)
+
+    def create_tag(self, name: str) -> Prepared:
+        stored = _STRIPPED.sub("&#037;", html.escape(plain_name(name), quote=False))
+        body = json.dumps({"name": stored}, ensure_ascii=False).encode()
+        return self._system.write("POST", f"{API}/tags", body, judge=_created)
+
+
+def _created(reply: Reply) -> Answer:
+    if reply.status == 201:
+        return Landed(receipt=tag_receipt(integer(parse_object(reply.body), "id")))
+    if error_code(reply.body, reply.status) != "term_exists":
+        return refusal(reply, CREATE_TAG)
+    match parse_object(reply.body):
+        case {"data": {"term_id": int(term_id)}}:
+            return Landed(receipt=tag_receipt(term_id))
+        case _:
+            return Lost(code="already_exists")

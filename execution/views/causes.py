@@ -1,0 +1,53 @@
+"""The likely cause of each HTTP transport error code and how to fix it, for `remit doctor` and `remit why`."""
+
+from __future__ import annotations
+
+from typing import Final
+
+_REDIRECT: Final = (
+    "The server redirected the request, and Remit does not follow redirects. "
+    "Set url in remit.toml to the final URL (check https and www)."
+)
+_FIREWALL: Final = (
+    "The request was refused with HTTP {}, probably by a firewall or security plugin. "
+    "Check its log and allow API requests from this machine."
+)
+_UNREACHABLE: Final = (
+    "The connection failed. Check url in remit.toml and that the server is running. "
+    "If this network requires a proxy, set proxy under [network]."
+)
+_CAUSES: Final = {
+    **{f"http_{status}": _REDIRECT for status in (301, 302, 303, 307, 308)},
+    **{f"http_{status}": _FIREWALL.format(status) for status in (403, 405, 406, 418)},
+    **{
+        f"http_{status}": f"The server responded with HTTP {status}. It may be down or in maintenance; check its log."
+        for status in (500, 502, 503, 504)
+    },
+    "http_401": "The server, or password protection in front of it, refused the credentials (HTTP 401).",
+    "http_404": "No API was found at the configured URL (HTTP 404). Check url in remit.toml.",
+    **dict.fromkeys(
+        ("not_authorised", "not_authenticated"),
+        "The credentials were refused. They may be wrong or revoked, or a web server may be removing the "
+        "Authorization header. Run `remit doctor`.",
+    ),
+    "request_too_large": "The request exceeds the web server's upload limit (HTTP 413). Use a smaller file, or raise "
+    "client_max_body_size (nginx) or LimitRequestBody (Apache).",
+    "unreadable_answer": "The response is not the expected JSON. Check url in remit.toml, and whether a maintenance "
+    "page, login page or bot challenge is in front of the API.",
+    "unreadable_encoding": "The response is corrupt or uses a Content-Encoding other than gzip or deflate. "
+    "Turn off forced Brotli or Zstandard compression for the API.",
+    "certificate_invalid": "The TLS certificate is expired, issued for another host name, or signed by an unknown "
+    "authority. Renew it, or for a private authority set ca_file under [network] in remit.toml.",
+    "proxy_unreachable": "The connection to the outbound proxy failed. Check proxy under [network] in remit.toml.",
+    "proxy_refused": "The outbound proxy did not connect to the server. Check that the server is running and allowed "
+    "by the proxy, or add it to no_proxy under [network] in remit.toml.",
+    "proxy_login_refused": "The outbound proxy requires a valid login (HTTP 407). "
+    "Set proxy_user and proxy_password_file under [network] in remit.toml.",
+    "connect_failed": _UNREACHABLE,
+    "connect_timeout": _UNREACHABLE,
+}
+
+
+def explain(code: str | None) -> str:
+    """Return the cause and the fix as full sentences, or an empty string if this is not a transport error code."""
+    return _CAUSES.get(code or "", "")
