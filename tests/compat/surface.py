@@ -1,0 +1,90 @@
+"""Prints the public interface of whichever Remit is on PYTHONPATH, as JSON.
+
+Usage: python surface.py RELEASE_FOLDER. The release's source decides which modules and names are inspected, so this
+script uses the release's import paths.
+"""
+
+import ast
+import enum
+import importlib
+import inspect
+import json
+import sys
+from pathlib import Path
+
+import pydantic
+import typer.main
+
+
+def defined_names(file):
+    for node in ast.parse(file.read_text()).body:
+        if isinstance(node, ast.FunctionDef | ast.AsyncFunctionDef | ast.ClassDef):
+            yield node.name
+        elif isinstance(node, ast.AnnAssign):
+            yield node.target.id
+        elif isinstance(node, ast.Assign) and not ast.unparse(node.value).startswith("TypeVar("):
+            names = [part.id for part in ast.walk(node.targets[0]) if isinstance(part, ast.Name)]
+            yield from ast.literal_eval(node.value) if names == ["__all__"] else names
+
+
+def parameters(value):
+    """Map each parameter to its position (None if keyword-only) and whether it is required."""
+    if not (inspect.isroutine(value) or inspect.isclass(value)):
+        return {}
+    try:
+        found = inspect.signature(value).parameters.values()
+    except ValueError:
+        return {}
+    return {
+        one.name: {"position": None if one.kind is one.KEYWORD_ONLY else index, "required": one.default is one.empty}
+        for index, one in enumerate(found)
+        if one.kind not in (one.VAR_POSITIONAL, one.VAR_KEYWORD)
+    }
+
+
+def members(cls, packages):
+    for base in cls.__mro__:
+        if base.__module__.split(".")[0] in packages:
+            yield from (name for name in {*vars(base), *inspect.get_annotations(base)} if not name.startswith("_"))
+
+
+def public_values(release):
+    for file in sorted(release.rglob("*.py")):
+        if "migrations" in file.parts:
+            continue
+        path = ".".join(file.relative_to(release).with_suffix("").parts).removesuffix(".__init__")
+        module = importlib.import_module(path)
+        for name in defined_names(file):
+            if not name.startswith("_") and hasattr(module, name):
+                yield f"{path}:{name}", getattr(module, name)
+
+
+def flags(command, path):
+    yield path
+    for parameter in command.params:
+        yield from (f"{path} {flag}" for flag in (*parameter.opts, *parameter.secondary_opts))
+    for name, subcommand in getattr(command, "commands", {}).items():
+        yield from flags(subcommand, f"{path} {name}")
+
+
+def surface(release):
+    packages = {"remit", *(folder.name for folder in release.iterdir())}
+    values = dict(public_values(release))
+    names = {name: parameters(value) for name, value in values.items()}
+    codes, fields = [], []
+    for name, cls in values.items():
+        if not inspect.isclass(cls):
+            continue
+        names |= {f"{name}.{member}": parameters(getattr(cls, member, None)) for member in members(cls, packages)}
+        if issubclass(cls, enum.StrEnum):
+            codes += [f"{name}={member.value}" for member in cls]
+        if issubclass(cls, pydantic.BaseModel):
+            fields += [f"{name}.{field.alias or key}" for key, field in cls.model_fields.items()]
+    routes = [*values["server.console.pages:PAGES"], *values["server.console.signing:DEEDS"]]
+    routes += [value for name, value in values.items() if name.startswith("server.") and name.endswith("PATH")]
+    command = typer.main.get_command(values["server.cli.main:app"])
+    return {"names": names, "codes": codes, "fields": fields, "routes": routes, "flags": [*flags(command, "remit")]}
+
+
+if __name__ == "__main__":
+    print(json.dumps(surface(Path(sys.argv[1]))))

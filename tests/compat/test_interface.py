@@ -1,0 +1,65 @@
+"""Programs written for the last release keep working."""
+
+import importlib
+import json
+import subprocess
+import sys
+
+import pytest
+
+from remit._moved import MOVED
+from tests.e2e.world import environment
+from tests.repo.tree import ROOT
+
+pytestmark = pytest.mark.xdist_group("compat")
+
+
+@pytest.fixture(scope="module")
+def surfaces(release):
+    def of(source):
+        command = [sys.executable, "-W", "error", ROOT / "tests/compat/surface.py", release]
+        done = subprocess.run(command, env=environment(PYTHONPATH=str(source)), capture_output=True, text=True)
+        assert done.returncode == 0, done.stderr
+        return json.loads(done.stdout)
+
+    return of(release), of(ROOT)
+
+
+@pytest.mark.parametrize("kind", ["names", "codes", "fields", "routes", "flags"])
+def test_nothing_that_was_released_is_missing(surfaces, kind):
+    """`fields` covers the configuration keys and the arguments and results of the tools."""
+    released, current = surfaces
+    assert released[kind]
+    missing = sorted(set(released[kind]) - set(current[kind]))
+    assert not missing, "\n".join(missing)
+
+
+def incompatibilities(old, new):
+    for name, parameter in old.items():
+        if name not in new:
+            yield f"{name} was removed"
+        elif parameter["position"] not in (None, new[name]["position"]):
+            yield f"{name} changed position"
+    for name, parameter in new.items():
+        if parameter["required"] and not old.get(name, {}).get("required"):
+            yield f"{name} became required"
+
+
+def test_released_calls_still_match_their_signatures(surfaces):
+    released, current = (surface["names"] for surface in surfaces)
+    broken = [
+        f"{name}: {problem}"
+        for name in sorted(released.keys() & current.keys())
+        for problem in incompatibilities(released[name], current[name])
+    ]
+    assert not broken, "\n".join(broken)
+
+
+def test_old_and_new_import_paths_give_the_same_module():
+    for old, new in MOVED.items():
+        assert importlib.import_module(old) is importlib.import_module(new)
+
+
+def test_no_module_reuses_an_old_path():
+    paths = [ROOT / old.replace(".", "/") for old in MOVED]
+    assert [path for path in paths if path.with_suffix(".py").exists() or (path / "__init__.py").exists()] == []
