@@ -19,8 +19,9 @@ from typing import TYPE_CHECKING, Any, Final
 
 from execution.bus.memory import MemoryBus
 from execution.ports import Severity
-from server.app import Installation, opened
+from server.app import opened
 from server.configuration.loader import TOKEN_FILE_VARIABLE, Config
+from server.installation import Installation
 from server.jobs.heartbeat import tick_from_time_to_time
 from server.jobs.supervisor import Duty, kept_up
 from server.observability.logs import JsonFormatter, tracing

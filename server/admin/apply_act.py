@@ -16,9 +16,9 @@ from execution.store.acts import Act
 from server.admin.approvals import operating
 from server.admin.lookup import question_of, saga_of
 from server.admin.signing import believe, keep
-from server.app import Installation
 from server.configuration.roles import Verb
 from server.exits import CommandFailed, Exit
+from server.installation import Installation
 
 FREEZE: Final = "freeze"
 KINDS: Final = ("all", "site", "system", "tenant")

@@ -26,10 +26,10 @@ from execution.sagas.publishing.params import artifact_ref
 from execution.views.status import approval_of
 from server.admin.diff import LINES_MAX, read_text, unified
 from server.agent_api.results import moment
-from server.app import Installation
 from server.configuration.loader import load_config
 from server.configuration.roles import Verb
 from server.exits import WHICH_COMMAND, CommandFailed, Exit
+from server.installation import Installation
 from server.operators import approvers_of, check_role
 
 _SIDES: Final = ("live", "proposed")

@@ -12,7 +12,7 @@ from execution.text.timestamps import spelt
 
 if TYPE_CHECKING:
     from execution.core.command import Saga
-    from server.app import Installation
+    from server.installation import Installation
 
 _ONE: Final = "freeze:command:"
 

@@ -11,7 +11,7 @@ if TYPE_CHECKING:
     from execution.core.command import Saga
     from execution.proposal import CommandView
     from execution.store.pending import Question
-    from server.app import Installation
+    from server.installation import Installation
 
 
 async def find(at: Installation, command: str) -> CommandView:

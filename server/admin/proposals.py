@@ -18,8 +18,8 @@ from execution.store import authority
 from execution.store.connection import Connection
 from server.admin.lookup import find, saga_of
 from server.agent_api.errors import from_intake
-from server.app import Installation
 from server.exits import CommandFailed
+from server.installation import Installation
 from server.intents.registry import policy_hash
 from server.operators import check_others_approve
 

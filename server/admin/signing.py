@@ -22,9 +22,9 @@ from execution.store.acts import Act, done_by, newest_ms, record
 from execution.store.connection import Connection
 from server.admin.lookup import question_of, saga_of
 from server.agent_api.results import moment
-from server.app import Installation
 from server.configuration.roles import Verb
 from server.exits import CommandFailed, Exit
+from server.installation import Installation
 from server.operators import check_role, known_operators, named_operator, proven_operator
 
 OPERATOR: Final = "operator:"

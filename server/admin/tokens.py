@@ -38,10 +38,10 @@ from execution.store import authority
 from execution.store.acts import Act, about, find
 from execution.store.connection import Connection
 from execution.store.incarnation import judged_ms
-from server.app import Installation
 from server.configuration.loader import ConfigError, load_config
 from server.configuration.roles import Verb
 from server.configuration.settings import Settings
+from server.installation import Installation
 from server.intents.registry import policy_hash
 from server.operators import known_operators
 

@@ -21,8 +21,8 @@ from execution.store.connection import Connection
 from execution.store.errors import StoreError
 from execution.store.opening import HEAD, REVISIONS, read_as_it_is, stored_version
 from execution.store.registry import ByDefinition, by_definition, frozen_params
-from server.app import Installation
 from server.configuration.loader import Config
+from server.installation import Installation
 from server.intents.registry import catalog_of
 
 TURN_S: Final = 60.0

@@ -11,7 +11,7 @@ from server.cli.output import Output, particulars, table
 from server.exits import Exit
 
 if TYPE_CHECKING:
-    from server.app import Installation
+    from server.installation import Installation
 
 
 def register(app: typer.Typer) -> None:

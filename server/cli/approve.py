@@ -32,8 +32,8 @@ if TYPE_CHECKING:
     from capabilities.keys import OperatorKey
     from execution.core.states import Because
     from execution.proposal import ApprovalView
-    from server.app import Installation
     from server.configuration.loader import Config
+    from server.installation import Installation
 
 CommandArgument = Annotated[str, typer.Argument(help="Command ID (cmd_…).")]
 

@@ -13,7 +13,7 @@ from server.configuration.roles import Verb
 from server.exits import CommandFailed, Exit
 
 if TYPE_CHECKING:
-    from server.app import Installation
+    from server.installation import Installation
 
 archive = group("Archive or restore old commands.", alone=True)
 

@@ -12,7 +12,7 @@ from server.exits import CommandFailed, Exit
 
 if TYPE_CHECKING:
     from execution.views.objects import Article
-    from server.app import Installation
+    from server.installation import Installation
 
 _COLUMNS = ("site", "article", "status", "version", "since", "url", "in progress")
 

@@ -17,7 +17,7 @@ from server.exits import CommandFailed, Exit
 
 if TYPE_CHECKING:
     from execution.store.connection import Connection
-    from server.app import Installation
+    from server.installation import Installation
 
 SCHEME = "artifact://"
 artifact = group("Store, read or erase article text and images.")

@@ -25,7 +25,7 @@ if TYPE_CHECKING:
     from capabilities.keys import OperatorKey
     from execution.store.pending import Chosen
     from server.admin.approvals import Shown
-    from server.app import Installation
+    from server.installation import Installation
 
 _OWN_LOOK: Final = ("hidden", "removed")
 _WHY: Final = {

@@ -17,10 +17,10 @@ from execution.core.states import ReviewKind, Verdict
 from execution.store.pending import Filter, Listed, Question
 from execution.text.timestamps import age
 from server.admin.signing import Acting
-from server.app import Installation
 from server.cli.options import does, duration_s
 from server.cli.output import Output, counted, line, on_terminal, table
 from server.exits import CommandFailed, Exit
+from server.installation import Installation
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)

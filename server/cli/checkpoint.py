@@ -18,7 +18,7 @@ if TYPE_CHECKING:
     from collections.abc import Awaitable
 
     from execution.integrity.inclusion import Proven
-    from server.app import Installation
+    from server.installation import Installation
 
 T = TypeVar("T")
 

@@ -21,7 +21,7 @@ if TYPE_CHECKING:
     from execution.store.authority import Decision
     from server.admin.signing import Acting
     from server.admin.tokens import Wanted
-    from server.app import Installation
+    from server.installation import Installation
 
 decisions = group("Manage decisions, which set what an agent may propose.")
 

@@ -16,8 +16,8 @@ from server.exits import Exit
 
 if TYPE_CHECKING:
     from execution.audit import AuditReport
-    from server.app import Installation
     from server.doctor.report import Report
+    from server.installation import Installation
 
 _FINE = "fine"
 _STYLES = {"problem": "bold red", "warning": "yellow", "note": "", "fine": "green"}

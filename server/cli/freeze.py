@@ -18,7 +18,7 @@ from server.exits import CommandFailed, Exit
 if TYPE_CHECKING:
     from execution.store.authority import Restriction
     from server.admin.signing import Acting
-    from server.app import Installation
+    from server.installation import Installation
 
 freeze = group("Pause all writes, or those of one site, system or tenant.")
 CommandArgument = Annotated[str, typer.Argument(help="Command ID (cmd_…).")]

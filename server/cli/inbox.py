@@ -15,7 +15,7 @@ from server.exits import WHICH_COMMAND, CommandFailed, Exit
 
 if TYPE_CHECKING:
     from execution.store.inbox import Delivery
-    from server.app import Installation
+    from server.installation import Installation
 
 inbox = group("Record or list reports such as a missing post or a bounce.")
 

@@ -15,8 +15,8 @@ from server.exits import CommandFailed, Exit
 
 if TYPE_CHECKING:
     from server.admin.key_rotation import KnownKey
-    from server.app import Installation
     from server.configuration.loader import Config
+    from server.installation import Installation
 
 keys = group("Manage token signing keys and create operator keys.")
 _SECTION: Final = """\

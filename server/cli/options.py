@@ -11,8 +11,8 @@ import typer
 
 if TYPE_CHECKING:
     from server.admin.signing import Acting
-    from server.app import Installation
     from server.configuration.roles import Verb
+    from server.installation import Installation
 
 T = TypeVar("T")
 

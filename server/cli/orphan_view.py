@@ -10,9 +10,9 @@ from rich.console import RenderableType
 from execution.core.orphan import BY_HAND, OPTIONS, Orphan
 from execution.text.timestamps import age
 from server.agent_api.results import moment
-from server.app import Installation
 from server.cli.output import fields, line
 from server.configuration.roles import Role
+from server.installation import Installation
 from server.operators import having
 
 

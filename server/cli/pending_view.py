@@ -16,7 +16,7 @@ from server.jobs.digest import ALIKE_SHOWN, answered_by
 
 if TYPE_CHECKING:
     from execution.proposal import CommandView
-    from server.app import Installation
+    from server.installation import Installation
 
 COLUMNS: Final = ("command", "state", "about", "by")
 

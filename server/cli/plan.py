@@ -18,7 +18,7 @@ from server.exits import CommandFailed, Exit
 
 if TYPE_CHECKING:
     from server.agent_api.results import PlannedStep, Preview
-    from server.app import Installation
+    from server.installation import Installation
 
 plan = group("Preview a command's steps without running them.")
 NameOption = Annotated[

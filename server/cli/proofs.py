@@ -16,7 +16,7 @@ from server.exits import CommandFailed, Exit
 
 if TYPE_CHECKING:
     from execution.store.journal import Finding
-    from server.app import Installation
+    from server.installation import Installation
     from server.jobs.archive import Examined
     from server.jobs.checkpoints import Compared
 

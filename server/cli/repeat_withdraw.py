@@ -14,7 +14,7 @@ from server.configuration.roles import Verb
 
 if TYPE_CHECKING:
     from execution.proposal import Accepted
-    from server.app import Installation
+    from server.installation import Installation
 
 CommandArgument = Annotated[str, typer.Argument(help="Command ID (cmd_…).")]
 

@@ -31,7 +31,7 @@ if TYPE_CHECKING:
     from execution.store.pending import Question
     from execution.views.review_case import Case
     from server.admin.signing import Acting
-    from server.app import Installation
+    from server.installation import Installation
 
 review = group("Resolve problems that need an operator's ruling.")
 ReviewArgument = Annotated[str, typer.Argument(help="Review ID (rev_…).")]
@@ -253,7 +253,7 @@ def _show_owner(review_id: str, name: str, *, as_json: bool) -> None:
 async def _case(at: Installation, asked: Review, *, look: bool) -> Case:
     from execution.engine.throttle import Pace
     from execution.views.review_case import open_case
-    from server.app import paces
+    from server.installation import paces
 
     if not look:
         return await open_case(at.store, at.catalog, at.clock, asked)

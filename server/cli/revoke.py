@@ -26,7 +26,7 @@ from server.exits import CommandFailed, Exit
 if TYPE_CHECKING:
     from capabilities.revocation import RevocationScope
     from execution.admin.operations import Revoked
-    from server.app import Installation
+    from server.installation import Installation
 
 REVOKED: Final = "revoked by an operator"
 _CLIENT: Final = "mcp-host:"

@@ -31,8 +31,8 @@ def init(
     """Create a Remit home with configuration, keys and a sandbox."""
     from capabilities.identifiers import is_segment
     from server.admin.init_home import HomeExists, HomeUnusable, create_home
-    from server.app import SystemClock, Ulids
     from server.configuration.loader import CONFIG_NAME, find_home
+    from server.machine import SystemClock, Ulids
 
     if not all(is_segment(name) for name in (tenant, operator or "x")):
         fix = "Use 1 to 64 characters from a-z, 0-9, '.', '_' and '-', starting with a letter or digit."

@@ -19,7 +19,7 @@ from server.exits import CommandFailed, Exit
 if TYPE_CHECKING:
     from execution.proposal import CommandView, WaitingFor
     from execution.store.authority import Restriction
-    from server.app import Installation
+    from server.installation import Installation
 
 CommandArgument = Annotated[str, typer.Argument(help="Command ID (cmd_…) or idempotency key.")]
 BundleOption = Annotated[

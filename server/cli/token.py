@@ -42,7 +42,7 @@ if TYPE_CHECKING:
     from execution.store.connection import Connection
     from server.admin.signing import Acting
     from server.admin.tokens import Wanted
-    from server.app import Installation
+    from server.installation import Installation
 
 RENEW_BEFORE_S: Final = 120
 

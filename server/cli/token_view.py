@@ -15,7 +15,7 @@ from server.exits import CommandFailed, Exit
 
 if TYPE_CHECKING:
     from capabilities.token import Claims
-    from server.app import Installation
+    from server.installation import Installation
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)

@@ -30,7 +30,7 @@ if TYPE_CHECKING:
     from execution.proposal import CommandView
     from execution.store.journal import Entry
     from execution.views.event_tail import Follower
-    from server.app import Installation
+    from server.installation import Installation
 
 POLL_S: Final = 0.25
 EVENTS_SHOWN: Final = 12

@@ -21,7 +21,6 @@ from starlette.types import ASGIApp, Message, Receive, Scope, Send
 
 from execution.store.errors import StoreError
 from server.agent_api.errors import Refusal
-from server.app import Installation, new_secret
 from server.configuration.listeners import CONSOLE_NAME, LOOPBACK
 from server.configuration.loader import ConfigError, load_config
 from server.console import pages, signing
@@ -30,6 +29,8 @@ from server.console.preview import picture, preview
 from server.console.rendering import Visit, rendered, static
 from server.console.sessions import Sessions
 from server.exits import CommandFailed
+from server.installation import Installation
+from server.machine import new_secret
 from server.rate_limit import Rates
 from server.transport.forms import BadForm, form_of
 from server.transport.http_guard import Guard, HttpRefused, bounded, document, security_of

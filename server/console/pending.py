@@ -16,7 +16,7 @@ from execution.store import registry
 from execution.store.connection import Connection
 from execution.store.pending import APPROVAL, Alike, Chosen, Question
 from execution.store.registry import Filter
-from server.app import Installation
+from server.installation import Installation
 from server.jobs.digest import ALIKE_SHOWN
 
 LISTED_MAX: Final = 100

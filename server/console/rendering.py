@@ -17,9 +17,9 @@ from starlette.requests import Request
 from starlette.responses import HTMLResponse, Response
 
 from execution.text.invisible_chars import visible
-from server.app import Installation
 from server.console import wording
 from server.console.sessions import Session
+from server.installation import Installation
 from server.transport.http_guard import document
 
 HERE: Final = Path(__file__).parent

@@ -20,7 +20,7 @@ from typing import Final
 
 from execution.ports import Severity, Symptom
 from execution.store.errors import StoreError
-from server.app import Installation, SystemClock, looked_into
+from server.app import looked_into
 from server.configuration.loader import Config, ConfigError, load_config
 from server.doctor import (
     checkpoints,
@@ -36,6 +36,8 @@ from server.doctor import (
     systems,
 )
 from server.doctor.report import Bound, Checked, Lookup, Report, about
+from server.installation import Installation
+from server.machine import SystemClock
 from server.sandbox_process import is_listening
 
 __all__ = ["Report", "at_start", "examine"]

@@ -11,9 +11,9 @@ from capabilities.errors import CapabilityError, KeyFileError
 from execution.ports import Severity, Symptom
 from execution.store.journal import count
 from execution.text.timestamps import age
-from server.app import Installation
 from server.configuration.loader import ConfigError
 from server.configuration.private_files import told
+from server.installation import Installation
 from server.jobs.checkpoints import Exported, checking_key, export_file, read_exported
 
 GET_FLAGS: Final = 0x80086601

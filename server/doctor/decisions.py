@@ -8,8 +8,8 @@ from execution.ports import Severity, Symptom
 from execution.store import acts, authority
 from execution.store.connection import Connection
 from server.admin.tokens import is_signed
-from server.app import Installation
 from server.configuration.roles import Verb
+from server.installation import Installation
 from server.operators import known_operators
 
 LOOKED_AT_MAX: Final = 1_000

@@ -7,7 +7,7 @@ from typing import Final
 from execution.ports import Severity, Symptom
 from execution.store import authority
 from server.admin.tokens import ISSUED_LINES_MAX, issued_file, read_issued
-from server.app import Installation
+from server.installation import Installation
 
 USED_MAX: Final = 10_000
 """How many used tokens are looked at, the newest."""

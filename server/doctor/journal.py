@@ -21,9 +21,9 @@ from execution.store.registry import ByDefinition
 from execution.text.timestamps import age
 from server.admin.freezes import ending, in_words, since, widest_first
 from server.admin.upgrade import told
-from server.app import Installation
 from server.doctor.open_files import Holder, holders
 from server.doctor.report import FROZEN
+from server.installation import Installation
 from server.jobs.archive import folder
 from server.operators import known_operators
 

@@ -18,8 +18,8 @@ from execution.store.acts import Act
 from execution.store.connection import Connection
 from server.admin.key_rotation import key_set_digest
 from server.agent_api.results import moment
-from server.app import Installation
 from server.configuration.roles import Verb
+from server.installation import Installation
 from server.operators import known_operators
 
 ACCEPTED_MAX: Final = 10_000

@@ -30,9 +30,9 @@ from execution.store.authority import Grant, Restriction
 from execution.store.connection import Connection
 from execution.store.diagnostics import SQLITE_VERSION
 from server.agent_api.results import full, moment
-from server.app import Installation
 from server.configuration.loader import Config, ConfigError, Secret
 from server.doctor import examine
+from server.installation import Installation
 from server.jobs.archive import content_of, journal_of
 from server.observability.logs import HIDDEN, SECRET_CHARS_MIN
 

@@ -30,8 +30,8 @@ from execution.store.journal import Entry
 from execution.store.leaves import Leaf
 from execution.store.opening import open_store, read_as_it_is
 from execution.text.timestamps import spelt
-from server.app import Installation
 from server.configuration.loader import Config
+from server.installation import Installation
 from server.jobs import schedule
 
 T = TypeVar("T")

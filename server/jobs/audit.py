@@ -19,8 +19,8 @@ from execution.store import periodic_jobs
 from execution.store.connection import Connection
 from execution.store.errors import StoreError
 from execution.store.registry import Cursor
-from server.app import Installation, paces
 from server.configuration.loader import Config, ConfigError
+from server.installation import Installation, paces
 from server.jobs import schedule
 from server.sandbox_process import is_listening
 

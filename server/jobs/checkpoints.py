@@ -41,8 +41,8 @@ from execution.store import journal
 from execution.store.connection import Connection
 from execution.store.errors import StoreError
 from execution.store.leaves import Leaf
-from server.app import Installation
 from server.configuration.loader import CONFIG_NAME, Config, ConfigError
+from server.installation import Installation
 from server.jobs.archive import absence, journal_of
 
 FILE_BYTES_MAX: Final = 256 * 1024 * 1024

@@ -23,9 +23,9 @@ from execution.store.errors import StoreError
 from execution.store.pending import APPROVAL, Alike
 from execution.store.token_replays import Returned
 from execution.text.timestamps import spelt
-from server.app import Installation
 from server.configuration.policy import least_within
 from server.configuration.settings import Settings
+from server.installation import Installation
 from server.jobs import schedule
 
 TURN_S: Final = 10.0

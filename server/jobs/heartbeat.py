@@ -14,7 +14,7 @@ from typing import Final
 from execution.ports import Clock
 from execution.store.errors import StoreError
 from execution.store.incarnation import tick
-from server.app import Installation
+from server.installation import Installation
 
 TICK_S: Final = 10.0
 STEP_MS: Final = 2_000

@@ -32,9 +32,9 @@ from execution.store import authority
 from execution.store.errors import StoreError
 from server.admin import tokens
 from server.agent_api.errors import Refusal
-from server.app import Installation
 from server.configuration.loader import Config, ConfigError, load_config
 from server.configuration.settings import ClientSection
+from server.installation import Installation
 from server.rate_limit import Rates
 from server.transport.forms import BadForm, form_of
 from server.transport.http_guard import Guard, HttpRefused, answering, document, only

@@ -25,7 +25,8 @@ AMBIENT: Final = re.compile(
     r"|random\.\w+|secrets\.\w+|uuid\.uuid[147]|os\.urandom"
 )
 AMBIENT_ALLOWED: Final = {
-    "server/app.py": "the composition root",
+    "server/machine.py": "the real clock, IDs and randomness",
+    "remit/_platform.py": "selects the clock that counts sleep",
     "adapters/wordpress/rest.py": "a cache-busting parameter; nothing depends on its value",
     "adapters/public_pages.py": "a parameter that leads past a cache; nothing depends on its value",
     "execution/simulation/": "a composition root of its own: chance is seeded, time is virtual",

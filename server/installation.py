@@ -1,0 +1,173 @@
+"""An open home: its configuration, its journal and the services on top of them. `server.app` builds it.
+
+Services are imported on first use, so that workers and CLI commands never load MCP.
+"""
+
+from __future__ import annotations
+
+import asyncio
+import os
+import socket
+from collections.abc import Callable, Sequence
+from dataclasses import dataclass
+from typing import TYPE_CHECKING
+
+from capabilities.jwks import KeySource
+from capabilities.token import Verifier
+from execution.catalog import Catalog
+from execution.engine.throttle import Pace, Rules
+from execution.ports import Ports
+from execution.settings import EngineSettings
+from execution.store.incarnation import Identity
+from execution.store.writer import Store
+from execution.views.status import StatusReader
+from server.configuration.loader import Config
+from server.configuration.settings import Paced, Settings
+from server.machine import SystemChance, SystemClock, Ulids
+
+if TYPE_CHECKING:
+    from execution.admin.inbox import Inbox
+    from execution.admin.operations import Operations
+    from execution.admission.intake import Intake
+    from execution.bus.memory import MemoryBus
+    from execution.core.command import Due
+    from execution.engine.observer import Looker
+    from execution.engine.worker import Worker
+    from server.agent_api.callers import TokenFile
+    from server.agent_api.tools import Tools
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class Installation:
+    """The configuration and open journal of one home."""
+
+    config: Config
+    clock: SystemClock
+    ids: Ulids
+    store: Store
+    catalog: Catalog
+    status: StatusReader
+    engine: EngineSettings
+    identity: Identity
+
+    @property
+    def tenant(self) -> str:
+        """The one tenant of this installation."""
+        return self.config.settings.gateway.tenant
+
+    def operations(self) -> Operations:
+        """Return the operator actions. Workers notice their results within one sweep."""
+        from execution.admin.operations import Operations
+
+        return Operations(self.store, self.clock)
+
+    def intake(self, wake: Callable[[Due], None] | None = None) -> Intake:
+        """Return the service that accepts proposals. `wake` notifies a worker in this process."""
+        from execution.admission.intake import Intake
+
+        return Intake(self.store, self.catalog, self.clock, self.ids, self.engine, wake=wake, offload=asyncio.to_thread)
+
+    def inbox(self) -> Inbox:
+        """Return the inbox for external reports. The caller must authenticate their source."""
+        from execution.admin.inbox import Inbox
+
+        return Inbox(self.store, self.clock, self.ids, self.tenant)
+
+    def worker(self, ports: Ports, bus: MemoryBus) -> Worker:
+        """Build a worker. `bus` announces the commands that this process accepts."""
+        from execution.engine.worker import Worker
+        from server.operators import AsConfigured, approvers_of, known_operators
+
+        return Worker(
+            store=self.store,
+            catalog=self.catalog,
+            ports=ports,
+            clock=self.clock,
+            ids=self.ids,
+            chance=SystemChance(),
+            settings=self.engine,
+            owner=f"{socket.gethostname()}:{os.getpid()}",
+            installation=self.identity.installation,
+            incarnation=self.identity.incarnation,
+            approvers=AsConfigured(self.config, approvers_of),
+            operators=AsConfigured(self.config, known_operators),
+            bus=bus,
+            pace=Pace(self.clock, paces(self.config.settings)),
+        )
+
+    def looker(self, ports: Ports, pace: Pace, patience_s: float = 0.0) -> Looker:
+        """Build an observer, which reads external systems without holding a lease."""
+        from execution.engine.observer import Looker
+        from execution.engine.performer import Performer
+
+        performer = Performer(ports=ports, observe_deadline_s=self.engine.observe_deadline_s)
+        installation = self.identity.installation
+        return Looker(
+            performer=performer, clock=self.clock, pace=pace, installation=installation, patience_s=patience_s
+        )
+
+    def verifier(self) -> Verifier:
+        """Build the token verifier. Raises KeyFileError."""
+        gateway = self.config.settings.gateway
+        keys = KeySource(self.config.path(gateway.jwks))
+        return Verifier(keys=keys, issuer=gateway.issuer, audience=gateway.audience, tenant=gateway.tenant)
+
+    def token_file(self) -> TokenFile:
+        """Return the caller of a stdio gateway, identified by its token file. Raises KeyFileError."""
+        from server.agent_api.callers import TokenFile
+
+        return TokenFile(path=self.config.token_file, verifier=self.verifier(), clock=self.clock)
+
+    def tools(self, wake: Callable[[Due], None] | None = None, stop: asyncio.Event | None = None) -> Tools:
+        """Build the MCP tools. `wake` notifies a worker in this process, and `stop` ends all waits."""
+        from capabilities.details import Intent
+        from server.agent_api.gateway import Gateway
+        from server.agent_api.preview import PlanPreview
+        from server.agent_api.records import StoreRecords
+        from server.agent_api.tools import Tools
+
+        settings, intake = self.config.settings, self.intake(wake)
+        gateway = Gateway(
+            verifier=self.verifier(),
+            proposals=intake,
+            statuses=self.status,
+            records=StoreRecords(self.store, self.clock),
+            clock=self.clock,
+            lists=frozenset(settings.notify),
+            places={Intent.PUBLISH: settings.site.keys(), Intent.PROVISION: settings.service.keys()},
+        )
+        return Tools(
+            gateway=gateway, previewer=PlanPreview(intake, self.catalog), clock=self.clock, ids=self.ids, stop=stop
+        )
+
+
+def paces(settings: Settings) -> dict[str, Rules]:
+    """Return the rate limits of each external system, by throttle name."""
+    systems: dict[str, Paced | None] = {f"wordpress/{name}": site for name, site in settings.site.items()}
+    systems |= {f"services/{name}": section for name, section in settings.service.items()}
+    systems |= {
+        "github": settings.github,
+        "publications": settings.publications,
+        "monitoring": settings.monitoring,
+        "mail": settings.mail,
+    }
+    shared: dict[str, Sequence[Paced]] = {
+        "cloudflare": [site.cloudflare for site in settings.site.values() if site.cloudflare is not None],
+        "webhook": [found for found in settings.notify.values() if found.url is not None],
+    }
+    paces = {name: _pace(section) for name, section in systems.items() if section is not None}
+    return paces | {name: _slowest(sections) for name, sections in shared.items() if sections}
+
+
+def _slowest(sections: Sequence[Paced]) -> Rules:
+    """Combine sections that share a throttle: Cloudflare limits per account, and webhooks count as one system."""
+    limits = [section.per_minute for section in sections if section.per_minute is not None]
+    return Rules(
+        concurrent=min(section.concurrent for section in sections),
+        per_minute=min(limits, default=None),
+        burst=min(section.burst for section in sections),
+    )
+
+
+def _pace(section: Paced) -> Rules:
+    return Rules(concurrent=section.concurrent, per_minute=section.per_minute, burst=section.burst)
