@@ -20,9 +20,10 @@ from execution.core.outcomes import CannotTell, FailureClass, Receipt, Refused
 from execution.core.states import ApprovalState, Blocker, Phase, ReviewKind, State
 from execution.core.transitions import Trigger
 from execution.core.unit_of_work import UnitOfWork
-from execution.engine.conflict_diff import compared
+from execution.engine.conflict_diff import TEXT_BYTES_MAX, compared
 from execution.engine.leased_saga import LeasedSaga
 from execution.policy.approvers import invalid, needed, taken_back
+from execution.store import artifacts
 from execution.store.errors import FenceRefused, Refusal
 
 _LOG: Final = logging.getLogger("remit.approvers")
@@ -121,6 +122,10 @@ async def _asked(drive: LeasedSaga, command_id: str) -> Next:
     subject = await drive.with_heartbeat(drive.env.performer.subject(gate, context))
     if isinstance(subject, CannotTell):
         return await _cannot_ask(drive, command_id, subject)
+    # Attached texts go to the content store, where they can be erased. The subject names them by hash only.
+    put = partial(artifacts.put, media_type="text/html", now_ms=drive.env.clock.now_ms(), bytes_max=TEXT_BYTES_MAX)
+    for attached in subject.pop("attached", ()):
+        await drive.env.store.transact(partial(put, content=attached.encode()))
 
     def change(draft: UnitOfWork) -> None:
         text = canonical(
