@@ -181,12 +181,13 @@ class IssueError(CapabilityError):
 
 
 class KeyFileError(CapabilityError):
-    """A key file is unusable until an operator mends it. `path` is the file's name as we were given it."""
+    """A key, token or secret file cannot be used. `problem`, if set, completes a sentence that starts with `path`."""
 
     code: KeyFileCode
 
-    def __init__(self, code: KeyFileCode, path: str, *, field: str | None = None) -> None:
+    def __init__(self, code: KeyFileCode, path: str, *, field: str | None = None, problem: str = "") -> None:
         self.path = path
+        self.problem = problem
         super().__init__(code, field=field)
 
     def __str__(self) -> str:

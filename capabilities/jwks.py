@@ -24,6 +24,7 @@ from capabilities.identifiers import is_segment
 from capabilities.keyfile import PUBLIC_MODE, read_public_file, replace_file
 from capabilities.keys import Algorithm, VerificationKey, is_strong_ed25519
 from capabilities.strict_json import JsonValue
+from remit import _files
 
 JWKS_BYTES_MAX: Final = 65_536
 KEYS_MAX: Final = 64
@@ -115,7 +116,12 @@ class KeySource:
 
 def load_key_set(path: Path) -> KeySet:
     """Read and check a key set file. Raises KeyFileError; `field` says which member of a key is at fault."""
-    return parse_key_set(read_public_file(path, bytes_max=JWKS_BYTES_MAX), path=str(path))
+    try:
+        text = _files.decode(read_public_file(path, bytes_max=JWKS_BYTES_MAX), path)
+        _files.parse_json(text, path)  # the strict parser does not report where a syntax error is
+    except _files.FileError as error:
+        raise KeyFileError(KeyFileCode.MALFORMED_KEY_SET, str(path), problem=error.problem) from None
+    return parse_key_set(text.encode(), path=str(path))
 
 
 def write_key_set(path: Path, keys: KeySet) -> None:

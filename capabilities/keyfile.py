@@ -1,10 +1,9 @@
-"""Reading and writing the files that hold keys and tokens.
+"""Reads and writes the files that hold keys, tokens and secrets. Every function raises KeyFileError.
 
-A secret in a file is only as private as the file. Reading refuses symbolic links, anything but a regular file, another
-owner, and any permission for group or others; all of it is checked on the open descriptor, so that nothing can be
-swapped between check and read. Writing goes to a new file in the same folder and renames it into place.
-
-Raises KeyFileError throughout.
+A private file must be a regular file that only this user can read, or a mounted secret: owned by root and shared at
+most with a group. These checks use the open descriptor, so the file cannot be swapped between check and read. A
+symbolic link is followed only if this user or root owns it; otherwise another user could redirect it to a different
+secret. Windows has no such owners and modes, so they are not checked there.
 """
 
 from __future__ import annotations
@@ -17,12 +16,14 @@ from contextlib import suppress
 from pathlib import Path
 from typing import Final
 
-from capabilities.errors import KeyFileCode, KeyFileError
+from capabilities.errors import CredentialCode, CredentialError, KeyFileCode, KeyFileError
+from remit import _files, _platform
 
 PRIVATE_FILE_BYTES_MAX: Final = 4096
 PRIVATE_MODE: Final = 0o600
 PUBLIC_MODE: Final = 0o644
-_OPEN_FLAGS: Final = os.O_RDONLY | os.O_NOFOLLOW | os.O_CLOEXEC | os.O_NONBLOCK
+LINKS_MAX: Final = 40
+_ROOT: Final = 0
 _GROUP_OR_OTHERS: Final = 0o077
 _WRITABLE_BY_OTHERS: Final = 0o022
 
@@ -35,7 +36,53 @@ def read_private_file(path: Path, *, bytes_max: int = PRIVATE_FILE_BYTES_MAX) ->
 def read_public_file(path: Path, *, bytes_max: int) -> bytes:
     """Read a file that others may read but only its owner can write: a set of public keys."""
     _check_folder(path)
+    _check_folder(follow_links(path))
     return _read(path, bytes_max, _check_public)
+
+
+def key_text(raw: bytes, path: Path, code: KeyFileCode = KeyFileCode.MALFORMED_KEY) -> bytes:
+    """Return a key file's content as trimmed UTF-8, however an editor saved it. Raise `code` if it is not text."""
+    try:
+        return _files.decode(raw, path).strip().encode()
+    except _files.FileError as error:
+        raise KeyFileError(code, str(path), problem=error.problem) from None
+
+
+def read_secret(path: Path, *, ascii_only: bool = False, bytes_max: int = PRIVATE_FILE_BYTES_MAX) -> str:
+    """Return the single-line value in a private file. Also raises FileError, if the content is anything else."""
+    text = _files.decode(read_private_file(path, bytes_max=bytes_max), path)
+    return _files.single_value(text, path, ascii_only=ascii_only)
+
+
+def read_token_file(path: Path) -> str:
+    """Return the token in a private file. Also raises CredentialError, with the FileError as its cause."""
+    try:
+        return read_secret(path, ascii_only=True)
+    except _files.FileError as error:
+        raise CredentialError(CredentialCode.MALFORMED_TOKEN) from error
+
+
+def follow_links(path: Path) -> Path:
+    """Return the file that `path` refers to, following only links that this user or root owns."""
+    target = path
+    for _ in range(LINKS_MAX):
+        try:
+            found = os.lstat(target)
+            if not stat.S_ISLNK(found.st_mode):
+                return target
+            if _platform.POSIX and found.st_uid not in (os.geteuid(), _ROOT):
+                problem = "leads through a symbolic link that belongs to another user"
+                raise KeyFileError(KeyFileCode.FOREIGN_OWNER, str(path), problem=problem)
+            target = target.parent / os.readlink(target)
+        except OSError as error:
+            problem = "" if target == path else f"is a symbolic link to {target}: {error.strerror}"
+            raise KeyFileError(KeyFileCode.UNREADABLE, str(path), problem=problem) from None
+    raise KeyFileError(KeyFileCode.UNREADABLE, str(path), problem="is a loop of symbolic links")
+
+
+def is_mounted_secret(found: os.stat_result) -> bool:
+    """Return whether a file is read-only, owned by root and closed to others, as Kubernetes and systemd mount them."""
+    return found.st_uid == _ROOT and not stat.S_IMODE(found.st_mode) & ~(stat.S_IRUSR | stat.S_IRGRP)
 
 
 def create_private_file(path: Path, content: bytes) -> None:
@@ -70,24 +117,26 @@ def replace_file(path: Path, content: bytes, *, mode: int) -> None:
 
 def _read(path: Path, bytes_max: int, check: Callable[[Path, os.stat_result], None]) -> bytes:
     try:
-        descriptor = os.open(path, _OPEN_FLAGS)
+        descriptor = os.open(follow_links(path), _platform.READ_FLAGS | _platform.NO_FOLLOW)
     except OSError:
         raise KeyFileError(KeyFileCode.UNREADABLE, str(path)) from None
     try:
         found = os.fstat(descriptor)
         if not stat.S_ISREG(found.st_mode):
             raise KeyFileError(KeyFileCode.NOT_REGULAR, str(path))
-        check(path, found)
+        if _platform.POSIX:
+            check(path, found)
         with open(descriptor, "rb", closefd=False) as file:
-            content = file.read(bytes_max + 1)
+            return _files.read_stream(file, path, bytes_max=bytes_max)
+    except _files.FileTooLarge as error:
+        raise KeyFileError(KeyFileCode.TOO_LARGE, str(path), problem=error.problem) from None
     finally:
         os.close(descriptor)
-    if len(content) > bytes_max:
-        raise KeyFileError(KeyFileCode.TOO_LARGE, str(path))
-    return content
 
 
 def _check_private(path: Path, found: os.stat_result) -> None:
+    if is_mounted_secret(found):
+        return
     if found.st_uid != os.geteuid():
         raise KeyFileError(KeyFileCode.FOREIGN_OWNER, str(path))
     if found.st_mode & _GROUP_OR_OTHERS:
@@ -100,7 +149,7 @@ def _check_public(path: Path, found: os.stat_result) -> None:
 
 
 def _check_folder(path: Path) -> None:
-    """Whoever may rename in the folder may replace the file: others may only where the sticky bit protects it."""
+    """Reject a world-writable directory without the sticky bit, in which anyone could replace the file."""
     try:
         mode = os.stat(path.parent).st_mode
     except OSError:
@@ -114,13 +163,13 @@ def _fill(descriptor: int, content: bytes, mode: int) -> None:
         os.fchmod(descriptor, mode)  # the umask may have taken bits away, or mkstemp chosen others
         file.write(content)
         file.flush()
-        os.fsync(descriptor)
+        _platform.full_sync(descriptor)
 
 
 def sync(path: Path) -> None:
-    """Returns when the file's content, or the names in the folder, are on disk: a file's own sync keeps no name."""
+    """Flush a file's content or a directory's entries to disk. A new file needs both."""
     descriptor = os.open(path, os.O_RDONLY | os.O_CLOEXEC)
     try:
-        os.fsync(descriptor)
+        _platform.full_sync(descriptor)
     finally:
         os.close(descriptor)

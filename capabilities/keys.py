@@ -27,7 +27,7 @@ from capabilities import base64url
 from capabilities.errors import ApprovalSignatureError, KeyFileCode, KeyFileError
 from capabilities.file_cache import when_changed
 from capabilities.identifiers import is_segment
-from capabilities.keyfile import create_private_file, read_private_file, read_public_file
+from capabilities.keyfile import create_private_file, key_text, read_private_file, read_public_file
 
 APPROVAL_DOMAIN: Final = b"remit-approval-v1\x00"
 ACT_DOMAIN: Final = b"remit-act-v1\x00"
@@ -157,7 +157,7 @@ def save_private_key(key: PrivateHalf, path: Path) -> None:
 
 def load_private_key(path: Path) -> Ed25519PrivateKey:
     """Read a private key, whatever it is for. Raises KeyFileError."""
-    pem = read_private_file(path)
+    pem = key_text(read_private_file(path), path)
     try:
         key = serialization.load_pem_private_key(pem, password=None)
     except (ValueError, TypeError, UnsupportedAlgorithm):
@@ -184,7 +184,7 @@ def load_client_key(path: Path, client_id: str) -> VerificationKey:
 @when_changed(files_max=CLIENT_KEYS_KEPT_MAX)
 def _client_key(path: Path) -> tuple[Algorithm, PublicKey]:
     try:
-        key = serialization.load_pem_public_key(read_public_file(path, bytes_max=PUBLIC_KEY_BYTES_MAX))
+        key = serialization.load_pem_public_key(key_text(read_public_file(path, bytes_max=PUBLIC_KEY_BYTES_MAX), path))
     except (ValueError, TypeError, UnsupportedAlgorithm):
         raise KeyFileError(KeyFileCode.MALFORMED_KEY, str(path)) from None
     match key:

@@ -1,15 +1,30 @@
-"""`python -m server` is `remit`, and so is the installed command."""
+"""Starts the command line. `remit.__main__` calls this, and `python -m server` runs it directly."""
 
 import sys
 
+from remit._platform import POSIX
+
+_ON_WINDOWS = ("connect", "help", "version", "--version")
+_USE_WSL = "On Windows only `remit connect` runs natively, so run this command in WSL (`wsl --install`)."
+
 
 def main() -> None:
-    """Whoever interrupts it while it is being loaded sees no traceback."""
+    """Run the command line. Ctrl-C during start-up exits without a traceback."""
+    if not POSIX:
+        _require_portable_command(sys.argv[1:])
     try:
         from server.cli.main import main as run
     except KeyboardInterrupt:
         sys.exit(130)
     run()
+
+
+def _require_portable_command(arguments: list[str]) -> None:
+    if arguments and arguments[0] not in _ON_WINDOWS and not {"-h", "--help"} & set(arguments):
+        from server.cli.output import Output
+        from server.exits import CommandFailed
+
+        sys.exit(Output(as_json="--json" in arguments).fail(CommandFailed("unsupported_platform", _USE_WSL)))
 
 
 if __name__ == "__main__":

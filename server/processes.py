@@ -8,7 +8,6 @@ from __future__ import annotations
 
 import asyncio
 import logging
-import signal
 import socket
 from collections.abc import AsyncIterator, Callable, Coroutine
 from contextlib import asynccontextmanager
@@ -19,6 +18,7 @@ from typing import TYPE_CHECKING, Any, Final
 
 from execution.bus.memory import MemoryBus
 from execution.ports import Severity
+from remit import _platform
 from server.app import opened
 from server.configuration.loader import TOKEN_FILE_VARIABLE, Config
 from server.installation import Installation
@@ -161,9 +161,7 @@ async def _started(config: Config) -> AsyncIterator[Installation]:
 def stop_on_signals() -> asyncio.Event:
     """Set by SIGTERM and Ctrl-C."""
     stop = asyncio.Event()
-    loop = asyncio.get_running_loop()
-    for number in (signal.SIGTERM, signal.SIGINT):
-        loop.add_signal_handler(number, stop.set)
+    _platform.on_termination(stop.set)
     return stop
 
 

@@ -15,6 +15,7 @@ from contextlib import asynccontextmanager
 from pathlib import Path
 from typing import Final
 
+from remit._import_path import RUN_MODULE
 from server.configuration.loader import Config, ConfigError, child_environment
 
 START_MAX_S: Final = 15.0
@@ -29,7 +30,7 @@ def command(config: Config) -> list[str]:
     section = config.settings.sandbox
     state = config.path(section.state)
     return [
-        *(sys.executable, "-m", "adapters.sandbox", "--state", str(state), "--port-file", str(port_file(config))),
+        *(*RUN_MODULE, "adapters.sandbox", "--state", str(state), "--port-file", str(port_file(config))),
         *("--http-port", str(section.http_port), "--smtp-port", str(section.smtp_port)),
         *("--scale", str(config.settings.engine.time_scale)),
         *(["--front"] if any(site.cloudflare for site in config.settings.site.values()) else []),

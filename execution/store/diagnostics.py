@@ -8,8 +8,8 @@ where nobody holds them back.
 from __future__ import annotations
 
 import sqlite3
-from collections.abc import Mapping
-from contextlib import closing
+from collections.abc import Iterator, Mapping
+from contextlib import closing, contextmanager
 from dataclasses import dataclass
 from pathlib import Path
 from typing import Any, Final
@@ -19,7 +19,7 @@ from sqlalchemy import Connection, Engine, func, select
 from execution.core.states import ApprovalState, Settlement, State
 from execution.store import periodic_jobs, schema
 from execution.store.driver_errors import damaged, judged
-from execution.store.engine import database_path
+from execution.store.engine import FULL_SYNC, database_path
 from execution.store.incarnation import clock_high_ms
 from execution.store.registry import counts_by_state
 
@@ -57,7 +57,7 @@ def examine_file(path: Path) -> FileCondition:
     """Raises StoreUnusable, StoreUnavailable, and OSError when there is no such file."""
     size = path.stat().st_size
     try:
-        with closing(sqlite3.connect(f"{path.absolute().as_uri()}?mode=rw", uri=True, timeout=LOCK_WAIT_S)) as conn:
+        with _connected(path) as conn:
             conn.isolation_level = None
             mode = str(_one(conn, "PRAGMA journal_mode")[0])
             locked, free = _is_locked(conn), _free_bytes(conn)
@@ -82,7 +82,7 @@ def examine_file(path: Path) -> FileCondition:
 
 def empty_log(path: Path) -> bool:
     """Move everything into the database and cut the write-ahead log to nothing; False when a reader holds it back."""
-    with closing(sqlite3.connect(f"{path.absolute().as_uri()}?mode=rw", uri=True, timeout=LOCK_WAIT_S)) as conn:
+    with _connected(path) as conn:
         busy, _, _ = _one(conn, "PRAGMA wal_checkpoint(TRUNCATE)")
         return not busy
 
@@ -92,13 +92,26 @@ def shrink(path: Path) -> int:
     long it takes as much room again. Raises StoreUnavailable."""
     before = path.stat().st_size
     try:
-        with closing(sqlite3.connect(f"{path.absolute().as_uri()}?mode=rw", uri=True)) as conn:
+        with _connected(path, timeout_s=5.0) as conn:
             conn.isolation_level = None
             conn.execute("VACUUM").close()
     except sqlite3.Error as error:
         raise judged(error, path.name) from None
     empty_log(path)
     return before - path.stat().st_size
+
+
+def has_wal_reset_bug(version: str) -> bool:
+    """Return whether this SQLite version can lose commits when a checkpoint races with another connection's write."""
+    number = tuple(int(part) for part in version.split("."))
+    return not (number >= (3, 51, 3) or (3, 50, 7) <= number < (3, 51) or (3, 44, 6) <= number < (3, 45))
+
+
+@contextmanager
+def _connected(path: Path, timeout_s: float = LOCK_WAIT_S) -> Iterator[sqlite3.Connection]:
+    with closing(sqlite3.connect(f"{path.absolute().as_uri()}?mode=rw", uri=True, timeout=timeout_s)) as conn:
+        conn.execute(FULL_SYNC).close()
+        yield conn
 
 
 def _free_bytes(conn: sqlite3.Connection) -> int:
@@ -144,7 +157,7 @@ def held_back_bytes(engine: Engine) -> int:
     path = database_path(engine.url)
     if path is None:
         return 0
-    with closing(sqlite3.connect(f"{path.absolute().as_uri()}?mode=rw", uri=True, timeout=LOCK_WAIT_S)) as conn:
+    with _connected(path) as conn:
         return _frames_kept(conn) * int(_one(conn, "PRAGMA page_size")[0])
 
 

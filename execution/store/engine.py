@@ -26,6 +26,8 @@ from execution.store.errors import StoreUnavailable, StoreUnusable
 T = TypeVar("T")
 BUSY_TIMEOUT: Final = "PRAGMA busy_timeout=30000"
 """How long a process waits for another one's write; the worst wait measured with four writers was 1.2 s."""
+FULL_SYNC: Final = "PRAGMA fullfsync=ON"
+"""Makes macOS flush the drive's cache. Every connection needs it, because any of them may run a WAL checkpoint."""
 READERS_MAX: Final = 4
 WRITERS_MAX: Final = 3
 """The writer's thread keeps one connection for writing and one for reading; one is left for whoever looks beside it."""
@@ -112,6 +114,7 @@ def _create_file(path: Path) -> None:
 def _writer_pragmas(dbapi: sqlite3.Connection, _: Any) -> None:
     dbapi.isolation_level = None
     dbapi.execute(BUSY_TIMEOUT).close()
+    dbapi.execute(FULL_SYNC).close()
     try:
         tables = {name for (name,) in dbapi.execute("SELECT name FROM sqlite_master WHERE type = 'table'")}
     except UnicodeDecodeError:  # even SQLite's complaint about it holds what it read
@@ -144,7 +147,7 @@ def _switch_to_wal(dbapi: sqlite3.Connection) -> None:
 def _reader_pragmas(dbapi: Any, _: Any) -> None:
     dbapi.isolation_level = None
     cursor = dbapi.cursor()
-    for pragma in (BUSY_TIMEOUT, "PRAGMA query_only=ON", "PRAGMA trusted_schema=OFF"):
+    for pragma in (BUSY_TIMEOUT, FULL_SYNC, "PRAGMA query_only=ON", "PRAGMA trusted_schema=OFF"):
         cursor.execute(pragma)
     cursor.close()
 

@@ -18,6 +18,7 @@ from capabilities.keyfile import sync
 from execution.store import schema
 from execution.store.engine import FILE_MODE, database_path
 from execution.store.errors import StoreUnavailable
+from remit import _platform
 
 A = schema.ARTIFACTS.c
 
@@ -41,7 +42,7 @@ def note(conn: Connection, erased: Erased) -> None:
         with os.fdopen(os.open(path, os.O_WRONLY | os.O_CREAT | os.O_APPEND | os.O_CLOEXEC, FILE_MODE), "wb") as file:
             file.write(b"\n" + json.dumps(asdict(erased)).encode() + b"\n")  # what a power cut left ends before it
             file.flush()
-            os.fsync(file.fileno())
+            _platform.full_sync(file.fileno())
         sync(path.parent)
     except OSError as error:
         raise StoreUnavailable(f"{path.name} cannot be written ({error.strerror})") from None

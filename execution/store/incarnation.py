@@ -43,6 +43,7 @@ from execution.store.errors import StoreUnavailable
 from execution.store.journal import last_position
 from execution.store.statements import Query
 from execution.store.writer import Store
+from remit import _platform
 
 SIDE_BYTES_MAX: Final = 4096
 READS_MAX: Final = 100
@@ -264,6 +265,6 @@ def _write_side(database: Path, side: _Side) -> None:
         begun = replace(side, written_ms=os.fstat(descriptor).st_mtime_ns // 1_000_000)
         file.write(json.dumps(asdict(begun)).encode())
         file.flush()
-        os.fsync(file.fileno())
+        _platform.full_sync(file.fileno())
     fresh.replace(path)
     sync(path.parent)

@@ -17,6 +17,8 @@ from enum import StrEnum
 from pathlib import Path
 from typing import Any, Final
 
+from capabilities.keyfile import read_token_file
+
 SERVER: Final = "remit"
 TOKEN_VARIABLE: Final = "REMIT_TOKEN"  # noqa: S105 (the name of a variable)
 INPUT: Final = "remit-token"
@@ -95,7 +97,7 @@ def _called(host: Host, at: Reach) -> Mapping[str, Any]:
             asked = {"type": "promptString", "id": INPUT, "description": "Remit token", "password": True}
             return {"inputs": [asked], "servers": {SERVER: entry}}
         case Host.INSPECTOR:
-            entry = {"type": "streamable-http", "url": at.url, "headers": _header(at.token_file.read_text().strip())}
+            entry = {"type": "streamable-http", "url": at.url, "headers": _header(read_token_file(at.token_file))}
             return {"mcpServers": {SERVER: entry}}
 
 

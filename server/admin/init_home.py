@@ -8,7 +8,6 @@ from __future__ import annotations
 
 import asyncio
 import os
-import pwd
 import shutil
 import socket
 import tempfile
@@ -27,6 +26,7 @@ from execution.ports import Clock, Ids
 from execution.store import incarnation as meta
 from execution.store.errors import StoreError
 from execution.store.opening import open_store
+from remit import _platform
 from server.configuration.loader import CONFIG_NAME, DATABASE_NAME
 from server.jobs.checkpoints import make_key
 
@@ -108,10 +108,7 @@ def _make(home: Path, clock: Clock, ids: Ids, names: Names) -> NewHome:
 
 def login_name() -> str:
     """The name of the person at this machine, when it is usable as an operator's name."""
-    try:
-        name = pwd.getpwuid(os.geteuid()).pw_name.lower()
-    except KeyError:
-        return "operator"
+    name = (_platform.user_name(os.geteuid()) or "").lower()
     return name if is_segment(name) else "operator"
 
 

@@ -8,28 +8,27 @@ it and deletes the private key. Keys added by hand are never removed automatical
 
 from __future__ import annotations
 
-import fcntl
 import json
 import os
-import re
 from collections.abc import Iterator
 from contextlib import contextmanager
 from dataclasses import dataclass
 from pathlib import Path
 from typing import Final
 
+import tomlkit
+
 from capabilities.jwks import KeySet, load_key_set, write_key_set
 from capabilities.keyfile import PRIVATE_MODE, replace_file, sync
 from capabilities.keys import generate_signing_key, load_signing_key, next_kid, save_private_key
 from capabilities.token import LIFETIME_S_MAX, SKEW_S
-from server.configuration.loader import CONFIG_NAME, Config, ConfigError, load_config, parse_settings
+from remit import _files, _platform
+from server.configuration.loader import CONFIG_BYTES_MAX, CONFIG_NAME, Config, ConfigError, load_config, parse_settings
 
 RELOAD_S: Final = 60
 """Time allowed for a new key set to be copied to gateways on other machines."""
 OVERLAP_S: Final = LIFETIME_S_MAX + SKEW_S + RELOAD_S
 ROTATIONS_NAME: Final = "rotations.jsonl"
-_SECTION: Final = re.compile(r"^\[issuer\][^\n]*\n(?:(?!\[)[^\n]*\n)*", re.MULTILINE)
-_KEY_FILE: Final = re.compile(r'^(key_file[ \t]*=[ \t]*)"[^"\n]*"', re.MULTILINE)
 
 
 class RotationRefused(Exception):
@@ -96,13 +95,13 @@ def rotate(home: Path, now_s: int, *, by: str) -> Rotated:
         keys = load_key_set(_set_file(config))
         kid = next_kid(config.settings.gateway.tenant, now_s, {*keys.kids, *_kids_of_files(folder)})
         new, file = generate_signing_key(kid), folder / f"{kid}.pem"
-        text = _renamed(config, file)
+        edited = _with_key_file(config, file)
         save_private_key(new, file)
         pruned = _over(config, keys, now_s)
         kept = [key for key in keys.by_kid.values() if key.kid not in pruned]
         write_key_set(_set_file(config), KeySet.of([*kept, new.verification_key()]))
         _note(folder, {"at": now_s, "kid": kid, "replaces": old.kid, "by": by})
-        replace_file(_config_file(config), text.encode(), mode=_config_file(config).stat().st_mode & 0o777)
+        replace_file(_config_file(config), edited, mode=_config_file(config).stat().st_mode & 0o777)
         _destroy(folder, pruned)
         return Rotated(kid=kid, replaced=old.kid, leaves_s=now_s + OVERLAP_S, pruned=pruned, key_file=file)
 
@@ -154,28 +153,21 @@ def _note(folder: Path, row: dict[str, object]) -> None:
     with os.fdopen(descriptor, "a", encoding="utf-8") as file:
         file.write(json.dumps(row) + "\n")
         file.flush()
-        os.fsync(file.fileno())
+        _platform.full_sync(file.fileno())
     sync(folder)
 
 
-def _renamed(config: Config, file: Path) -> str:
-    """The configuration's text with the new key's file; everything else in it, comments included, stays as it is."""
-    where, settings = _config_file(config), config.settings
-    named = _key_file(config)
-    said = file.relative_to(config.home) if named.is_relative_to(config.home) else file
-    text = where.read_text(encoding="utf-8")
-    section = _SECTION.search(text)
-    lines = _KEY_FILE.findall(section.group()) if section is not None else []
-    fix = f'Write the section as [issuer] and a line key_file = "…" in {CONFIG_NAME}, then rotate.'
-    if section is None or len(lines) != 1:
-        raise ConfigError(f"{where}, issuer.key_file", "the line cannot be found to be changed", fix)
-    changed = _KEY_FILE.sub(lambda found: f"{found.group(1)}{json.dumps(str(said))}", section.group())
-    text = text[: section.start()] + changed + text[section.end() :]
-    assert settings.issuer is not None, "asked for only where the section exists"
-    wanted = settings.issuer.model_copy(update={"key_file": str(said)})
-    if parse_settings(text, where).issuer != wanted:
-        raise ConfigError(f"{where}, issuer.key_file", "the line cannot be changed safely", fix)
-    return text
+def _with_key_file(config: Config, file: Path) -> bytes:
+    """Return `remit.toml` with a new `issuer.key_file`, keeping its comments, encoding and line endings."""
+    path = _config_file(config)
+    raw = _files.read_bytes(path, bytes_max=CONFIG_BYTES_MAX)
+    document = tomlkit.parse(_files.decode(raw, path))
+    document["issuer"]["key_file"] = str(file.relative_to(config.home) if file.is_relative_to(config.home) else file)
+    text, encoding = tomlkit.dumps(document), _files.encoding_of(raw)
+    parse_settings(text, path)  # never write a file that cannot be loaded
+    original = raw.decode(encoding)
+    mark = "\ufeff" if original.startswith("\ufeff") else ""
+    return (mark + text.replace("\n", "\r\n" if "\r\n" in original else "\n")).encode(encoding)
 
 
 def _destroy(folder: Path, kids: tuple[str, ...]) -> None:
@@ -216,7 +208,7 @@ def _alone(home: Path) -> Iterator[Config]:
     except OSError as error:
         raise ConfigError(str(home), error.strerror or "unreadable", "Check --home.") from None
     try:
-        fcntl.flock(descriptor, fcntl.LOCK_EX)
+        _platform.lock_file(descriptor, wait=True)
         yield load_config(home)
     finally:
         os.close(descriptor)

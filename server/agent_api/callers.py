@@ -5,21 +5,25 @@ A `Caller` proves itself anew for every call. The gateway asks it, keeps what th
 
 from __future__ import annotations
 
+import logging
 from collections.abc import Callable
 from dataclasses import dataclass
 from pathlib import Path
 
-from capabilities.errors import CredentialCode, CredentialError
-from capabilities.keyfile import read_private_file
+from capabilities.errors import CredentialCode, CredentialError, KeyFileError
+from capabilities.keyfile import read_token_file
 from capabilities.token import Capability, Verifier
 from execution.ports import Clock
 from server.agent_api.errors import refused
+from server.configuration.private_files import told
 
 Caller = Callable[[], Capability]
 """Who calls. Raises CredentialError, KeyFileError, or GatewayRefused (`no_token`)."""
 
 AUTHORIZATION = b"authorization"
 SCHEME = "bearer"
+
+log = logging.getLogger("remit.server")
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -38,11 +42,14 @@ def read_token(path: Path | None) -> str:
     """The token in a private file. Raises GatewayRefused, KeyFileError, CredentialError."""
     if path is None:
         raise refused("no_token")
-    raw = read_private_file(path).removesuffix(b"\n")
     try:
-        return raw.decode("ascii")
-    except UnicodeDecodeError:
-        raise CredentialError(CredentialCode.MALFORMED_TOKEN) from None
+        return read_token_file(path)
+    except KeyFileError as error:  # the agent is not told the path, so the operator needs it in the log
+        log.warning("token file %s. %s", *told(error))
+        raise
+    except CredentialError as error:
+        log.warning("token file %s", error.__cause__)
+        raise
 
 
 def bearer(value: bytes | None) -> str:

@@ -9,6 +9,7 @@ from typing import TYPE_CHECKING, Annotated
 
 import typer
 
+from remit import _files
 from server.cli.help_text import group
 from server.cli.options import HomeOption, JsonOption, OperatorOption, ReasonOption, acting, with_installation
 from server.cli.output import Output, counted, line, on_terminal
@@ -58,7 +59,8 @@ def put(
 
     async def work(at: Installation) -> None:
         who = acting(at, operator, Verb.ARTIFACT_PUT)
-        content, now_ms = file.read_bytes(), at.clock.now_ms()
+        content, now_ms = _files.read_bytes(file, bytes_max=IMAGE_BYTES_MAX), at.clock.now_ms()
+        content = _as_stored(content, file)
         media_type, limit = _kind(content, MEDIA_TYPES[format_])
         await who.signs(hashlib.sha256(content).hexdigest(), name=name)
 
@@ -76,6 +78,19 @@ def put(
     with_installation(home, work)
 
 
+def _as_stored(content: bytes, file: Path) -> bytes:
+    """Convert UTF-16 and UTF-32 text to UTF-8. Images and UTF-8 stay unchanged, so their hash is the file's."""
+    from execution.sagas.publishing.images import image_type
+
+    if image_type(content) is not None:
+        return content
+    try:
+        text = _files.decode(content, file)
+    except _files.FileError as error:
+        raise CommandFailed("not_text", str(error), "Use UTF-8 text, or a PNG, JPEG, GIF or WebP image.") from None
+    return content if _files.encoding_of(content) == "UTF-8" else text.encode()
+
+
 def _kind(content: bytes, text_type: str) -> tuple[str, int]:
     """Validate the content. Return its media type and the size limit for that type."""
     from execution.sagas.publishing.images import IMAGE_BYTES_MAX, image_type, is_whole
@@ -88,12 +103,6 @@ def _kind(content: bytes, text_type: str) -> tuple[str, int]:
     if image is not None and not is_whole(content, image):
         fix = "Export or copy the image again."
         raise CommandFailed("damaged_image", f"The image ({image}) is damaged or truncated.", fix)
-    if image is None:
-        try:
-            content.decode("utf-8")
-        except UnicodeDecodeError:
-            fix = "Save text as UTF-8, and images as PNG, JPEG, GIF or WebP."
-            raise CommandFailed("not_text", "The file is neither UTF-8 text nor a supported image.", fix) from None
     return image or text_type, limit
 
 

@@ -8,6 +8,7 @@ from typing import TYPE_CHECKING, Annotated, TypeVar
 
 import typer
 
+from remit import _files
 from server.cli.help_text import group
 from server.cli.options import HomeOption, JsonOption, OperatorOption, acting, with_installation
 from server.cli.output import Output, document, line, table
@@ -98,12 +99,16 @@ def check(
 ) -> None:
     """Check a proof. Needs no home and no journal."""
     from capabilities.errors import NoteError
-    from execution.integrity.inclusion import ProofRefused
+    from execution.integrity.inclusion import DOCUMENT_BYTES_MAX, ProofRefused
     from execution.integrity.inclusion import check as checked
     from server.jobs.checkpoints import read_checking_key
 
     try:
-        proven = checked(file.read_bytes(), read_checking_key(key))
+        text = _files.read_text(file, bytes_max=DOCUMENT_BYTES_MAX)
+        _files.parse_json(text, file)  # the strict parser does not report where a syntax error is
+        proven = checked(text.encode(), read_checking_key(key))
+    except _files.FileError as error:
+        raise CommandFailed("malformed_proof", str(error), error.fix) from None
     except ProofRefused as error:
         raise CommandFailed(error.code, f"The proof is invalid: {error}", "Ask the sender for a new proof.") from None
     except NoteError as error:

@@ -13,6 +13,7 @@ import typer
 
 from capabilities.errors import CapabilityError, CredentialError, IssueCode, IssueError, KeyFileError
 from execution.store.errors import NotFound, StoreError
+from remit._files import FileError
 from server.cli import (
     acts,
     approve,
@@ -111,6 +112,8 @@ def run(arguments: Sequence[str]) -> int:
         return _misused(output, error)
     except (typer.Abort, KeyboardInterrupt):
         return output.fail(CommandFailed("interrupted", "Interrupted."))
+    except FileError as error:
+        return output.fail(CommandFailed("usage", str(error), error.fix, Exit.USAGE))
     except ConfigError as error:
         return output.fail(CommandFailed(error.code, str(error), error.fix))
     except CapabilityError as error:

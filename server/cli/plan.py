@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import json
 import sys
 from collections.abc import Awaitable, Callable, Iterable
 from pathlib import Path
@@ -11,6 +10,7 @@ from typing import TYPE_CHECKING, Annotated, Any
 import typer
 from rich.console import RenderableType
 
+from remit import _files
 from server.cli.help_text import group
 from server.cli.options import HomeOption, JsonOption, with_installation
 from server.cli.output import Output, fields, line, table
@@ -20,6 +20,7 @@ if TYPE_CHECKING:
     from server.agent_api.results import PlannedStep, Preview
     from server.installation import Installation
 
+ARGUMENTS_BYTES_MAX = 32 * 1024 * 1024
 plan = group("Preview a command's steps without running them.")
 NameOption = Annotated[
     str | None, typer.Option("--operator", help="Operator to preview as (default: the home's operator).")
@@ -46,7 +47,10 @@ def publish(
     """Preview a publication (dry run)."""
     given = _arguments(file)
     if content is not None:
-        given["content"] = _text(content)
+        from server.agent_api.arguments import CONTENT_BYTES_MAX
+
+        # UTF-16 and CRLF can double the size; the exact limit is checked on the decoded text.
+        given["content"] = _files.read_text(content, bytes_max=2 * CONTENT_BYTES_MAX)
 
     async def work(at: Installation) -> Preview:
         from server.admin import plans
@@ -148,21 +152,15 @@ def _show(home: Path | None, as_json: bool, work: Callable[[Installation], Await
 
 def _arguments(file: Path) -> dict[str, Any]:
     fix = 'For example {"article_id": "article-0028", "version": 1, "site": "blog", "title": "…", "content": "…"}.'
-    text = sys.stdin.read() if str(file) == "-" else _text(file)
-    try:
-        given = json.loads(text)
-    except ValueError:
-        given = None
+    name = "Standard input" if str(file) == "-" else str(file)
+    if str(file) == "-":
+        text = _files.decode(_files.read_stream(sys.stdin.buffer, name, bytes_max=ARGUMENTS_BYTES_MAX), name)
+    else:
+        text = _files.read_text(file, bytes_max=ARGUMENTS_BYTES_MAX)
+    given = _files.parse_json(text, name)
     if not isinstance(given, dict):
-        raise CommandFailed("usage", "The arguments are not a JSON object.", fix, Exit.USAGE)
+        raise CommandFailed("usage", f"{name} does not contain a JSON object.", fix, Exit.USAGE)
     return given
-
-
-def _text(file: Path) -> str:
-    try:
-        return file.read_text("utf-8")
-    except UnicodeDecodeError:
-        raise CommandFailed("usage", f"{file.name} is not UTF-8 text.", "", Exit.USAGE) from None
 
 
 def rendered(plan: Preview) -> list[RenderableType]:

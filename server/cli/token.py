@@ -243,13 +243,13 @@ def inspect(
 ) -> None:
     """Verify a token file and show its permissions. The token itself is not printed."""
     from capabilities.details import hash_details
-    from capabilities.keyfile import read_private_file
+    from capabilities.keyfile import read_token_file
     from capabilities.revocation import scopes_of
     from server.agent_api.records import why_not
     from server.agent_api.results import moment
 
     async def work(at: Installation) -> None:
-        raw = read_private_file(file).decode("ascii", "replace").strip()
+        raw = read_token_file(file)
         capability = at.verifier().verify(raw, at.clock.now_ms() // 1000)
         claims, scopes = capability.claims, scopes_of(capability)
         refused = await at.store.read(lambda conn: why_not(conn, scopes, issued_s=claims.iat, expires_s=claims.exp))

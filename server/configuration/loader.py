@@ -22,7 +22,8 @@ from pydantic import BaseModel, ValidationError
 
 from capabilities.errors import KeyFileError
 from capabilities.file_cache import when_changed
-from capabilities.keyfile import read_private_file
+from capabilities.keyfile import read_secret
+from remit import _files, _import_path
 from server.configuration.listeners import Section
 from server.configuration.private_files import told
 from server.configuration.settings import LogLevel, MonitoringSection, PublicationsSection, ServiceSection, Settings
@@ -36,6 +37,10 @@ TOKEN_FILE_VARIABLE: Final = "REMIT_TOKEN_FILE"  # noqa: S105 (the name of a var
 LOG_LEVEL_VARIABLE: Final = "REMIT_LOG_LEVEL"
 OPERATOR_KEY_VARIABLE: Final = "REMIT_OPERATOR_KEY"
 FILES_KEPT_MAX: Final = 4
+CONFIG_BYTES_MAX: Final = 4 * 1024 * 1024
+SECRET_BYTES_MAX: Final = 16_384
+_HEADER_SECRETS: Final = ("token_file", "api_key_file")
+"""Secrets that are sent as they are in an HTTP header, and must therefore be ASCII."""
 
 
 class ConfigError(Exception):
@@ -219,13 +224,16 @@ def operator_key_from_environment() -> Path | None:
 def own_command() -> tuple[str, ...]:
     """How this very installation is called, wherever the caller's folder and PATH are."""
     script = Path(sys.executable).with_name("remit")
-    return (str(script),) if script.exists() else (sys.executable, "-m", "server")
+    return (str(script),) if script.exists() else (*_import_path.RUN_MODULE, "remit")
 
 
 def child_environment(extra: Mapping[str, str] | None = None) -> dict[str, str]:
     """What a process of our own inherits: enough to find Python and its packages, no token and no secret."""
-    kept = ("PATH", "HOME", "LANG", "LC_ALL", "TMPDIR", "PYTHONPATH", "VIRTUAL_ENV", "TZ")
-    return {name: os.environ[name] for name in kept if name in os.environ} | dict(extra or {})
+    kept = ("PATH", "HOME", "LANG", "LC_ALL", "TMPDIR", "VIRTUAL_ENV", "TZ")
+    inherited = {name: os.environ[name] for name in kept if name in os.environ}
+    if import_path := _import_path.for_child(os.environ.get("PYTHONPATH", "")):
+        inherited["PYTHONPATH"] = import_path
+    return inherited | dict(extra or {})
 
 
 @when_changed(files_max=FILES_KEPT_MAX)
@@ -239,6 +247,8 @@ def parse_settings(text: str, file: Path) -> Settings:
         document = tomllib.loads(text)
     except tomllib.TOMLDecodeError as error:
         raise ConfigError(str(file), f"not valid TOML: {error}", "Correct the line that is named.") from None
+    except (RecursionError, ValueError):
+        raise ConfigError(str(file), "a value is too long or nested too deeply", "Correct that value.") from None
     try:
         settings = Settings.model_validate_json(json.dumps(document, default=str))
     except ValidationError as error:
@@ -264,12 +274,12 @@ def _place(file: Path, where: str, text: str) -> str:
 
 def _read(file: Path) -> str:
     try:
-        return file.read_text(encoding="utf-8")
+        return _files.read_text(file, bytes_max=CONFIG_BYTES_MAX)
     except FileNotFoundError:
         fix = f"Run `remit init --home {file.parent}`, or name another home with --home or {HOME_VARIABLE}."
         raise ConfigError(str(file), "there is no such file", fix) from None
-    except UnicodeDecodeError:
-        raise ConfigError(str(file), "not UTF-8", "Save the file as UTF-8.") from None
+    except _files.FileError as error:
+        raise ConfigError(str(file), f"the file {error.problem}", error.fix) from None
     except OSError as error:
         raise ConfigError(str(file), error.strerror or "unreadable", "Make the file readable for this user.") from None
 
@@ -291,7 +301,7 @@ def _absolute(named: str | Path | None) -> Path | None:
 
 
 def _from_environment(where: str, key: str, variable: str) -> Secret:
-    value = os.environ.get(variable)
+    value = os.environ.get(variable, "").strip("\ufeff\r\n")  # left by `$(cat FILE)` and env files
     if not value:
         raise ConfigError(
             f"{where}, {key}", f"the variable {variable} is not set", f"Export {variable}, or use a file."
@@ -301,16 +311,11 @@ def _from_environment(where: str, key: str, variable: str) -> Secret:
 
 def _from_file(where: str, key: str, path: Path) -> Secret:
     try:
-        raw = read_private_file(path)
-        value = raw.decode("utf-8").strip()
+        return Secret(read_secret(path, ascii_only=key in _HEADER_SECRETS, bytes_max=SECRET_BYTES_MAX))
     except KeyFileError as error:
-        problem, fix = told(error)
-        raise ConfigError(f"{where}, {key}", problem, fix) from None
-    except UnicodeDecodeError:
-        raise ConfigError(f"{where}, {key}", f"{path} is not UTF-8", "Save the secret as plain text.") from None
-    if not value:
-        raise ConfigError(f"{where}, {key}", f"{path} is empty", "Write the secret into it.")
-    return Secret(value)
+        raise ConfigError(f"{where}, {key}", *told(error)) from None
+    except _files.FileError as error:
+        raise ConfigError(f"{where}, {key}", str(error), error.fix) from None
 
 
 def _explain(error: ValidationError, file: Path, text: str) -> ConfigError:

@@ -1,33 +1,41 @@
-"""What is wrong with a file of keys, a token or a secret, in words, and what mends it."""
+"""Error messages for unusable key, token and secret files."""
 
 from __future__ import annotations
 
 import os
+import shlex
 from typing import Final
 
 from capabilities.errors import KeyFileCode, KeyFileError
 
+_KEY: Final = "Use an unencrypted Ed25519 key in PEM format, such as `remit init` creates."
 _WORDS: Final = {
-    KeyFileCode.NOT_REGULAR: ("is no regular file", "Name the file itself: links and folders are not followed."),
-    KeyFileCode.FOREIGN_OWNER: ("belongs to another user", "It must belong to the user that runs remit: `chown` it."),
-    KeyFileCode.OPEN_PERMISSIONS: ("is open to others", "Take the rights of others away: `chmod 600` it."),
-    KeyFileCode.TOO_LARGE: ("is too large", "It should hold one key, token or secret and nothing else."),
-    KeyFileCode.EXISTS: ("is there already", "Name another file: nothing is overwritten."),
-    KeyFileCode.MALFORMED_KEY: (
-        "holds no private key",
-        "It must be Ed25519 in PKCS #8 PEM, as `remit init` writes it.",
+    KeyFileCode.UNREADABLE: ("cannot be read", "Check its owner and permissions with `ls -lL {path}`."),
+    KeyFileCode.NOT_REGULAR: ("is not a regular file", "Give the path of a regular file."),
+    KeyFileCode.FOREIGN_OWNER: (
+        "belongs to another user",
+        "Run `chown -h $USER {path}`, or mount the secret as root with mode 0440.",
     ),
-    KeyFileCode.UNSUPPORTED_KEY: ("holds a key of another kind", "It must be Ed25519, as `remit init` writes it."),
-    KeyFileCode.MALFORMED_KEY_SET: ("is no key set", "It must be a JWK set, as `remit init` writes it."),
+    KeyFileCode.OPEN_PERMISSIONS: (
+        "is open to others",
+        "Run `chmod 600 {path}`, or mount the secret as root with mode 0440.",
+    ),
+    KeyFileCode.TOO_LARGE: ("is too large", "It must contain one key, token or secret and nothing else."),
+    KeyFileCode.EXISTS: ("already exists", "Choose another file name. Remit does not overwrite it."),
+    KeyFileCode.MALFORMED_KEY: ("does not contain a valid key", _KEY),
+    KeyFileCode.UNSUPPORTED_KEY: ("contains an unsupported type of key", _KEY),
+    KeyFileCode.MALFORMED_KEY_SET: ("is not a valid JWK set", "Copy keys/jwks.json from the issuer's home again."),
+    KeyFileCode.PRIVATE_MEMBER: ("contains a private key", "Remove it from the set and run `remit keys rotate`."),
+    KeyFileCode.DUPLICATE_KID: ("contains two keys with the same `kid`", "Remove one of them."),
+    KeyFileCode.WEAK_KEY: ("contains an invalid or weak public key", "Replace it with a newly generated key."),
 }
 
 
 def told(error: KeyFileError) -> tuple[str, str]:
-    """A sentence without its full stop, and a fix."""
-    if error.code is KeyFileCode.UNREADABLE:
-        missing = not os.path.exists(error.path)
-        fix = "Check the path." if missing else "Let this user read it: look at its owner and mode."
-        return f"{error.path} {'is not there' if missing else 'cannot be read'}", fix
-    unknown = (f"is unusable ({error})", "Look at the file.")
-    words, fix = _WORDS.get(error.code, unknown)
-    return f"{error.path} {words}", fix
+    """Return the problem, as a sentence without its full stop, and the fix."""
+    problem, fix = _WORDS[error.code]
+    if error.code is KeyFileCode.UNREADABLE and not os.path.exists(error.path):
+        problem, fix = "does not exist", "Check the path."
+    elif error.field == "folder":
+        problem, fix = "is in a directory that anyone can write to", "Run `chmod o-w` on that directory."
+    return f"{error.path} {error.problem or problem}", fix.format(path=shlex.quote(error.path))

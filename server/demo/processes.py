@@ -3,20 +3,20 @@
 from __future__ import annotations
 
 import asyncio
-import ctypes
 import json
 import signal
-import sys
 from collections.abc import Callable
 from dataclasses import dataclass, field
 from pathlib import Path
 from types import TracebackType
 from typing import Any, Final, Self
 
+from remit import _platform
+from remit._import_path import RUN_MODULE
 from server.configuration.loader import child_environment
 from server.exits import CommandFailed
 
-PYTHON: Final = (sys.executable, "-m")
+PYTHON: Final = RUN_MODULE
 START_MAX_S: Final = 180.0
 COMMAND_MAX_S: Final = 180.0
 """For what hangs: a machine that is busy may take a minute to start a process."""
@@ -24,16 +24,6 @@ END_MAX_S: Final = 4.0
 POLL_S: Final = 0.02
 LINE_BYTES_MAX: Final = 1024 * 1024
 LOG_LINES_SHOWN: Final = 6
-_PR_SET_PDEATHSIG: Final = 1
-
-
-def _end_with_parent() -> None:
-    """In the child, before its program: SIGTERM when whoever started it is gone, however that came (Linux, prctl(2)).
-
-    A stage that is killed cannot end its children; each of them ends what it has started itself.
-    """
-    if sys.platform == "linux":
-        ctypes.CDLL(None).prctl(_PR_SET_PDEATHSIG, signal.SIGTERM, 0, 0, 0)
 
 
 @dataclass(slots=True)
@@ -147,7 +137,7 @@ class Stage:
                 cwd=self.folder,
                 env=child_environment(),
                 start_new_session=True,
-                preexec_fn=_end_with_parent,
+                preexec_fn=_platform.terminate_with_parent,
             )
         child = Child(name, process, log)
         self.children.append(child)

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import fcntl
 from collections.abc import Iterator
 from pathlib import Path
 from typing import Final
@@ -11,13 +10,14 @@ from capabilities.errors import CapabilityError, KeyFileError
 from execution.ports import Severity, Symptom
 from execution.store.journal import count
 from execution.text.timestamps import age
+from remit import _platform
 from server.configuration.loader import ConfigError
 from server.configuration.private_files import told
 from server.installation import Installation
 from server.jobs.checkpoints import Exported, checking_key, export_file, read_exported
 
-GET_FLAGS: Final = 0x80086601
-APPEND_ONLY: Final = 0x20  # ioctl_iflags(2)
+GET_FLAGS: Final = _platform.GET_FLAGS
+APPEND_ONLY: Final = _platform.APPEND_ONLY
 
 
 async def symptoms(at: Installation) -> tuple[Symptom, ...]:
@@ -28,22 +28,18 @@ async def symptoms(at: Installation) -> tuple[Symptom, ...]:
 
 def _place(database: Path, file: Path) -> Iterator[Symptom]:
     """Whoever rewrites the journal must not be able to rewrite what was said about it."""
-    if file.exists() and database.exists() and file.stat().st_dev == database.stat().st_dev and not _only_grows(file):
+    if (
+        file.exists()
+        and database.exists()
+        and file.stat().st_dev == database.stat().st_dev
+        and not _platform.is_append_only(file)
+    ):
         yield Symptom(
             code="checkpoints_rewritable",
             severity=Severity.WARNING,
             detail=f"{file.name} lies beside the journal: whoever writes the one can write the other anew",
-            fix=f"Let [checkpoints] file be on a mount of another machine, or let it only grow: chattr +a {file}",
+            fix=f"Put [checkpoints] file on another machine, or run `{_platform.append_only_command()} {file}`.",
         )
-
-
-def _only_grows(file: Path) -> bool:
-    try:
-        with file.open("rb") as opened:
-            flags = fcntl.ioctl(opened, GET_FLAGS, bytes(8))
-    except OSError:  # not every file system has them
-        return False
-    return bool(int.from_bytes(flags[:4], "little") & APPEND_ONLY)
 
 
 async def _newest(at: Installation) -> Symptom:

@@ -6,7 +6,6 @@ not been booted anew, both must have gone on alike since then; what they differ 
 
 from __future__ import annotations
 
-import ctypes
 import json
 import logging
 from dataclasses import asdict, dataclass
@@ -16,19 +15,15 @@ from typing import Final
 from capabilities.errors import KeyFileError
 from capabilities.keyfile import PRIVATE_MODE, replace_file
 from execution.ports import Clock, Severity, Symptom
+from remit import _platform
 
 NOTE_NAME: Final = "clock.json"
-BOOT_ID: Final = Path("/proc/sys/kernel/random/boot_id")
+BOOT_ID: Final = _platform.BOOT_ID
 STEP_S: Final = 2.0
 """A difference that a declared clock error of J = 2 s does not cover."""
 SLEW: Final = 0.0005
 """What an NTP daemon may speed a clock up or slow it down by (500 ppm, adjtimex(2))."""
 NTP_ERROR_S: Final = 1.0
-_TIMEX_BYTES: Final = 512
-_TIME_ERROR: Final = 5
-_STATUS_PLACE: Final = 5  # struct timex: modes, offset, freq, maxerror, esterror, status: five longs before it
-_MAXERROR_PLACE: Final = 3
-_UNSYNCHRONISED: Final = 0x40
 _MENDED: Final = "Let an NTP daemon keep the clock; restart workers after it was set."
 
 log = logging.getLogger("remit.doctor")
@@ -45,7 +40,7 @@ class Noted:
 
 def note(home: Path, clock: Clock) -> None:
     """Remember how the clocks stand; for the start of a worker. A home that cannot be written to is told elsewhere."""
-    noted = Noted(_boot_id(), clock.now_ms(), clock.boot_s())
+    noted = Noted(_platform.boot_id(), clock.now_ms(), clock.boot_s())
     try:
         replace_file(home / NOTE_NAME, json.dumps(asdict(noted)).encode(), mode=PRIVATE_MODE)
     except KeyFileError as error:
@@ -61,7 +56,9 @@ def _since_noted(home: Path, clock: Clock) -> Symptom:
     noted = _read(home)
     if noted is None:
         return Symptom(code="clock_not_noted", detail="no worker has started here yet")
-    if noted.boot_id != _boot_id():
+    if not noted.boot_id:
+        return Symptom(code="clock_not_comparable", detail="this system has no boot ID to compare clocks by")
+    if noted.boot_id != _platform.boot_id():
         return Symptom(
             code="clock_not_comparable", detail="the machine was started anew since a worker noted its clocks"
         )
@@ -74,13 +71,11 @@ def _since_noted(home: Path, clock: Clock) -> Symptom:
 
 
 def _synchronised() -> Symptom:
-    """`adjtimex` with no modes set only reads (adjtimex(2)); not every container may call it."""
-    libc, places = ctypes.CDLL(None, use_errno=True), (ctypes.c_long * (_TIMEX_BYTES // ctypes.sizeof(ctypes.c_long)))()
-    state = libc.adjtimex(ctypes.byref(places)) if hasattr(libc, "adjtimex") else -1
-    if state < 0:
+    status = _platform.ntp_status()
+    if status is None:
         return Symptom(code="ntp_unreadable", severity=Severity.NOTE, detail="the kernel does not say whether NTP runs")
-    status, error_s = places[_STATUS_PLACE] & 0xFFFF, places[_MAXERROR_PLACE] / 1_000_000
-    if state == _TIME_ERROR or status & _UNSYNCHRONISED:
+    synchronised, error_s = status
+    if not synchronised:
         return Symptom(
             code="ntp_not_synchronised",
             severity=Severity.NOTE,
@@ -96,10 +91,3 @@ def _read(home: Path) -> Noted | None:
         return Noted(**json.loads((home / NOTE_NAME).read_bytes()))
     except (OSError, ValueError, TypeError):
         return None
-
-
-def _boot_id() -> str:
-    try:
-        return BOOT_ID.read_text().strip()
-    except OSError:
-        return ""

@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import errno
-import os
 import shutil
 import statistics
 import tempfile
@@ -11,8 +10,9 @@ from pathlib import Path
 from typing import Final
 
 from execution.ports import Clock, Severity, Symptom
+from remit import _platform
 
-MOUNTS: Final = Path("/proc/self/mountinfo")
+MOUNTS: Final = _platform.MOUNTS
 SYNCS: Final = 8
 SYNC_BYTES: Final = 4096
 TOO_FAST_S: Final = 15e-6
@@ -42,8 +42,8 @@ def _forcing(home: Path, clock: Clock) -> Symptom:
 
 
 def judged(median_s: float) -> Symptom:
-    """What the time of one fdatasync says."""
-    detail = f"fdatasync of {SYNC_BYTES} bytes: {median_s * 1000:.3f} ms (median of {SYNCS})"
+    """What the time of one fsync says."""
+    detail = f"fsync of {SYNC_BYTES} bytes: {median_s * 1000:.3f} ms (median of {SYNCS})"
     if median_s < TOO_FAST_S:
         fix = "Is the home in memory, or is a library loaded that swallows fsync? A power cut would lose commands."
         return Symptom(code="fsync_too_fast", severity=Severity.WARNING, detail=detail, fix=fix)
@@ -60,13 +60,13 @@ def _timed_syncs(home: Path, clock: Clock) -> list[float]:
             file.write(bytes(SYNC_BYTES))
             file.flush()
             began = clock.awake_s()
-            os.fdatasync(file.fileno())
+            _platform.full_sync(file.fileno())
             times.append(clock.awake_s() - began)
         return times
 
 
 def _filesystem(home: Path) -> Symptom:
-    kind = _kind(home)
+    kind = _platform.filesystem_type(home)
     if kind in _IN_MEMORY:
         fix = "Put the home on a disk: everything in it is lost with the next start of the machine."
         return Symptom(code="home_in_memory", severity=Severity.WARNING, detail=kind, fix=fix)
@@ -74,21 +74,6 @@ def _filesystem(home: Path) -> Symptom:
         fix = "SQLite's write-ahead log needs a local file system: processes on several machines would damage it."
         return Symptom(code="home_on_a_network", severity=Severity.WARNING, detail=kind, fix=fix)
     return Symptom(code="filesystem_local", detail=kind or "unknown")
-
-
-def _kind(home: Path) -> str:
-    """The type of the file system that the folder lies on: the longest mount point above it (proc(5), mountinfo)."""
-    best, kind = "", ""
-    try:
-        lines = MOUNTS.read_text(encoding="utf-8", errors="replace").splitlines()
-    except OSError:
-        return ""
-    for line in lines:
-        before, _, after = line.partition(" - ")
-        point = before.split()[4].replace("\\040", " ")
-        if home.resolve().is_relative_to(point) and len(point) >= len(best):
-            best, kind = point, after.split()[0]
-    return kind
 
 
 def _room(home: Path) -> Symptom:

@@ -3,14 +3,16 @@
 from __future__ import annotations
 
 import os
-import pwd
 import shlex
 import stat
 from collections.abc import Iterator
 from pathlib import Path
 from typing import Final
 
+from capabilities.errors import KeyFileError
+from capabilities.keyfile import follow_links, is_mounted_secret
 from execution.ports import Severity, Symptom
+from remit import _platform
 from server.configuration.loader import CONFIG_NAME, DATABASE_NAME, Config, ConfigError
 
 _OTHERS: Final = 0o077
@@ -65,10 +67,10 @@ def _owner(home: Path) -> Symptom:
 
 
 def _modes(config: Config) -> Iterator[Symptom]:
-    private = [*_private(config)]
+    private = [path for path in _private(config) if path.exists() and not is_mounted_secret(path.stat())]
     opened = [path for path in private if _mode(path) & _OTHERS]
-    linked = [path for path in config.credential_files() if path.is_symlink()]
-    foreign = [path for path in private if path.lstat().st_uid != config.home.stat().st_uid]
+    linked = [path for path in config.credential_files() if _is_unusable_link(path)]
+    foreign = [path for path in private if path.stat().st_uid != config.home.stat().st_uid]
     writable = [path for path in _writable(config) if path not in opened]
     if opened:
         fix = f"chmod go= {' '.join(map(str, opened[:LISTED_MAX]))}"
@@ -77,7 +79,7 @@ def _modes(config: Config) -> Iterator[Symptom]:
         fix = "Give them to the user who owns the home (chown)."
         yield Symptom(code="foreign_owner", severity=Severity.PROBLEM, detail=_listed(foreign, config), fix=fix)
     if linked:
-        fix = "Put the secret into a regular file: links are not followed."
+        fix = "The symbolic link is broken or belongs to another user. Create it again as this user."
         yield Symptom(code="secret_is_a_link", severity=Severity.PROBLEM, detail=_listed(linked, config), fix=fix)
     if writable:
         fix = f"{_shut(writable)}: whoever can write there decides what is sent."
@@ -94,7 +96,8 @@ def _private(config: Config) -> Iterator[Path]:
     yield from (path for path in outside if path.exists())
     yield from config.home.glob(DATABASE_NAME + "*")
     for folder in ("keys", "operators", "secrets", "tokens"):
-        yield from (path for path in (config.home / folder).glob("*") if path.name != "jwks.json")
+        files = (config.home / folder).glob("*")  # names that start with ".." are a Kubernetes volume's directories
+        yield from (path for path in files if path.name != "jwks.json" and not path.name.startswith(".."))
 
 
 def _readable(config: Config) -> Symptom:
@@ -118,12 +121,17 @@ def _listed(paths: list[Path], config: Config) -> str:
 
 
 def _mode(path: Path) -> int:
-    """0 for what is a link, or not there."""
-    return stat.S_IMODE(path.lstat().st_mode) if path.exists() and not path.is_symlink() else 0
+    """Return the permissions of a file or a link's target, or 0 if it does not exist."""
+    return stat.S_IMODE(path.stat().st_mode) if path.exists() else 0
+
+
+def _is_unusable_link(path: Path) -> bool:
+    try:
+        follow_links(path)
+    except KeyFileError:
+        return path.is_symlink()
+    return False
 
 
 def _name(uid: int) -> str:
-    try:
-        return pwd.getpwuid(uid).pw_name
-    except KeyError:
-        return str(uid)
+    return _platform.user_name(uid) or str(uid)

@@ -8,7 +8,7 @@ from typing import Final
 
 from capabilities.errors import CapabilityError, CredentialCode, CredentialError, KeyFileError
 from capabilities.jwks import KeySet, load_key_set
-from capabilities.keyfile import read_private_file
+from capabilities.keyfile import read_token_file
 from capabilities.keys import SigningKey, decode_operator_key, load_client_key, load_operator_key, load_signing_key
 from capabilities.token import SKEW_S, Verifier
 from execution.ports import Clock, Severity, Symptom
@@ -105,7 +105,7 @@ def _token(verifier: Verifier, path: Path, now_s: int, *, served: bool) -> Sympt
     """A token that the gateway would refuse matters most where a gateway is told to use it."""
     severity = Severity.WARNING if served else Severity.NOTE
     try:
-        capability = verifier.verify(read_private_file(path).decode("ascii", "replace").strip(), now_s)
+        capability = verifier.verify(read_token_file(path), now_s)
     except CredentialError as error:
         expired = error.code is CredentialCode.EXPIRED
         fix = f"`remit token issue --agent NAME --out {path}` (with --watch it is renewed)."

@@ -8,7 +8,9 @@ from dataclasses import dataclass
 from pathlib import Path
 from typing import Final
 
-PROCESSES: Final = Path("/proc")
+from remit import _platform
+
+PROCESSES: Final = _platform.PROCESSES
 _OURS: Final = frozenset({"remit", "server"})
 
 

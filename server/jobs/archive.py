@@ -6,7 +6,6 @@ What they hold is read from there wherever somebody asks for it, as long as the 
 from __future__ import annotations
 
 import asyncio
-import fcntl
 import logging
 import os
 from collections.abc import Callable, Iterator
@@ -30,6 +29,7 @@ from execution.store.journal import Entry
 from execution.store.leaves import Leaf
 from execution.store.opening import open_store, read_as_it_is
 from execution.text.timestamps import spelt
+from remit import _platform
 from server.configuration.loader import Config
 from server.installation import Installation
 from server.jobs import schedule
@@ -81,7 +81,7 @@ def _alone(place: Path) -> Iterator[None]:
     place.mkdir(mode=0o700, parents=True, exist_ok=True)
     descriptor = os.open(place, os.O_RDONLY | os.O_DIRECTORY | os.O_CLOEXEC)
     try:
-        fcntl.flock(descriptor, fcntl.LOCK_EX | fcntl.LOCK_NB)
+        _platform.lock_file(descriptor, wait=False)
         yield
     except BlockingIOError:
         raise StoreUnavailable("another process is archiving", "wait until it has ended") from None
@@ -127,9 +127,10 @@ async def journal_in(at: Installation, root_id: str) -> str | None:
 
 async def journal_of(at: Installation, root_id: str) -> Told:
     """All that is known of what happened, wherever it lies."""
-    read, file = partial(journal.entries, after=0, limit=EVENTS_MAX, root_id=root_id), await journal_in(at, root_id)
+    read = partial(journal.entries, after=0, limit=EVENTS_MAX, root_id=root_id)
+    # One snapshot: events that were archived between two reads would be missed in both places.
+    file, later = await at.store.read(lambda conn: (archives.file_of(conn, root_id=root_id), read(conn)))
     earlier = () if file is None else await _found_in(folder(at.config) / file, read)
-    later = await at.store.read(read)
     return Told(entries=(*(earlier or ()), *later), absent=file if earlier is None else None)
 
 

@@ -9,7 +9,6 @@ from __future__ import annotations
 
 import asyncio
 import errno
-import fcntl
 import logging
 import os
 import re
@@ -41,6 +40,7 @@ from execution.store import journal
 from execution.store.connection import Connection
 from execution.store.errors import StoreError
 from execution.store.leaves import Leaf
+from remit import _files, _platform
 from server.configuration.loader import CONFIG_NAME, Config, ConfigError
 from server.installation import Installation
 from server.jobs.archive import absence, journal_of
@@ -110,8 +110,8 @@ def checking_key(config: Config) -> NotePublicKey:
 def read_checking_key(path: Path) -> NotePublicKey:
     """From a file. Raises KeyFileError, ConfigError."""
     try:
-        return decode_note_key(read_public_file(path, bytes_max=NOTE_BYTES_MAX).decode("ascii", "replace"))
-    except NoteError:
+        return decode_note_key(_files.decode(read_public_file(path, bytes_max=NOTE_BYTES_MAX), path).strip())
+    except (NoteError, _files.FileError):
         fix = "Put it back from a backup, or take the copy of whoever checks elsewhere."
         raise ConfigError(str(path), "not the public half of a key for checkpoints", fix) from None
 
@@ -320,7 +320,7 @@ def _append(descriptor: int, note: str) -> str:
     if os.write(descriptor, written) != len(written):
         os.ftruncate(descriptor, size)
         raise OSError(errno.ENOSPC, os.strerror(errno.ENOSPC))
-    os.fsync(descriptor)
+    _platform.full_sync(descriptor)
     return note
 
 
@@ -334,7 +334,7 @@ async def _alone(path: Path) -> AsyncIterator[int]:
         sync(path.parent)
         for _ in range(LOCK_TRIES):
             try:
-                fcntl.flock(descriptor, fcntl.LOCK_EX | fcntl.LOCK_NB)
+                _platform.lock_file(descriptor, wait=False)
             except BlockingIOError:
                 await asyncio.sleep(LOCK_POLL_S)
             else:

@@ -9,21 +9,24 @@ two: acceptances under way are awaited, nothing else is.
 from __future__ import annotations
 
 import asyncio
-import fcntl
 import json
 import logging
 import os
 import stat
+import threading
 from collections.abc import AsyncGenerator, Awaitable, Callable
-from contextlib import aclosing, asynccontextmanager
+from concurrent.futures import Future
+from contextlib import aclosing, asynccontextmanager, suppress
 from dataclasses import dataclass
-from typing import Any, Final
+from functools import partial
+from typing import Any, Final, TypeVar
 
 import anyio
 from anyio.streams.memory import MemoryObjectReceiveStream, MemoryObjectSendStream
 from mcp.server.lowlevel import Server
 from mcp.shared.message import SessionMessage
 
+from remit import _platform
 from server.agent_api.errors import GatewayRefused
 from server.transport.mcp_server import MESSAGE_BYTES_MAX, error_body, parse_message
 
@@ -32,6 +35,7 @@ _CHUNK_BYTES: Final = 65_536
 
 log = logging.getLogger("remit.mcp")
 
+T = TypeVar("T")
 Incoming = SessionMessage | Exception
 
 
@@ -49,7 +53,7 @@ class Wire:
 
 def take_wire() -> Wire:
     """Keep stdin and stdout for the protocol alone: from here on 0 reads nothing and 1 is stderr."""
-    wire = Wire(fcntl.fcntl(0, fcntl.F_DUPFD_CLOEXEC, 3), fcntl.fcntl(1, fcntl.F_DUPFD_CLOEXEC, 3))
+    wire = Wire(_platform.duplicate(0), _platform.duplicate(1))
     nothing = os.open(os.devnull, os.O_RDONLY)
     os.dup2(nothing, 0)
     os.close(nothing)
@@ -144,9 +148,9 @@ async def read_lines(descriptor: int, bytes_max: int = MESSAGE_BYTES_MAX) -> Asy
 
 @asynccontextmanager
 async def _feeding(descriptor: int, reader: asyncio.StreamReader) -> AsyncGenerator[None, None]:
-    """Fill the reader: from a pipe, socket or terminal by the event loop, from a file (which never waits) by a task."""
+    """Feed the reader from the event loop, or from a thread for what it cannot poll: files and Windows pipes."""
     mode = os.fstat(descriptor).st_mode
-    if stat.S_ISFIFO(mode) or stat.S_ISSOCK(mode) or os.isatty(descriptor):
+    if _platform.POSIX and (stat.S_ISFIFO(mode) or stat.S_ISSOCK(mode) or os.isatty(descriptor)):
         file = os.fdopen(os.dup(descriptor), "rb", 0)
         loop = asyncio.get_running_loop()
         transport, _ = await loop.connect_read_pipe(lambda: asyncio.StreamReaderProtocol(reader), file)
@@ -163,9 +167,25 @@ async def _feeding(descriptor: int, reader: asyncio.StreamReader) -> AsyncGenera
 
 
 async def _pump(descriptor: int, reader: asyncio.StreamReader) -> None:
-    while chunk := await asyncio.to_thread(os.read, descriptor, _CHUNK_BYTES):
-        reader.feed_data(chunk)
+    with suppress(OSError):  # a broken pipe ends the input
+        while chunk := await _in_daemon_thread(partial(os.read, descriptor, _CHUNK_BYTES)):
+            reader.feed_data(chunk)
     reader.feed_eof()
+
+
+async def _in_daemon_thread(call: Callable[[], T]) -> T:
+    """Run blocking I/O. Unlike with `asyncio.to_thread`, a call that never returns does not prevent exit."""
+    result: Future[T] = Future()
+    result.set_running_or_notify_cancel()
+
+    def run() -> None:
+        try:
+            result.set_result(call())
+        except OSError as error:
+            result.set_exception(error)
+
+    threading.Thread(target=run, name="remit-stdio", daemon=True).start()
+    return await asyncio.wrap_future(result)
 
 
 Lines = Callable[[str], Awaitable[None]]
@@ -174,7 +194,8 @@ Lines = Callable[[str], Awaitable[None]]
 async def _writer(descriptor: int) -> Lines:
     """A function that writes one whole line at a time, waiting for a slow reader without blocking the loop."""
     loop = asyncio.get_running_loop()
-    os.set_blocking(descriptor, False)
+    if _platform.POSIX:
+        os.set_blocking(descriptor, False)
     turn = asyncio.Lock()
 
     async def write(line: str) -> None:
@@ -182,7 +203,8 @@ async def _writer(descriptor: int) -> Lines:
             left = memoryview(line.encode() + b"\n")
             while left:
                 try:
-                    left = left[os.write(descriptor, left) :]
+                    send = partial(os.write, descriptor, left)
+                    left = left[send() if _platform.POSIX else await _in_daemon_thread(send) :]
                 except BlockingIOError:
                     await _writable(loop, descriptor)
 

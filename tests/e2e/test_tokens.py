@@ -96,9 +96,10 @@ async def test_a_token_file_that_others_can_read_is_refused(home: Home, mode: in
 
 
 @pytest.mark.behaviour("threat.44")
-async def test_a_token_file_that_is_a_link_is_refused(home: Home) -> None:
+async def test_a_token_file_that_links_to_an_open_file_is_refused(home: Home) -> None:
     home.issue()
     real = home.token.rename(home.token.with_name("real"))
     home.token.symlink_to(real)
+    real.chmod(0o644)
     async with agent(home, "--no-worker") as writer:
-        assert (await writer.refused("query_command_status"))["code"] == "token_file_unreadable"
+        assert (await writer.refused("query_command_status"))["code"] == "token_file_open_permissions"

@@ -111,7 +111,7 @@ def _open_database(home: Path) -> None:
 def _linked_secret(home: Path) -> None:
     secret = home / "secrets" / "blog.password"
     secret.rename(home / "secrets" / "moved")
-    secret.symlink_to("moved")
+    secret.symlink_to("missing")
 
 
 def _writable_settings(home: Path) -> None:

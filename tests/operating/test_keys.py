@@ -85,16 +85,14 @@ def test_a_rotation_changes_one_line_of_the_configuration(desk: Desk) -> None:
     assert desk.settings.stat().st_mode & 0o777 == 0o640
 
 
-def test_a_configuration_that_cannot_be_changed_safely_changes_nothing(desk: Desk) -> None:
+@pytest.mark.parametrize("encoding", ["utf-8-sig", "utf-16"])
+def test_a_rotation_keeps_the_comments_encoding_and_line_endings(desk, encoding):
     (key,) = private_keys(desk)
-    desk.rewrite("[issuer]\n", '[issuer]\n# key_file = "keys/other.pem"\n')
-    text = desk.settings.read_text().replace(f'key_file = "keys/{key}.pem"', f"key_file = 'keys/{key}.pem'")
-    desk.settings.write_text(text)
-    refused = desk.remit("keys", "rotate")
-    assert (refused.code, refused.error) == (1, "config_invalid")
-    assert private_keys(desk) == {key}
-    assert desk.settings.read_text() == text
-    assert load_key_set(desk.home / "keys" / "jwks.json").kids == (key,)
+    desk.rewrite("[issuer]\n", '[ issuer ]\n# key_file = "keys/other.pem"\n')
+    text = desk.settings.read_text().replace(f'"keys/{key}.pem"', f"'keys/{key}.pem'  # mine").replace("\n", "\r\n")
+    desk.settings.write_bytes(text.encode(encoding))
+    kid = desk.remit("keys", "rotate").document["kid"]
+    assert desk.settings.read_bytes() == text.replace(f"'keys/{key}.pem'", f'"keys/{kid}.pem"').encode(encoding)
 
 
 @pytest.mark.parametrize("step", ["jwks.json", "rotations.jsonl", "remit.toml"])

@@ -92,7 +92,7 @@ async def test_a_plan_has_every_step_that_is_configured_and_asked_for(desk: Desk
 
 
 async def test_arguments_may_come_from_a_pipe(office: Desk, monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr("sys.stdin", io.StringIO(json.dumps(ARGUMENTS)))
+    monkeypatch.setattr("sys.stdin", io.TextIOWrapper(io.BytesIO(json.dumps(ARGUMENTS).encode())))
     assert (await office.asks("plan", "publish", "-")).document["slug"] == "how-to-brew-coffee"
 
 

@@ -92,10 +92,12 @@ def test_a_private_key_of_another_user_is_refused(key_path: Path, monkeypatch: p
     assert refusal(load_signing_key, key_path) is KeyFileCode.FOREIGN_OWNER
 
 
-def test_a_symbolic_link_to_a_key_is_refused(key_path: Path, tmp_path: Path) -> None:
+def test_a_symbolic_link_to_a_key_is_checked_by_its_target(key_path: Path, tmp_path: Path) -> None:
     link = tmp_path / "link.pem"
     link.symlink_to(key_path)
-    assert refusal(load_signing_key, link) is KeyFileCode.UNREADABLE
+    assert load_signing_key(link).kid == "link"
+    key_path.chmod(0o644)
+    assert refusal(load_signing_key, link) is KeyFileCode.OPEN_PERMISSIONS
 
 
 def test_neither_a_folder_nor_a_pipe_is_read_as_a_key(tmp_path: Path) -> None:

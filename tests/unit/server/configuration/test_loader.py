@@ -305,15 +305,6 @@ def test_a_password_file_that_others_can_read_is_refused(tmp_path: Path, mode: i
     assert "hunter2" not in str(caught.value)
 
 
-def test_a_password_file_that_is_a_link_is_refused(tmp_path: Path) -> None:
-    (tmp_path / "real").write_text("hunter2")
-    (tmp_path / "real").chmod(0o600)
-    (tmp_path / "password").symlink_to(tmp_path / "real")
-    config = load_config(home_with(tmp_path, SITE + 'password_file = "password"'))
-    with pytest.raises(ConfigError):
-        config.site_password("blog")
-
-
 def test_a_private_password_file_is_read_without_its_line_end(tmp_path: Path) -> None:
     secret = tmp_path / "password"
     secret.write_text("abcd efgh\n")

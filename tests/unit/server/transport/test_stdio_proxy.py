@@ -159,7 +159,7 @@ def absent(path: Path) -> Path:
 
 
 def linked(path: Path) -> Path:
-    (path / "link").symlink_to(written(path / "token", b"a.b.c"))
+    (path / "link").symlink_to(path / "missing")
     return path / "link"
 
 
@@ -171,7 +171,7 @@ def piped(path: Path) -> Path:
 FILES: dict[str, tuple[Callable[[Path], Path], str]] = {
     "absent": (absent, "token_file_unreadable"),
     "a folder": (lambda path: path, "token_file_not_regular"),
-    "a link": (linked, "token_file_unreadable"),
+    "a broken link": (linked, "token_file_unreadable"),
     "a pipe": (piped, "token_file_not_regular"),
     "open to others": (lambda path: written(path / "token", b"a.b.c", 0o644), "token_file_open_permissions"),
     "large": (lambda path: written(path / "token", b"a" * 5_000), "token_file_too_large"),
