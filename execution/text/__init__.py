@@ -1,1 +1,1 @@
-"""Pure text functions: HTML tokens, invisible characters and timestamps."""
+"""Pure text functions: Markdown and block rendering, HTML checks and comparison, invisible characters, timestamps."""

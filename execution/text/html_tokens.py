@@ -1,8 +1,7 @@
-"""HTML cut into the pieces that a browser reads (WHATWG HTML, 13.2.5 Tokenization). Pure.
+"""Split HTML into text, tags and comments as a browser does (WHATWG HTML, 13.2.5 Tokenization).
 
-Agents write it, and gateways and workers read it: whatever stands in a text, reading it takes time in proportion to its
-length, and no text is an error. The parser of the standard library promises neither: it looks through the rest of the
-text anew for each tag that never ends. Here every expression goes on to the end of the text where no other end comes.
+The input comes from agents, so tokenizing must take linear time and never fail. The standard library's parser
+guarantees neither: it rescans the remaining text for each unclosed tag. Here an unclosed construct runs to the end.
 """
 
 from __future__ import annotations
@@ -25,16 +24,29 @@ _PIECE: Final = re.compile(
     rf"(?P<more>(?:[\t\n\f\r /]++|{_NAMED}(?:{_SPACE}*+={_SPACE}*+(?:{_VALUE})?+)?+)*+)>?"
 )
 _TEXT_ALONE: Final = frozenset({"iframe", "noembed", "noframes", "script", "style", "textarea", "title", "xmp"})
-"""Elements in which no tag begins but the one that ends them."""
-_EMPTY: Final = frozenset({"area", "base", "br", "col", "embed", "hr", "img", "input", "link", "meta", "source", "wbr"})
+"""Elements whose content is text up to their end tag."""
+_VOID: Final = "area base br col embed hr img input link meta param source track wbr"
+_BLOCK_LEVEL: Final = (
+    "address article aside blockquote caption dd details div dl dt figcaption figure footer h1 h2 h3 h4 h5 h6 "
+    "header hr li main nav ol p pre section summary table tbody td tfoot th thead tr ul"
+)
+_OTHERS: Final = (
+    "a abbr acronym audio b bdi bdo big body button canvas center cite code colgroup data datalist del dfn dialog em "
+    "fieldset font form head hgroup html i ins kbd label legend map mark marquee math menu meter nobr noscript object "
+    "optgroup option output picture progress q rp rt ruby s samp select small span strike strong sub sup template "
+    "time tt u var video svg circle defs ellipse g line path polygon polyline rect text use mi mn mo mrow msub msup"
+)
+VOID: Final = frozenset(_VOID.split())
+BLOCK_LEVEL: Final = frozenset(_BLOCK_LEVEL.split())
+ELEMENTS: Final = VOID | BLOCK_LEVEL | _TEXT_ALONE | frozenset(_OTHERS.split())
 _ENDED_BY_THE_NEXT: Final = frozenset({"dd", "dt", "li", "option", "p", "tbody", "td", "tfoot", "th", "thead", "tr"})
-_FLAT: Final = _EMPTY | _ENDED_BY_THE_NEXT
+_FLAT: Final = VOID | _ENDED_BY_THE_NEXT
 _LONG_NUMBER: Final = re.compile(r"&#[0-9]{1000,}")
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Tag:
-    """A tag in lower case. ends: it is an end tag. more: what stands in it after its name."""
+    """A tag. name: in lower case. ends: it is an end tag. more: the source text after the name."""
 
     name: str
     ends: bool
@@ -42,7 +54,7 @@ class Tag:
 
     @property
     def attributes(self) -> tuple[tuple[str, str], ...]:
-        """Names in lower case, and their values as they are meant."""
+        """Lower-case names with their decoded values."""
         return tuple(
             (found["name"].lower(), meant(_unquoted(found["value"] or ""))) for found in _ATTRIBUTE.finditer(self.more)
         )
@@ -50,36 +62,41 @@ class Tag:
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Comment:
-    """What no reader sees, processing instructions and the like included."""
+    """A comment, doctype or processing instruction."""
 
 
 Piece = str | Tag | Comment
 
 
 def pieces(html: str) -> Iterator[Piece]:
-    """Its texts (as they are written), tags and comments, in order."""
+    """Yield text (with character references as written), tags and comments in order."""
+    return (piece for piece, _ in pieces_with_source(html))
+
+
+def pieces_with_source(html: str) -> Iterator[tuple[Piece, str]]:
+    """Yield each piece with its source text. The source texts add up to the input."""
     at = 0
     while at < len(html):
         found = _PIECE.match(html, at)
-        assert found is not None, "whatever begins here is a text, a comment or a tag"
+        assert found is not None, "every position starts text, a comment or a tag"
         at = found.end()
         if found["text"] is not None:
-            yield found["text"]
+            yield found[0], found[0]
         elif found["comment"] is not None:
-            yield Comment()
+            yield Comment(), found[0]
         else:
             tag = Tag(name=found["name"].lower(), ends=bool(found["end"]), more=found["more"])
-            yield tag
+            yield tag, found[0]
             if tag.name in _TEXT_ALONE and not tag.ends:
                 end = _end_of(tag.name).search(html, at)
                 until = len(html) if end is None else end.start()
                 if until > at:
-                    yield html[at:until]
+                    yield html[at:until], html[at:until]
                 at = until
 
 
 def depth(html: Iterable[Piece]) -> int:
-    """How deep its elements lie in each other, or more: one that no end tag names counts as open to the end."""
+    """Return an upper bound of the nesting depth. An element without an end tag counts as open to the end."""
     begun = Counter[str]()
     now = deepest = 0
     for piece in html:
@@ -92,7 +109,7 @@ def depth(html: Iterable[Piece]) -> int:
 
 
 def meant(text: str) -> str:
-    """With what its references stand for. Python reads no number of thousands of digits, and no character has one."""
+    """Decode character references, including numbers that are too long for Python to convert."""
     return unescape(_LONG_NUMBER.sub("&#1114112", text))
 
 

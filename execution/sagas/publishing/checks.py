@@ -1,7 +1,7 @@
-"""What the validation gate finds wrong with an article by reading it. Pure; nothing is fetched here.
+"""Checks that the validation gate runs on the frozen article, without any I/O.
 
-A finding sends the publication to a person, who may let it pass or abandon it. Optional fields that are absent are no
-finding, unless the site's rules require them.
+A finding opens a review, where an operator continues or abandons the publication. A missing optional field is a finding
+only if the site requires it.
 """
 
 from __future__ import annotations
@@ -12,25 +12,29 @@ from urllib.parse import urldefrag, urlsplit
 
 from execution.core.definition import Finding
 from execution.sagas.publishing.content import Reading, read
+from execution.sagas.publishing.inline_images import inline_images
 from execution.sagas.publishing.params import PublishParams
 from execution.sagas.publishing.slugs import is_slug
 from execution.text.invisible_chars import suspicious_characters
+from execution.text.lint import lint
+from execution.text.outline import outline
 
 TITLE_CHARS_MAX: Final = 200
 LISTED_MAX: Final = 10
-"""Findings of one kind; more of the same tell nobody more."""
+"""The most findings of one kind that are reported."""
 _OTHER_SCHEMES: Final = frozenset({"mailto", "tel"})
 
 
-def findings(params: PublishParams, html: str) -> tuple[Finding, ...]:
-    """Everything wrong with the frozen article, in the order in which a reader would meet it."""
+def findings(params: PublishParams, html: str, *, with_lint: bool = True) -> tuple[Finding, ...]:
+    """Return the problems of the frozen article. `with_lint` includes the blocking content warnings."""
     reading = read(html)
     return (
         *_title(params),
         *_hidden("title", params.title),
         *_slug(params),
-        *_content(reading),
-        *_links(params, reading),
+        *_content(reading, html),
+        *(_blocking(params, html) if with_lint else ()),
+        *_links(params, reading, {image.ref for image in inline_images(html)}),
         *_structured_data(params.structured_data),
         *_required(params),
     )
@@ -40,7 +44,11 @@ def _title(params: PublishParams) -> Iterator[Finding]:
     if not params.title.strip():
         yield Finding(code="title_missing", where="title")
     if len(params.title) > TITLE_CHARS_MAX:
-        yield Finding(code="title_too_long", where="title", detail=f"{len(params.title)} of {TITLE_CHARS_MAX}")
+        yield Finding(
+            code="title_too_long",
+            where="title",
+            detail=f"{len(params.title)} characters; the limit is {TITLE_CHARS_MAX}",
+        )
 
 
 def _hidden(where: str, text: str) -> Iterator[Finding]:
@@ -54,14 +62,20 @@ def _slug(params: PublishParams) -> Iterator[Finding]:
         yield from _hidden("slug", params.slug)
 
 
-def _content(reading: Reading) -> Iterator[Finding]:
-    if not reading.text and not reading.shows:
+def _content(reading: Reading, html: str) -> Iterator[Finding]:
+    if not reading.text and not reading.shows and not outline(html).dynamic:
         yield Finding(code="content_empty", where="content")
 
 
-def _links(params: PublishParams, reading: Reading) -> Iterator[Finding]:
+def _blocking(params: PublishParams, html: str) -> Iterator[Finding]:
+    for notice in lint(html, params.content_format):
+        if notice.blocking:
+            yield Finding(code=notice.code, where="content", detail=notice.message)
+
+
+def _links(params: PublishParams, reading: Reading, stored: set[str]) -> Iterator[Finding]:
     only_https = "links_https" in params.require
-    named = _named(params, reading)
+    named = [(where, link) for where, link in _named(params, reading) if where != "content" or link not in stored]
     broken = [(where, link) for where, link in named if not is_link(link, absolute=where == "sources")]
     for where, link in broken[:LISTED_MAX]:
         yield Finding(code="link_invalid", where=where, detail=link[:200])
@@ -76,7 +90,7 @@ def _named(params: PublishParams, reading: Reading) -> tuple[tuple[str, str], ..
 
 
 def addresses(params: PublishParams, html: str) -> dict[str, str]:
-    """Other pages that the article leads to, each once and without its fragment, and the field that names it first."""
+    """Map each URL of another page, without its fragment, to the first field that links to it."""
     found: dict[str, str] = {}
     for where, link in _named(params, read(html)):
         if is_link(link, absolute=True):
@@ -89,7 +103,7 @@ def _is_inline_image(link: str) -> bool:
 
 
 def is_link(link: str, *, absolute: bool) -> bool:
-    """Whether it is an http(s) address; in content also one relative to the site, an anchor, mailto or tel."""
+    """Whether this is an http(s) URL or, unless `absolute`, a relative URL, an anchor, mailto or tel."""
     if not link or any(char.isspace() or not char.isprintable() for char in link):
         return False
     try:

@@ -1,17 +1,8 @@
-"""Texts as values: Markdown to HTML, titles to slugs, what a reader would see, what hides from a reader. Pure.
+"""Turn proposed content into the markup that the site stores, with warnings about anything that will not work.
 
-Three formats come in. `html` and `blocks` (WordPress block markup) pass through byte for byte: the site stores them and
-a person approves them. `markdown` is CommonMark with tables and strikethrough; raw HTML inside it goes through an
-allow-list, because an author of Markdown means text, and a script between two paragraphs is not text. What the list
-took away is named in `Rendered.removed`, so that an approver sees it. Comments are taken away as well, `<!--more-->`
-included.
-
-Rendering is done once, when a proposal is planned, and the result is frozen: a later version of a library never changes
-bytes that were approved. Its cost is bounded (`ContentRefused`, too_complex): the parser takes time in proportion to
-the length of a paragraph times the number of its delimiters, and to the number of lines, and hostile text could keep a
-processor busy for minutes.
-
-What hides is looked for in `execution.text.invisible_chars`, slugs are made in `execution.sagas.publishing.slugs`.
+`markdown` and `text` become WordPress blocks. Raw HTML in Markdown passes an allow-list, and whatever is removed is
+reported. `html` and `blocks` are stored byte for byte. Content is rendered once, when the proposal is planned, and the
+result is frozen, so a library upgrade never changes approved bytes. Nothing here does I/O.
 """
 
 from __future__ import annotations
@@ -19,206 +10,115 @@ from __future__ import annotations
 import json
 import re
 from collections.abc import Iterator, Mapping
-from dataclasses import dataclass
-from functools import lru_cache
+from dataclasses import dataclass, replace
 from typing import TYPE_CHECKING, Any, Final
 
-import nh3
-
-from execution.text.html_tokens import Comment, Piece, Tag, depth, meant, pieces
+from execution.text.blocks import block, text_to_blocks, to_blocks
+from execution.text.front_matter import split_front_matter
+from execution.text.html_tokens import BLOCK_LEVEL, Tag, meant, pieces
+from execution.text.lint import lint
+from execution.text.markdown_cost import COST_MAX, DELIMITER_COST, LINE_COST, RAW_TAGS_MAX, cost
+from execution.text.notices import ContentRefused, Notice, notice_about
+from execution.text.sanitizer import DEPTH_MAX, REFERENCES_MAX, clean, inert, removed_by_clean
 
 if TYPE_CHECKING:
-    from markdown_it import MarkdownIt
     from markdown_it.token import Token
 
-FORMATS: Final = ("markdown", "html", "blocks")
-COST_MAX: Final = 6_000_000_000
-"""Characters looked at while rendering: about three seconds at worst. A mebibyte of prose with links takes half."""
-DELIMITER_COST: Final = 24_000
-LINE_COST: Final = 60_000
-"""What the parser makes of each costs as much as looking at so many characters, however short its paragraph is."""
-RAW_TAGS_MAX: Final = 2_000
-"""Raw HTML tags in one Markdown text; whoever needs more writes `html`."""
+__all__ = [
+    "COST_MAX", "DELIMITER_COST", "DEPTH_MAX", "FORMATS", "LINE_COST", "RAW_TAGS_MAX", "REFERENCES_MAX",
+    "ContentRefused", "Notice", "Reading", "Rendered",
+    "clean", "cost", "inert", "plain_text", "raw_html", "read", "render", "with_structured_data",
+]  # fmt: skip
 
-DEPTH_MAX: Final = 1_000
-REFERENCES_MAX: Final = 200_000
-"""Of elements in each other, and of `&` in one text: cleaning takes time in proportion to the square of either."""
-
-_DELIMITERS: Final = "[]!*_~`<&|:"
-_PARAGRAPHS: Final = re.compile(r"\n[ \t]*\n")
-_TAG: Final = re.compile(r"</?[a-zA-Z]")
-
-_ANYWHERE: Final = frozenset({"class", "dir", "id", "lang", "title"})
-_ATTRIBUTES: Final[Mapping[str, frozenset[str]]] = {
-    "a": frozenset({"href", "hreflang"}),
-    "blockquote": frozenset({"cite"}),
-    "col": frozenset({"span"}),
-    "colgroup": frozenset({"span"}),
-    "del": frozenset({"cite", "datetime"}),
-    "details": frozenset({"open"}),
-    "img": frozenset({"alt", "height", "src", "width"}),
-    "ins": frozenset({"cite", "datetime"}),
-    "li": frozenset({"value"}),
-    "ol": frozenset({"reversed", "start", "type"}),
-    "q": frozenset({"cite"}),
-    "td": frozenset({"colspan", "headers", "rowspan", "style"}),
-    "th": frozenset({"colspan", "headers", "rowspan", "scope", "style"}),
-    "time": frozenset({"datetime"}),
-}
-_TEXT_TAGS: Final = (
-    "abbr aside b bdi br caption cite code dd dfn div dl dt em figcaption figure h1 h2 h3 h4 h5 h6 hr i kbd mark p pre "
-    "rp rt ruby s samp section small span strong sub summary sup table tbody tfoot thead tr u ul var wbr"
-)
-_TAGS: Final = frozenset(_ATTRIBUTES) | frozenset(_TEXT_TAGS.split())
-_SCHEMES: Final = frozenset({"http", "https", "mailto", "tel"})
-
-
-class ContentRefused(ValueError):
-    """The bytes cannot be an article. `code`: not_utf8, too_complex."""
-
-    def __init__(self, code: str) -> None:
-        super().__init__(code)
-        self.code = code
+FORMATS: Final = ("markdown", "html", "blocks", "text")
+_END: Final = '<wbr class="remit-end">'
+"""Appended before sanitizing. If it does not come out again, unclosed HTML has swallowed the end of the article."""
+_JSON_STRING: Final = re.compile(r'"(?:[^"\\]|\\.)*+"')
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Rendered:
-    """What the site is to store. `removed` names what the allow-list took out of raw HTML: `script`, `a[onclick]`."""
+    """The markup to store. `removed` names what the allow-list took out of raw HTML: `script`, `a[onclick]`."""
 
     html: str
     removed: tuple[str, ...] = ()
+    warnings: tuple[Notice, ...] = ()
 
 
 def render(content: bytes, content_format: str) -> Rendered:
-    """The article's HTML or block markup. Raises ContentRefused."""
+    """Return the article as HTML or block markup. Blocking warnings come first. Raises ContentRefused."""
     assert content_format in FORMATS, content_format
     try:
         text = content.decode()
     except UnicodeDecodeError:
         raise ContentRefused("not_utf8") from None
-    if content_format != "markdown":
-        return Rendered(html=text)
-    return _markdown(text.removeprefix("\ufeff"))
+    source = re.sub(r"\r\n?", "\n", text.lstrip("\ufeff"))
+    if content_format == "text":
+        return Rendered(html=text_to_blocks(source))
+    rendered = _markdown(source) if content_format == "markdown" else Rendered(html=text)
+    warnings = (*rendered.warnings, *lint(rendered.html, content_format))
+    return replace(rendered, warnings=tuple(sorted(warnings, key=lambda notice: not notice.blocking)))
 
 
 def _markdown(text: str) -> Rendered:
-    if cost(text) > COST_MAX:
-        raise ContentRefused("too_complex")
-    markdown = _commonmark()
-    tokens = markdown.parse(text)
-    raw = raw_html(tokens)
-    if len(_TAG.findall(raw)) > RAW_TAGS_MAX:
-        raise ContentRefused("too_complex")
-    html = markdown.renderer.render(tokens, markdown.options, {})
-    return Rendered(html=clean(html), removed=_removed(raw))
+    from execution.text import markdown  # Slow to import, and most processes render nothing.
+
+    keys, body = split_front_matter(text)
+    converted = markdown.to_html(body)
+    before, end, after = clean(converted.html + _END).rpartition(_END)
+    if not end:
+        raise ContentRefused("unclosed_html")
+    removed = removed_by_clean(converted.html)
+    warnings = (*_omissions(keys, removed, converted.html), *converted.warnings)
+    return Rendered(html=to_blocks(before + after), removed=removed, warnings=warnings)
 
 
-def cost(text: str) -> int:
-    """An upper estimate of the work of rendering, in characters looked at."""
-    text = text.replace("\r\n", "\n").replace("\r", "\n")
-    paragraphs = [(len(p), sum(map(p.count, _DELIMITERS))) for p in _PARAGRAPHS.split(text)]
-    return text.count("\n") * LINE_COST + sum(delimiters * (size + DELIMITER_COST) for size, delimiters in paragraphs)
-
-
-@lru_cache(maxsize=1)
-def _commonmark() -> MarkdownIt:
-    """Loaded when the first text is rendered: most processes render none."""
-    from markdown_it import MarkdownIt
-
-    return MarkdownIt("commonmark", {"html": True}).enable(["table", "strikethrough"])
-
-
-def raw_html(tokens: list[Token]) -> str:
-    """The raw HTML that stood in a Markdown text, one piece a line."""
-    nested = [child for token in tokens for child in (token, *(token.children or ()))]
-    return "\n".join(token.content for token in nested if token.type in ("html_block", "html_inline"))
-
-
-def clean(html: str) -> str:
-    """The allow-list: no scripts, frames, forms, event handlers or styles (but the alignment of table cells)."""
-    return nh3.clean(
-        html,
-        tags=set(_TAGS),
-        attributes={tag: set(names) for tag, names in _ATTRIBUTES.items()} | {"*": set(_ANYWHERE)},
-        clean_content_tags={"script", "style"},
-        filter_style_properties={"text-align"},
-        url_schemes=set(_SCHEMES),
-        link_rel=None,
+def _omissions(keys: tuple[str, ...], removed: tuple[str, ...], html: str) -> Iterator[Notice]:
+    yield from notice_about(
+        keys,
+        "front_matter",
+        "The front matter ({}) is neither published nor applied. Pass the title, tags and other fields as arguments.",
+    )
+    needed = "blocks" if "<!-- wp:" in html else "html"
+    yield from notice_about(
+        removed,
+        "html_removed",
+        f'HTML that is not allowed in Markdown was removed: {{}}. To keep it, use content_format "{needed}".',
     )
 
 
-def inert(html: str) -> str:
-    """The same for looking alone, whatever format it came in: structure and text. Where links and pictures lead stands
-    in `data-to` and `data-from`, which no browser follows. Raises ContentRefused (too_complex)."""
-    found = tuple(pieces(html))
-    references = sum(piece.count("&") ** 2 for piece in found if isinstance(piece, str))
-    if depth(found) > DEPTH_MAX or references > REFERENCES_MAX**2:
-        raise ContentRefused("too_complex")
-    bare = nh3.clean(clean(html), tags=set(_TAGS), attributes={"*": set(), **_INERT}, link_rel=None)
-    return _IMG.sub(_named_picture, bare.replace('<a href="', '<a data-to="'))
+def raw_html(tokens: list[Token]) -> str:
+    """Return the raw HTML of a parsed Markdown document, one fragment per line."""
+    from execution.text import markdown
 
-
-_INERT: Final[dict[str, set[str]]] = {"a": {"href"}, "img": {"alt", "src"}, "td": {"colspan"}, "th": {"colspan"}}
-_IMG: Final = re.compile(r"<img([^>]*)>")
-"""Cleaned HTML has no bare `>` within a tag."""
-_IMG_ATTRIBUTE: Final = re.compile(r' (alt|src)="([^"]*)"')
-
-
-def _named_picture(found: re.Match[str]) -> str:
-    said = dict(_IMG_ATTRIBUTE.findall(found[1]))
-    return f'<i data-from="{said.get("src", "")}">Picture: {said.get("alt") or "(no description)"}</i>'
-
-
-def _removed(raw: str) -> tuple[str, ...]:
-    """Names what stands in raw HTML and is not on the allow-list."""
-    return tuple(sorted({name for piece in pieces(raw) for name in _refused(piece)}))
-
-
-def _refused(piece: Piece) -> Iterator[str]:
-    if isinstance(piece, Comment):
-        yield "comment"
-    elif isinstance(piece, Tag) and not piece.ends and piece.name not in _TAGS:
-        yield piece.name
-    elif isinstance(piece, Tag) and not piece.ends:
-        allowed = _ANYWHERE | _ATTRIBUTES.get(piece.name, frozenset())
-        bad = (name for name, value in piece.attributes if name not in allowed or _is_bad_link(name, value))
-        yield from (f"{piece.name}[{name}]" for name in bad)
-
-
-def _is_bad_link(name: str, value: str) -> bool:
-    scheme, colon, _ = value.strip().partition(":")
-    is_scheme = colon == ":" and not set(scheme) & set("/?#")
-    return name in ("href", "src", "cite") and is_scheme and scheme.lower() not in _SCHEMES
+    return markdown.raw_html(tokens)
 
 
 def with_structured_data(html: str, data: Mapping[str, Any] | None, content_format: str) -> str:
-    """The content with its JSON-LD as one script element at the end, in a block of its own where blocks are used.
+    """Append JSON-LD as a script element, in its own block unless the format is `html`.
 
-    `<`, `>` and `&` are escaped inside the JSON, so that no text in it can end the element.
+    `<`, `>` and `&` are escaped inside the JSON, so that no value can end the element. `[` is escaped inside
+    strings, so that no value runs as a shortcode.
     """
     if data is None:
         return html
     text = json.dumps(data, ensure_ascii=False, sort_keys=True, separators=(",", ":"), allow_nan=False)
     for char in "<>&\u2028\u2029":
         text = text.replace(char, f"\\u{ord(char):04x}")
+    text = _JSON_STRING.sub(lambda string: string[0].replace("[", "\\u005b"), text)
     script = f'<script type="application/ld+json">{text}</script>'
-    if content_format == "blocks":
-        script = f"<!-- wp:html -->\n{script}\n<!-- /wp:html -->"
+    if content_format != "html":
+        script = block("html", script)
     return f"{html}{'' if html.endswith(chr(10)) else chr(10)}{script}\n"
 
 
-_SET_APART: Final = (
-    "address article aside blockquote br caption dd details div dl dt figcaption figure footer h1 h2 h3 h4 h5 h6 "
-    "header hr li main nav ol p pre section summary table tbody td tfoot th thead tr ul"
-)
-_BLOCK_LEVEL: Final = frozenset(_SET_APART.split())
 _UNREAD: Final = frozenset({"script", "style", "template", "noscript"})
 _SHOWN: Final = frozenset({"audio", "canvas", "embed", "iframe", "img", "object", "picture", "svg", "video"})
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Reading:
-    """What HTML says to a reader. text: white space collapsed. links: of href and src. shows: has media to look at."""
+    """text: the visible text, whitespace collapsed. links: all href and src values. shows: there is media."""
 
     text: str
     links: tuple[str, ...]
@@ -226,7 +126,7 @@ class Reading:
 
 
 def read(html: str) -> Reading:
-    """The text, links and media of HTML or block markup."""
+    """Return the text, links and media of HTML or block markup."""
     text: list[str] = []
     links: list[str] = []
     shows, unread = False, 0
@@ -237,7 +137,7 @@ def read(html: str) -> Reading:
             continue
         if piece.name in _UNREAD:
             unread = max(0, unread + (-1 if piece.ends else 1))
-        if piece.name in _BLOCK_LEVEL:
+        if piece.name in BLOCK_LEVEL or piece.name == "br":
             text.append("\n")
         if not piece.ends:
             shows = shows or piece.name in _SHOWN
@@ -246,5 +146,5 @@ def read(html: str) -> Reading:
 
 
 def plain_text(html: str) -> str:
-    """What a reader reads: no markup, no scripts, white space collapsed."""
+    """Return the visible text, with whitespace collapsed."""
     return read(html).text

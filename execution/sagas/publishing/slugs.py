@@ -1,13 +1,13 @@
-"""Titles to slugs: the last part of a public address. Pure, and the same for ever: a slug names a place.
+"""Derive a slug, the last part of a post's URL, from its title. A published article keeps the slug it has.
 
-What a slug may be is narrower than what WordPress accepts, so that the site stores it unchanged and a silent rename
-shows as a difference: lower-case ASCII letters and digits in groups joined by single hyphens, at most 190 bytes, and
+The rules are stricter than those of WordPress, so that the site stores a slug unchanged and a silent rename shows up as
+a difference. A slug is groups of lower-case ASCII letters and digits joined by single hyphens, at most 190 bytes, and
 
-* never only digits (WordPress makes `2024` into `2024-2`, because it could be a year),
-* never one of the names WordPress keeps for feeds and embeds,
-* never the shape of a draft's marker (`remit-…`), which would make a public post look like a staged one.
+* not only digits (WordPress renames `2024` to `2024-2`, because it could be a year),
+* not a name that WordPress reserves for feeds and embeds,
+* not shaped like a draft's marker (`remit-…`), which would make a public post look like a staged one.
 
-A number at the end (`top-10`) is allowed: stored and wanted slug are compared as a whole, nobody guesses from `-N`.
+A trailing number (`top-10`) is allowed, because slugs are compared whole.
 """
 
 from __future__ import annotations
@@ -18,11 +18,16 @@ import re
 import unicodedata
 from typing import Final
 
+from anyascii import anyascii
+
 SLUG_BYTES_MAX: Final = 190
 """WordPress cuts at 200; ten remain for the suffix of a duplicate and of the trash."""
+TRANSLITERATED_BYTES_MAX: Final = 60
 FALLBACK: Final = "article"
 _SHAPE: Final = re.compile(r"[a-z0-9]+(?:-[a-z0-9]+)*")
 _MARKER_SHAPE: Final = re.compile(r"remit-[a-z2-7]{16,52}(?:-\d+)?")
+_HAN: Final = re.compile(r"[\u3400-\u9fff\U00020000-\U0003ffff]")
+_KANA: Final = re.compile(r"[\u3041-\u30fa]")
 _RESERVED: Final = frozenset({"atom", "embed", "feed", "rdf", "rss", "rss2"})
 _SPELT: Final = str.maketrans(
     {
@@ -33,7 +38,7 @@ _SPELT: Final = str.maketrans(
 
 
 def is_slug(text: str) -> bool:
-    """Whether a site stores it as it is, and it cannot be taken for anything else."""
+    """Whether WordPress stores this slug unchanged and gives it no special meaning."""
     return (
         len(text) <= SLUG_BYTES_MAX
         and _SHAPE.fullmatch(text) is not None
@@ -44,29 +49,38 @@ def is_slug(text: str) -> bool:
 
 
 def slugify(title: str) -> str:
-    """A valid slug for any title; equal for titles that Unicode calls equal.
+    """Return a valid slug for any title. Titles that are canonically equivalent in Unicode get the same slug.
 
-    Umlauts are spelt out as in German (`ä` → `ae`), other accents dropped, scripts without a Latin spelling and emoji
-    left out. When the rest cannot stand alone, `article-` is put before it, or before a hash of the title when letters
-    of other scripts were left out of it.
+    Umlauts are spelled as in German (`ä` → `ae`); other accents and emoji are dropped. Other scripts are transliterated
+    and followed by a short hash of the title, because different words can have the same transliteration.
     """
     composed = unicodedata.normalize("NFC", title).lower()
+    digest = base64.b32encode(hashlib.sha256(composed.encode(errors="surrogatepass")).digest()).decode().lower()
     folded = unicodedata.normalize("NFKD", composed.translate(_SPELT))
     letters = "".join(char for char in folded if not unicodedata.combining(char))
-    slug = _cut("-".join(re.findall(r"[a-z0-9]+", letters)))
+    if any(char.isalpha() and not unicodedata.name(char, "").startswith("LATIN") for char in letters):
+        slug = f"{_hyphenated(_transliterated(composed), TRANSLITERATED_BYTES_MAX)}-{digest[:6]}"
+    else:
+        slug = _hyphenated(letters, SLUG_BYTES_MAX)
     if is_slug(slug):
         return slug
     if slug and composed.isascii():
-        return _cut(f"{FALLBACK}-{slug}")
-    digest = hashlib.sha256(composed.encode(errors="surrogatepass")).digest()
-    return f"{FALLBACK}-{base64.b32encode(digest).decode().lower()[:10]}"
+        return _hyphenated(f"{FALLBACK}-{slug}", SLUG_BYTES_MAX)
+    return f"{FALLBACK}-{digest[:10]}"
 
 
-def _cut(slug: str) -> str:
-    """At most the limit, at a hyphen when there is one in the last quarter."""
-    if len(slug) <= SLUG_BYTES_MAX:
+def _transliterated(title: str) -> str:
+    """Han characters get their Mandarin reading, which is wrong for Japanese, so a title with kana omits them."""
+    spaced = _HAN.sub(" " if _KANA.search(title) else r" \g<0> ", title.translate(_SPELT))
+    words = "".join(char if unicodedata.category(char)[0] in "LMN" else " " for char in spaced)
+    return re.sub("['`]", "", anyascii(re.sub("[a-z0-9]+", r" \g<0> ", words))).lower()
+
+
+def _hyphenated(text: str, limit: int) -> str:
+    """Join the words and cut at the limit, between words if one ends in the last quarter."""
+    slug = "-".join(re.findall(r"[a-z0-9]+", text))
+    if len(slug) <= limit:
         return slug
-    head = slug[:SLUG_BYTES_MAX]
-    whole = slug[SLUG_BYTES_MAX] == "-"
+    head = slug[:limit]
     parent = head.rpartition("-")[0]
-    return head if whole or len(parent) < SLUG_BYTES_MAX * 3 // 4 else parent
+    return head if slug[limit] == "-" or len(parent) < limit * 3 // 4 else parent

@@ -30,16 +30,16 @@ def html(markdown: str) -> str:
 
 def test_headings_images_code_emoji_and_east_asian_text_are_kept() -> None:
     made = html("# Ü “q” 漢字 😀\n\n![Tasse](/tasse.png)\n\n```python\nif a < b & c:\n```\n\n~~alt~~\n")
-    assert "<h1>Ü “q” 漢字 😀</h1>" in made
+    assert ">Ü “q” 漢字 😀</h1>" in made
     assert 'src="/tasse.png"' in made
     assert 'alt="Tasse"' in made
-    assert '<pre><code class="language-python">if a &lt; b &amp; c:\n</code></pre>' in made
+    assert '<pre class="wp-block-code language-python"><code>if a &lt; b &amp; c:</code></pre>' in made
     assert "<s>alt</s>" in made
 
 
 def test_tables_keep_the_alignment_of_their_cells() -> None:
     made = html("|a|b|\n|:-|-:|\n|1|2|\n")
-    assert '<td style="text-align:right">2</td>' in made
+    assert '<td class="has-text-align-right" data-align="right">2</td>' in made
 
 
 def test_the_same_markdown_always_becomes_the_same_bytes() -> None:
@@ -167,7 +167,7 @@ def test_links_and_media_are_found_in_html() -> None:
         ("2024", "article-2024"),
         ("Feed", "article-feed"),
         ("remit-" + "a" * 24, "article-remit-" + "a" * 24),
-        ("😀 Kaffee 漢字", "kaffee"),
+        ("😀 Kaffee", "kaffee"),
     ],
 )
 def test_titles_become_readable_slugs(title: str, slug: str) -> None:
@@ -178,7 +178,19 @@ def test_titles_without_latin_letters_get_a_stable_slug_each() -> None:
     slugs = [slugify(title) for title in ("東京", "京都", "🎉", "日本 2024", "中国 2024")]
     assert len(set(slugs)) == 5
     assert all(is_slug(slug) for slug in slugs)
-    assert slugify("東京") == "article-cmabnmsztp"
+    assert slugify("東京") == "dong-jing-cmabnm"
+
+
+@pytest.mark.parametrize(
+    ("title", "words"),
+    [("Agent 如何浇水", "agent-ru-he-jiao-shui"), ("Привет, мир!", "privet-mir"), ("Rust入門ガイド", "rust-gaido")],
+)
+def test_other_scripts_are_transliterated(title, words):
+    assert slugify(title).rpartition("-")[0] == words
+
+
+def test_titles_that_sound_alike_get_different_slugs():
+    assert slugify("Agent 公式") != slugify("Agent 攻势")
 
 
 def test_a_long_title_is_cut_between_words() -> None:

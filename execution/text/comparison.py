@@ -1,0 +1,309 @@
+"""Compare intended content with what the site renders or serves, and name each difference.
+
+Every passage must appear, in order. Code must keep its characters and indentation, links their targets, and media their
+sources. Harmless changes are ignored: whitespace, curled quotes, dashes, smilies, lazy loading, image CDNs, and the
+output of embeds, shortcodes and dynamic blocks. Stylesheets and scripts are not evaluated. Nothing here does I/O.
+"""
+
+from __future__ import annotations
+
+import re
+import unicodedata
+from bisect import bisect_right
+from collections import Counter, defaultdict
+from collections.abc import Iterator
+from dataclasses import dataclass
+from itertools import accumulate, islice
+from typing import Final
+from urllib.parse import unquote
+
+from execution.text.html_tokens import meant
+from execution.text.notices import quoted
+from execution.text.outline import OBJECT, Media, Outline, outline
+
+DIFFERENCES_MAX: Final = 20
+"""Reported by each check. This also bounds the searches that fail, each of which scans the whole page."""
+LEFTOVER_CHARS_MIN: Final = 16
+"""A shorter passage could belong to the theme by chance."""
+SEARCHES_MAX: Final = 2_000
+
+_IGNORED: Final = re.compile(
+    r"""[\s'"`«»\u2018-\u201f\u2032\u2033\u2039\u203a\u300c-\u300f\xad\u200b\ufe0e\ufe0f\ufeff\ufffc]+"""
+)
+_EQUIVALENT: Final = str.maketrans({"…": "...", "×": "x", "™": "(tm)"})
+_DASHES: Final = re.compile(r"[-\u2010-\u2015]+")
+_SMILEY: Final = re.compile(
+    r":(?:mrgreen|neutral|twisted|arrow|shock|smile|cool|evil|grin|idea|oops|razz|roll|wink|cry|eek|lol|mad|sad"
+    r"|\?\?\?|[!?]):|(?::-?[()?DPox|]|;-?\)|8-\)|8-?O)(?!\w)"
+)
+_GENERATED: Final = re.compile(
+    r"\[embed\b[^\[\]]*+\](?P<embed>[^\[]*+)\[/embed\]|^[^\S\n]*+(?P<url>https?://\S++)[^\S\n]*+$"
+    r"|\[(?P<escaped>\[[^\[\]]++\])\]|\[/?(?P<name>[a-zA-Z][\w-]*+)(?:[\s/][^\[\]]*+)?\]",
+    re.MULTILINE,
+)
+_URL: Final = re.compile(r"(?:(?:https?:)?//([^/?#]*))?([^?#]*)\??([^#]*)#?(.*)", re.DOTALL | re.IGNORECASE)
+_IMAGE_VARIANT: Final = re.compile(r"(?:-\d{1,5}x\d{1,5}|-scaled)?(?:\.(?:avif|gif|jpe?g|png|webp)){1,2}\Z", re.I)
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class Difference:
+    """One difference. `lost` is true if readers do not get what was intended, and false if it is only worth showing.
+
+    Lost: text_missing, code_changed, link_missing, media_missing, text_left_over.
+    Not lost: text_added, media_added, not_expanded.
+    """
+
+    kind: str
+    message: str
+    lost: bool = True
+
+
+@dataclass(frozen=True, slots=True)
+class _Expected:
+    """Part of a passage. kind: text, or what the site may replace: embed, shortcode, wrapper (paired shortcode)."""
+
+    kind: str
+    text: str
+
+
+class _Page:
+    """The normalized text of a document, with the way back from a position to its passage."""
+
+    def __init__(self, found: Outline) -> None:
+        self.passages = [passage.text for passage in found.passages]
+        runs = [[_normalized(run) for run in text.split(OBJECT)] for text in self.passages]
+        self.text = "".join(run for passage in runs for run in passage)
+        self.starts = [0, *accumulate(sum(map(len, passage)) for passage in runs)]
+        self.objects = {
+            start + offset
+            for start, passage in zip(self.starts, runs, strict=False)
+            for offset in accumulate(map(len, passage[:-1]))
+        }
+
+    def around(self, start: int, end: int) -> str:
+        return " ".join(self.passages[bisect_right(self.starts, start) - 1 : bisect_right(self.starts, end - 1)])
+
+
+def compare(intended_html: str, actual_html: str, *, whole_page: bool = False) -> tuple[Difference, ...]:
+    """Return the differences, losses first. With `whole_page`, only losses are reported: the theme adds the rest."""
+    if whole_page:
+        intended_html = _first_page(intended_html)
+    intended, actual = outline(intended_html), outline(actual_html)
+    expected, page = list(_expected(intended)), _Page(actual)
+    changed = list(islice(_changed_code(intended, actual), DIFFERENCES_MAX))
+    positions = _align(expected, page.text)
+    checks = [
+        _missing_text(expected, positions, {_normalized(code) for code in changed}),
+        _code_differences(changed, actual),
+        _missing_links(intended, actual),
+        (_difference("media_missing", f"The site drops the {_described(one)}.") for one in _absent(intended, actual)),
+    ]
+    if not whole_page and -1 not in positions.values():
+        checks.append(_gaps(expected, positions, page, dynamic=intended.dynamic))
+    if not whole_page and not intended.dynamic and all(part.kind == "text" for part in expected):
+        checks.append(_added_media(intended, actual))
+    found = dict.fromkeys(difference for check in checks for difference in islice(check, DIFFERENCES_MAX))
+    return tuple(sorted(found, key=lambda difference: not difference.lost))
+
+
+def leftovers(previous_html: str, intended_html: str, page_html: str) -> tuple[Difference, ...]:
+    """Return the passages that an update removed but the page still shows."""
+    kept = _Page(outline(intended_html)).text
+    served = {_normalized(passage.text) for passage in outline(page_html).passages}
+    served -= {_normalized(passage.text) for passage in outline(intended_html).passages}
+    old = {_normalized(passage.text): passage.text for passage in outline(previous_html).passages}
+    candidates = islice((key for key in old if len(key) >= LEFTOVER_CHARS_MIN and key in served), SEARCHES_MAX)
+    stale = islice((old[key] for key in candidates if key not in kept), DIFFERENCES_MAX)
+    return tuple(_difference("text_left_over", f"The page still shows the old text {_shown(text)}.") for text in stale)
+
+
+def same_text(plain: str, rendered_html: str) -> bool:
+    """Whether a rendered title or excerpt shows this plain text and nothing else."""
+    return _pattern(plain).fullmatch(_Page(outline(rendered_html)).text) is not None
+
+
+def shows_text(plain: str, page_html: str) -> bool:
+    """Whether this plain text is visible anywhere on the page."""
+    return _pattern(plain).search(_Page(outline(page_html)).text) is not None
+
+
+def _pattern(plain: str) -> re.Pattern[str]:
+    parts = [re.escape(_normalized(part)) for part in re.split(f"({_SMILEY.pattern})", plain)]
+    return re.compile("".join(f"(?:{part}|[^ -~])" if at % 2 else part for at, part in enumerate(parts)))
+
+
+def _normalized(text: str) -> str:
+    text = _DASHES.sub("-", unicodedata.normalize("NFC", text).translate(_EQUIVALENT))
+    return _IGNORED.sub("", text).replace("Wordpress", "WordPress")
+
+
+def _difference(kind: str, message: str) -> Difference:
+    return Difference(kind=kind, message=message, lost=kind not in ("text_added", "media_added", "not_expanded"))
+
+
+def _shown(text: str) -> str:
+    return quoted(text.replace(OBJECT, " "))
+
+
+def _first_page(html: str) -> str:
+    """Return the part of a post that WordPress serves at its URL."""
+    html = html.removeprefix("<!--nextpage-->").partition("<!--nextpage-->")[0]
+    return html.rpartition("<!--noteaser-->")[2]
+
+
+def _expected(intended: Outline) -> Iterator[_Expected]:
+    paired = {name for passage in intended.passages for name in re.findall(r"\[/([\w-]++)\]", passage.source)}
+    for passage in intended.passages:
+        at = 0
+        for found in _GENERATED.finditer(passage.source):
+            if found["url"] and (passage.linked or OBJECT in passage.prose):
+                continue
+            yield from _literal(passage.source[at : found.start()])
+            at = found.end()
+            if found["escaped"]:
+                yield from _literal(found["escaped"])
+            elif found["name"]:
+                yield _Expected("wrapper" if found["name"] in paired else "shortcode", meant(found[0]))
+            else:
+                yield _Expected("embed" if found["url"] else "wrapper", meant(found["url"] or found["embed"]))
+        yield from _literal(passage.source[at:])
+
+
+def _literal(source: str) -> Iterator[_Expected]:
+    """Split where the site may insert something: at smilies and at media."""
+    parts = re.split(f"{_SMILEY.pattern}|{OBJECT}", meant(source))
+    return (_Expected("text", part) for part in parts if _normalized(part))
+
+
+def _align(expected: list[_Expected], text: str) -> dict[int, int]:
+    """Map the index of each text part to its position on the page, or to -1 if it is missing."""
+    positions: dict[int, int] = {}
+    cursor = missing = 0
+    skipped: tuple[int, int, int] | None = None
+    for index, part in enumerate(expected):
+        if part.kind != "text" or missing >= DIFFERENCES_MAX:
+            continue
+        key = _normalized(part.text)
+        at = text.find(key, cursor)
+        missing += at < 0
+        if at < 0 and skipped and (at := text.find(key, skipped[1], skipped[2])) >= 0:
+            # The previous part is the missing one: it matched the same words further down.
+            positions[skipped[0]], cursor = -1, skipped[1]
+        positions[index] = at
+        if at >= 0:
+            skipped, cursor = (index, cursor, at + 2 * len(key)) if at > cursor else None, at + len(key)
+    return positions
+
+
+def _missing_text(expected: list[_Expected], positions: dict[int, int], code: set[str]) -> Iterator[Difference]:
+    for index, at in positions.items():
+        if at < 0 and _normalized(expected[index].text) not in code:
+            yield _difference("text_missing", f"The site drops or changes the text {_shown(expected[index].text)}.")
+
+
+def _gaps(expected: list[_Expected], positions: dict[int, int], page: _Page, *, dynamic: bool) -> Iterator[Difference]:
+    """Examine what the site shows between the matched parts."""
+    start = 0
+    generated: list[_Expected] = []
+    for index, part in enumerate([*expected, _Expected("text", "")]):
+        if part.kind != "text":
+            generated.append(part)
+            continue
+        end = positions.get(index, len(page.text))
+        gap = page.text[start:end]
+        if not generated and not dynamic and re.search(r"\w", re.sub(_SMILEY.pattern.removesuffix(r"(?!\w)"), "", gap)):
+            yield _difference("text_added", f"The site adds text: {_shown(page.around(start, end))}.")
+        for one in (one for one in generated[:DIFFERENCES_MAX] if one.kind != "wrapper"):
+            if not gap and start not in page.objects:
+                yield _difference(
+                    "text_missing", f"The site shows nothing in place of the {one.kind} {_shown(one.text)}."
+                )
+            elif (
+                (one.kind == "embed" or "=" in one.text) and _normalized(one.text) in gap and start not in page.objects
+            ):
+                yield _difference("not_expanded", f"The site shows the {one.kind} {_shown(one.text)} as plain text.")
+        start, generated = end + len(_normalized(part.text)), []
+
+
+def _code_lines(code: str) -> tuple[str, ...]:
+    return tuple(line.rstrip() for line in code.replace("\xa0", " ").splitlines() if line.strip())
+
+
+def _changed_code(intended: Outline, actual: Outline) -> Iterator[str]:
+    shown = set(map(_code_lines, actual.code))
+    joined = "".join(f"\n{line}" for code in actual.code for line in _code_lines(code)) + "\n"
+    for code in dict.fromkeys(intended.code):
+        # `[[name]]` is how HTML authors show a shortcode. Highlighters may give each line its own element.
+        forms = (_code_lines(code), _code_lines(re.sub(r"\[(\[[a-z][^\[\]]*+\])\]", r"\1", code)))
+        if forms[0] and shown.isdisjoint(forms) and "\n".join(("", *forms[0], "")) not in joined:
+            yield code
+
+
+def _code_differences(changed: list[str], actual: Outline) -> Iterator[Difference]:
+    shown = {line for code in actual.code for line in _code_lines(code)}
+    for code in changed:
+        line = next((line for line in _code_lines(code) if line not in shown), code)
+        yield _difference("code_changed", f"The site drops or changes the code {quoted(line)}.")
+
+
+def _url_parts(url: str) -> tuple[str, str, frozenset[str], str]:
+    found = _URL.fullmatch(url)
+    assert found is not None, "every part of the pattern is optional"
+    host, path, query, fragment = (unquote(part) for part in found.groups(""))
+    return host.lower(), path.rstrip("/"), frozenset(filter(None, query.split("&"))), fragment
+
+
+class _Urls:
+    """A set of URLs that tolerates a changed scheme, a relative URL made absolute, and added query parameters."""
+
+    def __init__(self, urls: list[str]) -> None:
+        self._queries: defaultdict[tuple[str, str, str], set[frozenset[str]]] = defaultdict(set)
+        for host, path, query, fragment in map(_url_parts, urls):
+            self._queries[host, path, fragment].add(query)
+            self._queries["*", path, fragment].add(query)
+
+    def __contains__(self, url: str) -> bool:
+        host, path, query, fragment = _url_parts(url)
+        known = self._queries[host or "*", path, fragment] or self._queries["", path, fragment]
+        return query in known or any(query <= other for other in known)
+
+
+def _missing_links(intended: Outline, actual: Outline) -> Iterator[Difference]:
+    served = _Urls(actual.links)
+    for url in dict.fromkeys(intended.links):
+        if url not in served:
+            yield _difference("link_missing", f"The site drops or changes the link to {quoted(url)}.")
+        elif url[:1] == "#" and unquote(url[1:]) in intended.anchors and unquote(url[1:]) not in actual.anchors:
+            yield _difference("link_missing", f"The site drops the target of the link to {quoted(url)}.")
+
+
+def _image_path(url: str) -> str:
+    return _IMAGE_VARIANT.sub("", _url_parts(url)[1])
+
+
+def _absent(wanted: Outline, actual: Outline) -> Iterator[Media]:
+    """Yield the media that `actual` lacks. A CDN may change an image's host, size and format, and prefix its path."""
+    urls = [url for media in actual.media for url in media.urls]
+    served, paths = _Urls(urls), "".join(f"{_image_path(url)}\n" for url in urls)
+    elements = Counter(media.element for media in actual.media)
+    for media in wanted.media:
+        if not media.urls:
+            elements[media.element] -= 1
+            if elements[media.element] < 0:
+                yield media
+        elif (url := media.urls[0]) not in served:
+            is_file = _image_path(url) != _url_parts(url)[1]
+            if not (is_file and f"{_image_path(url)}\n" in paths):
+                yield media
+
+
+def _added_media(intended: Outline, actual: Outline) -> Iterator[Difference]:
+    known = {_image_path(url).rpartition("/")[2] for media in intended.media for url in media.urls}
+    for media in actual.media:
+        if media.urls and known.isdisjoint(_image_path(url).rpartition("/")[2] for url in media.urls):
+            yield _difference("media_added", f"The site adds the {_described(media)}.")
+
+
+def _described(media: Media) -> str:
+    name = "image" if media.element == "img" else f"{media.element} element"
+    return f"{name} {quoted(media.urls[0])}" if media.urls else name

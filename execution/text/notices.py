@@ -1,0 +1,54 @@
+"""Warnings and errors about content, worded for the agent that proposed it."""
+
+from __future__ import annotations
+
+from collections.abc import Iterable, Iterator
+from dataclasses import dataclass
+from typing import Final
+
+from execution.text.invisible_chars import visible
+
+VALUES_MAX: Final = 10
+QUOTED_CHARS_MAX: Final = 100
+_REFUSALS: Final = {
+    "not_utf8": "The content is not valid UTF-8. Save it as UTF-8 and propose it again.",
+    "too_complex": "The content has too much markup or nesting to render. Simplify it or split the article.",
+    "unclosed_html": (
+        "The content has an unclosed HTML comment, tag or quote that would hide the rest of the article. "
+        "Close it, or put it in backticks to show it as code."
+    ),
+}
+
+
+class ContentRefused(ValueError):
+    """The content cannot be rendered. `code` is not_utf8, too_complex or unclosed_html."""
+
+    def __init__(self, code: str) -> None:
+        super().__init__(code)
+        self.code = code
+        self.message = _REFUSALS.get(code, code)
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class Notice:
+    """Something that will not work as its author probably expects. A `blocking` notice also opens a review."""
+
+    code: str
+    message: str
+    blocking: bool = False
+
+
+def quoted(value: str) -> str:
+    """Quote part of an article for a message: on one line, shortened, with invisible characters spelled out."""
+    line = " ".join(value.split())
+    if len(line) > QUOTED_CHARS_MAX:
+        line = f"{line[: QUOTED_CHARS_MAX - 41]}…{line[-40:]}"
+    return f'"{visible(line)}"'
+
+
+def notice_about(values: Iterable[str], code: str, message: str, *, blocking: bool = False) -> Iterator[Notice]:
+    """Yield one notice that lists the distinct values in place of `{}`, or nothing if there are no values."""
+    if distinct := list(dict.fromkeys(values)):
+        listed = ", ".join(map(quoted, distinct[:VALUES_MAX]))
+        more = f" and {len(distinct) - VALUES_MAX} more" if len(distinct) > VALUES_MAX else ""
+        yield Notice(code=code, message=message.format(listed + more), blocking=blocking)

@@ -1,0 +1,108 @@
+"""The allow-list for raw HTML in Markdown, and the inert copy of an article that approvers are shown."""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Iterator, Mapping
+from html import escape
+from typing import Final
+
+import nh3
+
+from execution.text.html_tokens import Comment, Piece, Tag, depth, pieces, pieces_with_source
+from execution.text.notices import ContentRefused
+
+DEPTH_MAX: Final = 1_000
+REFERENCES_MAX: Final = 200_000
+"""Limits on nested elements and on `&` in one text node: sanitizing takes quadratic time in both."""
+
+_ANYWHERE: Final = frozenset({"class", "dir", "id", "lang", "title"})
+_ATTRIBUTES: Final[Mapping[str, frozenset[str]]] = {
+    "a": frozenset({"href", "hreflang", "name"}),
+    "audio": frozenset({"controls", "loop", "src"}),
+    "blockquote": frozenset({"cite"}),
+    "col": frozenset({"span"}),
+    "colgroup": frozenset({"span"}),
+    "del": frozenset({"cite", "datetime"}),
+    "details": frozenset({"open"}),
+    "img": frozenset({"alt", "height", "src", "width"}),
+    "ins": frozenset({"cite", "datetime"}),
+    "li": frozenset({"value"}),
+    "ol": frozenset({"reversed", "start", "type"}),
+    "q": frozenset({"cite"}),
+    "source": frozenset({"src", "type"}),
+    "td": frozenset({"colspan", "headers", "rowspan", "style"}),
+    "th": frozenset({"colspan", "headers", "rowspan", "scope", "style"}),
+    "time": frozenset({"datetime"}),
+    "video": frozenset({"controls", "height", "loop", "muted", "poster", "src", "width"}),
+}
+_TEXT_TAGS: Final = (
+    "abbr aside b bdi br caption cite code dd dfn div dl dt em figcaption figure h1 h2 h3 h4 h5 h6 hr i kbd mark p pre "
+    "rp rt ruby s samp section small span strike strong sub summary sup table tbody tfoot thead tr tt u ul var wbr"
+)
+ALLOWED_TAGS: Final = frozenset(_ATTRIBUTES) | frozenset(_TEXT_TAGS.split())
+_SCHEMES: Final = frozenset({"artifact", "http", "https", "mailto", "tel"})
+
+
+def clean(html: str) -> str:
+    """Remove scripts, frames, forms, event handlers, comments and styles, except the alignment of table cells."""
+    return nh3.clean(
+        html,
+        tags=set(ALLOWED_TAGS),
+        attributes={tag: set(names) for tag, names in _ATTRIBUTES.items()} | {"*": set(_ANYWHERE)},
+        clean_content_tags={"script", "style"},
+        filter_style_properties={"text-align"},
+        url_schemes=set(_SCHEMES),
+        link_rel=None,
+    )
+
+
+def inert(html: str) -> str:
+    """Reduce HTML to structure and text for a preview. Link and media URLs move to `data-to` and `data-from`, which
+    browsers do not load. Raises ContentRefused (too_complex)."""
+    found = tuple(pieces(html))
+    references = sum(piece.count("&") ** 2 for piece in found if isinstance(piece, str))
+    if depth(found) > DEPTH_MAX or references > REFERENCES_MAX**2:
+        raise ContentRefused("too_complex")
+    html = "".join(_player_label(piece) + source for piece, source in pieces_with_source(html))
+    bare = nh3.clean(clean(html), tags=set(ALLOWED_TAGS - _PLAYERS), attributes={"*": set(), **_INERT}, link_rel=None)
+    return _IMG.sub(_named_picture, bare.replace('<a href="', '<a data-to="'))
+
+
+_PLAYERS: Final = frozenset({"audio", "embed", "iframe", "source", "video"})
+_INERT: Final[dict[str, set[str]]] = {"a": {"href"}, "img": {"alt", "src"}, "td": {"colspan"}, "th": {"colspan"}}
+_IMG: Final = re.compile(r"<img([^>]*)>")
+"""Cleaned HTML has no bare `>` within a tag."""
+_IMG_ATTRIBUTE: Final = re.compile(r' (alt|src)="([^"]*)"')
+
+
+def _player_label(piece: Piece) -> str:
+    url = dict(piece.attributes).get("src") if isinstance(piece, Tag) and piece.name in _PLAYERS else None
+    return f'<i><a href="{escape(url)}">Embedded media</a></i>' if url else ""
+
+
+def _named_picture(found: re.Match[str]) -> str:
+    said = dict(_IMG_ATTRIBUTE.findall(found[1]))
+    return f'<i data-from="{said.get("src", "")}">Picture: {said.get("alt") or "(no description)"}</i>'
+
+
+def removed_by_clean(raw: str) -> tuple[str, ...]:
+    """Name the elements and attributes that `clean` removes, such as `script` and `a[onclick]`."""
+    return tuple(sorted({name for piece in pieces(raw) for name in _refused(piece)}))
+
+
+def _refused(piece: Piece) -> Iterator[str]:
+    if isinstance(piece, Comment):
+        yield "comment"
+    elif isinstance(piece, Tag) and not piece.ends and piece.name not in ALLOWED_TAGS:
+        yield piece.name
+    elif isinstance(piece, Tag) and not piece.ends:
+        allowed = _ANYWHERE | _ATTRIBUTES.get(piece.name, frozenset())
+        bad = (name for name, value in piece.attributes if name not in allowed or _is_bad_link(name, value))
+        yield from (f"{piece.name}[{name}]" for name in bad)
+
+
+def _is_bad_link(name: str, value: str) -> bool:
+    scheme, colon, _ = value.strip().partition(":")
+    is_scheme = colon == ":" and not set(scheme) & set("/?#")
+    return name in ("href", "src", "cite", "poster") and is_scheme and scheme.lower() not in _SCHEMES
