@@ -1,6 +1,6 @@
-"""Stateful stand-ins on loopback, with fault switches: a site, its cache, a repository, checks, webhooks, a mail relay.
+"""Fake servers on loopback, with fault injection: WordPress, Cloudflare, GitHub, Healthchecks, webhooks and SMTP.
 
-They ship with the product: the demo and a fresh configuration run against them, and authors of adapters test with them.
-They agree with the real systems on everything that the conformance suites ask. `python -m adapters.sandbox` starts them
-as a process of its own; `adapters.sandbox.running.Sandbox` inside a running event loop.
+The demo and a new installation use them, and adapter authors can test against them. They match the real systems in
+everything the conformance suites check. Start them as a process with `python -m adapters.sandbox`, or inside an event
+loop with `adapters.sandbox.running.Sandbox`.
 """

@@ -1,8 +1,8 @@
-"""`python -m adapters.sandbox --state FILE --port-file FILE`: the stand-ins as a process of their own.
+"""Run the sandbox as a process: `python -m adapters.sandbox --state FILE --port-file FILE`.
 
-The port file is written when both ports are open: {"url", "http_port", "smtp_port", "pid", "incomplete_s", "max_run_s",
-"accounts": {login: application password}}. SIGTERM ends the process. So does the end of its input with
-`--until-eof`: a pipe ends with whoever holds its other end, however they ended.
+The port file is written once both ports are open. It is a JSON object with url, http_port, smtp_port, pid,
+incomplete_s, max_run_s and accounts (application passwords by login). The process stops on SIGTERM. With `--until-eof`
+it also stops when standard input closes, so it cannot outlive a parent that holds the pipe.
 """
 
 from __future__ import annotations

@@ -1,6 +1,6 @@
-"""Who may do what on the sandbox's site, and how WordPress says no.
+"""Accounts, roles and permission errors of the sandbox site.
 
-Errors have the bodies that WordPress documents: {code, message, data: {status}}; 401 for nobody, 403 for somebody else.
+Errors use the WordPress format {code, message, data: {status}}: 401 if anonymous, 403 if a capability is missing.
 """
 
 from __future__ import annotations
@@ -24,6 +24,8 @@ _EDITOR: Final = frozenset(
         "manage_terms",
         "upload_files",
         "edit_pages",
+        "edit_others_pages",
+        "publish_pages",
     )
 )
 _ROLES: Final[Mapping[str, frozenset[str]]] = {
@@ -33,7 +35,7 @@ _ROLES: Final[Mapping[str, frozenset[str]]] = {
     "contributor": frozenset(("edit_posts",)),
     "subscriber": frozenset(),
 }
-CAPABILITIES: Final = ("edit_posts", "edit_others_posts", "publish_posts", "unfiltered_html", "upload_files")
+CAPABILITIES: Final = tuple(sorted(_EDITOR - {"manage_terms"}))
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)

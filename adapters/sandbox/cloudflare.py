@@ -1,7 +1,7 @@
-"""A caching front and the API that purges it, as Cloudflare answers.
+"""A fake Cloudflare cache and purge API.
 
-The front keeps every page of the site that was served with 200 until it is purged, so that what changed on the site is
-really served old: `CF-Cache-Status`, `Age` and `Date` say so. What a client asks for with Cache-Control is ignored.
+The cache stores every page served with status 200 until it is purged, so it serves stale pages with the matching
+`CF-Cache-Status`, `Age` and `Date` headers. It ignores the client's Cache-Control header.
 """
 
 from __future__ import annotations

@@ -1,6 +1,6 @@
-"""What WordPress makes of the text it is given: slugs, and the filter (kses) for accounts without unfiltered_html.
+"""Slug generation, and the HTML filter (kses) that WordPress applies for accounts without unfiltered_html.
 
-Only as much as the conformance suite compares with the real one. Sources: wp-includes/formatting.php, kses.php.
+This covers only what the conformance suite compares with WordPress. See wp-includes/formatting.php and kses.php.
 """
 
 from __future__ import annotations

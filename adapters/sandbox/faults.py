@@ -1,32 +1,32 @@
-"""Fault switches: what goes wrong with which request, how often.
+"""Fault injection for the sandbox.
 
-`PUT /__faults` arms one:
+`PUT /__faults` arms a fault:
 
     {"match": "POST /wp-json/wp/v2/posts", "kind": "drop_after", "times": 1}
 
 match: method and a prefix of the path; for mail `SMTP MAIL`, `SMTP RCPT someone@example.test`, `SMTP DATA`.
-times: how often (0: until cleared). Further members by kind: seconds, status, headers, body, signal.
+times: how often (0: until cleared). Other fields, depending on the kind: seconds, status, headers, body, signal.
 
 before anything is processed
     drop_before, reset_before   the connection ends
-    status_before               the front answers `status`, `headers`, `body` by itself
-    hang                        no answer, ever
+    status_before               the reverse proxy returns `status`, `headers`, `body` by itself
+    hang                        no response
 while it is processed
     late_commit                 processed `seconds` later, whether or not the client still waits (killed at M)
-    stale                       a read answers the state of `seconds` ago
+    stale                       a read returns the state of `seconds` ago
     rename                      the slug silently gets a suffix
-    ignore                      a purge is answered as accepted, and nothing is removed
-    die                         the site's process ends right after it wrote the row; the answer is 200 and empty
-    replay                      the front sends the request twice; the client sees the first answer
+    ignore                      a purge is reported as accepted, and nothing is removed
+    die                         the site's process ends right after it wrote the row; the response is 200 and empty
+    replay                      the reverse proxy sends the request twice; the client sees the first response
 after it was processed
-    drop_after, reset_after     the connection ends without a byte of the answer
-    status_after                the answer is replaced by `status`, `headers`, `body`
-    delay                       the answer comes `seconds` later
-    hang_after                  no answer, ever
+    drop_after, reset_after     the connection ends without a byte of the response
+    status_after                the response is replaced by `status`, `headers`, `body`
+    delay                       the response comes `seconds` later
+    hang_after                  no response
     stall                       half of the body, then silence
-    truncate                    half of the body, then the end
+    truncate                    half of the body, then the connection closes
     endless                     a body without end
-    pause_after_commit          no answer until the faults are cleared; the file `signal` is created meanwhile
+    pause_after_commit          no response until the faults are cleared; the file `signal` is created meanwhile
 """
 
 from __future__ import annotations

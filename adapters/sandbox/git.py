@@ -1,7 +1,6 @@
-"""The stand-in's Git repository: objects by name, branches and pull requests with their past, in the sandbox's state.
+"""The sandbox's Git repository: objects, branches and pull requests.
 
-Objects are what git itself would store, and their names are git's. Branches and pull requests keep every state that
-they had, so that a read can answer the past; objects have none.
+Objects have the same bytes and IDs as in Git. Branches and pull requests keep their history to simulate stale reads.
 """
 
 from __future__ import annotations

@@ -1,8 +1,7 @@
-"""GitHub's REST interface over the sandbox's Git repository: what it answers to whom, and what it does.
+"""A fake GitHub REST API under the path /github, with one private and one empty repository.
 
-Below the path prefix /github, as a server of one's own has it below /api/v3. There is one private repository and an
-empty one. Bodies and statuses follow docs.github.com (REST API: Git database, Pulls, Troubleshooting); where the
-independent emulator of the conformance suite answers otherwise, this one keeps to the documentation.
+Responses follow docs.github.com (Git database, Pulls, Troubleshooting), also where the independent emulator in the
+conformance suite differs from that documentation.
 """
 
 from __future__ import annotations

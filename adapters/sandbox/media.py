@@ -1,7 +1,6 @@
-"""The media library of the stand-in's site: files, their rows, and what WordPress makes of an upload.
+"""The media library of the sandbox site, modelled on WP_REST_Attachments_Controller.
 
-Facts and their sources: WP_REST_Attachments_Controller. The row is written first, the alternative text and the sizes
-after it.
+As in WordPress, an upload writes the row first, and the alt text and image sizes afterwards.
 """
 
 from __future__ import annotations

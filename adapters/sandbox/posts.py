@@ -1,7 +1,6 @@
-"""Posts of the stand-in's site: who may read and write them, and what becomes of what is written.
+"""The posts and pages of the sandbox site. Comments name the WordPress functions they are modelled on.
 
-Facts and their sources: the comments name the WordPress function that behaves so. What WordPress writes after the row
-(terms, featured image, the plugin's seal) is lost when its process ends in between.
+As in WordPress, terms, the featured image and meta are written after the row, and are lost if the process dies between.
 """
 
 from __future__ import annotations
@@ -37,19 +36,28 @@ DESCRIPTION: Final = "_remit_description"
 
 
 class Posts:
-    """The endpoint /posts. `now` is Unix seconds; `plugin`: the must-use plugin that holds a business key is there."""
+    """The /posts or /pages endpoint. `now` returns Unix seconds; `plugin` is whether Remit's plugin is installed."""
 
     def __init__(
-        self, state: SandboxState, accounts: tuple[Account, ...], now: Callable[[], float], *, plugin: bool
+        self,
+        state: SandboxState,
+        accounts: tuple[Account, ...],
+        now: Callable[[], float],
+        *,
+        plugin: bool,
+        post_type: str = "post",
     ) -> None:
         self._state, self._accounts, self._now, self._plugin = state, accounts, now, plugin
+        self._type = post_type
 
     # Reading: WP_REST_Posts_Controller::get_items, get_item
 
     def list(self, request: Request, account: Account | None, at: Circumstances) -> Response:
         statuses = statuses_asked(request, account)
         if request.query.get("context") == "edit":
-            need(account, "edit_posts", "rest_forbidden_context", "not allowed to edit posts in this post type")
+            need(
+                account, f"edit_{self._type}s", "rest_forbidden_context", "not allowed to edit posts in this post type"
+            )
         wanted = {slugify(slug) for slug in request.query["slug"].split(",")} if "slug" in request.query else None
         key = request.query.get("remit_key") if self._plugin else None
         sought = request.query.get("search", "").casefold()
@@ -57,6 +65,7 @@ class Posts:
             post
             for post in self._state.posts(at.as_of(self._now()))
             if post.status in statuses
+            and post.post_type == self._type
             and (wanted is None or post.slug in wanted)
             and (key is None or post.meta.get(KEY) == key)
             and sought in f"{post.title} {post.excerpt} {post.content}".casefold()
@@ -70,7 +79,7 @@ class Posts:
 
     def one(self, post_id: int, request: Request, account: Account | None, at: Circumstances) -> Response:
         post = self._state.post(post_id, at.as_of(self._now()))
-        if post is None:
+        if post is None or post.post_type != self._type:
             raise invalid_id()
         if request.query.get("context") == "edit" and not may_edit(account, post):
             raise forbidden(account, "rest_forbidden_context", "not allowed to edit this post")
@@ -82,11 +91,13 @@ class Posts:
 
     def create(self, request: Request, account: Account | None, at: Circumstances) -> Response:
         fields = fields_of(request)
-        writer = need(account, "edit_posts", "rest_cannot_create", "not allowed to create posts as this user")
+        writer = need(account, f"edit_{self._type}s", "rest_cannot_create", "not allowed to create posts as this user")
         meta = self._meta(fields)
         kept = {name: value for name, value in meta.items() if name == KEY or not at.dies}
         now = int(self._now())
-        blank = StoredPost(post_id=0, author=writer.login, status="draft", modified=now, meta=kept)
+        blank = StoredPost(
+            post_id=0, author=writer.login, status="draft", modified=now, meta=kept, post_type=self._type
+        )
         post = self._changed(blank, fields, writer, at)
         if not (post.title or post.content or post.excerpt):
             raise RestError(400, "empty_content", "Content, title, and excerpt are empty.")
@@ -99,7 +110,9 @@ class Posts:
             self._state.count_write(request.line, self._now())
         if at.dies:
             return died()
-        return answer_json(201, self._row(post, request, edit=True), {"Location": f"{API}/posts/{post.post_id}"})
+        return answer_json(
+            201, self._row(post, request, edit=True), {"Location": f"{API}/{self._type}s/{post.post_id}"}
+        )
 
     def update(self, post_id: int, request: Request, account: Account | None, at: Circumstances) -> Response:
         post = self._editable(post_id, account, "rest_cannot_edit", "not allowed to edit this post")
@@ -134,7 +147,7 @@ class Posts:
 
     def _editable(self, post_id: int, account: Account | None, code: str, message: str) -> StoredPost:
         post = self._state.post(post_id)
-        if post is None:
+        if post is None or post.post_type != self._type:
             raise invalid_id()
         if not may_edit(account, post):
             raise forbidden(account, code, message)
@@ -213,7 +226,7 @@ class Posts:
             "modified_gmt": iso(post.modified),
             "slug": post.slug,
             "status": post.status,
-            "type": "post",
+            "type": self._type,
             "link": f"{base}/{post.slug}/" if live else f"{base}/?p={post.post_id}",
             "author": next(a.user_id for a in self._accounts if a.login == post.author),
             "featured_media": post.featured_media,
@@ -224,6 +237,11 @@ class Posts:
         for name, raw in (("title", post.title), ("content", post.content), ("excerpt", post.excerpt)):
             shown: dict[str, JsonValue] = {"rendered": f"<!-- rendered -->{raw}"}
             row[name] = {**shown, "raw": raw} if editing else shown
+        if editing:
+            row["permalink_template"] = f"{base}/%{self._type}name%/"
+        if self._type == "page":
+            del row["categories"], row["tags"]
+            row["parent"] = 0
         return row
 
 

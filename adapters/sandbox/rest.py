@@ -1,4 +1,4 @@
-"""What the REST controllers of the stand-in share: fields of a request, bodies of an answer."""
+"""Request parsing and response building shared by the sandbox's REST endpoints."""
 
 from __future__ import annotations
 
@@ -54,8 +54,9 @@ def died() -> Response:
 
 def page_of(rows: Sequence[T], request: Request) -> Sequence[T]:
     """The rows that one answer shows."""
-    start = int(request.query.get("offset", "0"))
-    return rows[start : start + int(request.query.get("per_page", "10"))]
+    size = int(request.query.get("per_page", "10"))
+    start = int(request.query.get("offset", "0")) + size * (int(request.query.get("page", "1")) - 1)
+    return rows[start : start + size]
 
 
 def fields_of(request: Request) -> dict[str, JsonValue]:

@@ -1,10 +1,10 @@
-"""The stand-ins together: the site behind its front, what stands below a prefix of the path, and the mail relay.
+"""Run all fake servers together, route requests by path prefix, and serve these control endpoints.
 
 PUT    /__faults                       arm a fault (adapters.sandbox.faults)
-GET    /__faults                       what is armed, and what has struck
-DELETE /__faults                       disarm everything, release what is paused
-GET    /__wait?kind=K&timeout_s=T      200 once a fault of that kind has struck, else 408
-GET    /__effects                      everything that was accepted, straight from the state
+GET    /__faults                       list armed and triggered faults
+DELETE /__faults                       clear all faults and release paused requests
+GET    /__wait?kind=K&timeout_s=T      200 once a fault of that kind has triggered, else 408
+GET    /__effects                      list all recorded effects
 """
 
 from __future__ import annotations

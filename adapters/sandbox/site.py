@@ -1,7 +1,6 @@
-"""A WordPress site's REST interface over the sandbox's state: what it answers to whom, and what it does to the rows.
+"""The fake WordPress site: authentication, REST routing and public pages.
 
-Posts are in `adapters.sandbox.posts`, the media library in `adapters.sandbox.media`. Fronts and faults are not known
-here.
+The endpoints are in `posts`, `media` and `terms`. Caching and fault injection are applied in `running`.
 """
 
 from __future__ import annotations
@@ -13,11 +12,11 @@ from collections.abc import Callable
 from html import escape, unescape
 
 from adapters.sandbox.accounts import CAPABILITIES, Account, RestError, need
-from adapters.sandbox.content import slugify
 from adapters.sandbox.media import UPLOADS, Media
 from adapters.sandbox.posts import DESCRIPTION, Posts
-from adapters.sandbox.rest import API, Circumstances, answer_json, fields_of, no_route, text_of
-from adapters.sandbox.state import SandboxState, Term
+from adapters.sandbox.rest import API, Circumstances, answer_json, no_route
+from adapters.sandbox.state import SandboxState
+from adapters.sandbox.terms import create_term, list_terms
 from adapters.sandbox.wire import Request, Response
 from capabilities.strict_json import JsonValue
 
@@ -30,6 +29,7 @@ class Site:
     ) -> None:
         self._state, self._accounts, self._plugin = state, accounts, plugin
         self._posts, self._media = Posts(state, accounts, now, plugin=plugin), Media(state, accounts, now)
+        self._pages = Posts(state, accounts, now, plugin=plugin, post_type="page")
 
     def answer(self, request: Request, at: Circumstances) -> Response:
         """Process one request."""
@@ -48,33 +48,34 @@ class Site:
         if not request.path.startswith("/wp-json"):
             return self._page(request)
         account = self._account(request)
-        if found := re.fullmatch(r"/(posts|media)/(\d+)(/post-process)?", path):
+        if found := re.fullmatch(r"/(posts|pages|media)/(\d+)(/post-process)?", path):
             return self._route_one(found[1], int(found[2]), bool(found[3]), request, account, at)
+        posts = self._pages if path == "/pages" else self._posts
         match request.method:
-            case "GET" if path == "/posts":
-                return self._posts.list(request, account, at)
-            case "POST" if path == "/posts":
-                return self._posts.create(request, account, at)
+            case "GET" if path in ("/posts", "/pages"):
+                return posts.list(request, account, at)
+            case "POST" if path in ("/posts", "/pages"):
+                return posts.create(request, account, at)
             case "GET" if path == "/media":
                 return self._media.list(request, account, at)
             case "POST" if path == "/media":
                 return self._media.upload(request, account, at)
-            case "GET" if path == "/pages":
-                return _pages(request, account)
             case "GET" if path == "/users/me":
                 return _me(request, account)
-            case "GET" | "POST" if path in ("/categories", "/tags"):
-                return self._terms(path[1:], request, account)
+            case "GET" if path in ("/categories", "/tags"):
+                return list_terms(self._state, path[1:], request)
+            case "POST" if path in ("/categories", "/tags"):
+                return create_term(self._state, path[1:], request, account)
             case "GET" if self._plugin and request.path == "/wp-json/remit/v1/plugin":
                 need(account, "edit_posts", "rest_forbidden", "not allowed to do that")
-                return answer_json(200, {"version": 1})
+                return answer_json(200, {"version": 1, "revision": 2})
             case _:
                 raise no_route()
 
     def _route_one(
         self, kind: str, object_id: int, processing: bool, request: Request, account: Account | None, at: Circumstances
     ) -> Response:
-        served = self._posts if kind == "posts" else self._media
+        served = self._media if kind == "media" else self._pages if kind == "pages" else self._posts
         match request.method:
             case "POST" if processing and kind == "media":
                 return self._media.process(object_id, request, account)
@@ -98,18 +99,6 @@ class Site:
         known = (a for a in self._accounts if (a.login, a.app_password.replace(" ", "")) == wanted)
         return next(known, None) if scheme.lower() == "basic" else None
 
-    def _terms(self, taxonomy: str, request: Request, account: Account | None) -> Response:
-        if request.method == "GET":
-            sought = request.query.get("search", "").casefold()
-            found = [_term(t) for t in self._state.terms(taxonomy) if sought in escape(t.name, quote=False).casefold()]
-            return answer_json(200, found)
-        need(account, "manage_terms" if taxonomy == "categories" else "edit_posts", "rest_cannot_create", "not allowed")
-        name = text_of(fields_of(request), "name", "")
-        same = next((t for t in self._state.terms(taxonomy) if t.name.casefold() == name.casefold()), None)
-        if same is not None:
-            raise RestError(400, "term_exists", "A term with the name provided already exists.", term_id=same.term_id)
-        return answer_json(201, _term(self._state.add_term(taxonomy, name, slugify(name))))
-
     def _page(self, request: Request) -> Response:
         content = self._state.file(request.path.removeprefix(UPLOADS)) if request.path.startswith(UPLOADS) else None
         if content is not None:
@@ -128,15 +117,8 @@ class Site:
         described = post.meta.get(DESCRIPTION, "") if self._plugin else ""
         meta = f'<meta name="description" content="{escape(described)}">' if described else ""
         head = f"<title>{escape(unescape(post.title))}</title>{meta}"
-        page = f"<html><head>{head}</head><body>{post.content}</body></html>"
+        page = f"<html><head>{head}</head><body><h1>{post.title}</h1>{post.content}</body></html>"
         return Response(status=200, body=page.encode(), headers=headers)
-
-
-def _pages(request: Request, account: Account | None) -> Response:
-    """There are none; who may not edit them is told so."""
-    if request.query.get("context") == "edit":
-        need(account, "edit_pages", "rest_forbidden_context", "not allowed to edit posts in this post type")
-    return answer_json(200, [])
 
 
 def _me(request: Request, account: Account | None) -> Response:
@@ -147,7 +129,3 @@ def _me(request: Request, account: Account | None) -> Response:
         body["roles"] = [account.role]
         body["capabilities"] = {name: True for name in CAPABILITIES if account.may(name)}
     return answer_json(200, body)
-
-
-def _term(term: Term) -> JsonValue:
-    return {"id": term.term_id, "name": escape(term.name, quote=False), "slug": term.slug, "taxonomy": term.taxonomy}

@@ -1,7 +1,7 @@
-"""The stand-in for a mail relay: aiosmtpd storing what it accepts, with the same fault switches.
+"""A fake SMTP server, built on aiosmtpd, that stores the messages it accepts.
 
-Faults match `SMTP MAIL`, `SMTP RCPT someone@example.test` and `SMTP DATA`: status_before (refused with `status`),
-drop_before, hang, drop_after and hang_after (after DATA was stored), reset_before, reset_after, delay.
+Faults match `SMTP MAIL`, `SMTP RCPT someone@example.test` or `SMTP DATA`. The kinds are status_before, drop_before,
+reset_before, hang and delay, and, after the message is stored, drop_after, reset_after and hang_after.
 """
 
 from __future__ import annotations

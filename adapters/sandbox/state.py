@@ -1,7 +1,7 @@
-"""The stand-ins' state: one SQLite file that survives them, because effects are counted there.
+"""The sandbox's state, kept in one SQLite file so that effects can be counted across restarts.
 
-Every version of a post, and of an image, is kept with its time, so that a read can answer the state of some seconds
-ago. Posts and images share their ids, as they share a table in WordPress.
+Every version of a post or image is kept with its time, to simulate stale reads. As in WordPress, posts and images share
+one ID sequence.
 """
 
 from __future__ import annotations
@@ -25,6 +25,7 @@ CREATE INDEX IF NOT EXISTS version_by_id ON version (kind, id, seq);
 CREATE TABLE IF NOT EXISTS file (path TEXT PRIMARY KEY, content BLOB NOT NULL);
 CREATE TABLE IF NOT EXISTS term (id INTEGER PRIMARY KEY, taxonomy TEXT NOT NULL, name TEXT NOT NULL,
   slug TEXT NOT NULL);
+CREATE TABLE IF NOT EXISTS term_parent (id INTEGER PRIMARY KEY, parent INTEGER NOT NULL);
 CREATE TABLE IF NOT EXISTS accepted_write (seq INTEGER PRIMARY KEY, line TEXT NOT NULL, at REAL NOT NULL);
 CREATE TABLE IF NOT EXISTS message (seq INTEGER PRIMARY KEY, message_id TEXT NOT NULL, sender TEXT NOT NULL,
   recipients TEXT NOT NULL, content BLOB NOT NULL, at REAL NOT NULL);
@@ -56,6 +57,7 @@ class StoredPost:
     tags: tuple[int, ...] = ()
     featured_media: int = 0
     meta: dict[str, str] = field(default_factory=dict)
+    post_type: str = "post"
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -84,6 +86,7 @@ class Term:
     taxonomy: str
     name: str
     slug: str
+    parent: int = 0
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -208,14 +211,19 @@ class SandboxState:
 
     def terms(self, taxonomy: str) -> tuple[Term, ...]:
         """Categories or tags by id."""
-        rows = self._db.execute("SELECT id, taxonomy, name, slug FROM term WHERE taxonomy = ? ORDER BY id", (taxonomy,))
-        return tuple(Term(term_id=i, taxonomy=t, name=n, slug=s) for i, t, n, s in rows)
+        rows = self._db.execute(
+            "SELECT id, taxonomy, name, slug, parent FROM term LEFT JOIN term_parent USING (id)"
+            " WHERE taxonomy = ? ORDER BY id",
+            (taxonomy,),
+        )
+        return tuple(Term(term_id=i, taxonomy=t, name=n, slug=s, parent=p or 0) for i, t, n, s, p in rows)
 
-    def add_term(self, taxonomy: str, name: str, slug: str) -> Term:
+    def add_term(self, taxonomy: str, name: str, slug: str, parent: int = 0) -> Term:
         """A new category or tag."""
         added = self._db.execute("INSERT INTO term (taxonomy, name, slug) VALUES (?, ?, ?)", (taxonomy, name, slug))
         assert added.lastrowid is not None
-        return Term(term_id=added.lastrowid, taxonomy=taxonomy, name=name, slug=slug)
+        self._db.execute("INSERT INTO term_parent (id, parent) VALUES (?, ?)", (added.lastrowid, parent))
+        return Term(term_id=added.lastrowid, taxonomy=taxonomy, name=name, slug=slug, parent=parent)
 
     def add_message(self, message_id: str, sender: str, recipients: list[str], content: bytes, at: float) -> None:
         """A message was accepted."""
@@ -275,6 +283,7 @@ class SandboxState:
                 {"webhook_id": webhook_id, "path": path, "body": body.decode("utf-8", "replace")}
                 for webhook_id, path, body in deliveries
             ],
+            "tags": [{"id": tag.term_id, "name": tag.name} for tag in self.terms("tags")],
             "media": [_image_effect(image) for image in self.images()],
             "writes": dict(lines.fetchall()),
             "messages": [
@@ -299,6 +308,7 @@ def _effect(post: StoredPost) -> JsonValue:
     return {
         "id": post.post_id,
         "status": post.status,
+        "type": post.post_type,
         "slug": post.slug,
         "title": post.title,
         "content": post.content,

@@ -1,7 +1,7 @@
-"""Receivers of webhooks below one prefix, which check what the specification asks of a receiver.
+"""Fake webhook receivers that verify requests as Standard Webhooks specifies.
 
-A request whose signature or timestamp is not right is answered with 401 and counted nowhere. One that is right is
-counted by its id, as often as it comes: whoever receives twice can see it.
+A request with a bad signature or timestamp gets 401 and is not recorded. Every valid delivery is recorded with its ID,
+so duplicates are visible.
 """
 
 from __future__ import annotations

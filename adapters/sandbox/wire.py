@@ -1,9 +1,9 @@
-"""An HTTP/1.1 server small enough to misbehave on purpose, with two limits that are real.
+"""A small HTTP/1.1 server that can misbehave on request and enforces two time limits.
 
-    H  a request that is not complete this long after it began (or a new connection that says nothing) is dropped
-    M  what a request does is killed after this; nothing of it happens later
+    H (incomplete_s)  an incomplete request, or a silent new connection, is dropped after this time
+    M (max_run_s)     a running request is killed after this time and has no later effect
 
-A client that goes away does not stop its request: like PHP behind a front, it runs to its end.
+Like PHP behind a reverse proxy, a request keeps running when its client disconnects.
 """
 
 from __future__ import annotations

@@ -1,34 +1,152 @@
-"""What stands in the way of using a WordPress site, in words for the person who sets it up."""
+"""Diagnose a WordPress site for `remit doctor`: the account, the plugin, and the servers in front of the site.
+
+Firewalls and upload limits often affect only writes. They are tested with requests for object ID 0, which cannot exist,
+so WordPress responds with 404 and changes nothing.
+"""
 
 from __future__ import annotations
 
+import asyncio
+import contextlib
+import re
+from dataclasses import replace
 from typing import Final
 
+from adapters.transport.http import HttpSystem
+from adapters.transport.responses import JsonObject, NoReply, Reply, Unreadable, parse_object
+from adapters.wordpress.posts import error_code
+from adapters.wordpress.rest import API
+from adapters.wordpress.transport import REDIRECTS
+from adapters.wordpress_plugin import PLUGIN
 from execution.ports import Severity, Symptom
+from execution.views.causes import explain
 
-_ADDRESS: Final = "Look at the site's address in remit.toml, and whether it can be reached from this machine."
-_ROLE: Final = "Give the account the role Editor."
+PLUGIN_REVISION: Final = 2
+UPLOAD_LIMITS_MIB: Final = (1, 2, 8)
+"""Common limits. A body just over each one is tried."""
+WRITE_CHECKS_S: Final = 5.0
+_SAMPLE_POST: Final = b'{"content":"<!-- wp:paragraph --><p><a href=\\"https://example.com/\\">Test</a></p>"}'
+_LOCATION: Final = re.compile(r"(?:https?://[\w.:\[\]-]{1,253})?(?:/[\w./~%-]{0,200})?(?=[?#]|$)", re.ASCII)
+_API_SUFFIX: Final = re.compile(r"/(?:wp-json/.*|index\.php)$")
+_ROLE: Final = "Give the account the Editor role in WordPress."
+_LOGIN: Final = "Check user in remit.toml, and save a new application password (Users > Profile) in password_file."
+_HEADER: Final = (
+    "Configure the web server and any reverse proxy to pass the Authorization header to PHP "
+    "(Apache: CGIPassAuth On; nginx: fastcgi_param HTTP_AUTHORIZATION $http_authorization)."
+)
+_COPY_PLUGIN: Final = f"Copy {PLUGIN} into the site's wp-content/mu-plugins folder."
 _FIXES: Final = {
-    "not_authorised": "Make a new application password for that user (Users, Profile) and put it into the file.",
-    "cannot_publish": _ROLE,
-    "cannot_see_others": _ROLE + " Without it nobody can tell whether something of ours is absent.",
-    "cannot_upload": _ROLE + " Without it no featured image can be stored.",
-    "plugin_missing": "Copy wordpress/remit-business-key.php of this home into the site's wp-content/mu-plugins, or "
-    'set key_strategy = "slug".',
-    "unreadable_answer": "Something before WordPress answers (a firewall, a maintenance page): let /wp-json through.",
+    "not_authorised": f"{_LOGIN} If they are correct, the header is being removed. {_HEADER}",
+    "cannot_publish": f"The account cannot publish posts. {_ROLE}",
+    "cannot_see_others": f"The account cannot see other users' drafts, so Remit cannot rule out duplicates. {_ROLE}",
+    "cannot_upload": f"The account cannot upload images. {_ROLE}",
+    "plugin_missing": _COPY_PLUGIN + ' To work without the plugin, set key_strategy = "slug".',
 }
 
 
 def symptoms(wrong: tuple[str, ...], key_strategy: str) -> tuple[Symptom, ...]:
-    """`wrong`: the codes that `WordPressSite.check` found; none is a site that can be used."""
+    """Describe the error codes from `WordPressSite.check`. No codes means that the site is ready."""
     if not wrong:
         held = "marker in a slug" if key_strategy == "slug" else "business key in the site's database"
         return (Symptom(code="site_ready", detail=f"the account is an editor; key strategy {key_strategy} ({held})"),)
-    return tuple(
-        Symptom(code=code, severity=Severity.PROBLEM, detail=f"key strategy {key_strategy}", fix=_fix(code))
-        for code in wrong
-    )
+    return tuple(_problem(code, f"the site check failed (key strategy {key_strategy})") for code in wrong)
 
 
-def _fix(code: str) -> str:
-    return _FIXES.get(code, _ADDRESS)
+async def diagnose(system: HttpSystem, wrong: tuple[str, ...], key_strategy: str) -> tuple[Symptom, ...]:
+    """Like `symptoms`, with further requests to find the cause of a failure or to test that writes get through."""
+    found = symptoms(wrong, key_strategy)
+    if wrong:
+        return tuple([await _with_cause(system, symptom) for symptom in found])
+    more = await _check_plugin(system) if key_strategy == "plugin" else []
+    with contextlib.suppress(TimeoutError):  # a slow uplink is not a fault of the site
+        async with asyncio.timeout(WRITE_CHECKS_S):
+            more += await _check_methods(system) or await _check_uploads(system)
+    return tuple(more) if any(symptom.severity is Severity.PROBLEM for symptom in more) else (*found, *more)
+
+
+def _problem(code: str, detail: str) -> Symptom:
+    fix = _FIXES.get(code) or explain(code) or "Check url in remit.toml, and that this machine can reach the site."
+    return Symptom(code=code, severity=Severity.PROBLEM, detail=detail, fix=fix)
+
+
+async def _with_cause(system: HttpSystem, symptom: Symptom) -> Symptom:
+    if not symptom.code.startswith(("http_", "not_authorised")):
+        return symptom
+    reply = await system.get(f"{API}/users/me", {"context": "edit"})
+    if isinstance(reply, NoReply) or reply.status == 200:
+        return symptom
+    if symptom.code == "not_authorised":
+        detail, fix = await _login_failure(system, reply)
+        return replace(symptom, detail=detail, fix=fix)
+    return replace(symptom, detail=_describe("GET", reply))
+
+
+def _describe(method: str, reply: Reply) -> str:
+    """Describe an unexpected response. A redirect's query is omitted because it can contain a token."""
+    if reply.status in REDIRECTS and (target := _LOCATION.match(reply.headers.get("location", ""))) and target[0]:
+        return f"the site redirects to {_API_SUFFIX.sub('', target[0]) or target[0]}"
+    challenge = " with a Cloudflare challenge" if reply.headers.get("cf-mitigated") == "challenge" else ""
+    return f"a {method} request to the REST API got HTTP {reply.status}{challenge}"
+
+
+async def _login_failure(system: HttpSystem, reply: Reply) -> tuple[str, str]:
+    """Return the cause and the fix. WordPress can respond to a wrong password and to a missing one identically."""
+    code = error_code(reply.body, reply.status)
+    if not code:
+        return "the web server requires a login of its own", "Exempt the REST API from the site's password protection."
+    if code in ("incorrect_password", "invalid_username", "invalid_email"):
+        return "WordPress rejected the user name or application password", _LOGIN
+    index = await _read(system, "/wp-json/", {"_fields": "authentication"})
+    methods = index.get("authentication")
+    if code.startswith("application_passwords_disabled") or (
+        isinstance(methods, list | dict) and "application-passwords" not in methods
+    ):
+        fix = "Enable them in the site's security plugin, and check that WordPress detects HTTPS behind a proxy."
+        return "application passwords are disabled on the site", fix
+    if code != "rest_not_logged_in":
+        return "a security plugin restricts the REST API", "Allow this account to use /wp/v2, including users/me."
+    match (await _read(system, "/wp-json/remit/v1/headers")).get("authorization"):
+        case False:
+            return "the Authorization header does not reach WordPress", _HEADER
+        case True:
+            return "WordPress rejected the user name or application password", _LOGIN
+        case _:
+            return "the password is wrong or the Authorization header is removed", _FIXES["not_authorised"]
+
+
+async def _read(system: HttpSystem, path: str, params: dict[str, str] | None = None) -> JsonObject:
+    reply = await system.get(path, params)
+    try:
+        return parse_object(reply.body) if isinstance(reply, Reply) and reply.status == 200 else {}
+    except Unreadable:
+        return {}
+
+
+async def _check_plugin(system: HttpSystem) -> list[Symptom]:
+    about = await _read(system, "/wp-json/remit/v1/plugin")
+    revision = about.get("revision")
+    if not about or (isinstance(revision, int) and revision >= PLUGIN_REVISION):
+        return []
+    detail = "the installed Remit plugin does not support pages or SEO plugins"
+    return [Symptom(code="plugin_outdated", severity=Severity.WARNING, detail=detail, fix=_COPY_PLUGIN)]
+
+
+async def _check_methods(system: HttpSystem) -> list[Symptom]:
+    found = []
+    for method, body in (("POST", _SAMPLE_POST), ("DELETE", b"")):
+        reply = await system.try_request(method, f"{API}/posts/0", body, "application/json")
+        if isinstance(reply, NoReply):
+            found.append(_problem(reply.code, f"reads work, but a {method} request got no response"))
+        elif reply.status not in (200, 404, 429):
+            found.append(_problem(f"http_{reply.status}", f"reads work, but {_describe(method, reply)}"))
+    return found
+
+
+async def _check_uploads(system: HttpSystem) -> list[Symptom]:
+    for mib in UPLOAD_LIMITS_MIB:
+        reply = await system.try_request("POST", f"{API}/media/0", bytes(mib * 2**20 + 1), "image/png")
+        if reply.status in (403, 406, 413):
+            code = "request_too_large" if reply.status == 413 else f"http_{reply.status}"
+            detail = f"the site refused an upload of just over {mib} MiB with HTTP {reply.status}"
+            return [replace(_problem(code, detail), severity=Severity.WARNING)]
+    return []

@@ -8,14 +8,13 @@ is searched for page by page. Names are always compared here, ignoring case, ent
 from __future__ import annotations
 
 import asyncio
-import html
 import re
-import unicodedata
 from collections.abc import Awaitable, Callable, Iterable
 from dataclasses import dataclass
 from typing import Final
 
 from adapters.transport.responses import Unreadable, integer, text
+from adapters.wordpress.text_fields import plain_text
 from capabilities.strict_json import JsonValue
 from execution.core.outcomes import CannotTell
 from execution.ports.terms import TermMatch
@@ -37,13 +36,8 @@ class _Term:
     parent: int
 
 
-def plain_name(name: str) -> str:
-    """Return a term name as readers see it."""
-    return " ".join(unicodedata.normalize("NFC", html.unescape(name)).split())
-
-
 def _key(name: str) -> str:
-    return plain_name(name).lower()
+    return plain_text(name).lower()
 
 
 def _path_key(path: str) -> tuple[str, ...]:
@@ -82,7 +76,7 @@ class TermLookup:
 
     async def _search(self, names: Iterable[str]) -> None:
         """Search for the longest part of each name that WordPress cannot have stored as an entity."""
-        parts = sorted({max(_SPELLED_VARIOUSLY.split(plain_name(name)), key=len).strip() for name in names})
+        parts = sorted({max(_SPELLED_VARIOUSLY.split(plain_text(name)), key=len).strip() for name in names})
         for start in range(0, len(parts), SEARCHES_AT_ONCE):
             await asyncio.gather(*map(self._search_pages, parts[start : start + SEARCHES_AT_ONCE]))
 
@@ -148,4 +142,4 @@ class TermLookup:
 def _parse(row: JsonValue) -> _Term:
     if not isinstance(row, dict):
         raise Unreadable
-    return _Term(integer(row, "id"), plain_name(text(row, "name")), integer(row, "parent") if "parent" in row else 0)
+    return _Term(integer(row, "id"), plain_text(text(row, "name")), integer(row, "parent") if "parent" in row else 0)

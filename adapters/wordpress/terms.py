@@ -2,23 +2,18 @@
 
 from __future__ import annotations
 
-import html
 import json
-import re
-from typing import Final
 
 from adapters.transport.http import HttpSystem
 from adapters.transport.responses import Reply, integer, parse_object
 from adapters.wordpress.posts import error_code
 from adapters.wordpress.refusals import CREATE_TAG, refusal
 from adapters.wordpress.rest import API, WordPressReader
-from adapters.wordpress.term_lookup import TermLookup, plain_name
+from adapters.wordpress.term_lookup import TermLookup
+from adapters.wordpress.text_fields import plain_text, sanitizer_safe
 from execution.core.outcomes import Answer, CannotTell, Landed, Lost
 from execution.core.request import Prepared
 from execution.ports.terms import TermMatch, tag_receipt
-
-_STRIPPED: Final = re.compile(r"%(?=[0-9a-fA-F]{2})")
-"""WordPress removes anything that looks like a percent-encoded byte from a term name."""
 
 
 class WordPressTerms:
@@ -32,8 +27,7 @@ class WordPressTerms:
         return await TermLookup(self._read.listed, taxonomy).find(names)
 
     def create_tag(self, name: str) -> Prepared:
-        stored = _STRIPPED.sub("&#037;", html.escape(plain_name(name), quote=False))
-        body = json.dumps({"name": stored}, ensure_ascii=False).encode()
+        body = json.dumps({"name": sanitizer_safe(plain_text(name))}, ensure_ascii=False).encode()
         return self._system.write("POST", f"{API}/tags", body, judge=_created)
 
 

@@ -1,4 +1,4 @@
-"""The must-use plugin for owners of WordPress sites: see remit-business-key.php beside this file."""
+"""The location of Remit's must-use plugin for WordPress."""
 
 from __future__ import annotations
 

@@ -1,80 +1,147 @@
 <?php
 /**
  * Plugin Name: Remit business key
- * Description: Lets Remit create a post once per business key, write only over the state it expects, and keep a meta description.
- * Version: 1
+ * Description: Prevents duplicate and conflicting writes by Remit, and prints the approved meta description.
+ * Version: 1.1
  * Requires at least: 5.7
  * Requires PHP: 7.4
  * License: Apache-2.0
  *
- * Install: copy this file into wp-content/mu-plugins/ (make the folder if there is none) and set key_strategy = "plugin"
- * for the site in remit.toml. There is nothing to configure. `remit doctor` says whether it is seen.
+ * To install, copy this file into wp-content/mu-plugins/ (create the folder if needed) and set key_strategy = "plugin"
+ * for the site in remit.toml. Run `remit doctor` to check it.
  *
- * What it adds to the REST interface of posts:
- *   meta _remit_key           the business key of a post; private, shown to who may edit. A second create with the same key is
- *                             refused with 409 remit_key_exists, whatever the status of the first, trash included
- *   ?remit_key=KEY            lists the posts with that key
- *   If-Match: "VERSION"       an update is refused with 412 remit_stale when the post is not as expected: its status, the time
- *                             of its last change and the hash of title, content and excerpt
- *   meta _remit_description   printed as <meta name="description"> on the post's page; a site whose SEO plugin prints one turns
- *                             it off with add_filter('remit_print_description', '__return_false')
- *   GET /remit/v1/plugin      {"version": 1}, to who may edit posts
+ * Additions to the REST API for posts and pages:
+ *   meta _remit_key           The business key, visible only to users who can edit the post. A second create with the same
+ *                             key gets 409 remit_key_exists, even if the first post is in the trash.
+ *   ?remit_key=KEY            Lists the posts with that key.
+ *   If-Match: "VERSION"       An update gets 412 remit_stale if the status, modification time or text has changed.
+ *   meta _remit_description   Printed as the page's only <meta name="description">. To turn this off, use
+ *                             add_filter('remit_print_description', '__return_false').
+ *   GET /remit/v1/plugin      Returns the protocol version and the plugin's revision to users who can edit posts.
+ *   GET /remit/v1/headers     Tells any caller whether its Authorization header reached PHP.
  *
- * Creates with one key, and updates of one post, wait for each other in a lock of the database server (GET_LOCK), which ends with
- * the request. A database that is spread over several writing servers does not share such locks: there use key_strategy = "slug".
+ * Creates with the same key, and updates of the same post, are serialized with a database lock (GET_LOCK) that ends with the
+ * request. Databases with several writable servers do not share these locks; use key_strategy = "slug" there.
  */
 
 defined('ABSPATH') || exit;
 
-const REMIT_LOCK_S = 4; // a request that waits longer is told to come back: 503 remit_busy, nothing written
+const REMIT_LOCK_S = 4; // after this wait, a request gets 503 remit_busy and writes nothing
+const REMIT_POST_TYPES = ['post', 'page'];
+const REMIT_SEO_KEYS = [
+    '_yoast_wpseo_metadesc', 'rank_math_description', '_seopress_titles_desc', 'advanced_seo_description', '_aioseo_description',
+];
 
 add_action('init', function () {
-    foreach (['_remit_key', '_remit_description'] as $name) {
-        register_post_meta('post', $name, [
-            'type' => 'string',
-            'single' => true,
-            'show_in_rest' => ['schema' => ['type' => 'string', 'context' => ['edit']]],
-            'auth_callback' => function ($allowed, $meta_key, $post_id) {
-                return current_user_can('edit_post', $post_id);
-            },
-        ]);
+    // Rank Math and older versions of Yoast SEO do not expose their description field to the REST API.
+    $names = array_keys(array_filter([
+        '_yoast_wpseo_metadesc' => defined('WPSEO_VERSION'),
+        'rank_math_description' => defined('RANK_MATH_VERSION'),
+    ]));
+    foreach (REMIT_POST_TYPES as $type) {
+        // Expose them to Remit only: the block editor would save a stale copy over the SEO plugin's own form.
+        $seo = remit_is_caller() ? $names : [];
+        foreach (array_merge($seo, ['_remit_key', '_remit_description']) as $name) {
+            register_post_meta($type, $name, [
+                'type' => 'string',
+                'single' => true,
+                'show_in_rest' => ['schema' => ['type' => 'string', 'context' => ['edit']]],
+                'auth_callback' => function ($allowed, $meta_key, $post_id) {
+                    return current_user_can('edit_post', $post_id);
+                },
+            ] + (in_array($name, $seo, true) ? ['sanitize_callback' => 'sanitize_text_field'] : []));
+        }
     }
 });
 
 add_action('rest_api_init', function () {
     register_rest_route('remit/v1', '/plugin', [
         'methods' => 'GET',
-        'callback' => function () { return ['version' => 1]; },
+        'callback' => function () { return ['version' => 1, 'revision' => 2]; },
         'permission_callback' => function () { return current_user_can('edit_posts'); },
+    ]);
+    register_rest_route('remit/v1', '/headers', [
+        'methods' => 'GET',
+        'callback' => function () { return ['authorization' => isset($_SERVER['PHP_AUTH_USER'])]; },
+        'permission_callback' => '__return_true',
     ]);
 });
 
-add_filter('rest_post_collection_params', function ($params) {
-    $params['remit_key'] = ['type' => 'string'];
-    return $params;
-});
+foreach (REMIT_POST_TYPES as $remit_type) {
+    add_filter("rest_{$remit_type}_collection_params", function ($params) {
+        $params['remit_key'] = ['type' => 'string'];
+        return $params;
+    });
 
-add_filter('rest_post_query', function ($args, $request) {
-    if ($request->get_param('remit_key') !== null) {
-        $args['meta_key'] = '_remit_key';
-        $args['meta_value'] = (string) $request->get_param('remit_key');
-    }
-    return $args;
-}, 10, 2);
+    add_filter("rest_{$remit_type}_query", function ($args, $request) {
+        if ($request->get_param('remit_key') !== null) {
+            $args['meta_key'] = '_remit_key';
+            $args['meta_value'] = (string) $request->get_param('remit_key');
+        }
+        return $args;
+    }, 10, 2);
 
-add_filter('rest_pre_insert_post', function ($post, $request) {
-    if (is_wp_error($post)) {
-        return $post;
-    }
-    return empty($post->ID) ? remit_before_create($post, $request) : remit_before_update($post, $request);
-}, 10, 2);
+    add_filter("rest_pre_insert_{$remit_type}", function ($post, $request) {
+        if (is_wp_error($post)) {
+            return $post;
+        }
+        return empty($post->ID) ? remit_before_create($post, $request) : remit_before_update($post, $request);
+    }, 10, 2);
+}
 
-add_action('wp_head', function () {
-    $description = is_singular('post') ? get_post_meta(get_queried_object_id(), '_remit_description', true) : '';
-    if (is_string($description) && $description !== '' && apply_filters('remit_print_description', true)) {
-        echo '<meta name="description" content="' . esc_attr($description) . '">' . "\n";
+// The whole page is buffered because themes print descriptions outside wp_head, and SEO plugins close buffers inside it.
+add_action('template_redirect', function () {
+    $description = is_singular(REMIT_POST_TYPES) ? get_post_meta(get_queried_object_id(), '_remit_description', true) : '';
+    if (!is_string($description) || $description === '') {
+        return;
     }
-}, 1);
+    $tag = '';
+    add_action('wp_head', function () use ($description, &$tag) {
+        if (apply_filters('remit_print_description', true)) {
+            $tag = '<meta name="description" content="' . htmlspecialchars($description, ENT_QUOTES, 'UTF-8') . '">';
+            echo $tag . "\n";
+        }
+    }, 1);
+    ob_start(function ($page) use (&$tag) {
+        return $tag === '' ? $page : remit_keep_one_description($page, $tag);
+    });
+}, PHP_INT_MAX);
+
+// When an editor writes a different description in an SEO plugin, that one takes over.
+foreach (['added_post_meta', 'updated_post_meta'] as $remit_hook) {
+    add_action($remit_hook, function ($meta_id, $post_id, $key, $value) {
+        if (!in_array($key, REMIT_SEO_KEYS, true) || !is_string($value) || $value === '') {
+            return;
+        }
+        $approved = (string) get_post_meta($post_id, '_remit_description', true);
+        if (!remit_is_caller() && html_entity_decode($value, ENT_QUOTES, 'UTF-8') !== $approved) {
+            delete_post_meta($post_id, '_remit_description');
+        }
+    }, 10, 4);
+}
+
+/** Replace the first description tag in the page's head with $tag, and remove the others. */
+function remit_keep_one_description($page, $tag) {
+    $end = stripos($page, '</head>');
+    $end = $end === false ? strlen($page) : $end;
+    $head = preg_replace_callback(
+        '~<!--.*?-->|<script\b.*?</script>|(<meta\s(?:[^>"\']++|"[^"]*+"|\'[^\']*+\')*+>)~is',
+        function ($found) use (&$tag) {
+            if (!preg_match('~\sname\s*=\s*(["\']?)description\1[\s/>]~i', $found[1] ?? '')) {
+                return $found[0];
+            }
+            [$kept, $tag] = [$tag, ''];
+            return $kept;
+        },
+        substr($page, 0, $end)
+    );
+    return $head === null ? $page : $head . substr($page, $end);
+}
+
+/** Whether Remit sent this request. This selects behavior only; permissions come from the logged-in user. */
+function remit_is_caller() {
+    return ($_SERVER['HTTP_USER_AGENT'] ?? '') === 'remit';
+}
 
 function remit_before_create($post, $request) {
     global $wpdb;
@@ -103,10 +170,10 @@ function remit_before_update($post, $request) {
     if ($expected === null) {
         return $post;
     }
-    clean_post_cache($post->ID); // what this request has read before it had the lock may be old
+    clean_post_cache($post->ID); // anything read before taking the lock may be stale
     $found = get_post($post->ID);
     if (!$found || trim($expected, '"') !== remit_version($found)) {
-        return new WP_Error('remit_stale', 'The post is not as expected.', ['status' => 412]);
+        return new WP_Error('remit_stale', 'The post has changed since Remit read it.', ['status' => 412]);
     }
     return $post;
 }

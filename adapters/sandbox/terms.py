@@ -1,0 +1,45 @@
+"""The /categories and /tags endpoints of the sandbox site, modelled on WP_REST_Terms_Controller."""
+
+from __future__ import annotations
+
+from html import escape, unescape
+
+from adapters.sandbox.accounts import Account, RestError, need
+from adapters.sandbox.content import slugify
+from adapters.sandbox.rest import answer_json, fields_of, invalid, page_of, text_of
+from adapters.sandbox.state import SandboxState, Term
+from adapters.sandbox.wire import Request, Response
+from capabilities.strict_json import JsonValue
+
+
+def list_terms(state: SandboxState, taxonomy: str, request: Request) -> Response:
+    """Return one page of the terms that match `search`, `slug` and `include`."""
+    query = request.query
+    found = [
+        term
+        for term in state.terms(taxonomy)
+        if query.get("search", "").casefold() in escape(term.name, quote=False).casefold()
+        and (not query.get("slug") or term.slug in map(slugify, query["slug"].split(",")))
+        and (not query.get("include") or str(term.term_id) in query["include"].split(","))
+    ]
+    return answer_json(200, [_row(term) for term in page_of(found, request)])
+
+
+def create_term(state: SandboxState, taxonomy: str, request: Request, account: Account | None) -> Response:
+    """Create a term, unless its parent already has one with that name."""
+    need(account, "manage_terms" if taxonomy == "categories" else "edit_posts", "rest_cannot_create", "not allowed")
+    fields = fields_of(request)
+    name, parent = unescape(text_of(fields, "name", "")), fields.get("parent", 0)
+    if not isinstance(parent, int):
+        raise invalid("parent")
+    for term in state.terms(taxonomy):
+        if (term.name.lower(), term.parent) == (name.lower(), parent):
+            raise RestError(400, "term_exists", "A term with the name provided already exists.", term_id=term.term_id)
+    with state.transaction():
+        return answer_json(201, _row(state.add_term(taxonomy, name, slugify(name), parent)))
+
+
+def _row(term: Term) -> JsonValue:
+    name = escape(term.name, quote=False)
+    row: dict[str, JsonValue] = {"id": term.term_id, "name": name, "slug": term.slug, "taxonomy": term.taxonomy}
+    return {**row, "parent": term.parent} if term.taxonomy == "categories" else row
