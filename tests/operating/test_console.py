@@ -299,7 +299,12 @@ async def test_taking_an_article_down_is_approved_there_too(world: World, olivia
     assert (await world.settle(command_id)).state == "AWAITING_APPROVAL"
     page = await olivia.get(f"/approvals/{command_id}")
     told_there = text(page)
-    for part in ("Take down How to brew coffee", "a wrong name", "operator:pat asks for it", "-<h1>How to brew coffee"):
+    for part in (
+        "Take down How to brew coffee",
+        "a wrong name",
+        "operator:pat asks for it",
+        '-<h1 id="how-to-brew-coffee">How to brew coffee',
+    ):
         assert part in told_there
     assert (await olivia.submit(page, f"/approvals/{command_id}", slug=SLUG)).status_code == 200
     await world.settle(command_id)

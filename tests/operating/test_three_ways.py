@@ -40,8 +40,8 @@ async def test_who_rules_about_a_changed_post_sees_what_was_approved_what_stands
     content, excerpt = shown["compared"]
     assert f"+{EDITED_EXCERPT}" in excerpt["changed"]
     assert f"+<p>{CANARY}</p><U+202E>" in content["changed"]
-    assert "-<h1>How to brew coffee</h1>" in content["changed"]
-    assert "+<h1>Second</h1>" in content["ours"]
+    assert '-<h1 id="how-to-brew-coffee">How to brew coffee</h1>' in content["changed"]
+    assert '+<h1 id="second">Second</h1>' in content["ours"]
     assert not any(CANARY in changed for changed in content["ours"])
     printed = (await office.asks("review", "show", review.review_id, as_json=False)).stdout
     assert "changes made outside Remit since approval" in printed
@@ -69,12 +69,12 @@ async def test_a_ruling_to_rebase_goes_back_to_approval_which_shows_what_a_perso
     assert (view.state, view.live) == ("AWAITING_APPROVAL", False)
     shown = (await office.asks("approve", command_id, "--show")).document
     assert f"-<p>{CANARY}</p><U+202E>" in shown["diff"]
-    assert "+<h1>Second</h1>" in shown["diff"]
+    assert '+<h1 id="second">Second</h1>' in shown["diff"]
     assert f"-{EDITED_EXCERPT}" in shown["changes"]["excerpt"]
     await world.approve(command_id)
     view = await world.settle(command_id)
     (post,) = world.reality().live
-    assert (view.state, view.live, "<h1>Second</h1>" in post["content"]) == ("SUCCESS", True, True)
+    assert (view.state, view.live, '<h1 id="second">Second</h1>' in post["content"]) == ("SUCCESS", True, True)
 
 
 async def test_a_post_that_was_changed_before_its_next_version_is_compared_at_the_gate(world: World) -> None:

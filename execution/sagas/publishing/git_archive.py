@@ -29,7 +29,7 @@ CLOSE: Final = "CLOSE_ARCHIVE_PULL_REQUEST"
 DEADLINE_S: Final = 30.0
 """Three requests, the first with the content in it."""
 _RETRY: Final = RetryPolicy(attempts_max=5, base_s=2.0)
-_SUFFIXES: Final = {"markdown": "md", "html": "html", "blocks": "html"}
+_SUFFIXES: Final = {"markdown": "md", "html": "html", "blocks": "html", "text": "txt"}
 _METADATA: Final = (
     *("site", "article_id", "version", "title", "slug", "url", "excerpt", "meta_description", "categories", "tags"),
     *("sources", "structured_data", "featured_image", "publish_at", "content_format", "content_bytes"),

@@ -146,6 +146,7 @@ def plan(settings: PublishSettings, proposal: Proposal, content_sha256: str, pre
         content_sha256=hashlib.sha256(content).hexdigest(),
         content_bytes=len(content),
         removed=rendered.removed,
+        warnings=tuple(notice.message for notice in rendered.warnings),
         hidden=_hidden({"title": title, "excerpt": _text(arguments, "excerpt"), "content": content.decode()}),
         excerpt=_text(arguments, "excerpt"),
         meta_description=_text(arguments, "meta_description"),
@@ -186,7 +187,7 @@ def plan(settings: PublishSettings, proposal: Proposal, content_sha256: str, pre
         not_before_ms=None if publish_at is None else _milliseconds(publish_at),
         base_version=base_version,
         artifacts={artifact_ref(frozen.content_sha256): content},
-        notes=_DESCRIPTION_LOST if frozen.meta_description and not rules.keeps_description else (),
+        notes=frozen.warnings + (_DESCRIPTION_LOST if frozen.meta_description and not rules.keeps_description else ()),
     )
 
 

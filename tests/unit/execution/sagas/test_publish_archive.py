@@ -57,7 +57,10 @@ async def test_the_branch_holds_what_was_proposed_what_is_stored_and_what_was_ap
     ]
     assert (archived.branch, archived.subject) == (BRANCH, f"Archive {place}")
     assert file(archived, "source.md") == SOURCE
-    assert file(archived, "content.html") == "<h1>Hello</h1>\n<p>world</p>\n"
+    assert file(archived, "content.html") == (
+        '<!-- wp:heading {"level":1} -->\n<h1 id="hello">Hello</h1>\n<!-- /wp:heading -->\n\n'
+        "<!-- wp:paragraph -->\n<p>world</p>\n<!-- /wp:paragraph -->\n"
+    )
     told = json.loads(file(archived, "metadata.json"))
     assert (told["title"], told["tags"], told["command_id"]) == ("How to brew", ["a"], "cmd_1")
     assert told["content_sha256"] == hashlib.sha256(file(archived, "content.html").encode()).hexdigest()

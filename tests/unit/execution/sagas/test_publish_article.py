@@ -35,7 +35,14 @@ from tests.unit.execution.sagas.world import (
     with_image,
 )
 
-ARTICLE = Article(title="How to brew", content="<h1>Hello</h1>\n<p>world</p>\n", slug="how-to-brew")
+ARTICLE = Article(
+    title="How to brew",
+    content=(
+        '<!-- wp:heading {"level":1} -->\n<h1 id="hello">Hello</h1>\n<!-- /wp:heading -->\n\n'
+        "<!-- wp:paragraph -->\n<p>world</p>\n<!-- /wp:paragraph -->\n"
+    ),
+    slug="how-to-brew",
+)
 SEEN = Present(receipt=DRAFT)
 
 

@@ -26,7 +26,10 @@ def refused(previous: Previous = NOTHING, settings: PublishSettings = SETTINGS, 
 def test_the_rendered_bytes_are_frozen_and_travel_with_the_plan() -> None:
     plan = planned()
     (ref,) = plan.artifacts
-    assert plan.artifacts[ref] == b"<h1>Hello</h1>\n<p>world</p>\n"
+    assert plan.artifacts[ref].decode() == (
+        '<!-- wp:heading {"level":1} -->\n<h1 id="hello">Hello</h1>\n<!-- /wp:heading -->\n\n'
+        "<!-- wp:paragraph -->\n<p>world</p>\n<!-- /wp:paragraph -->\n"
+    )
     assert ref == "artifact://sha256/" + hashlib.sha256(plan.artifacts[ref]).hexdigest()
     assert plan.params["content_sha256"] == ref.removeprefix("artifact://sha256/")
     assert plan.params["source_sha256"] == hashlib.sha256(b"# Hello\n\nworld").hexdigest()
@@ -75,7 +78,7 @@ def test_an_article_and_its_address_are_locked_together() -> None:
 def test_structured_data_becomes_part_of_the_frozen_content() -> None:
     plan = planned(structured_data={"@context": "https://schema.org", "@type": "Article"})
     (content,) = plan.artifacts.values()
-    assert content.endswith(b'"@type":"Article"}</script>\n')
+    assert content.endswith(b'"@type":"Article"}</script>\n<!-- /wp:html -->\n')
 
 
 def test_a_list_of_people_and_a_receiver_are_told_apart() -> None:
@@ -264,7 +267,7 @@ def test_recipients_of_several_lists_are_addressed_once_whatever_their_case() ->
 
 
 def test_characters_that_hide_are_listed_for_the_approver() -> None:
-    assert planned(content="a\u202eb").params["hidden"] == ["content:4 U+202E RIGHT-TO-LEFT OVERRIDE"]
+    assert planned(content="a\u202eb").params["hidden"] == ["content:26 U+202E RIGHT-TO-LEFT OVERRIDE"]
 
 
 def test_a_site_cannot_require_a_field_that_does_not_exist() -> None:
