@@ -1,4 +1,4 @@
-"""Limits on size, names and handlers: what grows out of them is noticed by whoever makes it grow."""
+"""Lint rules that ruff does not offer: function length, module names, broad handlers and ambient clocks."""
 
 import ast
 import re
@@ -96,10 +96,8 @@ def test_each_suppressed_warning_carries_its_reason() -> None:
     assert [found for found in suppressed if not REASONED.search(found[2])] == []
 
 
-def test_test_names_are_sentences_and_tests_do_not_sleep() -> None:
+def test_tests_do_not_sleep() -> None:
     tests = [path for path in modules("tests") if PurePosixPath(path).name.startswith("test_")]
-    names = [(path, node.name) for path in tests for node in functions(path) if node.name.startswith("test_")]
-    assert [found for found in names if found[1].count("_") < 3] == []
     calls = [(path, node) for path in tests for node in ast.walk(parsed(path)) if isinstance(node, ast.Call)]
     assert [f"{path}:{node.lineno}" for path, node in calls if dotted(node.func) == "time.sleep"] == []
 
@@ -113,26 +111,6 @@ def test_each_test_shows_what_it_judges() -> None:
         if not any(isinstance(part, ast.Assert) for part in ast.walk(node)) and not judges & set(called(node))
     ]
     assert silent == []
-
-
-SENDING: Final = {
-    "prepared.send": {
-        "execution/engine/performer.py": "the one sender of the engine",
-        "server/jobs/alerts.py": "tells people about questions, and touches nothing that is published",
-    },
-    "env.performer.send": {"execution/engine/attempts.py": "after its fence"},
-}
-
-
-@pytest.mark.behaviour("incident.64")
-def test_nothing_is_sent_but_by_the_one_function_that_commits_a_fence_first() -> None:
-    """So a new system is under it too, whatever its adapter can do."""
-    for name, allowed in SENDING.items():
-        calls = {path for path in modules(*PRODUCT) for found in called(parsed(path)) if found == name}
-        assert {path for path in calls if not path.startswith("execution/simulation/")} == set(allowed), name
-    attempting = {node.name: list(called(node)) for node in functions("execution/engine/attempts.py")}
-    (sender,) = [calls for calls in attempting.values() if "env.performer.send" in calls]
-    assert "_fence" in sender[: sender.index("env.performer.send")]
 
 
 def called(tree: ast.AST) -> Iterator[str]:

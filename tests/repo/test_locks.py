@@ -1,0 +1,27 @@
+"""The lock files pin every package by hash and name no package index."""
+
+import json
+from typing import Final
+
+import pytest
+
+from tests.repo.tree import text
+
+LOCKS: Final = ("requirements.lock", "requirements-dev.lock")
+NODE_LOCK: Final = "tests/testbeds/github/package-lock.json"
+
+
+@pytest.mark.behaviour("threat.48")
+@pytest.mark.parametrize("path", LOCKS)
+def test_a_lock_pins_by_hash_and_names_no_address(path: str) -> None:
+    pins = [line for line in text(path).splitlines() if not line.startswith((" ", "#"))]
+    assert "://" not in text(path)
+    assert [line for line in pins if "==" not in line or not line.endswith("\\")] == []
+
+
+def test_the_lock_of_the_emulator_pins_by_hash_and_names_no_address() -> None:
+    assert "://" not in text(NODE_LOCK)
+    pins = {name: pin for name, pin in json.loads(text(NODE_LOCK))["packages"].items() if name}
+    assert [
+        name for name, pin in pins.items() if not pin["integrity"].startswith("sha512-") or "version" not in pin
+    ] == []
