@@ -1,4 +1,4 @@
-# One command each. Needs only make and Python >= 3.11; `make help` lists them.
+# Needs only make and Python >= 3.11. `make help` lists the targets.
 SHELL := /bin/bash
 .SHELLFLAGS := -euo pipefail -c
 .DELETE_ON_ERROR:
@@ -6,38 +6,47 @@ PYTHON ?= python3
 VENV ?= .venv
 BIN := $(VENV)/bin
 PIP = $(BIN)/python -m pip --disable-pip-version-check --no-input --quiet
-# The locks are complete, so dependencies are not resolved again: a release of today cannot break what was locked.
+# The locks are complete, so dependencies are not resolved again and a new upstream release cannot break the install.
 INSTALL = $(PIP) install --no-deps --require-hashes --only-binary=:all:
 COMPILE = $(BIN)/uv pip compile --quiet --universal --python-version 3.11 --generate-hashes --no-header --no-emit-index-url \
   --no-annotate pyproject.toml build-requirements.in
-# Tests that share one started service run in one process (xdist_group), and many wait: one process more than the usual two
-# cores. TESTS="-k name" narrows a run.
+# Many tests wait for other processes, so three jobs keep two cores busy. TESTS="-k name" narrows a run.
 JOBS ?= 3
 TESTS ?=
 SEEDS ?= 100000
 FUZZ_S ?= 360
 
-.PHONY: help demo test check bench soak services lock audit sbom wheel clean
+.PHONY: help demo test test-slow test-all check docs bench soak services lock audit sbom wheel clean
 
 help: ## list the targets
-	@sed -n 's/^\([a-z]*\):.*## /\1\t/p' Makefile | expand -t 10
+	@sed -n 's/^\([a-z-]*\):.*## /\1\t/p' Makefile | expand -t 12
 
-demo: $(VENV)/.run ## install what runs, nothing else, and show the product against its sandbox
+demo: $(VENV)/.run ## install Remit and publish an article in the sandbox
 	$(BIN)/remit demo
 
-test: $(VENV)/.dev ## run the tests (real services: `make services` first, else those tests are skipped)
+test: $(VENV)/.dev ## run the fast test suite
+	$(BIN)/python -m pytest -n $(JOBS) -m "not slow" $(TESTS)
+
+test-slow: $(VENV)/.dev ## run the remaining tests (those that need `make services` are skipped without it)
+	$(BIN)/python -m pytest -n $(JOBS) -m slow $(TESTS)
+
+test-all: $(VENV)/.dev ## run both suites
 	$(BIN)/python -m pytest -n $(JOBS) $(TESTS)
 
 check: $(VENV)/.dev ## format, lint, types, import contracts
 	$(BIN)/ruff format --check .
 	$(BIN)/ruff check .
 	$(BIN)/mypy
+	$(BIN)/mypy --platform darwin --cache-dir .mypy_cache/darwin
 	$(BIN)/lint-imports
 
-bench: $(VENV)/.dev ## print measured ratios against the bounds
+docs: $(VENV)/.dev ## regenerate docs/reference
+	$(BIN)/python docs/generate_reference.py docs/reference
+
+bench: $(VENV)/.dev ## run the benchmarks
 	$(BIN)/python -m tests.benchmarks
 
-soak: $(VENV)/.dev ## the long proofs: many simulated schedules, mutants, killed processes, a fuzzer
+soak: $(VENV)/.dev ## run the long simulation, mutation, crash and fuzz tests
 	$(BIN)/python -m tests.soak --seeds $(SEEDS)
 	$(BIN)/python -m tests.fuzz --seconds $(FUZZ_S)
 	$(BIN)/python -m tests.matrix
@@ -47,14 +56,14 @@ services: ## install the system services that the test beds start (root, Debian)
 	tests/testbeds/clients_install.sh
 
 # The locks are universal (markers for other Pythons and systems) and name no index.
-lock: $(VENV)/.dev ## resolve the dependencies anew
+lock: $(VENV)/.dev ## update the lock files
 	$(COMPILE) -o requirements.lock
 	$(COMPILE) --all-extras --group dev -c requirements.lock -o requirements-dev.lock
 
-audit: $(VENV)/.dev ## hold the locks against known vulnerabilities (asks osv.dev)
+audit: $(VENV)/.dev ## check the lock files for known vulnerabilities (queries osv.dev)
 	$(BIN)/python -m tests.supply.audit requirements.lock requirements-dev.lock
 
-sbom: $(VENV)/.dev ## write dist/remit.cdx.json: everything that is installed with it (CycloneDX)
+sbom: $(VENV)/.dev ## write a CycloneDX bill of materials to dist/remit.cdx.json
 	$(BIN)/python -m tests.supply.bill dist/remit.cdx.json
 
 wheel: sbom ## build dist/remit-*.whl, with its bill of materials beside it

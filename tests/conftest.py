@@ -8,6 +8,7 @@ import pytest
 from hypothesis import HealthCheck, settings
 
 from tests.services import Mailbox, WordPress, missing_services, smtp_server, wordpress_for_run
+from tests.suites import is_slow
 from tests.testbeds.fault_proxy import FaultProxy, fault_proxy_before
 from tests.testbeds.github.emulator import Emulator, emulator, missing_emulator
 
@@ -26,6 +27,8 @@ def pytest_collection_modifyitems(items: list[pytest.Item]) -> None:
                 item.add_marker(pytest.mark.services)
                 if item.get_closest_marker("xdist_group") is None:
                     item.add_marker(pytest.mark.xdist_group(service))
+        if is_slow(item):
+            item.add_marker(pytest.mark.slow)
 
 
 @pytest.fixture(scope="session")

@@ -1,7 +1,4 @@
-"""What documents, build files and package metadata say agrees with what is there.
-
-The test that runs the commands of the README belongs here: `blocks` finds them.
-"""
+"""The Makefile, the package metadata and the lock files agree with each other and with the docs."""
 
 import re
 import tomllib
@@ -10,18 +7,18 @@ from typing import Final
 
 import pytest
 
-from tests.repo.tree import ROOT, text
+from tests.repo.tree import ROOT, documents, text
 
-TARGET: Final = re.compile(r"^([a-z]+):(?!=)", re.MULTILINE)
+TARGET: Final = re.compile(r"^([a-z-]+):(?!=)", re.MULTILINE)
 FENCE: Final = re.compile(r"^```(console|bash|sh)([^\n]*)\n(.*?)^```", re.MULTILINE | re.DOTALL)
 
 
 def blocks(document: str) -> Iterator[tuple[str, str]]:
-    """(flags, commands) of each fenced block of shell commands; the flags are what follows the language on its line."""
+    """(language, commands) of each fenced block of shell commands."""
     for match in FENCE.finditer(text(document)):
         lines = match.group(3).splitlines()
         prompted = [line.removeprefix("$ ") for line in lines if line.startswith("$ ")]
-        yield match.group(2).strip(), "\n".join(prompted if match.group(1) == "console" else lines)
+        yield match.group(1), "\n".join(prompted if match.group(1) == "console" else lines)
 
 
 def targets() -> set[str]:
@@ -31,15 +28,15 @@ def targets() -> set[str]:
 def test_every_target_is_phony_and_explained() -> None:
     phony = re.search(r"^\.PHONY: (.*)$", text("Makefile"), re.MULTILINE)
     assert phony is not None
-    explained = set(re.findall(r"^([a-z]+):.*## ", text("Makefile"), re.MULTILINE))
+    explained = set(re.findall(r"^([a-z-]+):.*## ", text("Makefile"), re.MULTILINE))
     assert set(phony.group(1).split()) == targets() == explained
 
 
-@pytest.mark.parametrize("document", ["README.md", "CHANGELOG.md"])
+@pytest.mark.parametrize("document", documents())
 def test_documents_name_only_targets_that_exist(document: str) -> None:
     commands = [line for _, block in blocks(document) for line in block.splitlines()]
-    named = {target for line in commands for target in re.findall(r"\bmake ([a-z]+)", line)}
-    assert named | set(re.findall(r"`make ([a-z]+)", text(document))) <= targets()
+    named = {target for line in commands for target in re.findall(r"\bmake ([a-z-]+)", line)}
+    assert named | set(re.findall(r"`make ([a-z-]+)", text(document))) <= targets()
 
 
 @pytest.mark.behaviour("threat.48")

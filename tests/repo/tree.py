@@ -27,6 +27,15 @@ def modules(*tops: str) -> tuple[str, ...]:
     return tuple(path for path in files() if path.endswith(".py") and path.split("/")[0] in tops)
 
 
+def documents() -> list[str]:
+    """The README, the changelog and the pages of the manual."""
+    return [
+        "README.md",
+        "CHANGELOG.md",
+        *(path for path in files() if path.startswith("docs/") and path.endswith(".md")),
+    ]
+
+
 def text(path: str) -> str:
     return (ROOT / path).read_text(encoding="utf-8", errors="replace")
 
