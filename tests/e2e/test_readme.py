@@ -1,4 +1,4 @@
-"""The first page, followed literally: every command that the README shows is run, in its order, in an empty folder."""
+"""Runs every `console` block of the README and then of the manual, in order, in an empty folder."""
 
 import contextlib
 import os
@@ -9,7 +9,6 @@ import sys
 import tempfile
 from collections.abc import Iterator
 from pathlib import Path
-from typing import Final
 
 import pytest
 
@@ -17,15 +16,12 @@ from tests.e2e.http_world import address_of, as_configured
 from tests.e2e.world import COMMAND_MAX_S, Home, environment
 from tests.pictures import png
 from tests.repo.test_commands import blocks
-
-ROOT: Final = Path(__file__).parents[2]
-BY_OTHERS: Final = frozenset({"make demo", "make test"})
-"""Run by everybody's first minute and by CI itself; a test that ran the tests would not end."""
+from tests.repo.tree import documents
 
 
 def commands() -> list[str]:
-    lines = [line.split("#")[0].strip() for _, block in blocks("README.md") for line in block.splitlines()]
-    return [line for line in lines if line and line not in BY_OTHERS]
+    shown = [block for document in documents() for language, block in blocks(document) if language == "console"]
+    return [line.split("#")[0].strip() for block in shown for line in block.splitlines()]
 
 
 @contextlib.contextmanager

@@ -1,4 +1,4 @@
-"""A real front with TLS, as the README shows it, between an agent elsewhere and the gateway."""
+"""A real front with TLS, as the manual shows it, between an agent elsewhere and the gateway."""
 
 import contextlib
 import json
@@ -22,25 +22,25 @@ from tests.unit.adapters.raw_server import self_signed
 
 
 def shown(language: str, first: str) -> str:
-    """The one block of that language in the README that begins so."""
-    blocks: list[str] = re.findall(rf"^```{language}\n(.*?)^```", text("README.md"), re.MULTILINE | re.DOTALL)
+    """The one block of that language in the manual that begins so."""
+    blocks: list[str] = re.findall(rf"^```{language}\n(.*?)^```", text("docs/mcp-clients.md"), re.MULTILINE | re.DOTALL)
     [found] = [block for block in blocks if block.startswith(first)]
     return found
 
 
-def use_settings_of_the_readme(home: Home) -> None:
+def use_settings_of_the_manual(home: Home) -> None:
     file = home.path / "remit.toml"
     settings = re.sub(r"^\[http\]\n.*?(?=^\[)", shown("toml", "[http]") + "\n", file.read_text(), flags=re.M | re.S)
     file.write_text(settings.replace("remit.example.org", "localhost"))
 
 
 @pytest.mark.behaviour("readme.front")
-async def test_the_front_of_the_readme_passes_an_agent_of_another_machine_on(home: Home, tmp_path: Path) -> None:
+async def test_the_front_of_the_manual_passes_an_agent_of_another_machine_on(home: Home, tmp_path: Path) -> None:
     nginx = shutil.which("nginx", path=SYSTEM_PATH)
     if nginx is None:
         unavailable("nginx is not installed; run `make services` once (root)")
     _, trusted = self_signed(tmp_path)
-    use_settings_of_the_readme(home)
+    use_settings_of_the_manual(home)
     home.issue()
     with reachable(home, "--no-worker") as at, fronted(nginx or "", tmp_path, at.port) as port:
         words = ["connect", f"https://localhost:{port}/mcp", "--token-file", str(home.token), "--ca", trusted]
@@ -54,7 +54,7 @@ async def test_the_front_of_the_readme_passes_an_agent_of_another_machine_on(hom
 
 @contextlib.contextmanager
 def fronted(nginx: str, folder: Path, upstream: int) -> Iterator[int]:
-    """The README's nginx before a gateway, with a certificate of the test's."""
+    """The manual's nginx before a gateway, with a certificate of the test's."""
     with socket.create_server(("127.0.0.1", 0)) as probe:
         port: int = probe.getsockname()[1]
     server = shown("nginx", "server").replace("listen 443", f"listen 127.0.0.1:{port}").replace("8765", str(upstream))

@@ -1,0 +1,97 @@
+"""The manual agrees with the product. `tests/e2e/test_readme.py` also runs its `console` blocks."""
+
+import re
+import subprocess
+import sys
+import tomllib
+from pathlib import Path
+
+import pytest
+import tomlkit
+import typer.main
+
+from execution.core.transitions import diagram
+from execution.simulation.invariants.online import Law
+from server.cli.main import app
+from server.configuration.loader import parse_settings
+from tests.repo.tree import ROOT, documents, text
+
+BASE_CONFIGURATION = """
+installation.id = "inst_01kb9zq3m4n5p6q7r8s9t0v1w2"
+gateway = { issuer = "https://issuer.example", audience = "https://gateway.example", tenant = "acme" }
+site.blog = { url = "https://blog.example.org", user = "remit", public_url = "https://blog.example.org/{slug}/" }
+http.public_url = "https://remit.example.org/mcp"
+mail = { host = "smtp.example.org", sender = "remit@example.org" }
+notify.team.recipients = ["team@example.org"]
+"""
+every_document = pytest.mark.parametrize("document", documents())
+
+
+@pytest.fixture(scope="module")
+def cli():
+    return typer.main.get_command(app)
+
+
+def unknown_words(command, line):
+    words = line.split()
+    while words and hasattr(command, "commands") and re.fullmatch("[a-z][a-z-]*", words[0]):
+        if words[0] not in command.commands:
+            return words[:1]
+        command = command.commands[words.pop(0)]
+    flags = {"--help", *(flag for option in command.params for flag in (*option.opts, *option.secondary_opts))}
+    return [word for word in words if word.startswith("--") and word.split("=")[0] not in flags]
+
+
+@every_document
+def test_documented_commands_and_flags_exist(document, cli):
+    found = re.findall(r"`remit ([^`]+)`|^(?:\$ )?remit ([^#\n]+)", text(document), re.MULTILINE)
+    assert {line: unknown for line in map("".join, found) if (unknown := unknown_words(cli, line))} == {}
+
+
+def merged(base, extra):
+    if not (isinstance(base, dict) and isinstance(extra, dict)):
+        return extra
+    return base | {key: merged(base.get(key), value) for key, value in extra.items()}
+
+
+@every_document
+def test_documented_configuration_is_accepted(document):
+    for block in re.findall(r"^```toml\n(.*?)^```", text(document), re.MULTILINE | re.DOTALL):
+        shown = tomllib.loads(block)
+        settings = parse_settings(tomlkit.dumps(merged(tomllib.loads(BASE_CONFIGURATION), shown)), Path(document))
+        assert shown.keys() <= settings.model_fields_set
+
+
+@every_document
+def test_links_and_source_paths_exist(document):
+    prose = re.sub(r"```.*?```|`[^`]*`", "", text(document), flags=re.DOTALL)
+    for path, anchor in re.findall(r"\]\((?!https?:)([^)#]*)#?([^)]*)\)", prose):
+        target = (ROOT / document).parent / path if path else ROOT / document
+        assert target.exists(), path
+        if anchor:
+            headings = re.findall(r"^#+ (.*)", target.read_text(), re.MULTILINE)
+            assert anchor in [re.sub(r"[^\w -]", "", heading).lower().replace(" ", "-") for heading in headings]
+    paths = re.findall(r"`((?:execution|adapters|capabilities|tests|server/\w+)/[\w/.]*)`", text(document))
+    assert [path for path in paths if not (ROOT / path).exists()] == []
+
+
+def test_the_readme_links_every_page():
+    assert [page for page in documents() if page.startswith("docs/") and f"({page})" not in text("README.md")] == []
+
+
+def test_the_state_diagram_matches_the_transition_table():
+    assert f"```mermaid\n{diagram()}\n```" in text("docs/architecture.md")
+
+
+def test_the_guarantees_are_the_invariants_of_the_simulation():
+    assert sorted(re.findall(r"^\| `([A-Z_]+)` \|", text("docs/guarantees.md"), re.MULTILINE)) == sorted(
+        Law.__members__
+    )
+
+
+def test_the_reference_pages_are_up_to_date(tmp_path):
+    subprocess.run([sys.executable, ROOT / "docs/generate_reference.py", tmp_path], check=True)
+    pages = list((ROOT / "docs/reference").iterdir())
+    assert [page.name for page in pages if page.read_text() != (tmp_path / page.name).read_text()] == [], (
+        "run make docs"
+    )
