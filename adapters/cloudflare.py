@@ -1,12 +1,11 @@
-"""Cloudflare's cache in front of one site: the port `execution.ports.Cache`, purging by address.
+"""The `Cache` port over Cloudflare's purge-by-URL API.
 
-    {"success": true, …} with 200       accepted: Landed. Not removed yet, and never a claim about what is served
-    429, or a code that means "slower"  refused for now; what it asks for with Retry-After is respected
-    {"success": false, "errors": […]}   with a 4xx that Cloudflare documents for it: refused; token, zone and addresses
-                                        are configuration, so the same again would be refused again
-    anything else                       Lost, and harmless: the same addresses are purged again
+    200 with "success": true          Landed: the purge was accepted, which says nothing yet about what is served
+    429, or a rate-limit error code   refused, retried later; Retry-After is respected
+    a documented 4xx with "errors"    refused: the token, zone or URLs in the configuration are wrong
+    anything else                     Lost, which is harmless because a purge can be repeated
 
-A 403 or 404 of something in between carries no such envelope and proves nothing.
+A 403 or 404 without Cloudflare's JSON envelope came from a proxy and proves nothing.
 """
 
 from __future__ import annotations
@@ -17,6 +16,7 @@ from typing import Final
 
 from adapters.public_pages import PublicPages
 from adapters.transport.http import CONNECT_S, READ_S, HttpSystem
+from adapters.transport.network import DIRECT, Network
 from adapters.transport.responses import JsonObject, NoReply, Reply, Unreadable, parse_object, text, undocumented
 from execution.core.outcomes import Answer, FailureClass, Landed, Lost, Present, Receipt, Refused, Sighting, Unprepared
 from execution.core.quiescence import Bounds
@@ -30,20 +30,20 @@ ADDRESSES_MAX: Final = 500
 ADDRESS_CHARS_MAX: Final = 4096
 _ZONE: Final = re.compile(r"[0-9a-f]{32}")
 _ADDRESS: Final = re.compile(r"https?://[!-~]+")
-_SLOWER: Final = frozenset({429, 971, 1015, 1027, 10429})
+_RATE_LIMITED: Final = frozenset({429, 971, 1015, 1027, 10429})
 """Too many requests, in the words of several of Cloudflare's layers."""
 _AUTHENTICATION: Final = frozenset({1000, 6003, 6103, 6111, 9103, 9106, 9107, 9109, 10000, 10001})
 _NO_ROUTE: Final = frozenset({1001, 7000, 7003})
 _NOT_LOOKED_AT: Final = Symptom(
     code="pages_not_looked_at",
     severity=Severity.NOTE,
-    detail="whether a purge worked is never known",
-    fix="Set verify = true where this machine can open the public pages.",
+    detail="purges are not verified",
+    fix="Set verify = true if this machine can reach the public pages.",
 )
 
 
 class CloudflareCache:
-    """See the module. `zone` is the zone's id. pages: how readers see the site; None: this machine cannot look."""
+    """One zone. `pages` verifies purges (None: unverified). `account_id` is for account-owned tokens."""
 
     system: Final = "cloudflare"
 
@@ -58,11 +58,13 @@ class CloudflareCache:
         connect_s: float = CONNECT_S,
         read_s: float = READ_S,
         ca_file: str | None = None,
+        network: Network = DIRECT,
+        account_id: str | None = None,
     ) -> None:
         if not _ZONE.fullmatch(zone):
-            raise ValueError("a zone's id is 32 hexadecimal digits")
+            raise ValueError("the zone ID must be 32 hexadecimal digits")
         self._path = f"/client/v4/zones/{zone}/purge_cache"
-        self._pages = pages
+        self._pages, self._account_id = pages, account_id
         self._system = HttpSystem(
             url,
             bounds=bounds,
@@ -70,6 +72,7 @@ class CloudflareCache:
             connect_s=connect_s,
             read_s=read_s,
             ca_file=ca_file,
+            network=network,
         )
 
     @property
@@ -77,8 +80,10 @@ class CloudflareCache:
         return self._system.bounds
 
     async def probe(self) -> tuple[Symptom, ...]:
-        """Whether the token is one. Whether it may purge this zone shows only in a purge."""
+        """Check that the token is active. Only a purge shows whether it may purge this zone."""
         reply = await self._system.get(VERIFY_PATH)
+        if self._account_id and isinstance(reply, Reply) and _token_fault(reply):
+            reply = await self._system.get(f"/client/v4/accounts/{self._account_id}/tokens/verify")
         looks = () if self._pages is not None else (_NOT_LOOKED_AT,)
         if isinstance(reply, NoReply):
             return (_broken(reply.code), *looks)
@@ -106,7 +111,7 @@ class CloudflareCache:
 
 
 def _token_fault(reply: Reply) -> str | None:
-    """What is wrong with the token, by the answer to the question whether it is one."""
+    """Return an error code unless the response says that the token is active."""
     try:
         envelope = parse_object(reply.body)
         if reply.status == 200 and envelope.get("success") is True:
@@ -117,14 +122,17 @@ def _token_fault(reply: Reply) -> str | None:
 
 
 def _broken(code: str) -> Symptom:
-    token = "Make an API token with the permission Cache Purge for that zone, and put it into the file."  # noqa: S105 (a sentence)
-    elsewhere = "Look whether the API can be reached from this machine."
+    replace = (
+        "Create an API token with the Cache Purge permission for the zone and save it in token_file. "
+        "For an account-owned token, also set account_id."
+    )
+    elsewhere = "Check that the Cloudflare API is reachable from this machine."
     about_token = code in ("not_authenticated", "addresses_refused", "token_not_active")
-    return Symptom(code=code, severity=Severity.PROBLEM, fix=token if about_token else elsewhere)
+    return Symptom(code=code, severity=Severity.PROBLEM, fix=replace if about_token else elsewhere)
 
 
 def judge(reply: Reply, addresses: int) -> Answer:
-    """What the answer to a purge proves."""
+    """Classify the response to a purge."""
     if reply.status == 429:
         return undocumented(reply)
     try:
@@ -135,9 +143,9 @@ def judge(reply: Reply, addresses: int) -> Answer:
     match envelope["success"], reply.status:
         case True, 200:
             purged_at = reply.headers.get("date", "")
-            told = Receipt(resource_id=_id(envelope), data={"addresses": addresses, "purged_at": purged_at})
-            return Landed(receipt=told)
-        case False, _ if codes & _SLOWER:
+            receipt = Receipt(resource_id=_id(envelope), data={"addresses": addresses, "purged_at": purged_at})
+            return Landed(receipt=receipt)
+        case False, _ if codes & _RATE_LIMITED:
             return Refused(failure=FailureClass.TRANSIENT, code="rate_limited", retry_after_s=reply.retry_after_s)
         case False, 400 | 401 | 403 | 404 | 405 if codes:
             return Refused(failure=FailureClass.PERMANENT, code=_refusal(codes))

@@ -1,15 +1,18 @@
-"""Healthchecks, by its management API version 3: the port `Monitoring`.
+"""The monitoring ports over Healthchecks (management API version 3).
 
-A check is created or updated by its slug, which is our key: `unique: ["slug"]`. The service looks and then writes, so
-that two requests at once can leave two checks; they are counted whenever it is asked. Its filters cannot be relied on
-(a server that does not know a parameter ignores it): every row is looked at here.
+Healthchecks never fetches a page; it only receives pings. The saga registers a check per article, and the worker's page
+check (`server.jobs.page_checks`) reports to it. One shared check covers the articles beyond the account's check limit,
+and goes down if reports stop.
 
-    201, 200 with our slug                   Landed
-    401 with an error                        the key is wrong: refused for good
-    400 with an error                        the request is: refused for good
-    403 with an empty body                   the account may have no more checks: refused for good
-    429                                      refused for now
-    anything else                            Lost, and harmless: the same check is registered again
+A check is upserted by its slug, which is our key. The service looks it up and then writes, so two concurrent requests
+can create two checks; lookups count them. A server ignores filters that it does not know, so rows are filtered here
+too.
+
+    200 or 201 with our slug    Landed
+    400 or 401 with an error    refused: invalid request or key
+    403 with an empty body      refused: the account has reached its check limit
+    429                         refused, retried later
+    anything else               Lost, which is harmless because the upsert can be repeated
 """
 
 from __future__ import annotations
@@ -17,9 +20,12 @@ from __future__ import annotations
 import json
 import re
 from typing import Final
+from urllib.parse import urlsplit
 
 from adapters.transport.http import CONNECT_S, READ_S, HttpSystem
+from adapters.transport.network import DIRECT, Network
 from adapters.transport.responses import JsonObject, NoReply, Reply, Unreadable, parse_object, text, undocumented
+from adapters.transport.unjournaled import send_unjournaled
 from execution.core.outcomes import (
     Absent,
     Answer,
@@ -36,18 +42,35 @@ from execution.core.outcomes import (
 from execution.core.quiescence import Bounds
 from execution.core.request import Prepared
 from execution.ports import Check, Severity, Symptom
+from execution.ports.monitoring import SHARED, PageReport
 
 PATH: Final = "/api/v3/checks/"
 NAME_CHARS_MAX: Final = 100
 TAGS_CHARS_MAX: Final = 500
 _SLUG: Final = re.compile(r"[a-z0-9_-]{1,100}")
 _TAG: Final = re.compile(r"\S{1,100}")
-_KEY: Final = "Make a read-write API key in the project's settings, and put it into the file."
+CHANNELS_PATH: Final = "/api/v3/channels/"
+SHARED_TAG: Final = "remit-shared"
+ARTICLE_TIMEOUT_S: Final = 365 * 86_400
+"""The service's maximum. Only the shared check times out, so a stopped worker raises one alert, not one per article."""
+GRACE_S: Final = 1_800
+PING_CHARS_MAX: Final = 10_000
+_KEY: Final = "Create a read-write API key in the Healthchecks project and save it in api_key_file of [monitoring]."
+_FIXES: Final = {
+    "not_authorised": _KEY,
+    "no_channels": "Nobody would be alerted. Add an integration to the Healthchecks project.",
+    "unknown_channel": "Each entry in channels of [monitoring] must be the name or ID of exactly one integration.",
+}
+_UNREACHABLE: Final = "Check url in [monitoring] and that it is reachable from this machine."
 _COMPARED: Final = ("name", "tags", "desc")
 
 
 class Healthchecks:
-    """See the module. `url` is the service's address, `api_key` a project's read-write key."""
+    """One Healthchecks project. `url` is the service's base URL and `api_key` a read-write key.
+
+    channels: integrations to alert; by default a check without any gets all. share: the caller sends reports, so the
+    shared check may cover articles once the account is full or the project has `checks_max` checks.
+    """
 
     system: Final = "monitoring"
 
@@ -60,9 +83,23 @@ class Healthchecks:
         connect_s: float = CONNECT_S,
         read_s: float = READ_S,
         ca_file: str | None = None,
+        network: Network = DIRECT,
+        channels: tuple[str, ...] = (),
+        checks_max: int | None = None,
+        share: bool = False,
     ) -> None:
+        self._ca_file, self._network = ca_file, network
+        self._channels, self._checks_max, self._share = channels, checks_max, share
+        self._over_limit: set[str] = set()
+        self._channels_set: set[str] = set()
         self._system = HttpSystem(
-            url, bounds=bounds, headers={"X-Api-Key": api_key}, connect_s=connect_s, read_s=read_s, ca_file=ca_file
+            url,
+            bounds=bounds,
+            headers={"X-Api-Key": api_key},
+            connect_s=connect_s,
+            read_s=read_s,
+            ca_file=ca_file,
+            network=network,
         )
 
     @property
@@ -70,42 +107,125 @@ class Healthchecks:
         return self._system.bounds
 
     async def probe(self) -> tuple[Symptom, ...]:
-        """Whether the key opens the project. Whether it may write shows only in a write."""
-        reply = await self._system.get(PATH, {"slug": "remit"})
-        code = reply.code if isinstance(reply, NoReply) else _fault(reply)
-        if code is None:
-            return (Symptom(code="service_ready", detail="the key opens the project's checks"),)
-        fix = (
-            _KEY
-            if code == "not_authorised"
-            else "Look at url in [monitoring], and whether it can be reached from here."
-        )
-        return (Symptom(code=code, severity=Severity.PROBLEM, fix=fix),)
+        """Check the key and the alert channels. Only a read-write key may list channels."""
+        found = await self._list(CHANNELS_PATH, "channels")
+        if isinstance(found, CannotTell):
+            code = found.code
+        elif any(sum(name in (row.get("id"), row.get("name")) for row in found) != 1 for name in self._channels):
+            code = "unknown_channel"
+        elif not found:
+            code = "no_channels"
+        else:
+            return (Symptom(code="service_ready", detail="the API key works and the project has an alert channel"),)
+        severity = Severity.WARNING if code == "no_channels" else Severity.PROBLEM
+        return (Symptom(code=code, severity=severity, fix=_FIXES.get(code, _UNREACHABLE)),)
 
     async def aclose(self) -> None:
         """Close the kept connections."""
         await self._system.aclose()
 
     def register(self, check: Check) -> Prepared:
-        """Raises Unprepared for what could be no check."""
-        body = json.dumps({**wanted(check), "unique": ["slug"]}, separators=(",", ":")).encode()
-        return self._system.write("POST", PATH, body, judge=lambda reply: judge(reply, check.key))
+        """Prepare the upsert. Raises Unprepared if the check is invalid."""
+        return self._system.write("POST", PATH, _upsert(wanted(check)), judge=lambda r: self._registered(r, check.key))
 
     async def observe(self, check: Check) -> Sighting:
-        reply = await self._system.get(PATH, {"slug": check.key})
+        full = check.shared or check.key in self._over_limit
+        limit = self._checks_max if self._share else None
+        rows = await self._list(PATH, "checks", None if full or limit else {"slug": check.key})
+        if isinstance(rows, CannotTell):
+            return rows
+        own = [] if check.shared else [row for row in rows if row.get("slug") == check.key]
+        if not own and (full or (limit and len(rows) >= limit)) and (slug := _covering(rows, check.site)):
+            return Present(receipt=Receipt(resource_id=check.key, data={"slug": slug, SHARED: True}))
+        try:
+            return _sighting(own, wanted(check))
+        except Unreadable:
+            return CannotTell(code="unreadable_answer")
+
+    async def report(self, report: PageReport) -> str | None:
+        """Ping the check of each fetched article, then the shared check with the result of all others."""
+        listed = await self._list(PATH, "checks")
+        if isinstance(listed, CannotTell):
+            return listed.code
+        rows = {str(row.get("slug")): row for row in listed}
+        own = report.articles & rows.keys()
+        shared = rows.get(report.shared_key) or await self._save(
+            {"slug": report.shared_key, "name": report.shared_name[:NAME_CHARS_MAX], "tags": f"remit {SHARED_TAG}"}
+        )
+        if shared == "no_more_checks" and own:  # the account is full, so one article's check does both jobs
+            shared, own = rows[min(own)], own - {min(own)}
+        if isinstance(shared, str):
+            return shared
+        codes = [
+            await self._signal(rows[key], report.failing.get(key, ""), ARTICLE_TIMEOUT_S)
+            for key in sorted(own & report.checked)
+        ]
+        others = "\n".join(line for key, line in report.failing.items() if key not in own)
+        return await self._signal(shared, others, report.every_s) or next(filter(None, codes), None)
+
+    def _registered(self, reply: Reply, key: str) -> Answer:
+        """At the account's limit, retry once: the lookup before the retry then finds the shared check."""
+        result = judge(reply, key)
+        full = isinstance(result, Refused) and result.code == "no_more_checks"
+        if full and self._share and key not in self._over_limit:
+            self._over_limit.add(key)
+            return Refused(failure=FailureClass.TRANSIENT, code="no_more_checks")
+        return result
+
+    async def _list(self, path: str, name: str, params: dict[str, str] | None = None) -> list[JsonObject] | CannotTell:
+        reply = await self._system.get(path, params)
         if isinstance(reply, NoReply):
             return CannotTell(code=reply.code)
         if code := _fault(reply):
             return CannotTell(code=code, retry_after_s=reply.retry_after_s)
         try:
-            rows = _rows(reply, check.key)
-            return _sighting(rows, wanted(check))
+            return _rows(reply, name)
         except Unreadable:
             return CannotTell(code="unreadable_answer")
 
+    async def _save(self, fields: JsonObject) -> JsonObject | str:
+        """Upsert a check. Returns it as stored, or an error code."""
+        replies: list[Reply] = []
+
+        def keep(reply: Reply) -> Answer:
+            replies.append(reply)
+            return judge(reply, text(fields, "slug"))
+
+        result = await send_unjournaled(self._system.write("POST", PATH, _upsert(fields), judge=keep))
+        return parse_object(replies[0].body) if isinstance(result, Landed) else result.code
+
+    async def _signal(self, row: JsonObject, failure: str, timeout_s: int) -> str | None:
+        """Give the check its timeout and channels if it lacks them, then ping it."""
+        if row.get("status") == "paused":  # a ping would resume it
+            return None
+        slug = text(row, "slug")
+        changes: JsonObject = {} if row.get("timeout") == timeout_s else {"timeout": timeout_s, "grace": GRACE_S}
+        if not row.get("channels") or (self._channels and slug not in self._channels_set):
+            changes["channels"] = ",".join(self._channels) or "*"
+        saved = await self._save({"slug": slug, **changes}) if changes else row
+        not_pinged = await self._ping(str(row.get("ping_url", "")), failure)
+        if isinstance(saved, str):
+            return saved
+        self._channels_set.add(slug)
+        return not_pinged or (None if saved.get("channels") else "no_channels")
+
+    async def _ping(self, url: str, failure: str) -> str | None:
+        """Pings may go to another host than the API, so they do not carry the API key."""
+        try:
+            parts = urlsplit(url)
+            base = f"{parts.scheme}://{parts.netloc}"
+            system = HttpSystem(base, bounds=self.bounds, headers={}, ca_file=self._ca_file, network=self._network)
+        except ValueError:
+            return "ping_url_unusable"
+        path, body = parts.path + ("/fail" if failure else ""), (failure[:PING_CHARS_MAX] or "OK").encode()
+        result = await send_unjournaled(
+            system.write("POST", path, body, judge=_pinged, content_type="text/plain"), READ_S
+        )
+        return None if isinstance(result, Landed) else result.code
+
 
 def wanted(check: Check) -> JsonObject:
-    """The check as the service is to store it. Raises Unprepared."""
+    """Return the fields to store for a check. Raises Unprepared if it is invalid."""
     tags = " ".join(check.tags)
     if not _SLUG.fullmatch(check.key) or not all(_TAG.fullmatch(tag) for tag in check.tags) or not check.url:
         raise Unprepared(FailureClass.PERMANENT, "malformed_check")
@@ -120,7 +240,7 @@ def wanted(check: Check) -> JsonObject:
 
 
 def judge(reply: Reply, key: str) -> Answer:
-    """What the answer to a registration proves."""
+    """Classify the response to an upsert."""
     match reply.status:
         case 200 | 201:
             stored = parse_object(reply.body)
@@ -137,7 +257,7 @@ def judge(reply: Reply, key: str) -> Answer:
 
 
 def _fault(reply: Reply) -> str | None:
-    """What keeps an answer from being a list of checks, by its status."""
+    """Return an error code unless the status is 200."""
     if reply.status == 200:
         return None
     return "not_authorised" if reply.status in (401, 403) else f"http_{reply.status}"
@@ -150,11 +270,30 @@ def _says_error(reply: Reply) -> bool:
         return False
 
 
-def _rows(reply: Reply, key: str) -> list[JsonObject]:
-    found = parse_object(reply.body).get("checks")
+def _upsert(fields: JsonObject) -> bytes:
+    return json.dumps({**fields, "unique": ["slug"]}, separators=(",", ":")).encode()
+
+
+def _pinged(reply: Reply) -> Answer:
+    """The hosted service also responds 200 to a ping that it ignores, with a body such as "OK (not found)"."""
+    if reply.status != 200:
+        return undocumented(reply)
+    return Landed(receipt=Receipt(resource_id="ping")) if reply.body.strip() == b"OK" else Lost(code="ping_ignored")
+
+
+def _covering(rows: list[JsonObject], site: str) -> str | None:
+    """Return the slug of a check that can report for articles that have none of their own."""
+    for tags in ({SHARED_TAG}, {"remit", f"site:{site}"}):
+        if slugs := [str(row.get("slug")) for row in rows if tags <= set(str(row.get("tags")).split())]:
+            return min(slugs)
+    return None
+
+
+def _rows(reply: Reply, name: str) -> list[JsonObject]:
+    found = parse_object(reply.body).get(name)
     if not isinstance(found, list) or not all(isinstance(row, dict) for row in found):
         raise Unreadable
-    return [row for row in found if isinstance(row, dict) and row.get("slug") == key]
+    return [row for row in found if isinstance(row, dict)]
 
 
 def _sighting(rows: list[JsonObject], asked: JsonObject) -> Sighting:
@@ -167,7 +306,7 @@ def _sighting(rows: list[JsonObject], asked: JsonObject) -> Sighting:
 
 
 def _receipt(stored: JsonObject) -> Receipt:
-    """Without the ping address: whoever knows it may ping."""
+    """Identify a stored check by its id and slug."""
     name = stored.get("uuid", stored.get("unique_key"))
     if not isinstance(name, str) or not name:
         raise Unreadable

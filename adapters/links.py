@@ -1,13 +1,13 @@
-"""Addresses that an article leads to, asked for as little as tells whether they are gone: the port `Links`.
+"""The `Links` port: checks whether the URLs in an article are broken.
 
-Whoever proposes an article chooses them, so an answer is worth one bit, and nothing of it is kept:
+Agents choose these URLs, so each check yields one bit and nothing from the response is kept:
 
-    404, 410, no such name    gone. HEAD is asked first; what it does not settle, the head of an answer to GET does
-    2xx, 3xx                  there. No redirect is followed
-    anything else             not known: a refusal, a broken certificate, silence
+    404, 410, unknown host    broken. HEAD is tried first, and an error is confirmed with GET
+    2xx, 3xx                  working. Redirects are not followed
+    anything else             unknown, such as a 403, an invalid certificate or a timeout
 
-A name is looked up once. Only if everything that it leads to is public there is a connection, and that goes to what was
-found, so a name that changes its mind gains nothing. Addresses with credentials are left alone.
+A host name is resolved once. The connection goes to the resolved address, and only if all addresses are public, which
+prevents DNS rebinding. URLs with credentials are skipped.
 """
 
 from __future__ import annotations
@@ -22,6 +22,7 @@ from urllib.parse import urlsplit
 
 from adapters.transport.addresses import below, is_public
 from adapters.transport.http import MALFORMED, HttpSystem
+from adapters.transport.network import DIRECT, Network
 from execution.core.outcomes import Refused, Unsent
 from execution.core.quiescence import Bounds
 
@@ -45,9 +46,12 @@ async def look_up(name: str) -> tuple[str, ...]:
 
 
 class PublicLinks:
-    """See the module. private: addresses that are not public are asked, too."""
+    """The link checker. `private` also allows private network addresses."""
 
-    def __init__(self, *, private: bool = False, within_s: float = WITHIN_S, look_up: LookUp = look_up) -> None:
+    def __init__(
+        self, *, private: bool = False, within_s: float = WITHIN_S, look_up: LookUp = look_up, network: Network = DIRECT
+    ) -> None:
+        self._network = network
         self._private, self._within_s, self._look_up = private, within_s, look_up
         self._turn = asyncio.Semaphore(AT_ONCE)
 
@@ -84,6 +88,7 @@ class PublicLinks:
                 plain_http=True,
                 public_only=not self._private,
                 at=found[0],
+                network=self._network,
             )
             status = await _status(system, "HEAD", address)
             if status is not None and status >= 400:

@@ -1,13 +1,13 @@
-"""Mail through an SMTP relay: the port `Mail`. It cannot be asked afterwards, so what each step proves matters most.
+"""The `Mail` port over an SMTP relay. A sent message cannot be looked up, so outcomes follow from the dialogue:
 
-    before DATA                     nothing was accepted, whatever goes wrong (RFC 5321 §4.1.1.4)
-    DATA answered with 4xx or 5xx   refused; 421 is a relay that goes away, and proves nothing once the text was sent
-    DATA answered with 250          accepted for the recipients that RCPT accepted
-    anything else after DATA        Lost: never sent again by a machine
+    any error before the text is sent   not accepted (RFC 5321 §4.1.1.4)
+    4xx or 5xx after the text           refused, except 421: a relay that is shutting down proves nothing
+    250 after the text                  accepted for the recipients that RCPT accepted
+    anything else after the text        Lost, and never resent automatically
 
-A recipient refused for good (5xx) does not keep the others from their message; the receipt names how many there were.
-A recipient refused for now (4xx) sends nobody anything: all are tried again together.
-One connection per message: a late 250 would answer the next command.
+If a recipient is rejected permanently (5xx), the others still get the message and the receipt lists the rejected ones.
+If one is deferred (4xx), nothing is sent and all are retried together. Each message has its own connection, because a
+late 250 would be taken for the response to the next command.
 """
 
 from __future__ import annotations
@@ -19,21 +19,24 @@ import re
 import socket
 import ssl
 import struct
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 from email.message import EmailMessage
 from email.policy import SMTP as SMTP_POLICY
+from email.policy import SMTPUTF8
 from email.utils import formatdate
 from enum import StrEnum
 from typing import Final
 
 import aiosmtplib
+import idna
 from aiosmtplib import (
-    SMTPDataError,
     SMTPException,
     SMTPRecipientRefused,
     SMTPResponseException,
 )
 
+from adapters.oauth import AccessTokens
+from adapters.transport.network import is_certificate_error
 from execution.core.outcomes import Answer, FailureClass, Landed, Lost, Receipt, Refused, Unprepared, Unsent
 from execution.core.quiescence import Bounds
 from execution.core.request import Prepared
@@ -44,14 +47,21 @@ QUIT_S: Final = 1.0
 RECIPIENTS_MAX: Final = 100
 TEXT_CHARS_MAX: Final = 1024 * 1024
 TCP_USER_TIMEOUT_S: Final = 30
-_ADDRESS: Final = re.compile(r"[A-Za-z0-9.!#$%&'*+/=?^_`{|}~-]{1,64}@[A-Za-z0-9](?:[A-Za-z0-9.-]{0,252}[A-Za-z0-9])?")
-_MESSAGE_ID: Final = re.compile(r"<[A-Za-z0-9.!#$%&'*+/=?^_`{|}~-]+@[A-Za-z0-9.-]+>")
+MARKER_HEADER: Final = "X-Remit-Message-ID"
+_LOCAL_PART: Final = re.compile(r"[A-Za-z0-9.!#$%&'*+/=?^_`{|}~\xa1-\U0010ffff-]{1,64}")
+_DOMAIN: Final = re.compile(r"[A-Za-z0-9](?:[A-Za-z0-9.-]{0,252}[A-Za-z0-9])?")
+_MESSAGE_ID: Final = re.compile(r"<([A-Za-z0-9.!#$%&'*+/=?^_`{|}~-]+)@(.+)>")
+_LEADING_DOT: Final = re.compile(rb"(?m)^\.")
 _UNFIT_FOR_A_HEADER: Final = re.compile(r"[\x00-\x08\x0a-\x1f\x7f]")
 _ABORT: Final = struct.pack("ii", 1, 0)
 _FIXES: Final = {
-    "connect_failed": "Look at host, port and tls in [mail], and whether the relay can be reached from this machine.",
-    "not_authenticated": "Look at user and password_file in [mail].",
-    "tls_or_login_not_offered": "The relay does not offer what [mail] asks for: look at tls, user and port.",
+    "certificate_invalid": "The relay's certificate is not valid for host. For a private CA, set ca_file in [mail].",
+    "connect_failed": "Check host, port and tls in [mail] and that the relay is reachable from this machine.",
+    "ehlo_refused": "The relay rejected the EHLO name. Set client_name in [mail] to one of your domain names.",
+    "not_authenticated": "The login was rejected. Check user and password_file in [mail].",
+    "oauth_required": 'The relay accepts only OAuth logins. Set auth = "xoauth2" in [mail].',
+    "oauth_unavailable": "Check token_url in [mail.oauth] and that it is reachable from this machine.",
+    "tls_or_login_not_offered": "The relay lacks this encryption or login. Check tls, auth and port in [mail].",
 }
 _SERVICE_GOES_AWAY: Final = 421
 
@@ -66,14 +76,16 @@ class Security(StrEnum):
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Login:
-    """Credentials for AUTH."""
+    """Credentials for AUTH. With `xoauth2`, the access token comes from `tokens`, or else is `password`."""
 
     username: str
-    password: str
+    password: str = field(repr=False)
+    xoauth2: bool = False
+    tokens: AccessTokens | None = None
 
 
 class SmtpMail:
-    """See the module. `sender` is the From and envelope address."""
+    """One relay. `sender` is the From and envelope address; its domain is the default EHLO name."""
 
     system: Final = "mail"
 
@@ -86,14 +98,16 @@ class SmtpMail:
         bounds: Bounds | None = None,
         security: Security = Security.STARTTLS,
         login: Login | None = None,
-        client_name: str = "localhost",
+        client_name: str = "",
         connect_s: float = CONNECT_S,
         ca_file: str | None = None,
     ) -> None:
-        if not _ADDRESS.fullmatch(sender):
-            raise ValueError("sender must be a plain address")
+        sender = _mailbox(sender)
+        if not sender:
+            raise ValueError("sender must be a plain address such as remit@example.org")
+        client_name = client_name or sender.rpartition("@")[2]
         if security is Security.NONE and host not in ("127.0.0.1", "::1", "localhost"):
-            raise ValueError("mail leaves this machine: use starttls or tls")
+            raise ValueError("a relay on another machine requires encryption: set tls to starttls or tls")
         self._host, self._port, self._sender = host, port, sender
         self._bounds = bounds or Bounds()
         self._security, self._login, self._client_name = security, login, client_name
@@ -105,12 +119,12 @@ class SmtpMail:
         return self._bounds
 
     def send(self, message: Message) -> Prepared:
-        """Raises Unprepared for what cannot be a header or an address."""
+        """Prepare the message. Raises Unprepared for an invalid header or address."""
         recipients = unique_recipients(message.recipients)
         return SmtpWrite(self, self._sender, recipients, message.message_id, encode(message, self._sender, recipients))
 
     async def probe(self) -> tuple[Symptom, ...]:
-        """Greeting, protection and login, without a message."""
+        """Connect and log in without sending a message."""
         opened = await self.open()
         if not isinstance(opened, aiosmtplib.SMTP):
             code = "connect_failed" if isinstance(opened, Landed) else opened.code
@@ -118,10 +132,14 @@ class SmtpMail:
         await _quit(opened)
         _abort(opened)
         login = "logged in" if self._login else "no login"
-        return (Symptom(code="relay_ready", detail=f"protection {self._security}, {login}"),)
+        return (Symptom(code="relay_ready", detail=f"encryption: {self._security}, {login}"),)
 
     async def open(self) -> aiosmtplib.SMTP | Answer:
-        """A connection ready for MAIL: greeted, protected, logged in."""
+        """Return a connection that is ready for MAIL, or the reason why there is none."""
+        tokens = self._login.tokens if self._login else None
+        token = await tokens.get() if tokens else None
+        if isinstance(token, Unsent):
+            return token
         client = aiosmtplib.SMTP(
             hostname=self._host,
             port=self._port,
@@ -134,15 +152,13 @@ class SmtpMail:
         try:
             async with asyncio.timeout(self._connect_s):
                 await self._greet(client)
-        except aiosmtplib.SMTPAuthenticationError as error:
+                if self._login is not None:
+                    await _log_in(client, self._login, token)
+        except (SMTPException, OSError, TimeoutError, ValueError) as error:
             _abort(client)
-            return _refused(error.code, "not_authenticated")
-        except aiosmtplib.SMTPNotSupported:
-            _abort(client)
-            return Refused(failure=FailureClass.PERMANENT, code="tls_or_login_not_offered")
-        except (SMTPException, OSError, TimeoutError, ValueError):
-            _abort(client)
-            return Unsent(code="connect_failed")
+            if tokens and isinstance(error, aiosmtplib.SMTPAuthenticationError):
+                tokens.discard()
+            return _not_opened(error)
         _limit_retransmission(client)
         return client
 
@@ -154,10 +170,34 @@ class SmtpMail:
                 raise aiosmtplib.SMTPNotSupported("starttls")
             await client.starttls()
             await client.ehlo()
-        if self._login is not None:
-            if not client.supports_extension("auth"):
-                raise aiosmtplib.SMTPNotSupported("auth")
-            await client.login(self._login.username, self._login.password)
+
+
+class _OAuthRequired(SMTPException):
+    """The relay offers XOAUTH2 and no password login."""
+
+
+async def _log_in(client: aiosmtplib.SMTP, login: Login, token: str | None) -> None:
+    offers_oauth = "xoauth2" in client.server_auth_methods
+    if login.xoauth2 and offers_oauth:
+        await client.auth_xoauth2(login.username, token or login.password)
+    elif not login.xoauth2 and client.supported_auth_methods:
+        await client.login(login.username, login.password)
+    else:
+        raise _OAuthRequired("auth") if offers_oauth else aiosmtplib.SMTPNotSupported("auth")
+
+
+def _not_opened(error: Exception) -> Answer:
+    match error:
+        case aiosmtplib.SMTPAuthenticationError():
+            return _refused(error.code, "not_authenticated")
+        case _OAuthRequired():
+            return Refused(failure=FailureClass.PERMANENT, code="oauth_required")
+        case aiosmtplib.SMTPNotSupported():
+            return Refused(failure=FailureClass.PERMANENT, code="tls_or_login_not_offered")
+        case aiosmtplib.SMTPHeloError():
+            return Unsent(code="ehlo_refused")
+        case _:
+            return Unsent(code="certificate_invalid" if is_certificate_error(error) else "connect_failed")
 
 
 class SmtpWrite:
@@ -209,27 +249,42 @@ class SmtpWrite:
             _abort(client)
 
     async def _converse(self, client: aiosmtplib.SMTP, progress: _Progress) -> Answer:
+        utf8 = not "".join((self._sender, *self._recipients)).isascii()
+        if utf8 and not client.supports_extension("smtputf8"):
+            if not self._content.isascii():  # the sender or the only recipient needs it
+                return Refused(failure=FailureClass.PERMANENT, code="smtputf8_not_offered")
+            utf8 = False
         try:
-            await client.mail(self._sender)
+            await client.mail(self._sender, options=["SMTPUTF8", "BODY=8BITMIME"] if utf8 else [], encoding="utf-8")
         except SMTPResponseException as error:
             return _refused(error.code, "sender_refused")
         refused: list[str] = []
         for recipient in self._recipients:
+            if not (utf8 or recipient.isascii()):
+                refused.append(recipient)
+                continue
             try:
-                await client.rcpt(recipient)
+                await client.rcpt(recipient, encoding="utf-8")
             except SMTPRecipientRefused as error:
                 if not 500 <= error.code <= 599:
                     return _refused(error.code, "recipient_deferred")
                 refused.append(recipient)
         if len(refused) == len(self._recipients):
             return Refused(failure=FailureClass.PERMANENT, code="recipients_refused")
+        return await self._transfer(client, progress) or Landed(receipt=self._receipt(refused))
+
+    async def _transfer(self, client: aiosmtplib.SMTP, progress: _Progress) -> Answer | None:
+        """Send the text; None if it was accepted. `SMTP.data` would hide whether an error came before or after it."""
+        ready = await client.execute_command(b"DATA")
+        if ready.code != aiosmtplib.SMTPStatus.start_input or client.protocol is None:
+            return _refused(ready.code, "message_refused")
         progress.data = True
-        try:
-            await client.data(self._content)
-        except SMTPDataError as error:
-            known = 400 <= error.code <= 599 and error.code != _SERVICE_GOES_AWAY
-            return _refused(error.code, "message_refused") if known else Lost(code="unexpected_answer")
-        return Landed(receipt=self._receipt(refused))
+        client.protocol.write(_LEADING_DOT.sub(b"..", self._content).removesuffix(b"\r\n") + b"\r\n.\r\n")
+        code = (await client.protocol.read_response()).code
+        if code == aiosmtplib.SMTPStatus.completed:
+            return None
+        known = 400 <= code <= 599 and code != _SERVICE_GOES_AWAY
+        return _refused(code, "message_refused") if known else Lost(code="unexpected_answer")
 
     def _receipt(self, refused: list[str]) -> Receipt:
         accepted = len(self._recipients) - len(refused)
@@ -241,39 +296,65 @@ class SmtpWrite:
 
 @dataclass(slots=True, kw_only=True)
 class _Progress:
-    """Whether DATA was begun: from then on silence is doubt."""
+    """Whether the text has been sent. From then on, a missing response means an unknown outcome."""
 
     data: bool = False
 
 
 def unique_recipients(recipients: tuple[str, ...]) -> tuple[str, ...]:
-    """Each mailbox once, whatever its spelling in upper and lower case; raises Unprepared for what is no address."""
+    """Return each mailbox once, ignoring case. Raises Unprepared for an invalid address."""
     unique: dict[str, str] = {}
-    for recipient in recipients:
-        if not _ADDRESS.fullmatch(recipient):
+    for recipient in map(_mailbox, recipients):
+        if not recipient:
             raise Unprepared(FailureClass.PERMANENT, "malformed_recipient")
-        unique.setdefault(recipient.casefold(), recipient)
+        unique.setdefault(recipient.lower(), recipient)
     if not 1 <= len(unique) <= RECIPIENTS_MAX:
         raise Unprepared(FailureClass.PERMANENT, "no_or_too_many_recipients")
     return tuple(unique.values())
 
 
 def encode(message: Message, sender: str, recipients: tuple[str, ...]) -> bytes:
-    """The same bytes for the same message. Several recipients do not see each other."""
-    if _UNFIT_FOR_A_HEADER.search(message.subject) or not _MESSAGE_ID.fullmatch(message.message_id):
+    """Return the message's bytes, which are always the same. Recipients do not see each other."""
+    if _UNFIT_FOR_A_HEADER.search(message.subject):
         raise Unprepared(FailureClass.PERMANENT, "malformed_header")
     if len(message.text) > TEXT_CHARS_MAX:
         raise Unprepared(FailureClass.BUSINESS, "message_too_long")
-    mail = EmailMessage(policy=SMTP_POLICY)
+    to = recipients[0] if len(recipients) == 1 else "undisclosed-recipients:;"
+    mail = EmailMessage(policy=SMTP_POLICY if (sender + to).isascii() else SMTPUTF8)
     mail["From"] = sender
-    mail["To"] = recipients[0] if len(recipients) == 1 else "undisclosed-recipients:;"
+    mail["To"] = to
     mail["Subject"] = message.subject
-    mail["Message-ID"] = message.message_id
+    mail["Message-ID"] = _message_id(message.message_id)
     if message.date_ms is not None:
         mail["Date"] = formatdate(message.date_ms / 1000, usegmt=True)
     mail["Auto-Submitted"] = "auto-generated"
     mail.set_content(message.text, cte="quoted-printable" if message.text.isascii() else "base64")
-    return mail.as_bytes()
+    # Added by hand, because the email package would encode a long value and a search could no longer find it.
+    marker = f"{MARKER_HEADER}: {_message_id(message.marker)}\r\n" if message.marker else ""
+    return marker.encode() + mail.as_bytes()
+
+
+def _mailbox(address: str) -> str:
+    """Return the address with its domain in ASCII, or an empty string if it is invalid."""
+    local, _, domain = address.rpartition("@")
+    domain = _ascii_domain(domain)
+    return f"{local}@{domain}" if domain and _LOCAL_PART.fullmatch(local) and local.isprintable() else ""
+
+
+def _message_id(value: str) -> str:
+    parts = _MESSAGE_ID.fullmatch(value)
+    if parts is None or not (domain := _ascii_domain(parts[2])):
+        raise Unprepared(FailureClass.PERMANENT, "malformed_header")
+    return f"<{parts[1]}@{domain}>"
+
+
+def _ascii_domain(domain: str) -> str:
+    """Encode with IDNA 2008. Python's own codec would turn straße.example into strasse.example, another domain."""
+    try:
+        encoded = domain if domain.isascii() else idna.encode(domain, uts46=True).decode()
+    except UnicodeError:
+        return ""
+    return encoded if _DOMAIN.fullmatch(encoded) else ""
 
 
 def _refused(code: int, name: str) -> Answer:

@@ -1,20 +1,19 @@
-"""Signed HTTP notifications to one receiver: the port `Webhook`, in the form of Standard Webhooks 1.0.0.
+"""The `Webhook` port: HTTP notifications in the Standard Webhooks 1.0.0, Slack or Teams format.
 
-    webhook-id          names the notification; the receiver recognises by it what it has already taken
-    webhook-timestamp   when this request was made; receivers refuse old ones
-    webhook-signature   v1, and base64 of HMAC-SHA256 over `id.timestamp.body`, the exact bytes of the body
+    webhook-id          identifies the notification, so that the receiver can detect a duplicate
+    webhook-timestamp   when the request was prepared; receivers reject old requests
+    webhook-signature   v1, then base64 of HMAC-SHA256 over `id.timestamp.body`
 
-Timestamp and signature are made with the request, before its fence, and are not part of its digest: like a password
-they prove who sends and not what is sent. So the digest of the same notification stays the same, today and on a later
-try, while each request is as young as its receiver asks.
+The timestamp and signature are not part of the request digest. Like a password, they prove who is sending and not what
+is sent, so a retry has the same digest and a fresh timestamp.
 
-    2xx                    accepted: Landed. A page instead of an acknowledgement is a front's, and Lost
-    410                    the receiver wants no more of them: refused for good
-    429                    refused for now
-    anything else          Lost: a receiver may do its work and then fail; nothing is ever sent again by a machine
+    2xx              Landed, unless the body is an HTML page, which probably came from a reverse proxy
+    410              refused permanently
+    429              refused, retried later
+    anything else    Lost and never resent automatically: a receiver can do its work and then fail
 
-The address is an operator's. It is https, or http on this machine itself. Where its name leads is looked at on the very
-connection that is used: without a word in the configuration no private address gets a byte.
+The URL must use HTTPS unless it is on this machine. The peer address is checked on the connection that is used, and a
+private address receives nothing unless the configuration allows it.
 """
 
 from __future__ import annotations
@@ -24,14 +23,18 @@ import binascii
 import hashlib
 import hmac
 import json
+import math
 import re
 from collections.abc import Callable
-from typing import Final
+from typing import Any, Final, Literal
 from urllib.parse import urlsplit
 
+from adapters import chat
 from adapters.transport.addresses import below
 from adapters.transport.http import CONNECT_S, READ_S, HttpSystem
-from adapters.transport.responses import Reply, undocumented
+from adapters.transport.network import DIRECT, Network
+from adapters.transport.responses import NoReply, Reply, undocumented
+from adapters.transport.writes import Connection
 from execution.core.outcomes import Answer, FailureClass, Landed, Lost, Receipt, Refused, Unprepared, Unsent
 from execution.core.quiescence import Bounds
 from execution.core.request import Prepared
@@ -43,16 +46,44 @@ SECRET_BYTES: Final = (24, 64)
 BODY_BYTES_MAX: Final = 64 * 1024
 LOOPBACK: Final = ("127.0.0.1", "::1", "localhost")
 _FIXES: Final = {
-    "private_address": "Correct the address, or say private = true when the receiver belongs to your own network.",
+    "private_address": "The URL resolves to a private address. Correct it, or set private = true for this list.",
 }
-_ELSEWHERE: Final = "Look at the receiver's address, and whether it can be reached from this machine."
+_ELSEWHERE: Final = "Check the webhook URL and that it is reachable from this machine."
 _ID: Final = re.compile(r"[A-Za-z0-9_-]{1,128}")
+_CHAT_BODIES: Final = {"slack": chat.slack_body, "teams": chat.teams_body}
+_CHAT_REFUSALS: Final = {"slack": chat.slack_refusal, "teams": chat.teams_refusal}
+HEALTH_S: Final = 3.0
+
+Format = Literal["standard", "slack", "teams"]
+
+
+class _Receiver(HttpSystem):
+    """Opens a connection for a delivery only while the receiver's health check, if it has one, responds with 2xx."""
+
+    health_path: str | None = None
+
+    async def open(self) -> Connection | Unsent | Refused:
+        opened = await super().open()
+        if self.health_path is None or isinstance(opened, Unsent | Refused):
+            return opened
+        try:
+            reply = await self.exchange(
+                self.plan("GET", self.health_path, b""), opened, lambda: None, HEALTH_S, math.inf
+            )
+        finally:
+            await opened.release()
+        if isinstance(reply, NoReply):
+            return Unsent(code=reply.code)
+        if not 200 <= reply.status <= 299:
+            return Unsent(code=f"http_{reply.status}", retry_after_s=reply.retry_after_s)
+        return await super().open()
 
 
 class WebhookEndpoint:
-    """See the module. `url` is the receiver's whole address, `secret` what both sides know (`whsec_…`).
+    """One receiver. `secret` is the signing secret (`whsec_…`); it may be empty for Slack and Teams.
 
-    now: Unix seconds. private: the receiver may have an address that is not public.
+    now: returns Unix seconds. private: allow a private network address. health_path: requested before each delivery, so
+    that an outage is detected while nothing has been sent yet.
     """
 
     system: Final = "webhook"
@@ -68,13 +99,20 @@ class WebhookEndpoint:
         connect_s: float = CONNECT_S,
         read_s: float = READ_S,
         ca_file: str | None = None,
+        network: Network = DIRECT,
+        body_format: Format = "standard",
+        health_path: str | None = None,
     ) -> None:
-        parts = urlsplit(url)
+        try:
+            parts = urlsplit(url)
+        except ValueError:  # its text repeats part of the URL, which may be a credential
+            raise ValueError("the webhook URL is malformed") from None
         if parts.fragment:
-            raise ValueError("a receiver's address has no fragment")
-        self._key, self._now = _key(secret), now
+            raise ValueError("a webhook URL cannot have a fragment (#)")
+        self._key = _key(secret) if secret or body_format == "standard" else None
+        self._now, self._format = now, body_format
         self._path = below(url)
-        self._system = HttpSystem(
+        self._system = _Receiver(
             f"{parts.scheme}://{parts.netloc}",
             bounds=bounds,
             headers={},
@@ -82,45 +120,49 @@ class WebhookEndpoint:
             read_s=read_s,
             public_only=not private and parts.hostname not in LOOPBACK,
             ca_file=ca_file,
+            network=network,
         )
+        self._system.health_path = health_path
 
     @property
     def bounds(self) -> Bounds:
         return self._system.bounds
 
     async def probe(self) -> tuple[Symptom, ...]:
-        """A connection, with TLS finished and not a byte of a request on it."""
+        """Connect without delivering anything."""
         opened = await self._system.open()
         if isinstance(opened, Unsent | Refused):
             return (Symptom(code=opened.code, severity=Severity.PROBLEM, fix=_FIXES.get(opened.code, _ELSEWHERE)),)
         await opened.release()
-        return (Symptom(code="receiver_ready", detail="the receiver can be reached; nothing was sent to it"),)
+        return (Symptom(code="receiver_ready", detail="reachable; send a test message with `remit notify test LIST`"),)
 
     async def aclose(self) -> None:
         """Close the kept connections."""
         await self._system.aclose()
 
     def send(self, event: Event) -> Prepared:
-        """Raises Unprepared for what could not be sent."""
+        """Prepare the delivery. Raises Unprepared if the event is invalid or too large."""
         if not _ID.fullmatch(event.event_id):
             raise Unprepared(FailureClass.PERMANENT, "malformed_event")
-        body, timestamp = encode(event), int(self._now())
+        body, timestamp = encode(event, self._format), int(self._now())
         if len(body) > BODY_BYTES_MAX:
             raise Unprepared(FailureClass.BUSINESS, "event_too_large")
-        headers = {
-            "webhook-id": event.event_id,
-            "webhook-timestamp": str(timestamp),
-            "webhook-signature": signature(self._key, event.event_id, timestamp, body),
-        }
+        headers = {"webhook-id": event.event_id, "webhook-timestamp": str(timestamp)}
+        if self._key is not None:
+            headers["webhook-signature"] = signature(self._key, event.event_id, timestamp, body)
         return self._system.write(
-            "POST", self._path, body, judge=lambda reply: judge(reply, event.event_id), headers=headers
+            "POST", self._path, body, judge=lambda reply: judge(reply, event.event_id, self._format), headers=headers
         )
 
 
-def encode(event: Event) -> bytes:
-    """The same bytes for the same event."""
-    told = {"type": event.kind, **({"timestamp": event.at} if event.at else {}), "data": dict(event.data)}
-    return json.dumps(told, ensure_ascii=False, separators=(",", ":")).encode()
+def encode(event: Event, body_format: Format = "standard") -> bytes:
+    """Return the request body, which is always the same for the same event."""
+    body = _CHAT_BODIES.get(body_format, _standard_body)(event)
+    return json.dumps(body, ensure_ascii=False, separators=(",", ":")).encode()
+
+
+def _standard_body(event: Event) -> dict[str, Any]:
+    return {"type": event.kind, **({"timestamp": event.at} if event.at else {}), "data": dict(event.data)}
 
 
 def signature(key: bytes, event_id: str, timestamp: int, body: bytes) -> str:
@@ -129,12 +171,14 @@ def signature(key: bytes, event_id: str, timestamp: int, body: bytes) -> str:
     return "v1," + base64.b64encode(hmac.new(key, signed, hashlib.sha256).digest()).decode()
 
 
-def judge(reply: Reply, event_id: str) -> Answer:
-    """What the receiver's answer proves."""
+def judge(reply: Reply, event_id: str, body_format: Format = "standard") -> Answer:
+    """Classify the receiver's response."""
     if 200 <= reply.status <= 299:
         if reply.body.lstrip()[:1] == b"<":
             return Lost(code="no_acknowledgement")
         return Landed(receipt=Receipt(resource_id=event_id))
+    if body_format in _CHAT_REFUSALS and (refused := _CHAT_REFUSALS[body_format](reply)):
+        return refused
     if reply.status == 410:
         return Refused(failure=FailureClass.PERMANENT, code="receiver_gone")
     return undocumented(reply)
@@ -148,5 +192,5 @@ def _key(secret: str) -> bytes:
         key = b""
     shortest, longest = SECRET_BYTES
     if not secret.startswith(PREFIX) or not shortest <= len(key) <= longest:
-        raise ValueError(f"a secret is {PREFIX} and base64 of {shortest} to {longest} bytes")
+        raise ValueError(f"the signing secret must be {PREFIX} followed by base64 of {shortest} to {longest} bytes")
     return key

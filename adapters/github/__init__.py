@@ -1,13 +1,13 @@
-"""A repository on GitHub: the port `execution.ports.Repository` over the git data interface.
+"""The `Repository` port over GitHub's Git database API.
 
-A version is a branch with one commit on top of the base branch. Tree and commit are content-addressed: their names are
-computed here first (`adapters.github.git_objects`), nobody sees them, and storing them again changes nothing. The
-branch is the effect, and it comes last, on the connection that was opened before the fence: a branch of a name is made
-once, whoever asks for it, so that its name is our key.
+A version is a branch with one commit on top of the base branch. The tree and commit are content-addressed: their hashes
+are computed first (`adapters.github.git_objects`), they are not visible, and storing them twice changes nothing.
+Creating the branch is the effect. It is sent last, on the connection opened before the fence. A branch name can be
+created only once, so the name is our key.
 
-Ours is a branch whose head we have on record, or whose head carries our marker as a trailer. A head that is neither is
-Foreign: `pushed_to` when our commit lies below it, `branch_taken` when it does not. "Not there" counts only from a
-token that may write to the repository and sees its base branch.
+A branch is ours if its head is in the journal or has our marker as a trailer. Any other head is Foreign: `pushed_to` if
+our commit is an ancestor, otherwise `branch_taken`. A 404 proves absence only if the token has access to the repository
+and can read its base branch.
 """
 
 from __future__ import annotations
@@ -18,7 +18,7 @@ from dataclasses import dataclass
 from typing import Final
 from urllib.parse import quote
 
-from adapters.github.diagnostics import symptom
+from adapters.github.diagnostics import APP_NOTE, symptom
 from adapters.github.git_objects import (
     FILE_MODE,
     Commit,
@@ -33,6 +33,7 @@ from adapters.github.markers import Marks
 from adapters.github.pull_requests import PullRequests
 from adapters.github.rest import GitHubReader, Missing, json_body, problem_in, refusal, unprepared
 from adapters.transport.http import CONNECT_S, READ_S, HttpSystem
+from adapters.transport.network import DIRECT, Network
 from adapters.transport.responses import Reply, Unreadable, parse_object, text, undocumented
 from adapters.transport.writes import Planned, Preparation
 from execution.core.outcomes import (
@@ -54,6 +55,8 @@ from execution.ports import ContentVersion, Listing, PullRequest, Symptom
 
 API_VERSION: Final = "2022-11-28"
 CLOUD: Final = "https://api.github.com"
+APP_PREFIX: Final = "ghs_"
+"""How GitHub App installation tokens begin."""
 WITHIN_S: Final = 10.0
 """How long after its fence the last request of a write may begin."""
 _OWNER: Final = re.compile(r"[A-Za-z0-9](?:[A-Za-z0-9-]{0,38})")
@@ -67,7 +70,7 @@ _PERSON: Final = re.compile(rf"(?=.{{1,100}}$){_EDGE}(?:[^\x00-\x1f\x7f<>]*{_EDG
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Archive:
-    """Where versions are kept, and from whom their commits are. folder: where in the repository. Raises ValueError."""
+    """The repository and folder that store versions, and the commit author. Raises ValueError."""
 
     owner: str
     repo: str
@@ -87,11 +90,11 @@ class Archive:
         )
         wrong = [name for name, shape, value in shapes if not shape.fullmatch(value)]
         if wrong:
-            raise ValueError(f"{wrong[0]} is not a usable value")
+            raise ValueError(f"{wrong[0]} is empty, too long or contains characters that Git does not allow")
 
 
 class GitHubRepository:
-    """See the module. `url` is the REST interface's: https://api.github.com, or https://HOST/api/v3 of a server.
+    """One repository. `url` is https://api.github.com, or https://HOST/api/v3 for Enterprise Server.
 
     within_s: how long after its fence the last request of a write may begin; it counts towards quiescence.
     """
@@ -109,6 +112,7 @@ class GitHubRepository:
         connect_s: float = CONNECT_S,
         read_s: float = READ_S,
         ca_file: str | None = None,
+        network: Network = DIRECT,
     ) -> None:
         headers = {
             "Authorization": f"Bearer {token}",
@@ -116,11 +120,12 @@ class GitHubRepository:
             "X-GitHub-Api-Version": API_VERSION,
         }
         self._system = HttpSystem(
-            url, bounds=bounds, headers=headers, connect_s=connect_s, read_s=read_s, ca_file=ca_file
+            url, bounds=bounds, headers=headers, connect_s=connect_s, read_s=read_s, ca_file=ca_file, network=network
         )
+        self._app = token.startswith(APP_PREFIX)
         self._archive, self._within_s = archive, within_s
         self._identity = Identity(name=archive.author_name, email=archive.author_email)
-        self._read = GitHubReader(self._system, archive.owner, archive.repo, archive.base_branch)
+        self._read = GitHubReader(self._system, archive.owner, archive.repo, archive.base_branch, app=self._app)
         self._pulls = PullRequests(self._system, self._read, archive.base_branch)
         self._marks = Marks(self._read)
         self._page = f"{_pages(self._system.url)}/{self._read.full_name}/tree"
@@ -130,7 +135,8 @@ class GitHubRepository:
         return self._system.bounds
 
     async def probe(self) -> tuple[Symptom, ...]:
-        return (symptom(await self._read.obstacle(), self._read.full_name, self._archive.base_branch),)
+        found = symptom(await self._read.obstacle(), self._read.full_name, self._archive.base_branch)
+        return (found, APP_NOTE) if self._app else (found,)
 
     async def aclose(self) -> None:
         """Close the kept connections."""

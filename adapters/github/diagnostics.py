@@ -1,4 +1,4 @@
-"""What stands in the way of using a repository, in words for the person who sets it up."""
+"""What `remit doctor` reports about a GitHub repository."""
 
 from __future__ import annotations
 
@@ -6,22 +6,28 @@ from typing import Final
 
 from execution.ports import Severity, Symptom
 
-_ADDRESS: Final = "Look at url, owner and repo in remit.toml, and whether the address can be reached from this machine."
-_TOKEN: Final = "Give the token access to this repository, with Contents: read and write."  # noqa: S105 (an advice)
+APP_NOTE: Final = Symptom(
+    code="app_token",
+    severity=Severity.NOTE,
+    detail="this GitHub App token expires within an hour, and its write permission cannot be checked in advance",
+    fix="Replace token_file before the token expires. Remit rereads the file but does not renew the token.",
+)
+_ADDRESS: Final = "Check url, owner and repo in [github] and that the URL is reachable from this machine."
+_GRANT: Final = "Give the token access to this repository, with Contents: read and write."
 _FIXES: Final = {
-    "not_authenticated": "Make a new fine-grained token for this repository and put it into the file.",
-    "not_authorised": f"{_TOKEN} Whoever it belongs to must be allowed to push.",
-    "not_permitted": _TOKEN,
-    "base_branch_missing": "Make that branch, or name another in base_branch.",
-    "repository_archived": "Unarchive the repository, or name another.",
-    "repository_empty": "Make a first commit in the repository: a branch needs something to stand on.",
-    "repository_moved": "Name the repository as it is called now.",
-    "rate_limited": "Wait, and see what else uses the same account.",
+    "not_authenticated": "Create a new fine-grained token for this repository and save it in token_file of [github].",
+    "not_authorised": f"{_GRANT} Its owner must be allowed to push.",
+    "not_permitted": _GRANT,
+    "base_branch_missing": "Create the branch, or change base_branch in [github].",
+    "repository_archived": "Unarchive the repository, or change repo in [github].",
+    "repository_empty": "The repository is empty. Push a first commit to its base branch.",
+    "repository_moved": "The repository was renamed or transferred. Update owner and repo in [github].",
+    "rate_limited": "Wait for GitHub's rate limit to reset, and check what else uses this account.",
 }
 
 
 def symptom(obstacle: str | None, repository: str, base_branch: str) -> Symptom:
-    """`obstacle`: the code of what is wrong; None is a repository that can be used."""
+    """Describe the error code `obstacle`. None means that the repository is ready."""
     detail = f"{repository}, base branch {base_branch}"
     if obstacle is None:
         return Symptom(code="repository_ready", detail=detail)

@@ -1,7 +1,7 @@
-"""Git objects and their names, computed here before anything is sent. Pure.
+"""Computes Git objects and their hashes before anything is sent. No I/O.
 
-A name is the SHA-1 of what it names, so that storing an object again makes the same object, and so that the name of a
-commit is known before the commit is. Formats: git's gitformat documentation ("Git Internals - Git Objects").
+An object's name is the SHA-1 of its content, so storing it again is harmless and a commit's hash is known in advance.
+The formats are described in "Git Internals - Git Objects".
 """
 
 from __future__ import annotations

@@ -1,7 +1,7 @@
-"""What carries a marker of ours in a repository: the branches of versions, and open pull requests.
+"""Lists the branches and open pull requests that carry a Remit marker, for the audit.
 
-A branch carries it in the message of the commit at its head, which has to be read for each. A commit never changes, so
-what its message says is asked for once; and not of all at once, for the service counts requests, and work needs them.
+A branch's marker is in its head commit's message, which takes one request to read. Commits never change, so markers are
+cached, and one listing reads a limited number of them to leave API quota for commands.
 """
 
 from __future__ import annotations

@@ -1,7 +1,7 @@
-"""Pull requests of one repository: the second half of `execution.ports.Repository`.
+"""Opens, closes and looks up pull requests for the `Repository` port.
 
-A request carries our marker in its body, as a comment that readers do not see. Opening one is not repeatable by itself:
-the service refuses a second one for a branch while the first is open, and that refusal means looking.
+Our marker is an HTML comment in the body. GitHub refuses a second open pull request for a branch; that refusal triggers
+a lookup to find out whose the first one is.
 """
 
 from __future__ import annotations
@@ -31,7 +31,7 @@ from execution.ports import PullRequest
 
 
 class PullRequests:
-    """See the module."""
+    """The pull requests of one repository."""
 
     def __init__(self, system: HttpSystem, read: GitHubReader, base_branch: str) -> None:
         self._system, self._read, self._base_branch = system, read, base_branch

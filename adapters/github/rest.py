@@ -1,9 +1,9 @@
-"""Reading a repository over GitHub's REST interface, and what its errors mean.
+"""Reads a repository through GitHub's REST API and classifies its errors.
 
-The same status means different things: 404 is "not there" to whoever may look and "not for you" to everybody else, 403
-is a missing permission or a limit, 422 anything from a taken name to a rule of the organisation. So errors are read by
-status and message, and what is not known is nothing: doubt for a write, "cannot tell" for a read. Texts and where they
-come from: docs.github.com, "Troubleshooting the REST API" and the pages of each operation.
+A status alone is ambiguous. 404 means "missing" or "no access", 403 a missing permission or a rate limit, and 422
+anything from a name in use to an organization rule. Errors are therefore classified by status and message. An
+unrecognized one leaves a write's outcome unknown and makes a read `CannotTell`. The messages are from "Troubleshooting
+the REST API" and the endpoint pages on docs.github.com.
 """
 
 from __future__ import annotations
@@ -147,7 +147,8 @@ def unprepared(cannot: CannotTell) -> Unprepared:
 class GitHubReader:
     """Reads of one repository."""
 
-    def __init__(self, system: HttpSystem, owner: str, repo: str, base_branch: str) -> None:
+    def __init__(self, system: HttpSystem, owner: str, repo: str, base_branch: str, *, app: bool = False) -> None:
+        self._app = app
         self._system, self._base_branch = system, base_branch
         self.full_name = f"{owner}/{repo}"
         self.path = f"/repos/{self.full_name}"
@@ -244,7 +245,7 @@ class GitHubReader:
             return CannotTell(code="unreadable_answer")
 
     async def authority(self) -> CannotTell | None:
-        """None when the token may write here and sees branches: then what it does not see is not there."""
+        """Return None if the token has access and can read branches, so that a 404 proves absence."""
         found = await self._repository()
         if isinstance(found, CannotTell):
             return found
@@ -262,13 +263,13 @@ class GitHubReader:
         return None if wrong is None else wrong.code
 
     async def _repository(self) -> JsonObject | CannotTell:
-        """What the token is told about the repository, if it may push to it."""
+        """Return the repository if the token may push. GitHub never reports `push` for an App's token."""
         found = await self._object("")
         if not isinstance(found, dict):
             return CannotTell(code="not_authorised") if isinstance(found, Missing) else found
         permissions = found.get("permissions")
         may_push = isinstance(permissions, dict) and permissions.get("push") is True
-        return found if may_push else CannotTell(code="not_authorised")
+        return found if may_push or self._app else CannotTell(code="not_authorised")
 
     async def _tree(self, sha: str) -> tuple[Entry, ...] | CannotTell:
         found = await self._object(f"/git/trees/{quote(sha)}")

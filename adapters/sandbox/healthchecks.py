@@ -1,7 +1,7 @@
-"""The management API of Healthchecks, version 3, as far as checks are made and listed.
+"""A fake Healthchecks server: creating and listing checks (management API version 3), channels and pings.
 
-`unique` looks for a check with the same values and updates it; without it every request makes another one. A parameter
-that the server does not know is ignored, and one of another type is refused.
+`unique` updates the check with the same values; without it every request creates one. Unknown parameters are ignored
+and those of the wrong type are rejected.
 """
 
 from __future__ import annotations
@@ -17,6 +17,9 @@ from capabilities.strict_json import JsonValue
 
 PREFIX: Final = "/healthchecks/"
 PATH: Final = "/healthchecks/api/v3/checks/"
+CHANNELS_PATH: Final = "/healthchecks/api/v3/channels/"
+PING_PATH: Final = "/healthchecks/ping/"
+CHANNEL: Final = "on-call"
 API_KEY: Final = "sandbox-healthchecks"
 CHECKS_MAX: Final = 1000
 NAME_CHARS_MAX: Final = 100
@@ -34,34 +37,53 @@ class Api:
 
     def answer(self, request: Request, at: Circumstances) -> Response:
         """One request."""
-        if request.path != PATH:
+        if request.path.startswith(PING_PATH):
+            return self._ping(request)
+        if request.path not in (PATH, CHANNELS_PATH):
             return Response(status=404, body=b"")
         if request.headers.get("x-api-key") != API_KEY:
             return _json(401, {"error": "wrong api key"})
+        if request.path == CHANNELS_PATH:
+            return _json(200, {"channels": [{"id": CHANNEL, "name": CHANNEL, "kind": "email"}]})
         if request.method == "GET":
             wanted = request.query.get("slug")
             rows = [row for row in self._state.monitors() if wanted is None or row["slug"] == wanted]
-            return _json(200, {"checks": list(rows)})
+            return _json(200, {"checks": [_shown(row, request) for row in rows]})
         if request.method != "POST":
             return Response(status=405, body=b"")
         fields = _fields(request.body)
         if isinstance(fields, str):
             return _json(400, {"error": fields})
-        return self._put(fields)
+        return self._put(fields, request)
 
-    def _put(self, fields: Fields) -> Response:
+    def _ping(self, request: Request) -> Response:
+        code, _, action = request.path.removeprefix(PING_PATH).partition("/")
+        row = next((row for row in self._state.monitors() if row["uuid"] == code), None)
+        if row is None:
+            return Response(status=404, body=b"not found")
+        status, body = "down" if action == "fail" else "up", request.body.decode(errors="replace")
+        with self._state.transaction():
+            self._state.put_monitor(code, {**row, "status": status, "last_ping_body": body})
+        return Response(status=200, body=b"OK")
+
+    def _put(self, fields: Fields, request: Request) -> Response:
         unique = fields.get("unique")
         names = [name for name in unique if isinstance(name, str)] if isinstance(unique, list) else []
         before = next((row for row in self._state.monitors() if _same(row, fields, names)), None) if names else None
         if before is None and len(self._state.monitors()) >= CHECKS_MAX:
             return Response(status=403, body=b"")
         blank: Fields = {"uuid": str(uuid.uuid4()), "status": "new", "name": "", "slug": "", "tags": "", "desc": ""}
-        given: Fields = {name: fields[name] for name in _TEXTS if name in fields}
+        given: Fields = {name: fields[name] for name in (*_TEXTS, "timeout", "grace") if name in fields}
+        if "channels" in fields:
+            given["channels"] = CHANNEL if fields["channels"] else ""
         stored: Fields = {**(before or blank), **given}
         with self._state.transaction():
             self._state.put_monitor(str(stored["uuid"]), stored)
-        shown = {**stored, "ping_url": f"http://127.0.0.1/ping/{stored['uuid']}"}
-        return _json(201 if before is None else 200, shown)
+        return _json(201 if before is None else 200, _shown(stored, request))
+
+
+def _shown(row: Fields, request: Request) -> Fields:
+    return {**row, "ping_url": f"http://{request.headers.get('host')}{PING_PATH}{row['uuid']}"}
 
 
 def _same(row: Fields, fields: Fields, names: list[str]) -> bool:
@@ -81,6 +103,8 @@ def _fields(body: bytes) -> Fields | str:
             return f"json validation error: {name} is not a string"
     if len(str(fields.get("name", ""))) > NAME_CHARS_MAX:
         return "json validation error: name is too long"
+    if fields.get("channels", "") not in ("", "*", CHANNEL):
+        return "invalid channel identifier"
     unique = fields.get("unique", [])
     if not isinstance(unique, list) or not set(map(str, unique)) <= _UNIQUE:
         return "json validation error: unique has an unexpected value"

@@ -1,4 +1,4 @@
-"""A mail relay, and a message."""
+"""The port for sending email."""
 
 from __future__ import annotations
 
@@ -11,10 +11,11 @@ from execution.core.request import Prepared
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Message:
-    """A notification. `recipients` are addresses resolved from configured lists, unique; text is plain UTF-8.
+    """A plain-text email.
 
-    message_id: `<local@domain>`. date_ms: Unix milliseconds of its Date header, taken from the journal so that the
-    bytes are the same on every try; None: the relay sets it.
+    message_id: `<local@domain>`. date_ms: the Date header in Unix milliseconds, taken from the journal so that every
+    attempt sends the same bytes; None omits the header. marker: the X-Remit-Message-ID header, which identifies the
+    message after a relay such as Amazon SES has replaced its Message-ID.
     """
 
     message_id: str
@@ -22,10 +23,11 @@ class Message:
     subject: str
     text: str
     date_ms: int | None = None
+    marker: str = ""
 
 
 class Mail(Protocol):
-    """An SMTP relay. It cannot be asked whether a message was accepted, so there is no observe."""
+    """An SMTP relay. SMTP has no way to look up a sent message, so there is no `observe`."""
 
     @property
     def bounds(self) -> Bounds: ...

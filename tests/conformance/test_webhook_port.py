@@ -255,7 +255,7 @@ def test_an_address_that_could_not_be_trusted_is_refused(url: str, why: str) -> 
     "secret", ["", "whsec_", "whsec_c2hvcnQ=", "c2FuZGJveC13ZWJob29rLXNlY3JldC0wMDAx", "whsec_!!!"]
 )
 def test_a_secret_that_is_none_is_refused_without_being_shown(secret: str) -> None:
-    with pytest.raises(ValueError, match="a secret is whsec_") as caught:
+    with pytest.raises(ValueError, match="must be whsec_") as caught:
         endpoint("https://hook.example/", secret)
     assert not secret.removeprefix("whsec_") or secret not in str(caught.value)
 

@@ -1,0 +1,53 @@
+"""Fetches and renews OAuth 2.0 access tokens with the client credentials grant (RFC 6749 §4.4), for SMTP XOAUTH2."""
+
+from __future__ import annotations
+
+from collections.abc import Callable
+from typing import Final
+from urllib.parse import urlencode, urlsplit
+
+from adapters.transport.addresses import below
+from adapters.transport.http import HttpSystem
+from adapters.transport.network import DIRECT, Network
+from adapters.transport.responses import Reply, parse_object, text
+from adapters.transport.unjournaled import send_unjournaled
+from execution.core.outcomes import Answer, Landed, Receipt, Unsent
+from execution.core.quiescence import Bounds
+
+DEADLINE_S: Final = 5.0
+RENEW_EARLY_S: Final = 300
+
+
+class AccessTokens:
+    """The access token of one OAuth client. `now` returns seconds."""
+
+    def __init__(
+        self, url: str, client_id: str, secret: str, scope: str, now: Callable[[], float], *, network: Network = DIRECT
+    ) -> None:
+        parts = urlsplit(url)
+        self._system = HttpSystem(f"{parts.scheme}://{parts.netloc}", bounds=Bounds(), headers={}, network=network)
+        form = {"grant_type": "client_credentials", "client_id": client_id, "client_secret": secret, "scope": scope}
+        self._path, self._body, self._now = below(url), urlencode(form).encode(), now
+        self._token, self._renew_at_s = "", 0.0
+
+    async def get(self) -> str | Unsent:
+        """Return a current token, or the reason why none could be fetched."""
+        if self._now() >= self._renew_at_s:
+            form = "application/x-www-form-urlencoded"
+            request = self._system.write("POST", self._path, self._body, judge=self._store, content_type=form)
+            result = await send_unjournaled(request, DEADLINE_S)
+            if not isinstance(result, Landed):
+                return Unsent(code=result.code if result.code == "not_authenticated" else "oauth_unavailable")
+        return self._token
+
+    def discard(self) -> None:
+        """Fetch a new token next time, because the server rejected this one."""
+        self._renew_at_s = 0.0
+
+    def _store(self, reply: Reply) -> Answer:
+        if reply.status != 200:
+            return Unsent(code="not_authenticated" if reply.status in (400, 401) else f"http_{reply.status}")
+        granted = parse_object(reply.body)
+        self._token, lifetime_s = text(granted, "access_token"), granted.get("expires_in")
+        self._renew_at_s = self._now() + lifetime_s - RENEW_EARLY_S if isinstance(lifetime_s, int) else 0.0
+        return Landed(receipt=Receipt(resource_id="access_token"))
