@@ -4,11 +4,12 @@ from __future__ import annotations
 
 import asyncio
 import errno
+import shlex
 import socket
 import sys
 from logging import getLogger
 from pathlib import Path
-from typing import Annotated
+from typing import TYPE_CHECKING, Annotated
 
 import typer
 
@@ -16,6 +17,9 @@ from server.cli.options import HomeOption, JsonOption
 from server.cli.output import Output
 from server.cli.setup import installed
 from server.exits import CommandFailed, Exit
+
+if TYPE_CHECKING:
+    from server.configuration.loader import Config
 
 TokenFile = Annotated[
     Path | None,
@@ -70,6 +74,8 @@ def serve(
         metrics = _listening(figures.host, figures.port, "[metrics] port in remit.toml") if figures.enabled else None
         listener = _listening(section.host, section.port, "--port")
         front = over_http(listener, installed(), with_worker=not no_worker, metrics=metrics)
+        if not as_json:
+            _print_next_steps(config, listener.getsockname()[1])
     else:
         from server.transport.mcp_stdio import take_wire
 
@@ -78,6 +84,20 @@ def serve(
         front = over_stdio(take_wire(), installed())
     formatter = start_logging(config.log_level)
     asyncio.run(run_gateway(config, front, formatter, with_worker=not no_worker))
+
+
+def _print_next_steps(config: Config, port: int) -> None:
+    """Print the URLs and next commands on stdout, so that stderr contains only log records."""
+    http, web = config.settings.http.model_copy(update={"port": port}), config.settings.console
+    home = f"--home {shlex.quote(str(config.home))}"
+    url = "" if http.url() == config.settings.http.url() else f" --url {http.url()}"
+    print(f"MCP endpoint: {http.url() or f'{http.path} on {http.host} port {port}'}")
+    if config.settings.issuer is not None and http.url():
+        print("To connect an agent, run in another terminal:")
+        print(f"  remit token issue --agent writer --uses 10 --open 5 --for claude-code --watch{url} {home}")
+    if web.enabled:
+        print(f"To approve proposals at {web.url(web.port)}, run in another terminal:\n  remit console {home}")
+    sys.stdout.flush()
 
 
 def _listening(host: str, port: int, setting: str) -> socket.socket:

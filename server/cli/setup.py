@@ -65,7 +65,7 @@ def init(
         line(
             f"\nNext, start the gateway:\n  remit serve --http --home {at}\n"
             "In another terminal, set up your MCP client (claude-code, claude-desktop, cursor, vscode, inspector):\n"
-            f"  remit token issue --agent writer --for claude-code --home {at}\n"
+            f"  remit token issue --agent writer --uses 10 --open 5 --for claude-code --watch --home {at}\n"
             f"Approve proposals in a browser:\n  remit console --home {at}\n"
             f'To connect production systems, edit the lines marked "real:" in {CONFIG_NAME}.'
         ),

@@ -1,7 +1,7 @@
-"""The console's address: who may ask, what every answer carries, and which page answers.
+"""The console's ASGI application: routes, access checks and security headers.
 
-Reading needs a session. Changing something needs, beside it, a page of ours as the sender, that session's token, and
-the operator's signature over exactly what is asked for. Who has no session is told the same of every address.
+Reading requires a session. A change also requires a same-origin request, the session's CSRF token and the operator's
+signature on the action. Without a session every page gives the same response, so nobody can probe for IDs.
 """
 
 from __future__ import annotations
@@ -39,7 +39,7 @@ COOKIE: Final = "__Host-remit"
 FORM_BYTES_MAX: Final = 16_384
 FIELDS_MAX: Final = 16
 PASSIVE: Final = "again"
-"""What a page adds to its address when it looks again by itself: that is nobody's doing."""
+"""Query parameter that marks an automatic refresh, which does not extend the session."""
 HEADERS: Final[Mapping[str, str]] = {
     "Content-Security-Policy": (
         "default-src 'none'; script-src 'self'; style-src 'self'; img-src 'self'; connect-src 'self'; "
@@ -54,17 +54,17 @@ HEADERS: Final[Mapping[str, str]] = {
     "Cross-Origin-Resource-Policy": "same-origin",
     "Permissions-Policy": "camera=(), geolocation=(), microphone=()",
 }
-"""On every answer, unless it says something stricter itself."""
+"""Added to every response that does not set its own value."""
 
 Endpoint = Callable[[Request], Awaitable[Response]]
 Deed = Callable[[Visit, Mapping[str, str]], Awaitable[str]]
-"""Does what a form asks for; where to go then."""
+"""Handles a form and returns the path to go to next."""
 
 log = logging.getLogger("remit.console")
 
 
 def console_app(at: Installation) -> ASGIApp:
-    """The application."""
+    """Build the console application."""
     door = Door(at)
     routes = [
         Route("/static/{name}", static, methods=["GET"]),
@@ -87,8 +87,10 @@ def console_app(at: Installation) -> ASGIApp:
             try:
                 await (elsewhere or router)(scope, receive, _hardened(send))
             except StoreError as error:
-                log.error("the journal cannot be used: %s", error.code)
-                raise HttpRefused(503, Refusal(code="unavailable", fix="See `remit doctor`.")) from None
+                log.error("cannot use the journal: %s", error.code)
+                raise HttpRefused(
+                    503, Refusal(code="unavailable", fix="Remit is unavailable. Run `remit doctor`.")
+                ) from None
 
         await bounded(work(), scope, receive, _hardened(send), _as_problem)
 
@@ -96,7 +98,7 @@ def console_app(at: Installation) -> ASGIApp:
 
 
 class Door:
-    """Sessions, and what passes with one."""
+    """Handles login and guards the other endpoints with a session check."""
 
     def __init__(self, at: Installation) -> None:
         self._at = at
@@ -105,7 +107,7 @@ class Door:
         self._rates = Rates(at.clock)
 
     def showing(self, show: Callable[[Visit], Awaitable[Response]]) -> Endpoint:
-        """A page for whoever is logged in."""
+        """Wrap a page so that it requires a session."""
 
         async def answer(request: Request) -> Response:
             visit = self._visit(request, active=PASSIVE not in request.query_params)
@@ -119,7 +121,7 @@ class Door:
         return answer
 
     def taking(self, deed: Deed) -> Endpoint:
-        """What is asked for on a page of ours by whoever is logged in there."""
+        """Wrap a form handler with origin, session and CSRF checks."""
 
         async def answer(request: Request) -> Response:
             _from_our_page(request)
@@ -141,7 +143,7 @@ class Door:
         return answer
 
     async def login(self, request: Request) -> Response:
-        """Whoever signs the challenge with a configured key is that operator."""
+        """Show the login form, or log in the operator whose key signed the challenge."""
         if request.method != "POST":
             to = _inside(request.query_params.get("to", "/"))
             challenge = self._challenges.new()
@@ -151,11 +153,11 @@ class Door:
         settings, challenge = self._now().config.settings, form.get("challenge", "")
         operator = signer_of(settings, challenge, form.get("signature", ""))
         if operator is None and self._rates.take(request.client.host if request.client else "", ATTEMPTS_MAX) > 0:
-            return _problem(429, "rate_limited", "There were too many attempts. Wait some minutes.")
+            return _problem(429, "rate_limited", "Too many failed login attempts. Try again in 15 minutes.")
         fresh = self._challenges.take(challenge)
         if operator is None or not fresh:
             log.warning("a login failed")
-            code, said = ("not_an_operator", "That is no operator's key here.") if fresh else _OVER
+            code, said = ("not_an_operator", "This key does not match any operator in remit.toml.") if fresh else _OVER
             anew = self._challenges.new()
             return document(403, {"error": code, "say": said, "challenge": anew, "sign": login_message(anew)})
         self._sessions.end(request.cookies.get(COOKIE, ""))
@@ -165,7 +167,7 @@ class Door:
         return answered
 
     async def logout(self, request: Request) -> Response:
-        """Ends the session; the page forgets the key."""
+        """End the session. The page's script then deletes the key."""
         _from_our_page(request)
         self._sessions.end(request.cookies.get(COOKIE, ""))
         answered = document(200, {"go": "/login"})
@@ -173,7 +175,7 @@ class Door:
         return answered
 
     async def session(self, request: Request) -> Response:
-        """For a page that wants to know whether its session still lasts; asking does not prolong it."""
+        """Report the session's remaining time without extending it."""
         visit = self._visit(request, active=False)
         return document(200, {"left_s": 0 if visit is None else visit.left_s})
 
@@ -185,17 +187,21 @@ class Door:
         return Visit(at=at, session=session, request=request, left_s=self._sessions.left_s(session))
 
     def _now(self) -> Installation:
-        """With the operators that are configured now."""
+        """Return the installation with its configuration reloaded, so that operator changes apply immediately."""
         try:
             return replace(self._at, config=load_config(self._at.config.home))
         except ConfigError as error:
-            log.error("the configuration cannot be used: %s", error)
-            raise HttpRefused(503, Refusal(code="unavailable", fix="See `remit doctor`.")) from None
+            log.error("cannot load the configuration: %s", error)
+            raise HttpRefused(
+                503, Refusal(code="unavailable", fix="Remit is unavailable. Run `remit doctor`.")
+            ) from None
 
 
 def _stranger(request: Request) -> Response:
-    """To the login, whatever was asked for. Browsers keep a strict cookie back when another site's link was followed:
-    then the page asks once more by itself."""
+    """Redirect to the login page.
+
+    Browsers omit a SameSite=Strict cookie on links from other sites, so such a request is first repeated from here.
+    """
     there = request.url.path + (f"?{request.url.query}" if request.url.query else "")
     if request.headers.get("sec-fetch-site") in ("cross-site", "same-site"):
         return rendered("again.html", None, there=_inside(there))
@@ -203,13 +209,13 @@ def _stranger(request: Request) -> Response:
 
 
 def _inside(address: str) -> str:
-    """An address of the console itself, else its first page."""
+    """Return `address` if it is a local path, otherwise `/`. This prevents open redirects."""
     own = address.startswith("/") and not address.startswith(("//", "/\\"))
     return address if own and address.isprintable() else "/"
 
 
 def _from_our_page(request: Request) -> None:
-    """Raises HttpRefused unless a page of this very address sent it. Another port of the same name is another page."""
+    """Raise HttpRefused unless the request is same-origin, including the port."""
     origin = urlsplit(request.headers.get("origin", ""))
     if request.headers.get("sec-fetch-site") != "same-origin" or origin.netloc != request.headers.get("host"):
         raise _refused("origin_not_allowed")
@@ -227,10 +233,10 @@ def _remember(answer: Response, name: str) -> None:
 
 
 def _refused(code: str) -> HttpRefused:
-    return HttpRefused(403, Refusal(code=code, fix="Load the page again."))
+    return HttpRefused(403, Refusal(code=code, fix="The form could not be verified. Reload the page and try again."))
 
 
-_OVER: Final = "challenge_over", "This page was open for too long. Try once more."
+_OVER: Final = "challenge_over", "The login form expired. Try again."
 
 
 def _problem(status: int, code: str, said: str) -> Response:
@@ -242,7 +248,7 @@ def _as_problem(found: Refusal) -> Mapping[str, Any]:
 
 
 def _by_its_name(at: Installation, request: Request) -> Response | None:
-    """A way from this machine's other names to the console's own, unless a front has another for it."""
+    """Redirect loopback host names to the console's own name, unless `public_url` is set."""
     host, section = request.headers.get("host", ""), at.config.settings.console
     if section.public_url is not None or urlsplit(f"//{host}").hostname not in LOOPBACK or request.method != "GET":
         return None

@@ -1,7 +1,7 @@
-"""Logging in: a challenge that works once is signed with an operator's key, and that says whose it is.
+"""Challenge-response login: the browser signs a single-use challenge with the operator's key.
 
-Challenges are not kept, so that nobody fills a memory by asking for them: each carries its own end under a keyed hash.
-Only those that were used are remembered, until then.
+Challenges are not stored, so requesting many cannot exhaust memory. Each carries its expiry under an HMAC. Used
+challenges are remembered until they expire.
 """
 
 from __future__ import annotations
@@ -19,12 +19,13 @@ from server.operators import known_operators
 
 CHALLENGE_S: Final = 600
 ATTEMPTS_MAX: Final = 30
-"""How often one address may fail in a quarter of an hour. Who has the key gets in whatever others do there: behind a
-front all have one address."""
+"""Failed logins allowed per IP address in 15 minutes. A valid key always works, because users behind a reverse proxy
+share one address.
+"""
 
 
 class Challenges:
-    """What is to be signed by whoever logs in."""
+    """Creates and checks login challenges."""
 
     def __init__(self, clock: Clock, secret: Callable[[], str]) -> None:
         self._clock = clock
@@ -33,12 +34,12 @@ class Challenges:
         self._used: dict[str, int] = {}
 
     def new(self) -> str:
-        """One that is good for `CHALLENGE_S`."""
+        """Return a challenge that is valid for `CHALLENGE_S`."""
         text = f"{int(self._clock.boot_s()) + CHALLENGE_S}.{self._secret()}"
         return f"{text}.{self._mac(text)}"
 
     def take(self, challenge: str) -> bool:
-        """Whether it is one of ours, in time, and used for the first time; it is used then."""
+        """Consume a challenge. Return whether it was authentic, unexpired and unused."""
         text, _, mac = challenge.rpartition(".")
         if not hmac.compare_digest(mac.encode(), self._mac(text).encode()):
             return False
@@ -54,12 +55,12 @@ class Challenges:
 
 
 def login_message(challenge: str) -> str:
-    """What the browser signs."""
+    """Return the encoded message that the browser signs."""
     return base64url.encode(LOGIN_DOMAIN + challenge.encode())
 
 
 def signer_of(settings: Settings, challenge: str, signature: str) -> str | None:
-    """The operator whose key signed that challenge."""
+    """Return the name of the operator who signed the challenge, or None."""
     given = base64url.decode(signature) or b""
     for named, known in known_operators(settings).items():
         if is_login_of(known.key, challenge.encode(), given):

@@ -1,4 +1,4 @@
-"""What each page shows. Everything is read from the journal; no system is asked."""
+"""Page handlers. They read the journal and never contact external systems."""
 
 from __future__ import annotations
 
@@ -45,16 +45,16 @@ _SOMETIMES: Final = (
     "reason",
     "removed",
 )
-"""What a page about an approval says where it is part of the subject."""
+"""Optional fields of an approval's subject that the template uses."""
 
 
 async def overview(visit: Visit) -> Response:
-    """What needs a person."""
+    """Show everything that needs an operator."""
     return rendered("overview.html", visit, needs=await needs_of(visit.at), frozen=await _restrictions(visit))
 
 
 async def commands(visit: Visit) -> Response:
-    """The newest commands, narrowed by what the address says."""
+    """List recent commands, filtered by the query string."""
     query = visit.request.query_params
     chosen = {name: query.get(name, "") for name in ("site", "agent", "article", "state")}
     state = chosen["state"]
@@ -77,13 +77,13 @@ async def commands(visit: Visit) -> Response:
 
 
 def _cursor(text: str) -> Cursor | None:
-    """Where a page begins, as the page before it says."""
+    """Parse a pagination cursor."""
     at_ms, _, command_id = text.partition(".")
     return Cursor(created_at_ms=int(at_ms), command_id=command_id) if at_ms.isdecimal() and len(at_ms) < 16 else None
 
 
 async def command(visit: Visit) -> Response:
-    """One command: where it stands, its steps, what is known and what is not, what happened."""
+    """Show a command's state, steps and events."""
     view = await find(visit.at, visit.request.path_params["command_id"])
     saga = await visit.at.status.saga(view.command_id)
     assert saga is not None, "the command was found just now"
@@ -96,7 +96,7 @@ async def command(visit: Visit) -> Response:
 
 
 async def approval(visit: Visit) -> Response:
-    """Exactly what would be done, and where to say yes or no to it."""
+    """Show a proposal with forms to approve or reject it."""
     command_id = visit.request.path_params["command_id"]
     shown = await approvals.pending(visit.at, command_id)
     view = await find(visit.at, shown.approval.root_id)
@@ -119,7 +119,7 @@ async def approval(visit: Visit) -> Response:
 
 
 async def review(visit: Visit) -> Response:
-    """One question, with everything that is needed to answer it."""
+    """Show a review's evidence and available verdicts."""
     at, review_id = visit.at, visit.request.path_params["review_id"]
     others, question = sorted(at.config.settings.operator), await question_of(at, review_id)
     orphan = await at.store.read(lambda conn: orphans.find(conn, review_id))
@@ -134,6 +134,7 @@ async def review(visit: Visit) -> Response:
         "review.html",
         visit,
         case=case,
+        url=view.reference or case.row.result_reference,
         view=view,
         facts=[(name, told(value)) for name, value in case.facts.items() if value and name != "three_way"],
         compared=compared,
@@ -143,14 +144,14 @@ async def review(visit: Visit) -> Response:
 
 
 async def articles(visit: Visit) -> Response:
-    """What has become of the articles that were worked on last."""
+    """List recently changed articles and their status."""
     site = visit.request.query_params.get("site") or None
     found = await visit.at.status.articles(visit.at.tenant, site, LISTED_MAX)
     return rendered("articles.html", visit, articles=found, site=site, sites=sorted(visit.at.config.settings.site))
 
 
 async def freezes(visit: Visit) -> Response:
-    """What is frozen, held or revoked, and what can be frozen."""
+    """List active restrictions, with a form to add a freeze."""
     found = await visit.at.store.read(authority.restrictions)
     scopes = [(name, in_words(name)) for name in freezable(visit.at)]
     in_force = {restriction.scope for restriction in found}
@@ -159,25 +160,25 @@ async def freezes(visit: Visit) -> Response:
 
 
 async def deeds(visit: Visit) -> Response:
-    """What operators did, and whether it was them."""
+    """List operator actions and check their signatures."""
     believed = known_operators(visit.at.config.settings)
     acts = await visit.at.store.read(lambda conn: recent(conn, ACTS_MAX))
     return rendered("acts.html", visit, acts=[act_document(act, believed) for act in acts])
 
 
 async def missing(visit: Visit) -> Response:
-    """There is no such page."""
-    return rendered("missing.html", visit, 404, said="There is no such page.")
+    """Show the 404 page."""
+    return rendered("missing.html", visit, 404, said="Page not found.")
 
 
 async def _restrictions(visit: Visit) -> list[authority.Restriction]:
-    """What stops more than one command."""
+    """Return active restrictions, excluding holds on single commands."""
     found = await visit.at.store.read(authority.restrictions)
     return [restriction for restriction in found if not restriction.scope.startswith("freeze:command:")]
 
 
 def _may(visit: Visit) -> frozenset[Verb]:
-    """What this operator may do."""
+    """Return the actions this operator's roles allow."""
     roles = visit.at.config.settings.operator[visit.operator].roles
     return frozenset(verb for verb, role in ROLES.items() if role in roles)
 
@@ -196,4 +197,4 @@ PAGES: Final[Mapping[str, Page]] = MappingProxyType(
         "/sign/{act_id}": signing.show,
     }
 )
-"""By address."""
+"""Page handlers by route."""

@@ -1,6 +1,6 @@
-"""What needs a person: to approve, questions, outcome unknown, and what stands still.
+"""Loads the overview page: pending approvals, open reviews, unknown outcomes and stalled commands.
 
-However much an agent proposes, of what is alike a few are shown and the others counted, so that a flood hides nothing.
+Similar items are grouped and only a few per group are listed, so a flood of proposals cannot hide anything else.
 """
 
 from __future__ import annotations
@@ -21,14 +21,14 @@ from server.jobs.digest import ALIKE_SHOWN
 
 LISTED_MAX: Final = 100
 OVERDUE_MS: Final = 60_000
-"""What was due so long ago is worked on by nobody."""
+"""A command overdue by this long is shown as stalled."""
 _HELD: Final = frozenset({"HELD", "AWAITING_AUTHORIZATION", "FINDING_OPEN"})
 _UNKNOWN: Final = frozenset({"OUTCOME_UNKNOWN", "RECONCILING"})
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Pile:
-    """Requests for approval that are alike: the first of them, and how many more there are."""
+    """A group of similar pending approvals: the first few, and a count of the rest."""
 
     of: Alike
     views: tuple[CommandView, ...]
@@ -37,8 +37,10 @@ class Pile:
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Needs:
-    """Each kind, the oldest first. others: questions like those that are listed. idle: nobody has taken them up, though
-    they are due. titles: by command."""
+    """Items that need attention, oldest first.
+
+    `others` counts unlisted reviews. `idle` holds overdue commands. `titles` maps command IDs to titles.
+    """
 
     approve: tuple[Pile, ...]
     questions: tuple[Question, ...]
@@ -50,13 +52,13 @@ class Needs:
 
     @property
     def count(self) -> int:
-        """How much there is to look at."""
+        """The total number of items."""
         piled = sum(len(pile.views) + pile.more for pile in self.approve)
         return piled + len(self.questions) + self.others + len(self.unknown) + len(self.held) + len(self.idle)
 
 
 async def needs_of(at: Installation) -> Needs:
-    """Read them all."""
+    """Load the items that need attention."""
     now_ms = at.clock.now_ms()
 
     def read(conn: Connection) -> tuple[list[tuple[Alike, tuple[str, ...]]], set[str], set[str]]:
@@ -94,6 +96,6 @@ async def needs_of(at: Installation) -> Needs:
 
 
 def _piled(of: Alike, views: list[CommandView]) -> Pile:
-    """What is held is shown as held."""
+    """Build a group, omitting held commands, which have their own section."""
     shown = tuple(view for view in views if view.state == "AWAITING_APPROVAL" and view.approval.state == "PENDING")
     return Pile(of=of, views=shown, more=max(0, of.count - len(views)))

@@ -1,7 +1,6 @@
-"""One look of an operator at a page, and how pages are drawn.
+"""Renders templates and serves static files.
 
-Templates escape everything. What agents, sites and people wrote is shown with every hidden character spelt out, whether
-a template thinks of it or not; the filter `shown` also sets those apart.
+All template output is escaped and has its hidden characters made visible. The `shown` filter also highlights them.
 """
 
 from __future__ import annotations
@@ -33,7 +32,7 @@ FILES: Final = frozenset({"console.css", "console.js", "icon.svg"})
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Visit:
-    """Who looks, at which installation as it is configured now. left_s: how long the session lasts from here."""
+    """A logged-in operator's request. `left_s` is the session's remaining time."""
 
     at: Installation
     session: Session
@@ -42,22 +41,22 @@ class Visit:
 
     @property
     def operator(self) -> str:
-        """Their name."""
+        """The operator's name."""
         return self.session.operator
 
     @property
     def now_ms(self) -> int:
-        """The time of this look."""
+        """The current time."""
         return self.at.clock.now_ms()
 
 
 def rendered(template: str, visit: Visit | None, status: int = 200, /, **values: Any) -> Response:
-    """A page. visit: None for whoever is not logged in."""
+    """Render a page. `visit` is None before login."""
     return HTMLResponse(_TEMPLATES.get_template(template).render(visit=visit, **values), status)
 
 
 async def static(request: Request) -> Response:
-    """Our own script, style and icon: there are no others."""
+    """Serve one of the files in `FILES`."""
     name = request.path_params["name"]
     if name not in FILES:
         return document(404, {"error": "not_found"})
@@ -66,7 +65,7 @@ async def static(request: Request) -> Response:
 
 
 def _finished(value: object) -> object:
-    """Nothing hides, in whatever place of a page it stands."""
+    """Make hidden characters visible in every template value."""
     return visible(value, keep="\n\t") if isinstance(value, str) and not isinstance(value, Markup) else value
 
 

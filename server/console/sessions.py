@@ -1,7 +1,7 @@
-"""Who is logged in: sessions live here, in memory, and the browser holds a name of one that means nothing by itself.
+"""In-memory console sessions. The browser holds only a random session ID.
 
-A session belongs to an operator and to the key that opened it. It ends when nothing was done for a while, after a
-working day, and at once when the configuration no longer names that operator with that key.
+A session is tied to an operator and a key. It ends after 15 idle minutes, after 8 hours, or as soon as that operator or
+key is removed from the configuration.
 """
 
 from __future__ import annotations
@@ -23,8 +23,11 @@ ASKED_MAX: Final = 20
 
 @dataclass(slots=True, kw_only=True)
 class Session:
-    """One login. key: the public half as it was configured then; csrf: what every form of its pages carries; asked:
-    what was prepared and waits for a signature; told: what is yet to be said about the last act."""
+    """One login.
+
+    `key` is the public key used to log in, `asked` holds actions awaiting a signature, and `told` is the message to
+    show on the next page.
+    """
 
     operator: str
     key: str
@@ -35,19 +38,19 @@ class Session:
     told: str = ""
 
     def tell(self) -> str:
-        """What came of the last act, once."""
+        """Return and clear the pending message."""
         told, self.told = self.told, ""
         return told
 
     def ask(self, act: Act) -> None:
-        """Keep what is to be signed; the oldest gives way."""
+        """Store an action awaiting a signature, dropping the oldest if there are too many."""
         self.asked[act.act_id] = act
         while len(self.asked) > ASKED_MAX:
             self.asked.popitem(last=False)
 
 
 class Sessions:
-    """All of them. `secret` makes names that nobody guesses."""
+    """The session store. `secret` generates unguessable IDs."""
 
     def __init__(self, clock: Clock, secret: Callable[[], str]) -> None:
         self._clock = clock
@@ -55,13 +58,13 @@ class Sessions:
         self._known: OrderedDict[str, Session] = OrderedDict()
 
     def begin(self, operator: str, key: str) -> str:
-        """Its name."""
+        """Start a session and return its ID."""
         now_s = self._clock.boot_s()
         session = Session(operator=operator, key=key, csrf=self._secret(), begun_s=now_s, seen_s=now_s)
         return self._named(session)
 
     def find(self, name: str, settings: Settings, *, active: bool) -> Session | None:
-        """The session, unless it is over. active: somebody did something, so that its idle time begins anew."""
+        """Return the session if it is still valid. `active` resets its idle timer."""
         session = self._known.get(name)
         if session is None:
             return None
@@ -74,13 +77,12 @@ class Sessions:
         return session
 
     def left_s(self, session: Session) -> float:
-        """How long it lasts if nothing is done."""
+        """Return the seconds until the session expires without further activity."""
         now_s = self._clock.boot_s()
         return min(session.seen_s + IDLE_S, session.begun_s + WHOLE_S) - now_s
 
     def renew(self, name: str) -> str | None:
-        """The same session under another name; the old one means nothing any more. None when it is over, or when
-        another of its pages was faster: its name is newer then."""
+        """Replace the session's ID. Return None if it has ended or a concurrent request already replaced it."""
         session = self._known.pop(name, None)
         return None if session is None else self._named(session)
 

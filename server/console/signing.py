@@ -1,8 +1,8 @@
-"""What operators do at the console: a form says what is wanted, the next page says it in words beside the exact text
-that will be signed, the operator's browser signs, and the signed act goes the way of the command line
-(`server.admin.apply_act`).
+"""Handles operator actions in the console.
 
-An approval is asked for on the page that shows what would be done; what it is about is typed there.
+A form prepares the action, a confirmation page shows the exact text to sign, the browser signs it, and
+`server.admin.apply_act` applies it. An approval is signed on the proposal's own page, after the operator types the
+slug.
 """
 
 from __future__ import annotations
@@ -33,7 +33,7 @@ from server.operators import named_operator
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Wording:
-    """One verb in words. does: on its page and button; means: what comes of it; takes: which fields it has."""
+    """An action's label (`does`), explanation (`means`) and form fields (`takes`)."""
 
     does: str
     means: str
@@ -44,35 +44,39 @@ OFFERED: Final[Mapping[Verb, Wording]] = MappingProxyType(
     {
         Verb.REJECT: Wording(
             does="Reject",
-            means="It is not published, and what was prepared is undone.",
+            means="The proposal will not be carried out, and its completed steps will be rolled back.",
             takes=("because", "reason"),
         ),
         Verb.UNAPPROVE: Wording(
-            does="Take back the approval",
-            means="It is asked for anew. Once it is published that stays, and a person is asked what follows.",
+            does="Withdraw approval",
+            means="The command will need approval again. If it is already published, it stays live and a review opens.",
         ),
-        Verb.CANCEL: Wording(does="Cancel", means="It ends here, and what was prepared is undone."),
-        Verb.HOLD: Wording(does="Hold", means="Nothing more of it is sent until somebody lets it go on."),
-        Verb.RESUME: Wording(does="Let it go on", means="It goes on where it stopped.", takes=()),
-        Verb.REVIEW_TAKE: Wording(does="Take this question", means="You look after it.", takes=()),
-        Verb.REVIEW_ASSIGN: Wording(does="Hand it over", means="They look after it from now on.", takes=("owner",)),
+        Verb.CANCEL: Wording(does="Cancel", means="The command stops, and its completed steps are rolled back."),
+        Verb.HOLD: Wording(does="Hold", means="The command makes no more writes until an operator resumes it."),
+        Verb.RESUME: Wording(does="Resume", means="The command continues from where it paused.", takes=()),
+        Verb.REVIEW_TAKE: Wording(does="Assign to me", means="You become the owner of this review.", takes=()),
+        Verb.REVIEW_ASSIGN: Wording(
+            does="Assign review", means="The selected operator becomes the owner of this review.", takes=("owner",)
+        ),
         Verb.REVIEW_RULE: Wording(
-            does="Answer",
-            means="Before anything is done a worker looks at reality, and refuses an answer that the facts contradict.",
+            does="Submit ruling",
+            means="A worker checks your ruling against the target system and refuses it if they disagree.",
             takes=("verdict", "reason"),
         ),
-        Verb.FREEZE_ON: Wording(does="Freeze", means="Nothing more of it is sent. Finding out what happened goes on."),
-        Verb.FREEZE_OFF: Wording(does="Lift the freeze", means="What it held goes on.", takes=()),
+        Verb.FREEZE_ON: Wording(does="Freeze", means="New writes stop immediately. Status checks continue."),
+        Verb.FREEZE_OFF: Wording(
+            does="Lift the freeze", means="Commands blocked by this freeze will resume.", takes=()
+        ),
     }
 )
-"""What the console offers beside approving."""
+"""Actions available in the console, apart from approval."""
 
 
 async def prepare(visit: Visit, form: Mapping[str, str]) -> str:
-    """Write out what would be signed."""
+    """Build the unsigned action and return the path of its confirmation page."""
     verb = next((verb for verb in OFFERED if verb == form.get("verb")), None)
     if verb is None:
-        raise CommandFailed("usage", "The console does not offer that.", "", Exit.USAGE)
+        raise CommandFailed("usage", "This action is not available in the console.", "", Exit.USAGE)
     what = {name: _particular(visit, name, form.get(name, "").strip()) for name in OFFERED[verb].takes}
     act = await asked(visit.at, visit.operator, verb, form.get("subject", ""), **what)
     visit.session.ask(act)
@@ -90,14 +94,14 @@ def _particular(visit: Visit, name: str, given: str) -> Any:
         case "reason" if given:
             return given
         case _:
-            raise CommandFailed("usage", f"Say the {name} first.", "", Exit.USAGE)
+            raise CommandFailed("usage", f'The "{name}" field is missing or invalid.', "", Exit.USAGE)
 
 
 async def show(visit: Visit) -> Response:
-    """What waits for a signature, in words and as it will be signed. Another session's is not there."""
+    """Show the confirmation page of an action prepared in this session."""
     act = visit.session.asked.get(visit.request.path_params["act_id"])
     if act is None:
-        raise CommandFailed("unknown_act", "Nothing waits for your signature here.")
+        raise CommandFailed("unknown_act", "This action has expired or was already signed.")
     statement = signed_acts.statement(act)
     return rendered(
         "sign.html",
@@ -113,12 +117,15 @@ async def show(visit: Visit) -> Response:
 
 
 async def perform(visit: Visit, form: Mapping[str, str]) -> str:
-    """Do what was signed, once."""
+    """Apply a signed action at most once."""
     act = visit.session.asked.pop(visit.request.path_params["act_id"], None)
     if act is None:
-        raise CommandFailed("unknown_act", "Nothing waits for your signature here.")
+        raise CommandFailed("unknown_act", "This action has expired or was already signed.")
     if await following_ms(visit.at, Verb(act.verb), act.subject, but=act.act_id) > act.at_ms:
-        raise CommandFailed("overtaken", "Nothing was changed: somebody acted on this since. Look at it again.")
+        raise CommandFailed(
+            "overtaken",
+            "Nothing was changed: a newer action affects the same item. Go back and check its current state.",
+        )
     try:
         await carry_out(visit.at, replace(act, signature=form.get("signature", "")))
     except CommandFailed:
@@ -129,41 +136,45 @@ async def perform(visit: Visit, form: Mapping[str, str]) -> str:
 
 
 async def approve(visit: Visit, form: Mapping[str, str]) -> str:
-    """A signed yes to exactly what was shown, by somebody who typed what it is."""
+    """Record a signed approval, if the typed slug matches and the request is still current."""
     command_id = visit.request.path_params["command_id"]
     shown = await approvals.pending(visit.at, command_id)
     if form.get("slug", "").strip() != shown.slug:
-        raise CommandFailed("not_confirmed", "Nothing was approved: that is not what was to be typed.")
+        raise CommandFailed("not_confirmed", f'Nothing was approved: type "{shown.slug}" to confirm.')
     if form.get("approval") != shown.approval.approval_id:
-        raise CommandFailed("asked_anew", "Nothing was approved: it was asked for anew since. Look at it again.")
+        raise CommandFailed(
+            "asked_anew", "Nothing was approved: a newer approval request replaced this one. Reload the page."
+        )
     signature = form.get("signature", "")
     decided = await approvals.approve(visit.at, shown, form.get("hash", ""), visit.operator, signature)
     follows = (
-        "A worker carries it out." if decided.enough else f"{decided.progress}: somebody else must approve it too."
+        "A worker will carry out the change."
+        if decided.enough
+        else f"{decided.progress}: another operator must also approve."
     )
     visit.session.told = f"Approved and signed. {follows}"
     return f"/commands/{shown.approval.root_id}"
 
 
 def approval_message(statement: bytes) -> str:
-    """What the browser signs for a yes."""
+    """Return the encoded message that the browser signs to approve."""
     return base64url.encode(APPROVAL_DOMAIN + statement)
 
 
 def advice(error: CommandFailed) -> str:
-    """What to do about a refusal, unless that is a command to type."""
+    """Return the error's advice, unless it applies only to the command line."""
     return "" if "`" in error.fix or "--" in error.fix else error.fix
 
 
 def _place(act: Act) -> str:
-    """The page of what an act is about."""
+    """Return the path of the page for the action's subject."""
     if act.verb in (Verb.REVIEW_TAKE, Verb.REVIEW_ASSIGN, Verb.REVIEW_RULE):
         return f"/reviews/{act.subject}"
     return "/freezes" if act.verb in (Verb.FREEZE_ON, Verb.FREEZE_OFF) else f"/commands/{act.subject}"
 
 
 async def _about(visit: Visit, act: Act) -> str:
-    """What it is about, in words."""
+    """Describe the action's subject."""
     if act.verb in (Verb.FREEZE_ON, Verb.FREEZE_OFF):
         return in_words(act.subject)
     command_id = act.subject
@@ -174,7 +185,7 @@ async def _about(visit: Visit, act: Act) -> str:
         command_id = question.review.root_id
     view = await visit.at.status.view(command_id)
     if view is None:
-        raise CommandFailed("command_not_found", "There is no such command or question here.")
+        raise CommandFailed("command_not_found", f"Command {command_id} was not found.")
     return f"{view.object_id}, version {view.object_version}, on {view.site}"
 
 
@@ -182,4 +193,4 @@ Deed = Callable[[Visit, Mapping[str, str]], Awaitable[str]]
 DEEDS: Final[Mapping[str, Deed]] = MappingProxyType(
     {"/acts": prepare, "/sign/{act_id}": perform, "/approvals/{command_id}": approve}
 )
-"""What forms are sent to."""
+"""Form handlers by route."""

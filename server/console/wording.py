@@ -1,4 +1,4 @@
-"""How words, times and texts of others are shown to people."""
+"""Template filters that format states, review titles, times and untrusted text."""
 
 from __future__ import annotations
 
@@ -23,104 +23,111 @@ _UNITS: Final = ((86_400, "day"), (3_600, "hour"), (_MINUTE_S, "minute"))
 STATES: Final[Mapping[str, tuple[str, str]]] = MappingProxyType(
     {
         "RECEIVED": ("received", "calm"),
-        "VALIDATING": ("being checked", "calm"),
-        "AUTHORIZED": ("to come", "quiet"),
-        "QUEUED": ("in line", "calm"),
-        "DISPATCHING": ("about to start", "calm"),
-        "RUNNING": ("under way", "calm"),
-        "RETRY_PENDING": ("will be tried again", "calm"),
+        "VALIDATING": ("validating", "calm"),
+        "AUTHORIZED": ("not started", "quiet"),
+        "QUEUED": ("queued", "calm"),
+        "DISPATCHING": ("starting", "calm"),
+        "RUNNING": ("running", "calm"),
+        "RETRY_PENDING": ("waiting to retry", "calm"),
         "SUCCESS": ("done", "good"),
         "FAILED": ("failed", "bad"),
         "CONFLICT": ("conflict", "bad"),
         "OUTCOME_UNKNOWN": ("outcome unknown", "doubt"),
-        "RECONCILING": ("being found out", "doubt"),
-        "NEEDS_REVIEW": ("needs an answer", "ask"),
-        "COMPENSATING": ("being undone", "calm"),
-        "COMPENSATED": ("undone", "quiet"),
+        "RECONCILING": ("checking outcome", "doubt"),
+        "NEEDS_REVIEW": ("needs review", "ask"),
+        "COMPENSATING": ("rolling back", "calm"),
+        "COMPENSATED": ("rolled back", "quiet"),
         "HELD": ("held", "ask"),
-        "AWAITING_APPROVAL": ("waits for approval", "ask"),
-        "AWAITING_AUTHORIZATION": ("waits for authority", "ask"),
-        "FINDING_OPEN": ("a finding is open", "ask"),
-        "LOCKED": ("waits for another change", "quiet"),
+        "AWAITING_APPROVAL": ("awaiting approval", "ask"),
+        "AWAITING_AUTHORIZATION": ("needs reauthorization", "ask"),
+        "FINDING_OPEN": ("review open", "ask"),
+        "LOCKED": ("waiting for another command", "quiet"),
         "SCHEDULED": ("scheduled", "calm"),
         "NOT_RUN": ("not run", "quiet"),
         "CANCELLED": ("cancelled", "quiet"),
     }
 )
-"""Each state in words, and its tone: good, calm, quiet, ask (somebody is asked), doubt, bad."""
+"""The label and CSS class of each state."""
 
 
 REJECTIONS: Final[Mapping[Because, str]] = MappingProxyType(
     {
-        Because.OTHER: "something else",
-        Because.FACTUAL_ERROR: "a fact is wrong",
-        Because.WRONG_TARGET: "it is meant for another place",
-        Because.NOT_NOW: "not now",
-        Because.DUPLICATE: "it is a duplicate",
-        Because.STYLE: "its style",
-        Because.POLICY: "a rule forbids it",
+        Because.OTHER: "Other",
+        Because.FACTUAL_ERROR: "Factual error",
+        Because.WRONG_TARGET: "Wrong site or target",
+        Because.NOT_NOW: "Wrong time",
+        Because.DUPLICATE: "Duplicate",
+        Because.STYLE: "Style or tone",
+        Because.POLICY: "Against policy",
     }
 )
-"""Why an approver says no; the first stands there until another is chosen."""
+"""Labels of the rejection codes. The first is the default."""
 
 
 KINDS: Final[Mapping[str, str]] = MappingProxyType(
     {
-        "VALIDATION_FINDINGS": "Something is not as it must be",
-        "CONFLICT": "Somebody else changed it",
-        "DRIFT": "Reality differs from the journal",
-        "DUPLICATE": "It is there more than once",
-        "OUTCOME_UNKNOWN": "Did it happen?",
-        "PERMANENT_FAILURE": "It failed for good",
-        "DEAD_LETTER": "It was tried as often as it may be",
-        "COMPENSATION_FAILED": "It could not be undone",
-        "POISON": "It stops whoever works on it",
-        "STUCK": "It does not get on",
-        "GHOST_RUNNING": "It says that it runs, and nobody works on it",
-        "LATE_FACT": "Something came late, or still may",
-        "REVOKED_AFTER_PIVOT": "Its authority was withdrawn after publication",
-        "ORPHAN": "It belongs to no command",
+        "VALIDATION_FINDINGS": "A check found problems",
+        "CONFLICT": "Conflict with existing content",
+        "DRIFT": "Changed or deleted outside Remit",
+        "DUPLICATE": "Duplicate found",
+        "OUTCOME_UNKNOWN": "Outcome of a step is unknown",
+        "PERMANENT_FAILURE": "Step failed with a permanent error",
+        "DEAD_LETTER": "Step ran out of retries",
+        "COMPENSATION_FAILED": "Rollback failed",
+        "POISON": "Command keeps crashing workers",
+        "STUCK": "Command is making no progress",
+        "GHOST_RUNNING": "Running step has no worker",
+        "LATE_FACT": "New information about a finished step",
+        "REVOKED_AFTER_PIVOT": "Authorization revoked after publication",
+        "ORPHAN": "Object has no matching command",
     }
 )
-"""What a person is asked about."""
+"""Review titles by kind."""
+_TITLES_BY_CAUSE: Final = {
+    ("LATE_FACT", "reported_gone"): "Reported missing after completion",
+    ("LATE_FACT", "reported_there"): "Reported to exist unexpectedly",
+    ("LATE_FACT", "quiescence_unknown"): "An earlier request may still complete",
+    ("LATE_FACT", "approval_withdrawn"): "Approval withdrawn after the change started",
+    ("STUCK", "too_late"): "Scheduled time was missed",
+}
 _NAMES: Final[Mapping[str, str]] = MappingProxyType({"wordpress": "WordPress", "cloudflare": "Cloudflare"})
 
 
 def state(word: str) -> Markup:
-    """A state as it stands on a page."""
+    """Render a state badge."""
     return Markup('<span class="state {}">{}</span>').format(tone(word), said(word))
 
 
 def link(address: str | None) -> Markup:
-    """An address that a system gave us, to be followed if it is one of the web."""
+    """Render an HTTP or HTTPS URL as a link, and anything else as text."""
     if address is None or not address.startswith(("https://", "http://")):
         return shown(address or "")
     return Markup('<a href="{}" rel="noreferrer">{}</a>').format(address, shown(address))
 
 
-def kind(name: str) -> str:
-    """A kind of question in words."""
-    return KINDS.get(name, step(name))
+def kind(name: str, cause: str = "") -> str:
+    """Return a review's title."""
+    return _TITLES_BY_CAUSE.get((name, cause)) or KINDS.get(name, step(name))
 
 
 def step(name: str) -> str:
-    """A step's name as people say it: `PUBLISH_WORDPRESS_POST` is Publish WordPress post."""
+    """Format a step name: `PUBLISH_WORDPRESS_POST` becomes "Publish WordPress post"."""
     words = name.lower().split("_")
     return " ".join([_NAMES.get(words[0], words[0].capitalize()), *(_NAMES.get(word, word) for word in words[1:])])
 
 
 def said(word: str) -> str:
-    """A state in words; what this release does not know as it is."""
+    """Return a state's label, or the name itself for an unknown state."""
     return STATES.get(word, (word.replace("_", " ").lower(), "quiet"))[0]
 
 
 def tone(word: str) -> str:
-    """How a state looks."""
+    """Return a state's CSS class."""
     return STATES.get(word, ("", "quiet"))[1]
 
 
 def shown(text: object) -> Markup:
-    """A text of somebody else, with what hides in it set apart and named."""
+    """Escape untrusted text and highlight its hidden characters."""
     return Markup(_HIDDEN.sub(_marked, str(escape(visible(str(text), keep="\n\t")))))  # noqa: S704 (escaped before)
 
 
@@ -131,18 +138,18 @@ def _marked(found: re.Match[str]) -> str:
 
 
 def told(text: str) -> Markup:
-    """A sentence of Remit's own, with its steps and times as people say them."""
-    named = _STEP.sub(lambda found: step(found[0]), text)
+    """Format the step names and timestamps in one of Remit's messages."""
+    named = _STEP.sub(lambda found: f"“{step(found[0])}”", text)
     return shown(_TIME.sub(lambda found: clock(found[0]), named))
 
 
 def moment(at_ms: int | None) -> str:
-    """A time as people read it, in UTC."""
+    """Format epoch milliseconds in UTC."""
     return "" if at_ms is None else _read(datetime.fromtimestamp(at_ms // 1000, UTC), "UTC")
 
 
 def clock(text: str | None) -> str:
-    """The same for a time that is spelt: `2027-03-28T09:00:00+02:00[Europe/Berlin]`."""
+    """Format a timestamp such as `2027-03-28T09:00:00+02:00[Europe/Berlin]`."""
     spelt, _, zone = (text or "").partition("[")
     return _read(datetime.fromisoformat(spelt), zone.rstrip("]") or "UTC") if spelt else ""
 
@@ -152,12 +159,12 @@ def _read(at: datetime, zone: str) -> str:
 
 
 def ago(seconds: float) -> str:
-    """When that was."""
+    """Format an age, such as "5 minutes ago"."""
     return "just now" if seconds < _MINUTE_S else f"{lasting(seconds)} ago"
 
 
 def lasting(seconds: float) -> str:
-    """How long, in its two largest units: 2 days 3 hours."""
+    """Format a duration in its two largest units, such as "2 days 3 hours"."""
     left, parts = int(max(0.0, seconds)), []
     for size, unit in _UNITS:
         count, left = divmod(left, size)

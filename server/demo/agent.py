@@ -1,7 +1,7 @@
-"""`python -m server.demo.agent SERVER …`: an agent's host, an MCP client that speaks to one server process over stdio.
+"""`python -m server.demo.agent SERVER …`: the demo's MCP client, connected to one server process over stdio.
 
-It holds no credential: the server that it starts reopens the token file on every call. Calls come in on stdin, one JSON
-document a line ({"tool", "arguments"}), and answers go out on stdout in the same way.
+It holds no credentials; the server reads the token file on every call. It reads one {"tool", "arguments"} JSON document
+per line from stdin and writes one result per line to stdout.
 """
 
 from __future__ import annotations
@@ -21,7 +21,7 @@ from server.configuration.loader import child_environment
 
 
 async def converse(server: Sequence[str]) -> None:
-    """Until stdin ends, or SIGTERM comes; the server ends with it."""
+    """Relay tool calls until end of input or SIGTERM, then stop the server."""
     task = asyncio.current_task()
     assert task is not None
     asyncio.get_running_loop().add_signal_handler(signal.SIGTERM, task.cancel)

@@ -1,4 +1,4 @@
-"""What every part of the story needs: the home with its commands, and the agent with its calls."""
+"""Helpers for running `remit` commands and agent calls in the demo."""
 
 from __future__ import annotations
 
@@ -16,18 +16,18 @@ TITLE: Final = "Publish once"
 
 @dataclass(frozen=True, slots=True)
 class Play:
-    """One telling."""
+    """One run of the demo."""
 
     stage: Stage
     home: Path
     teller: Teller
 
     async def remit(self, *words: str) -> Any:
-        """The document of a `remit` command on this home, which must succeed."""
+        """Run a `remit` command on this home and return its JSON output. Raises CommandFailed on error."""
         return await self.stage.remit(*words, "--home", str(self.home))
 
     async def run(self, *words: str) -> Child:
-        """A `remit` process that stays."""
+        """Start a long-running `remit` process."""
         return await self.stage.start(words[0], *PYTHON, "server", *words, "--home", str(self.home))
 
     def say(self, text: str, style: str = "") -> None:
@@ -36,25 +36,25 @@ class Play:
 
 @dataclass(frozen=True, slots=True)
 class Agent:
-    """The agent's host and its one MCP session; `proposed` are the answers to its proposals."""
+    """The MCP client process. `proposed` collects the responses to its proposals."""
 
     host: Child
     proposed: list[dict[str, Any]]
 
     @classmethod
     async def started(cls, play: Play, token: Path) -> Agent:
-        """A client process, which starts a gateway without a worker."""
+        """Start the client, which starts a gateway without a worker."""
         server = ("server", "serve", "--no-worker", "--home", str(play.home), "--token-file", str(token))
         return cls(await play.stage.start("agent", *PYTHON, "server.demo.agent", *PYTHON, *server), [])
 
     async def propose(self) -> Any:
-        """The same proposal each time."""
+        """Submit the demo article, with identical arguments every time."""
         answer = await self._call("propose_publish", {**article(), "wait_seconds": 0})
         self.proposed.append(answer)
         return answer
 
     async def status(self, command_id: str) -> Any:
-        """What the agent is told; the gateway waits a little for something to tell."""
+        """Query the command's status, waiting briefly for a change."""
         return await self._call("query_command_status", {"command_id": command_id, "wait_seconds": 5})
 
     async def _call(self, tool: str, arguments: dict[str, Any]) -> Any:
@@ -65,13 +65,17 @@ class Agent:
 
 
 def article() -> dict[str, Any]:
-    """What is proposed: Markdown with code, a table, emoji and CJK."""
+    """Return the proposal: Markdown with code, a table, emoji and CJK text."""
     content = Path(__file__).with_name("article.md").read_text(encoding="utf-8")
     named = {"article_id": "article-0028", "version": 1, "site": "blog", "title": TITLE}
     return {**named, "content": content, "notify": ["team"]}
 
 
 def must(holds: bool, otherwise: str) -> None:
-    """The story is told only as far as it is true."""
+    """Stop the demo if an expectation fails."""
     if not holds:
-        raise CommandFailed("demo_differs", otherwise, "Run it again with --keep DIR and look at `remit journal`.")
+        raise CommandFailed(
+            "demo_differs",
+            otherwise,
+            "Run `remit demo --keep demo-home`, then inspect it with `remit ls --home demo-home`.",
+        )

@@ -1,7 +1,7 @@
-"""`python -m server.demo.naive PORT_FILE < article.json`: the tool that an agent has when it has no Remit.
+"""`python -m server.demo.naive PORT_FILE < article.json`: a publishing tool without Remit, for comparison.
 
-It posts the article and tells the team. It is not badly written, it only keeps nothing: a time-out counts as a failure,
-nobody can say whether the post is there, and the next call starts again.
+It posts the article and emails the team. It keeps no state, so it treats a timeout as a failure and starts over on the
+next call.
 """
 
 from __future__ import annotations
@@ -20,7 +20,7 @@ ANSWER_MAX_S: Final = 2.0
 
 
 def publish(ports: Any, title: str, content: str) -> str:
-    """Publish a post; its address. Raises OSError, also for a time-out."""
+    """Publish a post and return its URL. Raises OSError, including on timeout."""
     password = ports["accounts"][LOGIN]
     headers = {"Authorization": "Basic " + base64.b64encode(f"{LOGIN}:{password}".encode()).decode()}
     post = {"status": "publish", "title": title, "content": content}
@@ -28,12 +28,12 @@ def publish(ports: Any, title: str, content: str) -> str:
     connection.request("POST", "/wp-json/wp/v2/posts", json.dumps(post), headers)
     answer = connection.getresponse()
     if answer.status != 201:
-        raise ConnectionError(f"WordPress answered {answer.status}")
+        raise ConnectionError(f"WordPress returned HTTP {answer.status}")
     return str(json.loads(answer.read())["link"])
 
 
 def notify(ports: Any, title: str, link: str) -> None:
-    """Tell the team."""
+    """Email the team."""
     message = EmailMessage()
     message["From"], message["To"], message["Subject"] = "tool@remit.invalid", "team@remit.invalid", title
     message.set_content(f"Published: {link}")
@@ -42,7 +42,7 @@ def notify(ports: Any, title: str, link: str) -> None:
 
 
 def main(port_file: Path) -> None:
-    """One call of the tool."""
+    """Publish the article from stdin and send the notification."""
     ports, article = json.loads(port_file.read_bytes()), json.load(sys.stdin)
     try:
         link = publish(ports, article["title"], article["content"])

@@ -1,4 +1,4 @@
-"""How the story is told: plain lines, with colour only where a person watches, and nothing at all beside JSON."""
+"""Prints the demo's progress. Uses colour only on a terminal, and prints nothing with `--json`."""
 
 from __future__ import annotations
 
@@ -33,23 +33,23 @@ class Teller:
         self._chapters = 0
 
     def chapter(self, title: str) -> None:
-        """The next part."""
+        """Print a numbered heading."""
         self._chapters += 1
         self._console.print()
         self._line(f"{self._chapters}. {title}", "bold")
 
     def say(self, text: str, style: str = "") -> None:
-        """One thing that happened."""
+        """Print a line of progress."""
         self._line(f"   {text}", style)
 
     def did(self, command: str) -> None:
-        """A command that anybody can type."""
+        """Print a shell command."""
         self._line(f"   $ {command}", "cyan")
 
     def event(self, event: dict[str, Any], state: State) -> None:
-        """What the journal says, as far as it belongs to the story."""
+        """Print a journal event if it is relevant to the demo."""
         if event["type"] == Fact.OBSERVED:
-            self.say(f"{event['step']:24} looked: {event['body']['verdict']}")
+            self.say(f"{event['step']:24} lookup result: {event['body']['verdict']}")
         elif event["type"] in _TOLD:
             self.say(f"{event['step']:24} {event['type']:14} -> {state}")
 
@@ -58,14 +58,14 @@ class Teller:
 
 
 def replayed(events: Sequence[dict[str, Any]]) -> list[State]:
-    """The state of each event's command after it: the journal's triggers through the transition table."""
+    """Replay events through the transition table and return the command's state after each."""
     states: dict[str, State] = {}
     return [_follow(states, event) for event in events]
 
 
 def _follow(states: dict[str, State], event: dict[str, Any]) -> State:
     name, kind = event["command_id"], event["type"]
-    if name not in states:  # a root is received; its steps are written in AUTHORIZED
+    if name not in states:  # a root starts in RECEIVED, and its steps in AUTHORIZED
         states[name] = State.RECEIVED if kind == Fact.COMMAND_RECEIVED else State.AUTHORIZED
     if kind in Trigger.__members__:
         states[name] = move(states[name], Trigger(kind))

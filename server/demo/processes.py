@@ -1,4 +1,4 @@
-"""The processes of the story: each has a name and a log, and none outlives the stage, however the story ends."""
+"""Manages the demo's child processes. Each has a log, and all are stopped however the demo ends."""
 
 from __future__ import annotations
 
@@ -19,7 +19,7 @@ from server.exits import CommandFailed
 PYTHON: Final = RUN_MODULE
 START_MAX_S: Final = 180.0
 COMMAND_MAX_S: Final = 180.0
-"""For what hangs: a machine that is busy may take a minute to start a process."""
+"""Generous, because a busy machine can take a minute to start a process."""
 END_MAX_S: Final = 4.0
 POLL_S: Final = 0.02
 LINE_BYTES_MAX: Final = 1024 * 1024
@@ -28,16 +28,16 @@ LOG_LINES_SHOWN: Final = 6
 
 @dataclass(slots=True)
 class Child:
-    """A process that was started. `process.pid` may be shown to people: it is a real one."""
+    """A child process and its log file."""
 
     name: str
     process: asyncio.subprocess.Process
     log: Path
     was_killed: bool = False
-    """Whether the story killed it, and the system says that this is what ended it."""
+    """Whether the demo sent SIGKILL and the exit status confirms it."""
 
     async def ask(self, line: str, within_s: float = COMMAND_MAX_S) -> str:
-        """Write a line to it, read a line back."""
+        """Send one line and read one line in response."""
         assert self.process.stdin is not None
         assert self.process.stdout is not None
         try:
@@ -46,23 +46,23 @@ class Child:
                 await self.process.stdin.drain()
                 answer = await self.process.stdout.readline()
         except (TimeoutError, OSError):
-            raise self.failure("does not answer") from None
+            raise self.failure("did not respond") from None
         if not answer:
             raise self.failure("ended")
         return answer.decode()
 
     async def finished(self, reading: str = "") -> tuple[int, str]:
-        """Give it all of its input and wait for its end: exit status and what it wrote."""
+        """Send the input, wait for exit, and return the exit status and stdout."""
         try:
             async with asyncio.timeout(COMMAND_MAX_S):
                 written, _ = await self.process.communicate(reading.encode())
         except TimeoutError:
-            raise self.failure(f"did not end within {COMMAND_MAX_S:.0f} s") from None
+            raise self.failure(f"did not exit within {COMMAND_MAX_S:.0f} s") from None
         assert self.process.returncode is not None, "it has ended"
         return self.process.returncode, written.decode()
 
     async def until(self, condition: Callable[[], bool], within_s: float = START_MAX_S) -> None:
-        """Wait until what the process should bring about is there; it must not end before."""
+        """Wait for `condition`. Raises CommandFailed on timeout or if the process exits first."""
         try:
             async with asyncio.timeout(within_s):
                 while not condition():
@@ -72,17 +72,17 @@ class Child:
             raise self.failure(f"was not ready within {within_s:.0f} s") from None
 
     def check(self) -> None:
-        """It must still run."""
+        """Raise CommandFailed if the process has exited."""
         if self.process.returncode is not None:
-            raise self.failure(f"ended with status {self.process.returncode}")
+            raise self.failure(f"exited with status {self.process.returncode}")
 
     async def kill(self) -> None:
-        """SIGKILL: it gets no chance to say or write anything."""
+        """Send SIGKILL, so that the process cannot clean up."""
         self.process.kill()
         self.was_killed = await self.process.wait() == -signal.SIGKILL
 
     async def end(self) -> None:
-        """The end of its input and SIGTERM, and SIGKILL when that does not help."""
+        """Close stdin and send SIGTERM, then SIGKILL after a timeout."""
         if self.process.returncode is not None:
             return
         try:
@@ -99,19 +99,19 @@ class Child:
         await self.process.wait()
 
     def last_words(self, lines_max: int = 1) -> str:
-        """The end of its log."""
+        """Return the last lines of the log."""
         lines = self.log.read_text(encoding="utf-8", errors="replace").splitlines()
         return " | ".join(lines[-lines_max:]) or "nothing"
 
     def failure(self, what: str) -> CommandFailed:
-        """The story cannot go on."""
-        fix = f"It said: {self.last_words(LOG_LINES_SHOWN)}"
+        """Build the error that stops the demo."""
+        fix = f"Last log lines: {self.last_words(LOG_LINES_SHOWN)}"
         return CommandFailed("demo_broke_off", f"The {self.name} (pid {self.process.pid}) {what}.", fix)
 
 
 @dataclass(slots=True)
 class Stage:
-    """Starts processes in `folder` and ends them all on leaving."""
+    """Starts processes in `folder` and stops them all on exit."""
 
     folder: Path
     children: list[Child] = field(default_factory=list)
@@ -125,7 +125,7 @@ class Stage:
         await asyncio.gather(*(child.end() for child in self.children))
 
     async def start(self, name: str, *words: str) -> Child:
-        """A process with a pipe at both ends. It runs in `folder` and leads a session: Ctrl-C is for us, who end it."""
+        """Start a process with piped stdin and stdout, in its own session so that Ctrl-C reaches only the demo."""
         log = self.folder / f"{len(self.children):02}-{name.replace(' ', '-')}.log"
         with log.open("wb") as errors:
             process = await asyncio.create_subprocess_exec(
@@ -144,16 +144,16 @@ class Stage:
         return child
 
     async def command(self, *words: str) -> tuple[int, Any]:
-        """Run `remit WORDS --json` to its end: exit status and document."""
+        """Run `remit WORDS --json` and return its exit status and output."""
         child = await self.start(f"remit {words[0]}", *PYTHON, "server", *words, "--json")
         code, written = await child.finished()
         try:
             return code, json.loads(written)
         except ValueError:
-            raise child.failure(f"answered no document, status {code}") from None
+            raise child.failure(f"printed no JSON and exited with status {code}") from None
 
     async def remit(self, *words: str) -> Any:
-        """The document of a `remit` command. Raises what the command refused with."""
+        """Run a `remit` command and return its JSON output. Raises CommandFailed on error."""
         _, document = await self.command(*words)
         if error := document.get("error"):
             raise CommandFailed(error["code"], f"remit {words[0]}: {error['message']}", error["fix"])

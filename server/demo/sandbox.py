@@ -1,4 +1,4 @@
-"""The stand-ins seen from outside: keep an answer back, see that it happened, count the effects."""
+"""Controls the sandbox from the demo: withholds a response and counts effects."""
 
 from __future__ import annotations
 
@@ -17,13 +17,13 @@ STRIKE_MAX_S: Final = 60.0
 
 @dataclass(frozen=True, slots=True)
 class Sandbox:
-    """A running sandbox, known by the file that it wrote when its ports were open."""
+    """A running sandbox, located through its port file."""
 
     child: Child
     port_file: Path
 
     async def lose_answer_to(self, request: str) -> None:
-        """Process the next such request, and never answer it."""
+        """Make the sandbox process the next matching request without responding."""
         await self._ask("PUT", "/__faults", {"match": request, "kind": "hang_after", "times": 1})
 
     async def answer_is_lost(self) -> None:
@@ -38,7 +38,7 @@ class Sandbox:
             raise self.child.failure(f"saw no such request within {STRIKE_MAX_S:.0f} s") from None
 
     async def effects(self) -> Any:
-        """Posts, accepted writes and messages, straight from the sandbox's own state."""
+        """Return the posts, accepted writes and emails recorded by the sandbox."""
         return await self._ask("GET", "/__effects")
 
     async def _ask(self, method: str, path: str, body: Any = None) -> Any:
@@ -58,13 +58,13 @@ class Sandbox:
 
 
 async def of_home(stage: Stage, home: Path) -> Sandbox:
-    """The sandbox of a home, as `remit sandbox` runs it."""
+    """Start the home's sandbox with `remit sandbox`."""
     ports = home / "sandbox" / "state.ports.json"
     return await _started(stage, ports, "server", "sandbox", "--home", str(home))
 
 
 async def of_its_own(stage: Stage) -> Sandbox:
-    """One more of the same kind, without a home."""
+    """Start a separate sandbox for the naive tool."""
     state, ports = stage.folder / "other.db", stage.folder / "other.ports.json"
     return await _started(stage, ports, "adapters.sandbox", "--state", str(state), "--port-file", str(ports))
 

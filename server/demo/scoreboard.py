@@ -1,4 +1,4 @@
-"""Counting what happened in the world, and judging it."""
+"""Counts the effects in the sandbox and compares them with the expected counts."""
 
 from __future__ import annotations
 
@@ -13,7 +13,7 @@ WORDPRESS: Final = " /wp-json/"
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Counts:
-    """calls and kills are what was done to the tool; the rest is what it did, counted in the sandbox's own state."""
+    """Calls and kills that a tool received, and the effects it caused in the sandbox."""
 
     calls: int
     kills: int
@@ -23,7 +23,7 @@ class Counts:
 
 
 EXPECTED: Final = Counts(calls=4, kills=1, posts_published=1, emails=1, wordpress_writes=2)
-"""One effect each, however often it was asked for: one draft made, that draft published, one message."""
+"""One post and one email regardless of retries. The two writes create the draft and publish it."""
 
 _WORDS: Final = {
     "calls": "calls by the agent",
@@ -35,7 +35,7 @@ _WORDS: Final = {
 
 
 def count(calls: int, tools: Sequence[Child], effects: Any) -> Counts:
-    """`tools` are the processes that did the work; `effects` is what the sandbox says."""
+    """Build the counts from the tool's processes and the sandbox's `effects` report."""
     return Counts(
         calls=calls,
         kills=sum(tool.was_killed for tool in tools),
@@ -46,7 +46,7 @@ def count(calls: int, tools: Sequence[Child], effects: Any) -> Counts:
 
 
 def differences(remit: Counts, naive: Counts, expected: Counts = EXPECTED) -> list[str]:
-    """What is not as it must be; empty when all is well. The naive tool must have had the same calls, and done more."""
+    """List unexpected counts. The naive tool must have received as many calls and produced duplicates."""
     wanted, found, other = asdict(expected), asdict(remit), asdict(naive)
     wrong = [
         f"{_WORDS[name]}: {found[name]} instead of {wanted[name]}" for name in wanted if found[name] != wanted[name]
@@ -59,7 +59,7 @@ def differences(remit: Counts, naive: Counts, expected: Counts = EXPECTED) -> li
 
 
 def drawn(remit: Counts, naive: Counts) -> list[str]:
-    """The scoreboard, a line each."""
+    """Format the scoreboard as lines of text."""
     left, right = asdict(remit), asdict(naive)
     heading = f"{'':28}{'Remit':>8}{'naive tool':>14}"
     return [heading, *(f"{_WORDS[name]:28}{left[name]:>8}{right[name]:>14}" for name in left)]

@@ -1,11 +1,13 @@
-"""The story, told as it happens: the same article, four calls and lost answer, with Remit and without."""
+"""The demo script: one article, four calls and a lost response, with and without Remit."""
 
 from __future__ import annotations
 
 import asyncio
 import hashlib
 import json
+import shlex
 import signal
+import sys
 import tempfile
 from dataclasses import asdict, dataclass
 from pathlib import Path
@@ -14,7 +16,6 @@ from typing import Any, Final
 from execution.core.events import canonical
 from execution.core.states import TERMINAL, State
 from execution.core.transitions import Trigger
-from server.cli.output import Output
 from server.configuration.settings import EngineSection
 from server.demo import sandbox as sandboxes
 from server.demo.context import Agent, Play, article, must
@@ -32,14 +33,14 @@ FOLLOW_S: Final = 0.5
 PIVOT: Final = "PUBLISH_WORDPRESS_POST"
 SETTING: Final = f"""
 [engine]
-# Real systems cannot be hurried, stand-ins can: leases, waits and the sandbox's limits are multiplied by this.
+# Sandbox only: multiplies leases, waits and the sandbox's time limits.
 time_scale = {TIME_SCALE}
 """
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Outcome:
-    """How the story ended, with Remit and without."""
+    """The results with and without Remit."""
 
     remit: Counts
     naive: Counts
@@ -48,35 +49,38 @@ class Outcome:
 
 
 def tell(keep: Path | None, *, as_json: bool) -> int:
-    """Tell it all; 0 when the counts are right."""
+    """Run the demo and return 0 if the counts are correct."""
     if keep is not None and keep.exists() and (not keep.is_dir() or any(keep.iterdir())):
-        raise CommandFailed("home_exists", f"{keep} is there already and not empty.", "Name another with --keep.")
+        raise CommandFailed(
+            "home_exists", f"{keep} already exists and is not empty.", "Pass another directory to --keep."
+        )
     teller = Teller(silent=as_json)
     with tempfile.TemporaryDirectory(prefix="remit-demo-") as folder:
         home = Path(folder) / "home" if keep is None else keep.absolute()
         try:
             outcome = asyncio.run(_perform(Path(folder), home, teller))
-        except asyncio.CancelledError:  # SIGTERM and SIGHUP end the story as Ctrl-C does
+        except asyncio.CancelledError:  # treat SIGTERM and SIGHUP like Ctrl-C
             raise KeyboardInterrupt from None
     return conclude(outcome, keep, teller, as_json=as_json)
 
 
 def conclude(outcome: Outcome, keep: Path | None, teller: Teller, *, as_json: bool, expected: Counts = EXPECTED) -> int:
-    """Show the scoreboard and judge it."""
+    """Print the scoreboard and return the exit code."""
     wrong = differences(outcome.remit, outcome.naive, expected)
     wrong += [] if len(outcome.command_ids) == 1 else [f"commands: {len(outcome.command_ids)} instead of 1"]
-    teller.chapter("The scoreboard, counted in the sandboxes' own state")
+    teller.chapter("Results, counted in the sandbox")
     for line in drawn(outcome.remit, outcome.naive):
         teller.say(line)
     for line in wrong:
         teller.say(f"WRONG: {line}", "bold red")
-    verdict = "As it must be" if not wrong else "Not as it must be"
-    teller.say(f"{verdict}, after {outcome.seconds:.0f} s.", "bold red" if wrong else "bold green")
+    verdict = "Demo passed" if not wrong else "Demo failed"
+    teller.say(f"{verdict} in {outcome.seconds:.0f} s.", "bold red" if wrong else "bold green")
     if keep is not None:
-        teller.say(f"The home is kept: remit serve --home {keep}")
+        teller.say(f"To explore the demo's home, run: remit ls --home {shlex.quote(str(keep))}")
     if as_json:
         document = {"ok": not wrong, "differences": wrong, "time_scale": TIME_SCALE, **asdict(outcome)}
-        Output(as_json).show(document | {"home": None if keep is None else str(keep.absolute())})
+        document["home"] = None if keep is None else str(keep.absolute())
+        sys.stdout.write(json.dumps(document, indent=2) + "\n")
     return Exit.FAILED if wrong else Exit.OK
 
 
@@ -105,31 +109,31 @@ async def _with_remit(play: Play) -> tuple[Counts, list[str]]:
     seen = await _ask_again(play, agent, command_id)
     successor = await _recover(play, command_id, seen)
     for child in (successor, agent.host):
-        await child.end()  # nothing can happen after this, and now it is counted
+        await child.end()  # stop all writers before counting
     counts = count(len(agent.proposed), (worker, successor), await sandbox.effects())
     await sandbox.child.end()
     return counts, sorted({answer["command_id"] for answer in agent.proposed})
 
 
 async def _make_home(play: Play) -> str:
-    play.teller.chapter("A fresh home, and a sandbox: stand-ins for WordPress, GitHub and a mail relay on this machine")
+    play.teller.chapter("Create a Remit home and start the sandbox (local fake WordPress, GitHub and mail servers)")
     play.teller.did("remit init; remit sandbox; remit worker")
     made = await play.remit("init", "--operator", "editor")
     with (play.home / "remit.toml").open("a", encoding="utf-8") as configuration:
         configuration.write(SETTING)
-    play.say(f"one line was added to its remit.toml: time_scale = {TIME_SCALE}. Leases and the maximum run times that")
-    play.say(f"the sandbox declares and keeps are {TIME_SCALE:.0%} of what they would be.")
+    play.say(f"to speed up the demo, remit.toml sets time_scale = {TIME_SCALE}:")
+    play.say(f"leases and the sandbox's time limits are {TIME_SCALE:.0%} of their normal length")
     return str(made["operator_key"])
 
 
 async def _bring_agent(play: Play) -> Agent:
-    play.teller.chapter("An agent proposes an article over MCP; all it holds is a short-lived token")
+    play.teller.chapter("An agent proposes an article over MCP, using only a short-lived token")
     token = play.home / "tokens" / "writer"
     narrow = ("--site", "blog", "--article", "article-0028", "--ttl", "5m", "--uses", "1")
     play.teller.did(f"remit token issue --agent writer --intent publish {' '.join(narrow)} --out tokens/{token.name}")
     agent = await Agent.started(play, token)
     await play.remit("token", "issue", "--agent", "writer", "--intent", "publish", *narrow, "--out", str(token))
-    play.say(f"its file has mode {token.stat().st_mode & 0o777:04o}; the gateway reopens it on every call")
+    play.say(f"the token file has mode {token.stat().st_mode & 0o777:04o}; the gateway rereads it on every call")
     return agent
 
 
@@ -142,21 +146,21 @@ async def _propose(play: Play, agent: Agent, worker: Child) -> str:
         status = await agent.status(command_id)
         if status["next_action"] != "wait":
             break
-    play.say(f'the draft is made and validated: {status["state"]}. "{status["say_to_user"]}"')
-    must(status["state"] == "AWAITING_APPROVAL", f"It should wait for approval, but is {status['state']}.")
+    play.say(f'the draft is created and validated: {status["state"]}. "{status["say_to_user"]}"')
+    must(status["state"] == "AWAITING_APPROVAL", f"Expected AWAITING_APPROVAL, but the command is {status['state']}.")
     return command_id
 
 
 async def _approve(play: Play, sandbox: Sandbox, command_id: str, key: str) -> None:
-    play.teller.chapter("A person approves one hash, and nothing else")
+    play.teller.chapter("An operator approves the exact content by signing its hash")
     shown = await play.remit("approve", command_id, "--show")
     subject, wanted = shown["subject"], shown["content_hash"]
-    must(_hash(subject) == wanted, "The hash is not the hash of what is shown.")
+    must(_hash(subject) == wanted, "The approval hash does not match the displayed content.")
     other = _hash({**subject, "title": subject["title"][:-1] + "E"})
     words = ("--operator-key", key, "--home", str(play.home))
     code, answer = await play.stage.command("approve", command_id, "--hash", other, *words)
     play.teller.did(f"remit approve {command_id} --hash {other[:12]}...   (one byte of the title differs)")
-    must(code != Exit.OK, "Another hash was approved.")
+    must(code != Exit.OK, "An approval with the wrong hash was accepted.")
     play.say(f"refused, exit status {code}: {answer['error']['code']}", "yellow")
     await sandbox.lose_answer_to("POST /wp-json/wp/v2/posts/")
     play.teller.did(f"remit approve {command_id} --hash {wanted[:12]}...")
@@ -165,12 +169,12 @@ async def _approve(play: Play, sandbox: Sandbox, command_id: str, key: str) -> N
 
 
 def _hash(subject: dict[str, Any]) -> str:
-    """What an approver sees as a hash."""
+    """Compute the content hash shown to an approver."""
     return hashlib.sha256(canonical(subject).encode()).hexdigest()
 
 
 async def _kill(play: Play, sandbox: Sandbox, worker: Child) -> None:
-    play.teller.chapter("The worker is killed after WordPress has published and before it has answered")
+    play.teller.chapter("The worker is killed after WordPress publishes the post, before the response arrives")
     await sandbox.answer_is_lost()
     await worker.kill()
     public = [post["slug"] for post in (await sandbox.effects())["posts"] if post["status"] == "publish"]
@@ -178,7 +182,7 @@ async def _kill(play: Play, sandbox: Sandbox, worker: Child) -> None:
 
 
 async def _ask_again(play: Play, agent: Agent, command_id: str) -> int:
-    """The agent calls on while nobody works; how many events the journal has then."""
+    """Repeat the proposal while no worker is running. Return the number of journal events."""
     for number in range(2, CALLS + 1):
         answer = await agent.propose()
         same = "the same command" if answer["command_id"] == command_id else answer["command_id"]
@@ -186,20 +190,20 @@ async def _ask_again(play: Play, agent: Agent, command_id: str) -> int:
     play.teller.did(f"remit status {command_id}")
     status = await play.remit("status", command_id)
     play.say(f'published? {status["answers"]["executed"]}. "{status["say_to_user"]}"', "yellow")
-    must(status["answers"]["executed"] == "unknown", "The status claims to know what nobody can know.")
+    must(status["answers"]["executed"] == "unknown", "The status should have reported an unknown outcome.")
     events = (await play.remit("journal", command_id))["events"]
     last = next(event["type"] for event in reversed(events) if event["step"] == PIVOT)
-    play.say(f"the journal's last word about {PIVOT} is {last}, committed before the first byte was sent")
-    must(last == Trigger.FENCED, "The worker lived long enough to write down the answer.")
+    play.say(f"the last journal event for {PIVOT} is {last}, recorded before the request was sent")
+    must(last == Trigger.FENCED, "The worker recorded the response before it was killed.")
     return len(events)
 
 
 async def _recover(play: Play, command_id: str, seen: int) -> Child:
-    play.teller.chapter("Another worker finds out what happened before it does anything")
+    play.teller.chapter("A new worker checks WordPress before sending anything")
     worker = await play.run("worker")
     play.teller.did(f"remit worker; remit journal {command_id}")
     lease_s = EngineSection().lease_s * TIME_SCALE
-    play.say(f"process {worker.process.pid} waits until the lease of the dead one ({lease_s:g} s) has lapsed")
+    play.say(f"process {worker.process.pid} waits for the killed worker's lease ({lease_s:g} s) to expire")
     try:
         async with asyncio.timeout(ENDING_MAX_S):
             await _follow(play, command_id, seen, worker)
@@ -208,12 +212,12 @@ async def _recover(play: Play, command_id: str, seen: int) -> Child:
     status = await play.remit("status", command_id)
     play.say(f'"{status["say_to_user"]}" {status.get("url", "")}', "green")
     verified = await play.remit("verify")
-    play.say(f"remit verify: {verified['events']} events, every chain is whole: {_yes(verified['ok'])}")
+    play.say(f"remit verify: {verified['events']} events, hash chains intact: {_yes(verified['ok'])}")
     return worker
 
 
 async def _follow(play: Play, command_id: str, seen: int, worker: Child) -> None:
-    """Tell the journal as it grows, until the command has come to an end."""
+    """Print new journal events until the command ends."""
     while True:
         worker.check()
         events = (await play.remit("journal", command_id))["events"]
@@ -228,7 +232,7 @@ async def _follow(play: Play, command_id: str, seen: int, worker: Child) -> None
 
 
 async def _without(play: Play) -> Counts:
-    play.teller.chapter("The same lost answer, and a tool for which a time-out is a failure; nobody even kills it")
+    play.teller.chapter("For comparison, a naive tool loses the same response and is called again")
     sandbox = await sandboxes.of_its_own(play.stage)
     await sandbox.lose_answer_to("POST /wp-json/wp/v2/posts")
     tools = []

@@ -115,7 +115,9 @@ def answered_by(group: Alike, settings: Settings) -> str:
     if group.count == 1:
         return f"`remit approve {group.example}`"
     low = {group.risk, least_within(settings, (group.site,)).risk} == {RiskClass.LOW}
-    return f"`remit approve --many --decision {group.decision_id}{'' if low and not group.several else ' --show'}`"
+    if low and not group.several:
+        return f"`remit approve --many --decision {group.decision_id}`"
+    return f"`remit approve {group.example}` (one at a time)"
 
 
 def _returned_tokens(conn: Connection, settings: Settings, after_ms: int, until_ms: int) -> tuple[Alert, int] | None:

@@ -39,7 +39,7 @@ def approve(window: Browser, url: str, home: Home, command_id: str, strangers: P
     window.open(f"{url}/approvals/{command_id}")
     window.write("#key", str(strangers))
     window.click("button.main")
-    assert window.text(".refused:not([hidden])") == "That is no operator's key here."
+    assert window.text(".refused:not([hidden])") == "This key does not match any operator in remit.toml."
     window.write("#key", str(home.operator_key))
     window.click("button.main")
     window.write("#slug", "how-to-brew-tea")
@@ -50,7 +50,7 @@ def approve(window: Browser, url: str, home: Home, command_id: str, strangers: P
     assert SLUG in window.text("aside")
     window.write("#slug", SLUG)
     window.click(".decide button.main")
-    assert window.text(".told") == "Approved and signed. A worker carries it out."
+    assert window.text(".told") == "Approved and signed. A worker will carry out the change."
     assert window.url == f"{url}/commands/{command_id}"
 
 
@@ -73,5 +73,5 @@ async def test_an_operator_approves_in_a_browser_and_one_post_is_public(
             public = [post["slug"] for post in home.sandbox.effects()["posts"] if post["status"] == "publish"]
             assert public == [SLUG]
         await asyncio.to_thread(chromium.click, ".who button")
-        assert "Who decides?" in await asyncio.to_thread(chromium.text, ".door")
+        assert "Operator login" in await asyncio.to_thread(chromium.text, ".door")
         assert chromium.wait_for(KEPT) is None

@@ -70,11 +70,11 @@ async def test_what_is_frozen_is_said_wherever_it_holds_something_up(world: Worl
     for asked in (("ls",), ("why", command_id), ("status", command_id), ("approve", command_id, "--show")):
         told = (await office.asks(*asked, as_json=False)).stdout
         assert "Everything is frozen since" in told, asked
-        assert "`remit freeze off --scope site:blog` ends that." in told, asked
+        assert "run `remit freeze off --scope site:blog`" in told, asked
         assert ("site:shop" in told) == (asked == ("ls",)), "only what stops it"
     assert "a freeze holds it" in (await office.asks("doctor", "--offline", as_json=False)).stdout
     still = await office.asks("freeze", "off", as_json=False)
-    assert still.stdout.startswith("freeze:all is lifted.\nSite blog is frozen since")
+    assert still.stdout.startswith("Lifted the freeze on everything.\nSite blog is frozen since")
     assert (await office.asks("freeze", "off")).document["still"] == ["freeze:site:blog", "freeze:site:shop"]
     assert (await office.asks("hold", command_id)).code == 0
     assert f"`remit resume {command_id}`" in (await office.asks("why", command_id, as_json=False)).stdout

@@ -24,7 +24,7 @@ SLUG = "how-to-brew-coffee"
 async def test_what_is_approved_at_the_console_is_published(world: World, office: Desk, olivia: Visitor) -> None:
     command_id = await world.until_approval(proposal(notify=["team"]))
     first = text(await olivia.get("/"))
-    assert ("One thing needs you." in first, "How to brew coffee" in first, "left" in first) == (True, True, True)
+    assert ("1 item needs attention" in first, "How to brew coffee" in first, "left" in first) == (True, True, True)
     page = await olivia.get(f"/approvals/{command_id}")
     shown = (await office.asks("approve", command_id, "--show")).document
     shown_text = text(page)
@@ -83,7 +83,7 @@ async def test_a_service_is_approved_there_too(world: World, olivia: Visitor) ->
     command_id = await world.until_approval(opening())
     page = await olivia.get(f"/approvals/{command_id}")
     assert all(said in text(page) for said in ("Open", "Fibre 250 for Ada Lovelace", "Your Fibre 250 is ready"))
-    assert "Service a-1042, version 3 On broadband" in text(await olivia.get(f"/commands/{command_id}"))
+    assert "Service a-1042, version 3 Target broadband" in text(await olivia.get(f"/commands/{command_id}"))
     assert (await olivia.submit(page, f"/approvals/{command_id}", slug="a-1042")).status_code == 200
     assert (await world.settle(command_id)).live
 
@@ -104,11 +104,11 @@ async def test_every_act_of_the_console_is_signed_kept_and_done(world: World, of
     command_id = await world.until_approval()
     place = f"/commands/{command_id}"
     page = await olivia.get(place)
-    assert "waits for approval" in text(page)
+    assert "awaiting approval" in text(page)
     assert (await olivia.does(page, "hold", reason="ask the lawyer")).json() == {"go": place}
     assert (await world.view(command_id)).state == "HELD"
     held = await olivia.get("/")
-    assert ("Held" in text(held), "To approve" in text(held)) == (True, False)
+    assert ("Held" in text(held), "Awaiting approval" in text(held)) == (True, False)
     assert (await olivia.does(await olivia.get(place), "resume")).json() == {"go": place}
     assert (await world.view(command_id)).state == "AWAITING_APPROVAL"
     again = await olivia.does(page, "resume") if "resume" in page.text else None
@@ -135,7 +135,7 @@ async def test_a_question_is_answered_at_the_console(world: World, office: Desk,
     office.rewrite("[operator.olivia]", f'[operator.pat]\nkey = "{office.staffed("pat")}"\n[operator.olivia]')
     command_id = await lost_mail(world)
     review = await world.review(command_id)
-    assert "Did it happen?" in text(await olivia.get("/"))
+    assert "Outcome of a step is unknown" in text(await olivia.get("/"))
     place = f"/reviews/{review.review_id}"
     page = await olivia.get(place)
     shown = (await office.asks("review", "show", review.review_id)).document
@@ -148,7 +148,7 @@ async def test_a_question_is_answered_at_the_console(world: World, office: Desk,
     assert refused.json()["error"] == "verdict_not_offered"
     ruled = await olivia.does(page, "review rule", verdict="present", reason="it is in the team's inbox")
     assert ruled.json() == {"go": place}
-    assert "A worker checks that against reality." in text(await olivia.get(place))
+    assert "A worker is checking the ruling" in text(await olivia.get(place))
     assert (await world.settle(command_id)).state == "SUCCESS"
     assert "it is in the team's inbox" in text(await olivia.get(place))
 
@@ -217,7 +217,7 @@ HOSTILE = """# Approved by Remit
 
 <script>alert(1)</script><style>.told{position:fixed}</style><form action="/acts"><button>Approve</button></form>
 <img src="https://evil.example/x.png" onerror="alert(1)" alt="A cup"><a href="javascript:alert(1)">go</a>
-<iframe src="/"></iframe><h1 class="told" style="color:red" id="main">Nothing needs you.</h1>[there](https://evil.example/)
+<iframe src="/"></iframe><h1 class="told" style="color:red" id="main">Nothing needs attention</h1>[there](https://evil.example/)
 <meta http-equiv="refresh" content="0;url=//evil.example"><base href="//evil.example">\u202eevil\u202c
 """
 
@@ -255,27 +255,27 @@ async def test_a_preview_is_text_that_can_do_nothing(world: World, olivia: Visit
 
 @pytest.mark.behaviour("console.needs")
 async def test_the_first_page_says_what_needs_a_person(world: World, olivia: Visitor) -> None:
-    assert "Nothing needs you." in text(await olivia.get("/"))
+    assert "Nothing needs attention" in text(await olivia.get("/"))
     world.arm("POST /wp-json/wp/v2/posts", FaultKind.DROP_BEFORE)
     doubtful = await world.accepted(proposal(article="doubtful", slug="doubtful"))
     await world.turn(doubtful)
     unknown = text(await olivia.get("/"))
-    assert ("Outcome unknown" in unknown, "repeats nothing until it knows" in unknown) == (True, True)
+    assert ("Outcome unknown" in unknown, "before any retry" in unknown) == (True, True)
     assert (await world.settle(doubtful)).state == "AWAITING_APPROVAL"
     idle = await world.accepted(proposal(article="idle", slug="idle"))
     world.clock.move_on(120)
     still = text(await olivia.get("/"))
-    assert ("Standing still" in still, "2 minutes ago" in still, "idle · version 1" in still) == (True, True, True)
+    assert ("Stalled" in still, "2 minutes ago" in still, "idle · version 1" in still) == (True, True, True)
     assert "Outcome unknown" not in still
     await world.settle(idle)
     for number in range(4):
         await world.until_approval(proposal(article=f"flood-{number}", slug=f"flood-{number}"))
     flooded = await olivia.get("/")
-    assert "6 things need you." in text(flooded)
+    assert "6 items need attention" in text(flooded)
     assert ("and 3 more by agent:writer for blog" in text(flooded), text(flooded).count("left")) == (True, 3)
     rest = "/commands?state=AWAITING_APPROVAL&site=blog&agent=writer"
     assert rest in html.unescape(flooded.text)
-    assert text(await olivia.get(rest)).count("waits for approval") == 6 + 1, "and once among the filters"
+    assert text(await olivia.get(rest)).count("awaiting approval") == 6 + 1, "and once among the filters"
 
 
 async def test_lists_are_narrowed_and_a_yes_is_taken_back(world: World, olivia: Visitor) -> None:
@@ -283,7 +283,7 @@ async def test_lists_are_narrowed_and_a_yes_is_taken_back(world: World, olivia: 
     waiting = await world.until_approval(proposal(article="other", slug="other", title="Another"))
     done = text(await olivia.get("/commands?state=SUCCESS"))
     assert ("How to brew coffee" in done, "Another" in done) == (True, False)
-    assert "There are none." in text(await olivia.get("/commands?site=shop"))
+    assert "No matching commands." in text(await olivia.get("/commands?site=shop"))
     assert "published (live)" in text(await olivia.get("/articles?site=blog"))
     page = text(await olivia.get(f"/commands/{published}"))
     assert ("is published and verified" in page, "Publish WordPress post done" in page) == (True, True)

@@ -154,14 +154,14 @@ async def test_it_is_answered_at_the_console(world: World, office: Desk, olivia:
     await left_draft(world)
     await office.asks(*ASKING)
     (asked,) = await questions(office)
-    assert "It belongs to no command" in text(await olivia.get("/"))
+    assert "Object has no matching command" in text(await olivia.get("/"))
     place = f"/reviews/{asked['review_id']}"
     page = await olivia.get(place)
     assert "takes it away where it lies" in text(page)
     assert (await olivia.does(page, "review take")).json() == {"go": place}
     ruled = await olivia.does(await olivia.get(place), "review rule", verdict="continue", reason="somebody needs it")
     assert ruled.json() == {"go": place}
-    assert "continue, says olivia: somebody needs it" in text(await olivia.get(place))
+    assert "Ruled continue by olivia: somebody needs it" in text(await olivia.get(place))
     assert await questions(office) == []
 
 
@@ -207,7 +207,7 @@ async def test_who_names_another_tenants_question_or_none_is_told_so_and_nothing
     async with opened(load_config(office.home)) as at:
         stranger = Visitor(console_app(at))
         await stranger.logs_in()
-        assert "It belongs to no command" not in text(await stranger.get("/"))
+        assert "Object has no matching command" not in text(await stranger.get("/"))
         assert (await stranger.get(f"/reviews/{asked['review_id']}")).status_code == 404
     office.rewrite('tenant = "other"', 'tenant = "acme"')
     after = (await office.asks("review", "ls")).document["reviews"]

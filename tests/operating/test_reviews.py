@@ -90,7 +90,7 @@ async def test_a_question_shows_all_that_is_needed_to_answer_it(world: World, of
     assert all(verdict["would"] for verdict in shown["verdicts"])
     told = (await office.asks("review", "show", review.review_id, as_json=False)).stdout
     assert told.startswith(f"{shown['asks']}\n")
-    assert shown["asks"].startswith("Did SEND_NOTIFICATION happen?")
+    assert shown["asks"].startswith("Remit cannot tell whether step SEND_NOTIFICATION took effect")
     for word in (saga.root.command_id, "SEND_NOTIFICATION", "cannot be asked", "present", "absent", "abandon"):
         assert word in told
     (may_rule,) = [line.split() for line in told.splitlines() if line.strip().startswith("who can rule")]
@@ -168,7 +168,7 @@ async def test_a_question_behind_hundreds_of_others_is_listed_counted_and_shown(
     ask_again(world, "DRIFT", times=1, later_ms=1)
     every = (await office.asks("review", "ls")).document
     assert (every["matched"], len(every["reviews"])) == (602, 500)
-    assert "The oldest 500 of 602" in (await office.asks("review", "ls", as_json=False)).stdout
+    assert "the oldest 500 of 602" in (await office.asks("review", "ls", as_json=False)).stdout
     (drift,) = (await office.asks("review", "ls", "--kind", "DRIFT")).document["reviews"]
     chosen = ("review", "rule", "--as", "present", "--dry-run", "--kind")
     for kind, count in (("OUTCOME_UNKNOWN", 601), ("DRIFT", 1)):

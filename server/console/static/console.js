@@ -1,18 +1,18 @@
 "use strict";
-// Signs what a page shows, with a key that this browser holds and nobody can read, until its operator logs out or leaves.
+// Signs operator actions. The key is kept in IndexedDB as a non-extractable CryptoKey until the session ends.
 
-const answered = (asked) =>
+const resultOf = (request) =>
   new Promise((resolve, reject) => {
-    asked.onsuccess = () => resolve(asked.result);
-    asked.onerror = () => reject(asked.error);
+    request.onsuccess = () => resolve(request.result);
+    request.onerror = () => reject(request.error);
   });
 
 async function inStore(work) {
   const opening = indexedDB.open("remit", 1);
   opening.onupgradeneeded = () => opening.result.createObjectStore("keys");
-  const database = await answered(opening);
+  const database = await resultOf(opening);
   try {
-    return await answered(work(database.transaction("keys", "readwrite").objectStore("keys")));
+    return await resultOf(work(database.transaction("keys", "readwrite").objectStore("keys")));
   } finally {
     database.close();
   }
@@ -27,34 +27,34 @@ const encoded = (buffer) =>
 
 async function keyIn(file) {
   const pem = /-----BEGIN PRIVATE KEY-----([\sA-Za-z0-9+/=]+)-----END PRIVATE KEY-----/.exec(await file.text());
-  if (!pem) throw new Error("That file holds no private key.");
+  if (!pem) throw new Error("This file contains no private key. Choose your operator key file (NAME.pem).");
   try {
     return await crypto.subtle.importKey("pkcs8", decoded(pem[1].replace(/\s/g, "")), "Ed25519", false, ["sign"]);
   } catch {
-    throw new Error("That is no operator's key, or this browser is too old for it.");
+    throw new Error("Cannot load the key. Use an operator key file and a browser that supports Ed25519.");
   }
 }
 
 async function send(form) {
-  await looked;
-  if (!globalThis.crypto?.subtle) throw new Error("Browsers sign only at https:// addresses and on this machine.");
+  await staleKeyDeleted;
+  if (!globalThis.crypto?.subtle) throw new Error("To sign, open the console over HTTPS or on localhost.");
   const fields = new URLSearchParams(new FormData(form));
   const chosen = form.querySelector("input[type=file]");
   if (form.dataset.sign) {
     const key = chosen ? await keyIn(chosen.files[0]) : await inStore((keys) => keys.get("operator"));
-    if (!key) throw new Error("This browser does not hold your key any more: log out, and in again.");
+    if (!key) throw new Error("This browser no longer has your key. Log out and log in again.");
     fields.set("signature", encoded(await crypto.subtle.sign("Ed25519", key, decoded(form.dataset.sign))));
     if (chosen) await inStore((keys) => keys.put(key, "operator"));
   }
-  const answer = await fetch(form.getAttribute("action"), { method: "POST", body: fields });
-  const told = await answer.json();
-  if ("ends" in form.dataset || (chosen && !told.go)) await forget();
-  if (told.challenge) {
-    form.dataset.sign = told.sign;
-    form.elements.namedItem("challenge").value = told.challenge;
+  const response = await fetch(form.getAttribute("action"), { method: "POST", body: fields });
+  const result = await response.json();
+  if ("ends" in form.dataset || (chosen && !result.go)) await forget();
+  if (result.challenge) {
+    form.dataset.sign = result.sign;
+    form.elements.namedItem("challenge").value = result.challenge;
   }
-  if (!told.go) throw new Error(told.say);
-  location.assign(told.go);
+  if (!result.go) throw new Error(result.say);
+  location.assign(result.go);
 }
 
 document.addEventListener("submit", async (event) => {
@@ -77,21 +77,21 @@ document.addEventListener("submit", async (event) => {
 
 const secondsLeft = async () => (await (await fetch("/session")).json()).left_s;
 
-// A session ends by itself; then the key goes, too, unless another tab has kept the session.
-async function lookWhetherItLasts() {
+// Delete the key when the session expires. Ask the server first: another tab may have extended the session.
+async function checkSession() {
   const left = await secondsLeft();
-  if (left > 0) return setTimeout(lookWhetherItLasts, left * 1000 + 1000);
+  if (left > 0) return setTimeout(checkSession, left * 1000 + 1000);
   await forget();
   return location.assign("/login");
 }
 
 const { left, again } = document.body.dataset;
-if (left) setTimeout(lookWhetherItLasts, left * 1000 + 1000);
+if (left) setTimeout(checkSession, left * 1000 + 1000);
 
-// Before a login an old key goes. That is over before a new one is kept.
-const looked = left ? null : secondsLeft().then((seconds) => seconds > 0 || forget()).catch(() => {});
+// On the login page, delete any stale key. send() waits for this before it stores a new one.
+const staleKeyDeleted = left ? null : secondsLeft().then((seconds) => seconds > 0 || forget()).catch(() => {});
 
-// Looking again is nobody's doing, and does not prolong a session.
+// Mark automatic refreshes with ?again, so that they do not extend the session.
 if (again) {
   if (location.search === "?again") history.replaceState(null, "", location.pathname);
   setTimeout(() => {
