@@ -15,6 +15,7 @@ from execution.store.registry import PAGE_MAX
 from execution.store.statements import Query
 
 HISTORY_MAX: Final = 10_000
+_REFUSED: Final = "refused:"
 _A: Final = schema.ACTS.c
 _COLUMNS: Final = tuple(_A.keys())
 _values: Final = attrgetter(*_COLUMNS)
@@ -37,10 +38,21 @@ class Act:
     signature: str = ""
     used_by: str | None = None
 
+    @property
+    def refusal(self) -> str | None:
+        """The error code, if the action was refused. It is not signed and is used only for display."""
+        return self.used_by.removeprefix(_REFUSED) if self.used_by and self.used_by.startswith(_REFUSED) else None
+
 
 def record(conn: Connection, act: Act) -> None:
     """Keep it."""
     _RECORD.write(conn, _values(act))
+
+
+def set_refusal(conn: Connection, act_id: str, code: str | None) -> None:
+    """Store or clear an action's refusal in `used_by`. Never overwrites the use of a reauthorization."""
+    own = and_(_A.act_id == act_id, or_(_A.used_by.is_(None), _A.used_by.startswith(_REFUSED)))
+    conn.execute(update(schema.ACTS).where(own).values(used_by=code and _REFUSED + code))
 
 
 def find(conn: Connection, act_id: str) -> Act | None:

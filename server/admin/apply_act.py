@@ -15,7 +15,7 @@ from execution.store import authority
 from execution.store.acts import Act
 from server.admin.approvals import operating
 from server.admin.lookup import question_of, saga_of
-from server.admin.signing import believe, keep
+from server.admin.signing import believe, recorded
 from server.configuration.roles import Verb
 from server.exits import CommandFailed, Exit
 from server.installation import Installation
@@ -41,7 +41,7 @@ async def carry_out(at: Installation, act: Act) -> bool:
             _check_kind(act.subject)
         if verb is Verb.HOLD and (await saga_of(at, act.subject)).root.is_terminal:
             return await _done(at, verb, act, what)  # refused without a record: workers enforce recorded holds
-        await keep(at, act)
+    async with recorded(at, act), operating():
         return await _done(at, verb, act, what)
 
 

@@ -23,7 +23,9 @@ from execution.engine.gates import subject_of
 from execution.policy.approvers import approval_statement
 from execution.proposal import ApprovalView
 from execution.sagas.publishing.params import artifact_ref
+from execution.views.deadline import approve_by_ms
 from execution.views.status import approval_of
+from server.admin.blockers import authorization_problem, blockers_of
 from server.admin.diff import LINES_MAX, read_text, unified
 from server.agent_api.results import moment
 from server.configuration.loader import load_config
@@ -157,6 +159,14 @@ class Shown:
     proposed: str
     live: Live | None
     saga: Saga
+    approve_by_ms: int | None = None
+    unauthorized: str | None = None
+    """Why the command needs `remit reauthorize` as well as approval."""
+
+    @property
+    def deadline_ms(self) -> int:
+        """When the request or the command's authorization expires, whichever is first."""
+        return self.approve_by_ms or self.approval.expires_at_ms
 
     @property
     def slug(self) -> str:
@@ -174,7 +184,7 @@ class Shown:
         return {
             "command_id": self.approval.root_id,
             "content_hash": self.approval.content_hash,
-            "expires_at": moment(self.approval.expires_at_ms),
+            "expires_at": moment(self.deadline_ms),
             "subject": self.subject,
             "content": self.proposed,
             "diff": self.diff(whole=True),
@@ -287,6 +297,16 @@ def held_until(at: Installation, shown: Shown) -> str | None:
     return closed.until_local if closed else None
 
 
+async def remaining_blockers(at: Installation, shown: Shown) -> list[str]:
+    """Describe everything that blocks or delays the command once it is approved."""
+    found = list(await blockers_of(at, shown.saga))
+    if (scheduled_ms := shown.saga.root.not_before_ms or 0) > at.clock.now_ms():
+        found.append(f"The change is scheduled for {moment(scheduled_ms)}.")
+    if until := held_until(at, shown):
+        found.append(f"A freeze window delays the change until {until}.")
+    return found
+
+
 async def pending(at: Installation, command_id: str) -> Shown:
     """What waits for a yes."""
     async with operating():
@@ -298,6 +318,8 @@ async def pending(at: Installation, command_id: str) -> Shown:
         proposed=await _text(at, subject.get("content_ref")),
         live=await _live(at, saga),
         saga=saga,
+        approve_by_ms=await at.store.read(lambda conn: approve_by_ms(conn, saga, approval)),
+        unauthorized=await authorization_problem(at, saga),
     )
 
 

@@ -8,9 +8,12 @@ then call `server.admin.apply_act`.
 from __future__ import annotations
 
 import json
+from collections.abc import AsyncIterator
+from contextlib import asynccontextmanager, suppress
 from dataclasses import dataclass
 from typing import Any, Final
 
+from capabilities.errors import CapabilityError
 from capabilities.keys import OperatorKey
 from execution.admin.operations import REASON_CHARS_MAX
 from execution.core.events import canonical
@@ -18,10 +21,12 @@ from execution.policy import signed_acts
 from execution.policy.approvers import Approvers
 from execution.policy.fence import scopes_of
 from execution.policy.restrictions import ENDING, IMPOSING, OF_ONE_COMMAND, by_itself
-from execution.store.acts import Act, done_by, newest_ms, record
+from execution.store.acts import Act, done_by, newest_ms, record, set_refusal
 from execution.store.connection import Connection
+from execution.store.errors import StoreError
 from server.admin.lookup import question_of, saga_of
 from server.agent_api.results import moment
+from server.configuration.loader import ConfigError
 from server.configuration.roles import Verb
 from server.exits import CommandFailed, Exit
 from server.installation import Installation
@@ -92,8 +97,22 @@ async def keep(at: Installation, act: Act) -> None:
     await at.store.transact(lambda conn: _keep(conn, act))
 
 
+@asynccontextmanager
+async def recorded(at: Installation, act: Act) -> AsyncIterator[None]:
+    """Record an action before the block applies it, and mark it as refused if the block refuses it."""
+    await keep(at, act)
+    try:
+        yield
+    except (CommandFailed, CapabilityError, ConfigError, StoreError) as error:
+        code = str(error.code)
+        with suppress(StoreError):  # the original error matters more
+            await at.store.transact(lambda conn: set_refusal(conn, act.act_id, code))
+        raise
+
+
 def _keep(conn: Connection, act: Act) -> None:
     if done_by(conn, act.act_id) is not None:
+        set_refusal(conn, act.act_id, None)  # the console can resubmit a refused action
         return
     if act.verb in ENDING and newest_ms(conn, (act.subject,), IMPOSING) > act.at_ms:
         raise CommandFailed(
@@ -127,6 +146,12 @@ class Acting:
         await keep(self.at, act)
         return act.by
 
+    @asynccontextmanager
+    async def attempt(self, subject: str, /, **what: Any) -> AsyncIterator[str]:
+        """Like `signs`, for an action that the block may refuse."""
+        async with recorded(self.at, await self.signed(subject, **what)):
+            yield self.by
+
 
 def acting_with_key(at: Installation, named: str | None, verb: Verb) -> Acting:
     """Identify the operator by name or key file. Raises the errors of `proven_operator` and `check_role`."""
@@ -144,5 +169,6 @@ def as_document(act: Act, believed: Approvers) -> dict[str, Any]:
         "verb": act.verb,
         "subject": act.subject,
         "what": json.loads(act.what),
+        "refused": act.refusal,
         "signature": "not needed" if by_itself(act) else signed_acts.invalid(act, believed) or "holds",
     }

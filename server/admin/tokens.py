@@ -9,7 +9,7 @@ from __future__ import annotations
 import json
 import os
 from collections.abc import Callable, Iterable
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from pathlib import Path
 from typing import Any, Final
 
@@ -28,9 +28,10 @@ from capabilities.keyfile import PRIVATE_MODE, replace_file
 from capabilities.keys import load_signing_key
 from capabilities.resources import AGENT_PREFIX, QueryScope, parse_query_scope
 from capabilities.revocation import RevocationKind, RevocationScope
-from capabilities.token import Claims
+from capabilities.token import EFFECT_S_MAX, Claims
 from execution.core.events import canonical
 from execution.core.identity import ARTICLE, resource_name
+from execution.core.windows import Windows
 from execution.policy import signed_acts
 from execution.policy.approvers import Approvers
 from execution.sagas.provisioning.plan import SERVICE
@@ -48,6 +49,8 @@ from server.operators import known_operators
 DECISION_S_DEFAULT: Final = 7 * 86_400
 TOKENS_DEFAULT: Final = 1_000
 USES_DEFAULT: Final = 1_000
+EXECUTION_MARGIN_S: Final = 86_400
+"""Default authorization beyond the approval period, for the steps before and after it and their retries."""
 ISSUED_NAME: Final = "issued.jsonl"
 ISSUED_LINES_MAX: Final = 5_000
 
@@ -213,6 +216,8 @@ async def issue(
     issuer = issuer_of(at)
     now_ms = await at.store.read(lambda conn: judged_ms(conn, at.clock.now_ms()))
     await _check_revoked(at, decision, request, issuer.key.kid)
+    if request.effect_not_after_s is None:
+        request = replace(request, effect_not_after_s=_default_effects_until_s(at, request, now_ms))
     raw, claims = issuer.issue(decision, request, now_s=now_ms // 1000, new_id=lambda: token_id)
 
     def count(conn: Connection) -> bool | None:
@@ -225,6 +230,17 @@ async def issue(
         raise IssueError(IssueCode.BUDGET_EXHAUSTED)  # the decision was spent or closed concurrently
     note_issued(issued_file(at), claims, issuer.key.kid, by)
     return raw, claims
+
+
+def _default_effects_until_s(at: Installation, request: TokenRequest, now_ms: int) -> int:
+    """Return a limit that outlasts the approval period. Like that period, it does not count freeze windows.
+
+    The limit is written into the token, so a token without one keeps the gateway's shorter default.
+    """
+    sites = {resource.split("/")[1] for item in request.permissions for resource in item.resources}
+    windows = Windows(tuple(window for window in at.engine.windows.every if not window.site or window.site in sites))
+    until_ms = windows.later(now_ms, at.config.settings.engine.approval_ttl_s + EXECUTION_MARGIN_S)
+    return min(until_ms // 1000, now_ms // 1000 + EFFECT_S_MAX)
 
 
 def queries_of(record: DecisionRecord) -> tuple[QueryScope, ...]:

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from typing import TYPE_CHECKING, Annotated
+from typing import TYPE_CHECKING, Annotated, Any
 
 import typer
 
@@ -35,10 +35,16 @@ def acts(
     async def work(at: Installation) -> bool:
         believed = known_operators(at.config.settings)
         found = [as_document(act, believed) for act in await at.store.read(lambda conn: recent(conn, limit))]
-        rows = [(d["at"], d["by"], d["signature"], d["verb"], d["subject"], particulars(d["what"])) for d in found]
-        heads = ["at", "by", "signature", "did", "to", ""]
+        rows = [_row(act) for act in found]
+        heads = ["time", "operator", "signature", "action", "target", "details"]
         Output(as_json).show({"acts": found}, table(heads, rows))
         return all(each["signature"] in ("holds", "not needed") for each in found)
 
     if not with_installation(home, work):
         raise typer.Exit(Exit.FAILED)
+
+
+def _row(act: dict[str, Any]) -> tuple[str, ...]:
+    action = f"{act['verb']} (refused: {act['refused'].replace('_', ' ')})" if act["refused"] else act["verb"]
+    signature = "valid" if act["signature"] == "holds" else act["signature"]
+    return act["at"], act["by"], signature, action, act["subject"], particulars(act["what"])

@@ -37,13 +37,13 @@ def rendered(shown: Shown, *, whole: bool, now_ms: int, held: str | None = None)
     """For a person. held: until when a freeze window lets nothing go live."""
     approval, subject = shown.approval, shown.subject
     does, article = subject.get("target", {}).get("mode", "your approval"), _article(subject)
-    left_s = (approval.expires_at_ms - now_ms) / 1000
+    left_s = (shown.deadline_ms - now_ms) / 1000
     facts = [
         ("article", None if whole else article),
-        ("when", _when(subject, held)),
+        ("when", shown.unauthorized or _when(subject, held)),
         *shown.facts(() if whole else FOR_MACHINES | (_IN_WORDS if article else set())),
         ("given", approval_of(shown.saga).progress),
-        ("expires", f"in {age(left_s)}, {moment(approval.expires_at_ms)}"),
+        ("expires", f"{f'in {age(left_s)}' if left_s > 0 else 'deadline passed'}, {moment(shown.deadline_ms)}"),
         ("hash", approval.content_hash),
     ]
     told = [part for name in shown.changes() for part in _changed(shown, name, whole=whole)]

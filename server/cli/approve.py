@@ -139,16 +139,22 @@ def _approve_one(
         key = _key(at.config, operator_key)
         given = content_hash or shown.approval.content_hash
         decided = await approvals.approve(at, shown, given, key.name, approvals.signed(shown, key))
-        _show_approved(output, command, f"operator:{key.name}", decided)
+        _show_approved(output, command, f"operator:{key.name}", decided, await approvals.remaining_blockers(at, shown))
 
     with_installation(home, work)
 
 
-def _show_approved(output: Output, command: str, by: str, decided: ApprovalView) -> None:
+def _show_approved(output: Output, command: str, by: str, decided: ApprovalView, blocked: list[str]) -> None:
     """Print the result. In JSON, `approved` means that no further approval is needed."""
-    known = {"approved": decided.enough, "approvals_needed": decided.needed, "approved_by": list(decided.given)}
+    known = {
+        "approved": decided.enough,
+        "approvals_needed": decided.needed,
+        "approved_by": list(decided.given),
+        "blocked_by": blocked,
+    }
     told = [line(f"Approved by {by}: {decided.content_hash}", "bold green")]
     told += [] if decided.enough else [line(f"{decided.progress}: another operator must also approve.")]
+    told += [line(reason, "yellow") for reason in blocked]
     output.show({"command_id": command, "content_hash": decided.content_hash, "by": by, **known}, *told)
 
 

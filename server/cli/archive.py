@@ -78,8 +78,8 @@ def restore(
         from server.jobs.archive import restore as bring_back
 
         root_id = (await find(at, command)).command_id
-        await acting(at, operator, Verb.ARCHIVE).signs(root_id, restore=True)
-        back = await bring_back(at, root_id)
+        async with acting(at, operator, Verb.ARCHIVE).attempt(root_id, restore=True):
+            back = await bring_back(at, root_id)
         told = "was restored from the archive" if back else "is not archived, so there is nothing to restore"
         Output(as_json).show({"command_id": root_id, "restored": back}, line(f"{root_id} {told}."))
 

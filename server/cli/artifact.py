@@ -62,7 +62,6 @@ def put(
         content, now_ms = _files.read_bytes(file, bytes_max=IMAGE_BYTES_MAX), at.clock.now_ms()
         content = _as_stored(content, file)
         media_type, limit = _kind(content, MEDIA_TYPES[format_])
-        await who.signs(hashlib.sha256(content).hexdigest(), name=name)
 
         def store(conn: Connection) -> str:
             stored = artifacts.put(conn, content, media_type=media_type, now_ms=now_ms, bytes_max=limit)
@@ -70,7 +69,8 @@ def put(
                 artifacts.bind(conn, name, stored, now_ms)
             return stored
 
-        digest = await at.store.transact(store)
+        async with who.attempt(hashlib.sha256(content).hexdigest(), name=name):
+            digest = await at.store.transact(store)
         data = {"ref": f"{SCHEME}sha256/{digest}", "sha256": digest, "bytes": len(content), "media_type": media_type}
         data |= {"name": f"{SCHEME}{name}"} if name else {}
         Output(as_json).show(data, *(line(str(data[key])) for key in ("ref", "name") if key in data))
@@ -165,8 +165,7 @@ def erase(
 
         who, digest = acting(at, operator, Verb.ARTIFACT_ERASE), await _digest(at, ref)
         _confirm(digest, yes=yes, as_json=as_json)
-        by = await who.signs(digest, reason=reason)
-        async with operating():
+        async with who.attempt(digest, reason=reason) as by, operating():
             done = await erase_everywhere(at, digest, operator=by, reason=reason)
         emptied, absent = empty_log(at.config.database), ", ".join(done.absent)
         data = {"sha256": digest, "erased": True, "commands": list(done.commands), "log_emptied": emptied}

@@ -89,12 +89,14 @@ async def approve_many(
     missing = set(hashes) - {item.content_hash for item in wanted}
     refused = [{"content_hash": lost, "code": "not_as_shown"} for lost in sorted(missing)]
     approved: list[str] = []
+    blocked: dict[str, list[str]] = {}
     signing = key()
     try:
         for item in wanted:
             why = item.apart or await _approved(at, item, signing)
             if why is None:
                 approved.append(item.shown.approval.root_id)
+                blocked[approved[-1]] = await approvals.remaining_blockers(at, item.shown)
             else:
                 refused.append({"content_hash": item.content_hash, "code": why})
     finally:  # report the approvals already given, even after Ctrl-C
@@ -102,8 +104,9 @@ async def approve_many(
             line(f"Not approved: {each['content_hash']}: {each['code'].replace('_', ' ')}", "yellow")
             for each in refused
         ]
+        told += [line(f"{command}: {reason}", "yellow") for command, reasons in blocked.items() for reason in reasons]
         done = line(f"{len(approved)} approved by operator:{signing.name}.", "bold green")
-        output.show({"items": documents, "approved": approved, "refused": refused}, *told, done)
+        output.show({"items": documents, "approved": approved, "refused": refused, "blocked_by": blocked}, *told, done)
     return Exit.FAILED if refused else Exit.OK
 
 

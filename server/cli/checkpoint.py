@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import json
+from contextlib import nullcontext
 from pathlib import Path
 from typing import TYPE_CHECKING, Annotated, TypeVar
 
@@ -48,9 +49,8 @@ def write(
     async def work(at: Installation) -> None:
         from server.jobs import checkpoints
 
-        if restart:
-            await acting(at, operator, Verb.CHECKPOINT).signs("journal", restart=True)
-        made, _ = await _signing(checkpoints.write_checkpoint(at, restart=restart))
+        async with acting(at, operator, Verb.CHECKPOINT).attempt("journal", restart=True) if restart else nullcontext():
+            made, _ = await _signing(checkpoints.write_checkpoint(at, restart=restart))
         data = {
             "size": made.size,
             "root": made.root.hex(),

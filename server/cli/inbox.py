@@ -75,8 +75,9 @@ def add(
     async def work(at: Installation) -> None:
         said = "\n".join((says, command or "", step or "", message or "", code, note))
         about = hashlib.sha256(said.encode()).hexdigest()
+        who = acting(at, operator, Verb.INBOX_ADD)
         fact = Inbound(
-            source=await acting(at, operator, Verb.INBOX_ADD).signs(command or message or "", said=about),
+            source=who.by,
             delivery_id=delivery or f"seen-{about[:16]}",
             says=Says(says),
             code=code,
@@ -86,10 +87,11 @@ def add(
             resource_id=name,
             note=note,
         )
-        try:
-            received = await at.inbox().receive(fact)
-        except InboxRefused as error:
-            raise _failed(error) from None
+        async with who.attempt(command or message or "", said=about):
+            try:
+                received = await at.inbox().receive(fact)
+            except InboxRefused as error:
+                raise _failed(error) from None
         data = _document(received.delivery) | {"again": received.again}
         Output(as_json).show(data, line(_told(received.delivery, again=received.again)))
 

@@ -63,8 +63,8 @@ def rotate(operator: OperatorOption = None, home: HomeOption = None, as_json: Js
     from server.agent_api.results import moment
 
     async def work(at: Installation) -> None:
-        by, now_s = await acting(at, operator, Verb.KEYS_ROTATE).signs("keys"), at.clock.now_ms() // 1000
-        done = key_rotation.rotate(at.config.home, now_s, by=by)
+        async with acting(at, operator, Verb.KEYS_ROTATE).attempt("keys") as by:
+            done = key_rotation.rotate(at.config.home, at.clock.now_ms() // 1000, by=by)
         data = {
             "kid": done.kid,
             "replaced": done.replaced,
@@ -94,11 +94,11 @@ def retire(
     from server.admin import key_rotation
 
     async def work(at: Installation) -> None:
-        await acting(at, operator, Verb.KEYS_RETIRE).signs(kid, at_once=now)
-        try:
-            key_rotation.retire(at.config.home, kid, at.clock.now_ms() // 1000, at_once=now)
-        except key_rotation.RotationRefused as error:
-            raise CommandFailed(error.code, error.message, error.fix, Exit.AUTH) from None
+        async with acting(at, operator, Verb.KEYS_RETIRE).attempt(kid, at_once=now):
+            try:
+                key_rotation.retire(at.config.home, kid, at.clock.now_ms() // 1000, at_once=now)
+            except key_rotation.RotationRefused as error:
+                raise CommandFailed(error.code, error.message, error.fix, Exit.AUTH) from None
         Output(as_json).show(
             {"kid": kid, "retired": True}, line(f"Retired key {kid}. Its tokens are no longer accepted.")
         )

@@ -37,8 +37,8 @@ def withdraw(
     async def work(at: Installation) -> None:
         from server.admin import proposals
 
-        by = await acting(at, operator, Verb.WITHDRAW).signs(command, reason=reason)
-        accepted = await proposals.withdraw(at, command, operator=by, reason=reason)
+        async with acting(at, operator, Verb.WITHDRAW).attempt(command, reason=reason) as by:
+            accepted = await proposals.withdraw(at, command, operator=by, reason=reason)
         text = f"Withdrawal {accepted.command_id} needs approval. Run `remit approve {accepted.command_id}`."
         await _show(at, accepted, text, as_json=as_json, withdraws=command)
 
@@ -57,8 +57,8 @@ def repeat(
     async def work(at: Installation) -> None:
         from server.admin import proposals
 
-        by = await acting(at, operator, Verb.REPEAT).signs(command, reason=reason)
-        accepted = await proposals.repeat(at, command, operator=by, reason=reason)
+        async with acting(at, operator, Verb.REPEAT).attempt(command, reason=reason) as by:
+            accepted = await proposals.repeat(at, command, operator=by, reason=reason)
         text = f"Started the repeat as {accepted.command_id}. Check it with `remit status {accepted.command_id}`."
         await _show(at, accepted, text, as_json=as_json, repeats=command)
 

@@ -49,7 +49,9 @@ RENEW_BEFORE_S: Final = 120
 tokens = group("Issue, inspect and revoke agent tokens.")
 
 OutOption = Annotated[Path | None, typer.Option("--out", help="Write the token to this file (0600) instead of stdout.")]
-TtlOption = Annotated[str, typer.Option("--ttl", help="Token lifetime, e.g. 90s or 10m (maximum 15m).")]
+TtlOption = Annotated[
+    str | None, typer.Option("--ttl", help="Token lifetime, e.g. 90s (default: [issuer] token_ttl_s; maximum 15m).")
+]
 
 
 def register(app: typer.Typer) -> None:
@@ -63,14 +65,21 @@ def issue(
     intent: IntentOption = None,
     site: SiteOption = "*",
     article: ArticleOption = "*",
-    ttl: TtlOption = "15m",
+    ttl: TtlOption = None,
     uses: Annotated[int, typer.Option("--uses", min=1, help="Maximum number of proposals.")] = 1,
     open_commands: Annotated[int, typer.Option("--open", min=1, help="Maximum unfinished commands at a time.")] = 1,
     content_bytes: Annotated[
         int | None, typer.Option("--bytes", min=1, help="Maximum content size in bytes (default 262144).")
     ] = None,
     effects: Annotated[
-        str | None, typer.Option("--effects", help="How long effects may begin, e.g. 2h, 7d at most; else 24h.")
+        str | None,
+        typer.Option(
+            "--effects",
+            help=(
+                "Time allowed to approve and publish (default: [engine] approval_ttl_s plus one day, normally 4d; "
+                "maximum 7d)."
+            ),
+        ),
     ] = None,
     approvals: Annotated[int, typer.Option("--approvals", min=1, max=3, help="Number of approvers per proposal.")] = 1,
     decision: Annotated[
@@ -107,7 +116,7 @@ def issue(
         any_query=any_query,
     )
     limits = {
-        "ttl_s": seconds(ttl),
+        "ttl_s": None if ttl is None else seconds(ttl),
         "uses": uses,
         "open_commands_max": open_commands,
         "approvals": approvals,
@@ -140,6 +149,8 @@ async def _issue(
 
     shown = shown.checked(at, wanted.agent)
     issuing.issuer_of(at)  # fail before opening a decision if there is no issuer key
+    if limits["ttl_s"] is None and at.config.settings.issuer is not None:
+        limits["ttl_s"] = at.config.settings.issuer.token_ttl_s
     if named is not None:
         decision = await issuing.believed(at, named)
         _check_agent(decision, wanted.agent)
@@ -159,8 +170,8 @@ async def _issue(
         request = _request(at, decision, wanted, limits)
         resources = sorted({resource for item in request.permissions for resource in item.resources})
         said = {"decision": named, "resources": resources, "watch": watch, **limits}
-        by = await who.signs(wanted.agent, act_id=token_id, **said)
-        raw, claims = await issuing.issue(at, decision, request, token_id=token_id, by=by)
+        async with who.attempt(wanted.agent, act_id=token_id, **said) as by:
+            raw, claims = await issuing.issue(at, decision, request, token_id=token_id, by=by)
         if shown.out is not None:
             issuing.write_token(shown.out, raw)
         shown.show(at, claims, raw)

@@ -147,11 +147,9 @@ async def approve(visit: Visit, form: Mapping[str, str]) -> str:
         )
     signature = form.get("signature", "")
     decided = await approvals.approve(visit.at, shown, form.get("hash", ""), visit.operator, signature)
-    follows = (
-        "A worker will carry out the change."
-        if decided.enough
-        else f"{decided.progress}: another operator must also approve."
-    )
+    waiting = [] if decided.enough else [f"{decided.progress}: another operator must also approve."]
+    waiting += await approvals.remaining_blockers(visit.at, shown)
+    follows = " ".join(waiting) or "A worker will carry out the change."
     visit.session.told = f"Approved and signed. {follows}"
     return f"/commands/{shown.approval.root_id}"
 

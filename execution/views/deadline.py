@@ -1,0 +1,30 @@
+"""Computes the approval deadline shown to operators and agents.
+
+Two limits apply: the approval request expires, and so does the command's authorization. The earlier one is shown. They
+are stored separately because an operator can renew the authorization. These values are for display only; the fence
+enforces both limits and the worker verifies the signatures of renewals.
+"""
+
+import json
+from typing import Any
+
+from execution.core.command import Approval, Saga
+from execution.core.states import EffectClass
+from execution.policy.signed_acts import REAUTHORIZE
+from execution.store import acts, authority
+from execution.store.connection import Connection
+
+
+def renewals(conn: Connection, saga: Saga) -> list[dict[str, Any]]:
+    """Return the terms of the unused reauthorizations of the saga's pivot."""
+    root_id = saga.root.command_id
+    pivots = {row.command_type for row in saga.members if row.effect_class is EffectClass.PIVOT}
+    unused = (json.loads(act.what) for act in acts.about(conn, root_id, REAUTHORIZE) if act.used_by is None)
+    return [terms for terms in unused if terms["step"] in pivots]
+
+
+def approve_by_ms(conn: Connection, saga: Saga, approval: Approval) -> int:
+    """Return the latest time at which an approval is enough for the command to proceed."""
+    grant = authority.find_grant(conn, saga.root.command_id)
+    renewed: list[int] = [terms["until_ms"] for terms in renewals(conn, saga)]
+    return min(approval.expires_at_ms, max([grant.grant_until_ms if grant else 0, *renewed]))
