@@ -1,4 +1,4 @@
-"""How what an operator asks for ends, at a command line or in the console: a code, and one clear line when it fails."""
+"""Exit codes, and the error type that the command line and the console report to operators."""
 
 from __future__ import annotations
 
@@ -6,11 +6,11 @@ from enum import IntEnum
 from typing import Final
 
 WHICH_COMMAND: Final = (
-    "`remit ls` lists what this home has, by ids that begin with cmd_; --home DIR (or REMIT_HOME) names another home."
+    "Run `remit ls` to list command IDs (cmd_…). To use another home, pass --home DIR or set REMIT_HOME."
 )
-"""What helps whoever named a command that is not there."""
-NEW_TOKEN: Final = "`remit token issue --agent NAME --out FILE` makes a new one."  # noqa: S105 (advice)
-"""What helps whoever holds a token that is worth nothing."""
+"""Advice for an unknown command ID."""
+NEW_TOKEN: Final = "Issue a new one with `remit token issue --agent NAME --out FILE`."  # noqa: S105 (advice)
+"""Advice for an invalid or expired token."""
 
 
 class Exit(IntEnum):
@@ -26,7 +26,7 @@ class Exit(IntEnum):
 
 
 class CommandFailed(Exception):
-    """A command ends here: a stable code, one line, and what to do."""
+    """A failed command: a stable error code, a one-line message and a suggested fix."""
 
     def __init__(self, code: str, message: str, fix: str = "", exit_code: Exit = Exit.FAILED) -> None:
         super().__init__(message)

@@ -7,7 +7,8 @@ with an operator's key and covers one content hash. `execution.policy.approvers`
 from __future__ import annotations
 
 import json
-from collections.abc import Callable, Sequence
+from collections.abc import Callable, Iterator, Sequence
+from contextlib import contextmanager
 from dataclasses import dataclass, replace
 from functools import partial
 from typing import Any, Final
@@ -54,6 +55,8 @@ class OperationRefused(Exception):
         super().__init__(f"{code}: {detail}" if detail else code)
         self.code = code
         self.detail = detail
+        self.command_id: str | None = None
+        """The command concerned, where known, for use in advice."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -88,7 +91,8 @@ class Operations:
         saga = await self._load(command_id)
         approval = next((a for a in reversed(saga.approvals) if a.state is ApprovalState.PENDING), None)
         if approval is None:
-            raise OperationRefused("not_awaiting_approval", standing(saga))
+            with _concerning(saga):
+                raise OperationRefused("not_awaiting_approval", standing(saga))
         return saga, approval
 
     async def approve(
@@ -355,7 +359,8 @@ class Operations:
         for _ in range(TRIES):
             saga, now_ms = await self._load_now(command_id)
             draft = Draft(saga, actor=operator, now_ms=now_ms)
-            change(saga, draft)
+            with _concerning(saga):
+                change(saga, draft)
             draft.announce()
             if saga.root.lease_owner is None:
                 draft.set(saga.root.command_id, next_check_at_ms=self._clock.now_ms())
@@ -371,6 +376,16 @@ class Operations:
                 self._wake(Due(saga.root.command_id, saga.root.tenant))
             return draft.committed()
         raise OperationRefused("busy")
+
+
+@contextmanager
+def _concerning(saga: Saga) -> Iterator[None]:
+    """Attach the command's ID to a refusal."""
+    try:
+        yield
+    except OperationRefused as error:
+        error.command_id = saga.root.command_id
+        raise
 
 
 def _together(beside: Beside, unit: Unit, conn: Connection) -> None:
