@@ -241,7 +241,23 @@ MOVED: Final[Mapping[str, str]] = {
 }
 
 # Definitions of a moved module that were renamed ("name") or are now defined elsewhere ("module:name").
-RENAMED: Final[Mapping[str, Mapping[str, str]]] = {}
+RENAMED: Final[Mapping[str, Mapping[str, str]]] = {
+    "execution.opening": {
+        "Incoming": "PlannedProposal",
+        "Judged": "execution.admission.compat:Judged",
+        "opening": "admission_unit",
+    },
+    "execution.quotas": {"taken_by": "check_quotas"},
+    "server.asked": {
+        "Asked": "server.agent_api.compat:Asked",
+        "publication": "server.agent_api.compat:publication",
+        "provisioning": "server.agent_api.compat:provisioning",
+        "payload_of": "server.agent_api.compat:payload_of",
+        "proposal_of": "server.agent_api.compat:proposal_of",
+    },
+    "server.gateway": {"Admitted": "AuthorizedProposal", "TOKENS_BURNT_MAX": "LEAKED_TOKENS_MAX"},
+    "server.preview": {"Planned": "PlanSummary", "planned": "plan_of_command", "shown": "preview_of"},
+}
 
 
 class AliasImporter:

@@ -1,8 +1,10 @@
-"""Acceptance: one transaction from proposal to QUEUED command, or a refusal that changes nothing.
+"""Admission: one transaction turns a proposal into a QUEUED command, or refuses it and changes nothing.
 
-Idempotency is by business identity: the key names the effect, the fingerprint says what was meant. The same key with
-the same meaning is the same command, now or in five years; with another meaning it is a conflict that names the fields.
-A deliberate repetition opens the next generation of the key.
+    Proposal --plan--> PlannedProposal --check and insert--> Saga
+
+Idempotency uses business identity: the key identifies the effect and the fingerprint covers its arguments. The same key
+and fingerprint always return the same command. The same key with another fingerprint is a conflict that lists the
+differing arguments. A deliberate repeat starts the key's next generation.
 """
 
 from __future__ import annotations
@@ -10,29 +12,30 @@ from __future__ import annotations
 import asyncio
 import hashlib
 import json
-from collections.abc import Awaitable, Callable
+from collections.abc import AsyncIterator, Awaitable, Callable, Mapping
+from contextlib import asynccontextmanager
 from dataclasses import replace
 from functools import partial
-from typing import Final
+from typing import Any, Final
 from weakref import WeakValueDictionary
 
+from execution.admission.compat import Judged
 from execution.admission.history import History, history_of
 from execution.admission.new_saga import (
     ARTIFACT,
-    Incoming,
-    Judged,
+    PlannedProposal,
+    admission_unit,
     authority_of,
     grant_of,
     grant_until_ms,
     new_saga,
-    opening,
 )
-from execution.admission.precedence import giving_way
-from execution.admission.quotas import taken_by
+from execution.admission.precedence import giving_way, next_version
+from execution.admission.quotas import check_quotas
 from execution.catalog import Catalog, Intent, Plan, Previous
 from execution.core.command import Command, Due
 from execution.core.events import Fact
-from execution.core.identity import BusinessKey, differing, fingerprint, generation_suffix, workflow_id
+from execution.core.identity import ARTICLE, BusinessKey, differing, fingerprint, generation_suffix, workflow_id
 from execution.core.states import Settlement
 from execution.core.unit_of_work import Draft
 from execution.core.windows import Closed
@@ -47,11 +50,13 @@ from execution.store.errors import LocksHeld, Stale
 from execution.store.incarnation import judged_ms
 from execution.store.units import apply_unit
 from execution.store.writer import Store
+from execution.text.timestamps import spelt
 
 CONTENT_BYTES_MAX: Final = 8 * 1024 * 1024
 PLAN_TRIES: Final = 5
 HEAD_BYTES: Final = 64
-"""What a plan is shown of stored bytes that an argument names."""
+"""How much of a referenced artifact the planner sees, to detect its type."""
+_VERSION_CONFLICTS: Final = frozenset({"idempotency_conflict", "already_proposed", "stale_version"})
 
 
 class Intake:
@@ -75,43 +80,60 @@ class Intake:
         self._windows = settings.windows
         self._wake = wake
         self._offload = offload
-        self._turns = WeakValueDictionary[str, asyncio.Lock]()
+        self._planner_locks = WeakValueDictionary[str, asyncio.Lock]()
 
     async def propose(self, proposal: Proposal, proposer: Proposer) -> Accepted:
-        """Accept the proposal, or answer with the command that it already is. Raises IntakeRefused."""
-        intent = self._permitted(proposal, proposer)
-        for _ in range(PLAN_TRIES):
-            incoming = await self._plan(intent, proposal, proposer)
-            try:
-                accepted = await self._store.transact(partial(self._accept, incoming=incoming))
-            except Stale:
-                continue
-            if accepted is not None:
-                if self._wake is not None and not accepted.deduplicated:
-                    self._wake(Due(accepted.command_id, proposer.tenant))
-                return accepted
+        """Record the proposal as a command, or return the command that it duplicates. Raises IntakeRefused."""
+        intent = self._intent(proposal)
+        async with self._suggesting_version(intent, proposal, proposer.tenant):
+            for _ in range(PLAN_TRIES):
+                incoming = await self._plan(intent, proposal, proposer)
+                try:
+                    accepted = await self._store.transact(partial(self._accept, incoming=incoming))
+                except Stale:
+                    continue
+                if accepted is not None:
+                    if self._wake is not None and not accepted.deduplicated:
+                        self._wake(Due(accepted.command_id, proposer.tenant))
+                    return accepted
+        raise IntakeRefused("busy", retryable=True)
+
+    async def dry_run(self, proposal: Proposal, proposer: Proposer) -> PlannedProposal:
+        """Plan and check the proposal as `propose` does, but write and count nothing. Raises IntakeRefused."""
+        intent = self._intent(proposal)
+        async with self._suggesting_version(intent, proposal, proposer.tenant):
+            for _ in range(PLAN_TRIES):
+                incoming = await self._plan(intent, proposal, proposer)
+                checked = await self._store.hot(partial(self._dry_run, incoming=incoming))
+                if checked is not None:
+                    return checked
         raise IntakeRefused("busy", retryable=True)
 
     async def foresee(self, proposal: Proposal, proposer: Proposer) -> Judged:
-        """What acceptance would make of it now; nothing is written or counted. Raises what it would refuse."""
-        intent = self._permitted(proposal, proposer)
-        for _ in range(PLAN_TRIES):
-            incoming = await self._plan(intent, proposal, proposer)
-            judged = await self._store.hot(partial(self._foreseen, incoming=incoming))
-            if judged is not None:
-                return judged
-        raise IntakeRefused("busy", retryable=True)
+        """`dry_run` with the result type of release 0.1.0."""
+        return Judged.wrap(await self.dry_run(proposal, proposer))
 
-    def _permitted(self, proposal: Proposal, proposer: Proposer) -> Intent:
+    @asynccontextmanager
+    async def _suggesting_version(self, intent: Intent, proposal: Proposal, tenant: str) -> AsyncIterator[None]:
+        """Add the next free version to a version conflict. Only a publication's version is the proposer's choice."""
+        try:
+            yield
+        except IntakeRefused as error:
+            if error.code in _VERSION_CONFLICTS and intent.object_kind == ARTICLE and not intent.definition.takes_down:
+                workflow = workflow_id(tenant, ARTICLE, proposal.site, proposal.object_id)
+                error.next_version = await self._store.hot(lambda conn: next_version(conn, tenant, workflow))
+            raise
+
+    def _intent(self, proposal: Proposal) -> Intent:
         intent = self._catalog.intents.get(proposal.intent)
         if intent is None:
             raise IntakeRefused("unknown_intent", field="intent")
         return intent
 
-    async def _plan(self, intent: Intent, proposal: Proposal, proposer: Proposer) -> Incoming:
-        """Read what our journal knows of the object, and freeze the parameters outside the transaction.
+    async def _plan(self, intent: Intent, proposal: Proposal, proposer: Proposer) -> PlannedProposal:
+        """Read the object's history and freeze the parameters, outside the transaction.
 
-        What is known already needs no content: it may be erased by now, or lie in an archive.
+        A duplicate is not planned again, because its content may have been erased or archived.
         """
         proposal, sha256 = await self._with_content(proposal)
         key = BusinessKey(
@@ -129,37 +151,37 @@ class Intake:
             return self._history(conn, intent, proposer.tenant, proposal).previous, newest
 
         previous, newest = await self._store.hot(known)
-        print_ = fingerprint(proposal.arguments)
+        digest = fingerprint(proposal.arguments)
         if newest is not None and proposal.repeat_of in (None, newest.repeat_of):
             plan = Plan(params={}, resources=())
         elif proposal.content is None:
             raise IntakeRefused("payload_missing", field="payload_ref")
         else:
             proposal = await self._with_stored(proposal, intent.stored)
-            plan = await self._planned(intent, proposal, sha256, previous, proposer.principal)
-        return Incoming(
+            plan = await self._run_planner(intent, proposal, sha256, previous, proposer.principal)
+        return PlannedProposal(
             proposal=proposal,
             proposer=proposer,
             intent=intent,
             key=key,
-            fingerprint=print_,
+            fingerprint=digest,
             content_sha256=sha256,
             previous=previous,
             plan=plan,
             windows=self._windows.before_pivot(intent.definition, proposal.site),
         )
 
-    async def _planned(
+    async def _run_planner(
         self, intent: Intent, proposal: Proposal, sha256: str, previous: Previous, principal: str
     ) -> Plan:
-        """One plan at a time for each agent: texts that take long to render hold up nobody but their author."""
+        """Run one planner at a time per agent, so that slow rendering delays only its author."""
         if self._offload is None:
             return intent.plan(proposal, sha256, previous)
-        async with self._turns.setdefault(principal, asyncio.Lock()):
+        async with self._planner_locks.setdefault(principal, asyncio.Lock()):
             return await self._offload(lambda: intent.plan(proposal, sha256, previous))
 
     async def _with_content(self, proposal: Proposal) -> tuple[Proposal, str]:
-        """The proposal with its bytes, where they are here; `payload_ref` and `content` of the same bytes are one."""
+        """Load `payload_ref` if needed, and return the proposal with its content and the content's hash."""
         if proposal.content is not None:
             return proposal, hashlib.sha256(proposal.content).hexdigest()
         ref = proposal.payload_ref or ""
@@ -174,7 +196,7 @@ class Intake:
         return replace(proposal, content=found.content), sha256
 
     async def _with_stored(self, proposal: Proposal, names: tuple[str, ...]) -> Proposal:
-        """The proposal with what is stored under the other references that it names."""
+        """Add the size and first bytes of the other artifacts that the proposal refers to."""
         found: dict[str, Stored] = {}
         for name in names:
             ref = proposal.arguments.get(name)
@@ -194,44 +216,42 @@ class Intake:
 
     # -- inside the transaction -----------------------------------------------------------------------------------
 
-    def _accept(self, conn: Connection, incoming: Incoming) -> Accepted | None:
-        """None: what our journal knew of the object has changed since the plan was made."""
-        judged = self._judged(conn, incoming)
-        if judged is None:
+    def _accept(self, conn: Connection, incoming: PlannedProposal) -> Accepted | None:
+        """Check and insert the proposal. Returns None if the object's history changed since it was planned."""
+        checked = self._check(conn, incoming)
+        if checked is None:
             return None
-        if judged.known is not None:
-            return _replayed(judged.known)
-        self._spend(conn, incoming.proposer, judged.decision)
-        if judged.taken is not None:
+        if checked.existing is not None:
+            return _deduplicated(checked.existing)
+        self._count_use(conn, incoming.proposer, checked.decision)
+        if checked.usage is not None:
             tenant, size = incoming.proposer.tenant, incoming.content_bytes
-            usage.count(conn, tenant, judged.taken, content_bytes=size, now_ms=self._clock.now_ms())
+            usage.count(conn, tenant, checked.usage, content_bytes=size, now_ms=self._clock.now_ms())
         least = incoming.intent.least(incoming.plan.params)
-        incoming = replace(incoming, proposer=risk.judged(conn, incoming.proposer, judged.decision, least))
+        incoming = replace(incoming, proposer=risk.judged(conn, incoming.proposer, checked.decision, least))
         self._store_content(conn, incoming)
-        for root in judged.giving_way:
+        for root in checked.superseded:
             self._supersede(conn, root, incoming)
-        return self._insert(conn, incoming, judged.key)
+        return self._insert(conn, incoming, checked.key)
 
-    def _foreseen(self, conn: Connection, incoming: Incoming) -> Judged | None:
-        judged, proposer = self._judged(conn, incoming), incoming.proposer
-        if judged is not None and judged.known is None and proposer.max_uses is not None:
-            used = authority.token_uses(conn, proposer.issuer, proposer.token_id)
-            if used >= proposer.max_uses:
-                raise IntakeRefused("token_exhausted", limit=proposer.max_uses)
-        return judged
+    def _dry_run(self, conn: Connection, incoming: PlannedProposal) -> PlannedProposal | None:
+        checked = self._check(conn, incoming)
+        if checked is not None and checked.existing is None:
+            _check_uses_left(conn, incoming.proposer)
+        return checked
 
-    def _judged(self, conn: Connection, incoming: Incoming) -> Judged | None:
-        """What is to become of it; reads only. None: as above."""
+    def _check(self, conn: Connection, incoming: PlannedProposal) -> PlannedProposal | None:
+        """Run the read-only admission checks. Returns None if the proposal must be planned again."""
         proposal, proposer = incoming.proposal, incoming.proposer
-        stopped = self._stopped_by(conn, incoming)
+        stopped = self._restrictions(conn, incoming)
         if any(scope.startswith("revoked:") for scope in stopped):
             raise IntakeRefused("revoked")
         newest = registry.newest_generation(conn, proposer.tenant, incoming.key.shown())
         if newest is not None and proposal.repeat_of in (None, newest.repeat_of):
-            _check_own(newest, incoming)
-            _same_meaning(newest, incoming)
+            _check_owner(newest, incoming)
+            _check_same_arguments(newest, incoming)
             key = replace(incoming.key, generation=newest.generation)
-            return Judged(incoming=incoming, key=key, known=newest)
+            return replace(incoming, key=key, existing=newest)
         if stopped:
             raise IntakeRefused("frozen", retryable=True)
         if not incoming.plan.params:
@@ -240,16 +260,16 @@ class Intake:
         history = self._history(conn, incoming.intent, proposer.tenant, proposal)
         if history.previous != incoming.previous:
             return None
-        gives_way = giving_way(history, incoming.intent, proposal.version, self._catalog)
+        superseded = giving_way(history, incoming.intent, proposal.version, self._catalog)
         closed = self._check_schedule(incoming)
-        self._check_open(conn, proposer)
+        self._check_open(conn, proposer, superseded)
         decision = self._open_decision(conn, proposer)
-        taken = None if self._quotas is None else taken_by(conn, incoming, self._quotas, self._clock.now_ms())
+        taken = None if self._quotas is None else check_quotas(conn, incoming, self._quotas, self._clock.now_ms())
         key = replace(incoming.key, generation=incoming.key.generation + generation)
-        return Judged(incoming=incoming, key=key, giving_way=gives_way, decision=decision, taken=taken, closed=closed)
+        return replace(incoming, key=key, superseded=superseded, decision=decision, usage=taken, freeze_window=closed)
 
-    def _stopped_by(self, conn: Connection, incoming: Incoming) -> tuple[str, ...]:
-        """Restrictions in force. A revoked caller learns nothing; a freeze stops new work, not answers to replays."""
+    def _restrictions(self, conn: Connection, incoming: PlannedProposal) -> tuple[str, ...]:
+        """Return the revocations and freezes in force. A freeze stops new commands but not deduplication."""
         proposer, proposal = incoming.proposer, incoming.proposal
         scopes = stop_scopes(
             tenant=proposer.tenant,
@@ -261,7 +281,7 @@ class Intake:
         )
         return authority.in_force(conn, scopes)
 
-    def _generation(self, conn: Connection, newest: Command | None, incoming: Incoming) -> str:
+    def _generation(self, conn: Connection, newest: Command | None, incoming: PlannedProposal) -> str:
         """The suffix of a deliberate repetition; empty for a first proposal."""
         wanted = incoming.proposal.repeat_of
         if wanted is None:
@@ -270,7 +290,7 @@ class Intake:
             raise IntakeRefused("repeat_of_unknown", field="repeat_of")
         if newest.command_id != wanted:
             raise IntakeRefused("repeat_of_not_newest", field="repeat_of")
-        _same_meaning(newest, incoming)
+        _check_same_arguments(newest, incoming)
         if not (incoming.proposer.may_repeat or incoming.proposer.operator):
             raise IntakeRefused("repeat_not_granted", field="repeat_of")
         saga = registry.load_saga(conn, newest.command_id)
@@ -278,21 +298,27 @@ class Intake:
             raise IntakeRefused("not_repeatable_yet", field="repeat_of", retryable=True)
         return generation_suffix(newest.command_id)
 
-    def _check_schedule(self, incoming: Incoming) -> Closed | None:
-        """What could never begin in time is refused at once; the freeze window whose end it would wait for."""
+    def _check_schedule(self, incoming: PlannedProposal) -> Closed | None:
+        """Refuse a schedule that cannot be met. Returns the freeze window that would delay it, if any."""
         scheduled, now = incoming.plan.not_before_ms or 0, self._clock.now_ms()
         until = grant_until_ms(incoming, now)
         if scheduled > until:
-            raise IntakeRefused("schedule_beyond_grant", field="publish_at")
+            detail = (
+                f"`publish_at` must be before {spelt(until)}, when this token's authorization ends. For a later time, "
+                "ask the user for a token with a longer `--effects` (at most 7d)."
+            )
+            raise IntakeRefused("schedule_beyond_grant", field="publish_at", detail=detail)
         if scheduled and incoming.windows.later(scheduled, incoming.intent.definition.max_lateness_s) < now:
-            raise IntakeRefused("schedule_missed", field="publish_at")
+            detail = f"`publish_at` is in the past; it is now {spelt(now)}. Use a later time, or remove it."
+            raise IntakeRefused("schedule_missed", field="publish_at", detail=detail)
         closed = incoming.windows.closed(max(now, scheduled))
         if closed is not None and closed.until_ms >= until:
             wait_s = (closed.until_ms - now) / 1000
             raise IntakeRefused("window_beyond_grant", retryable=True, retry_after_s=wait_s)
         return closed
 
-    def _check_open(self, conn: Connection, proposer: Proposer) -> None:
+    def _check_open(self, conn: Connection, proposer: Proposer, superseded: tuple[Command, ...]) -> None:
+        """Enforce the token's limit of open commands. A revision takes the slot of the version it replaces."""
         limit = proposer.max_open_commands
         if limit is None:
             return
@@ -302,13 +328,18 @@ class Intake:
             decision_id=proposer.decision_id,
             unfinished=True,
         )
-        open_now = len(registry.page(conn, wanted, limit=limit + 1)[0])
+        replaced = {root.command_id for root in superseded}
+        roots, _ = registry.page(conn, wanted, limit=limit + 1 + len(replaced))
+        open_now = sum(root.command_id not in replaced for root in roots)
         if open_now >= limit:
+            _check_uses_left(conn, proposer)  # waiting would not help a token that has no uses left
             raise IntakeRefused("too_many_open_commands", limit=limit, actual=open_now, retryable=True)
 
     def _open_decision(self, conn: Connection, proposer: Proposer) -> authority.Decision | None:
-        """The decision behind a token; None when this journal does not hold it (its issuer lives elsewhere), or an
-        operator proposes. Closed, over or spent, it carries nothing new."""
+        """Return the token's decision, and refuse it if it is closed, expired or used up.
+
+        Returns None for operators, and for tokens from an external issuer, whose decisions are not in this journal.
+        """
         found = None if proposer.operator else authority.find_decision(conn, proposer.decision_id)
         if found is None:
             return None
@@ -318,7 +349,7 @@ class Intake:
             raise IntakeRefused("decision_exhausted", limit=found.uses_max)
         return found
 
-    def _spend(self, conn: Connection, proposer: Proposer, decision: authority.Decision | None) -> None:
+    def _count_use(self, conn: Connection, proposer: Proposer, decision: authority.Decision | None) -> None:
         """Count one use of the decision and of the token."""
         now_ms = judged_ms(conn, self._clock.now_ms())
         if decision is not None and not authority.spend_use(conn, decision.decision_id, now_ms):
@@ -333,7 +364,7 @@ class Intake:
         ):
             raise IntakeRefused("token_exhausted", limit=proposer.max_uses)
 
-    def _store_content(self, conn: Connection, incoming: Incoming) -> None:
+    def _store_content(self, conn: Connection, incoming: PlannedProposal) -> None:
         now, proposal = self._clock.now_ms(), incoming.proposal
         assert proposal.content is not None
         media = proposal.content_media_type
@@ -344,8 +375,8 @@ class Intake:
             if not artifacts.wanted_again(conn, stored.sha256, now):
                 raise IntakeRefused("payload_missing", field=name)
 
-    def _supersede(self, conn: Connection, root: Command, incoming: Incoming) -> None:
-        """It gives way: what was prepared is undone before the other saga gets its locks."""
+    def _supersede(self, conn: Connection, root: Command, incoming: PlannedProposal) -> None:
+        """Cancel an earlier command. It compensates its steps before the new saga gets its locks."""
         draft = Draft(
             registry.load_saga(conn, root.command_id), actor=incoming.proposer.actor, now_ms=self._clock.now_ms()
         )
@@ -356,14 +387,14 @@ class Intake:
         draft.announce()
         apply_unit(conn, draft.unit())
 
-    def _insert(self, conn: Connection, incoming: Incoming, key: BusinessKey) -> Accepted:
+    def _insert(self, conn: Connection, incoming: PlannedProposal, key: BusinessKey) -> Accepted:
         policy = incoming.intent.policy(incoming.plan.params)
         now = self._clock.now_ms()
         saga = new_saga(incoming, key, policy, now, self._ids)
         try:
-            apply_unit(conn, opening(saga, incoming, now))
+            apply_unit(conn, admission_unit(saga, incoming, now))
         except LocksHeld as held:
-            apply_unit(conn, opening(saga, incoming, now, held))
+            apply_unit(conn, admission_unit(saga, incoming, now, held))
         authority.put_grant(conn, grant_of(saga.root, incoming, policy, now))
         return Accepted(
             command_id=saga.root.command_id,
@@ -373,21 +404,35 @@ class Intake:
         )
 
 
-def _same_meaning(known: Command, incoming: Incoming) -> None:
-    """One version means one thing, in every generation: whoever means something else proposes the next version."""
-    if known.request_fingerprint != incoming.fingerprint:
-        _check_own(known, incoming)
-        fields = differing(dict(incoming.proposal.arguments), json.loads(known.params)["arguments"])
+def _check_uses_left(conn: Connection, proposer: Proposer) -> None:
+    limit = proposer.max_uses
+    if limit is not None and authority.token_uses(conn, proposer.issuer, proposer.token_id) >= limit:
+        raise IntakeRefused("token_exhausted", limit=limit)
+
+
+def _check_same_arguments(known: Command, incoming: PlannedProposal) -> None:
+    """A version has the same arguments in every generation. A change needs a new version."""
+    if known.request_fingerprint == incoming.fingerprint:
+        return
+    stored = json.loads(known.params)["arguments"]
+    if fingerprint(_without_blanks(stored)) != incoming.fingerprint:
+        _check_owner(known, incoming)
+        fields = differing(incoming.proposal.arguments, stored)
         raise IntakeRefused("idempotency_conflict", differing=fields, command_id=known.command_id)
 
 
-def _check_own(known: Command, incoming: Incoming) -> None:
-    """Others learn that it is proposed and no more: told which values differ, they could ask until none does."""
+def _without_blanks(arguments: Mapping[str, Any]) -> dict[str, Any]:
+    """Commands stored by release 0.1.0 may hold empty optional strings, which the gateway now drops."""
+    return {name: value for name, value in arguments.items() if not isinstance(value, str) or value.strip()}
+
+
+def _check_owner(known: Command, incoming: PlannedProposal) -> None:
+    """Hide the differing arguments from other agents, who could otherwise guess the values one by one."""
     if known.principal != incoming.proposer.principal:
         raise IntakeRefused("already_proposed", command_id=known.command_id)
 
 
-def _replayed(known: Command) -> Accepted:
+def _deduplicated(known: Command) -> Accepted:
     return Accepted(
         command_id=known.command_id,
         idempotency_key=known.idempotency_key,

@@ -1,4 +1,4 @@
-"""The rows that acceptance writes: a saga with all its steps, its grant, its first events."""
+"""Builds what admission writes: the saga with all its steps, its grant and its first events."""
 
 from __future__ import annotations
 
@@ -27,8 +27,16 @@ ARTIFACT: Final = "artifact://sha256/"
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
-class Incoming:
-    """A proposal on its way through the acceptance transaction. windows: those that its pivot will wait for."""
+class PlannedProposal:
+    """A proposal with its frozen plan. `windows` are the freeze windows that apply to its pivot.
+
+    The admission checks fill in the remaining fields:
+
+        existing: the command that it duplicates. Nothing is written if there is one.
+        superseded: the unfinished commands that it replaces.
+        decision, usage: the decision and the tenant quotas that it counts against.
+        freeze_window: the window that it would have to wait for.
+    """
 
     proposal: Proposal
     proposer: Proposer
@@ -39,29 +47,19 @@ class Incoming:
     previous: Previous
     plan: Plan
     windows: Windows = NONE
+    existing: Command | None = None
+    superseded: tuple[Command, ...] = ()
+    decision: authority.Decision | None = None
+    usage: Taken | None = None
+    freeze_window: Closed | None = None
 
     @property
     def content_bytes(self) -> int:
-        """How much is stored for it, what was made of its content included."""
+        """The number of bytes to store, including the rendered content."""
         return len(self.proposal.content or b"") + sum(map(len, self.plan.artifacts.values()))
 
 
-@dataclass(frozen=True, slots=True, kw_only=True)
-class Judged:
-    """What is to become of a proposal. known: the command that it already is; else `key` is its own, and `giving_way`
-    are the roots that turn back for it, `decision` what it is proposed under, and `taken` what the tenant has taken of
-    its quotas, where there are some; closed: the freeze window whose end it would wait for."""
-
-    incoming: Incoming
-    key: BusinessKey
-    known: Command | None = None
-    giving_way: tuple[Command, ...] = ()
-    decision: authority.Decision | None = None
-    taken: Taken | None = None
-    closed: Closed | None = None
-
-
-def new_saga(incoming: Incoming, key: BusinessKey, policy: str, now: int, ids: Ids) -> Saga:
+def new_saga(incoming: PlannedProposal, key: BusinessKey, policy: str, now: int, ids: Ids) -> Saga:
     """The rows of a new saga: the root in RECEIVED, every part that this plan has in AUTHORIZED."""
     root = _root(incoming, key, policy, now, ids)
     definition = incoming.intent.definition
@@ -72,7 +70,7 @@ def new_saga(incoming: Incoming, key: BusinessKey, policy: str, now: int, ids: I
     return Saga(root=root, members=members)
 
 
-def _root(incoming: Incoming, key: BusinessKey, policy: str, now: int, ids: Ids) -> Command:
+def _root(incoming: PlannedProposal, key: BusinessKey, policy: str, now: int, ids: Ids) -> Command:
     proposal, proposer, intent, plan = incoming.proposal, incoming.proposer, incoming.intent, incoming.plan
     command_id = ids.new("cmd")
     params = {
@@ -125,7 +123,7 @@ def _root(incoming: Incoming, key: BusinessKey, policy: str, now: int, ids: Ids)
     )
 
 
-def _member(root: Command, incoming: Incoming, name: str, position: int, key: BusinessKey, ids: Ids) -> Command:
+def _member(root: Command, incoming: PlannedProposal, name: str, position: int, key: BusinessKey, ids: Ids) -> Command:
     part, plan = incoming.intent.definition.part(name), incoming.plan
     step = part if isinstance(part, Step) else None
     system = step.action.system if step else "remit"
@@ -152,16 +150,15 @@ def _member(root: Command, incoming: Incoming, name: str, position: int, key: Bu
     return evolved(root, own)
 
 
-def grant_until_ms(incoming: Incoming, now: int) -> int:
-    """Until when effects may begin, whatever becomes of the token. Where that does not say it, freeze windows do not
-    count."""
+def grant_until_ms(incoming: PlannedProposal, now: int) -> int:
+    """Return the deadline for starting effects. The default deadline is extended by freeze windows."""
     if incoming.proposer.grant_until_s:
         return incoming.proposer.grant_until_s * 1000
     return min(incoming.windows.later(now, GRANT_S_DEFAULT), now + EFFECT_S_MAX * 1000)
 
 
-def grant_of(root: Command, incoming: Incoming, policy: str, now: int) -> authority.Grant:
-    """The authority that outlives the token."""
+def grant_of(root: Command, incoming: PlannedProposal, policy: str, now: int) -> authority.Grant:
+    """Build the grant, which authorizes the command after its token has expired."""
     proposer = incoming.proposer
     details = canonical([dict(detail) for detail in proposer.details])
     return authority.Grant(
@@ -182,9 +179,8 @@ def grant_of(root: Command, incoming: Incoming, policy: str, now: int) -> author
     )
 
 
-def opening(saga: Saga, incoming: Incoming, now: int, held: LocksHeld | None = None) -> Unit:
-    """The unit that writes them: RECEIVED … QUEUED as events of one transaction. held: why its locks are not to be had
-    yet."""
+def admission_unit(saga: Saga, incoming: PlannedProposal, now: int, held: LocksHeld | None = None) -> Unit:
+    """Build the unit of work that takes a new saga from RECEIVED to QUEUED. `held` is a lock conflict, if any."""
     draft = Draft(saga, actor=incoming.proposer.actor, now_ms=now, opening=True)
     root = saga.root
     body = {

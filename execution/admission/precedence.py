@@ -1,8 +1,8 @@
-"""Which of two sagas about one object gives way.
+"""Precedence between commands for the same object.
 
-A later version takes the place of an earlier one that has not reached its pivot's fence; a withdrawal takes the place
-of any publication that has not; nothing takes the place of a withdrawal. What is past its pivot's fence is never given
-up: while nobody knows whether it landed, whatever comes after it has to be proposed again.
+A later version supersedes an earlier one that has not reached its pivot's fence. A withdrawal supersedes any such
+publication, and nothing supersedes a withdrawal. A command past its pivot's fence is never superseded: while its
+outcome is unknown, later proposals are refused and must be retried.
 """
 
 from __future__ import annotations
@@ -12,10 +12,17 @@ from execution.catalog import Catalog, Intent
 from execution.core.command import Command
 from execution.core.states import Phase
 from execution.proposal import IntakeRefused
+from execution.store import registry
+from execution.store.connection import Connection
+
+
+def next_version(conn: Connection, tenant: str, workflow: str) -> int:
+    """Return the first version above every proposal for an object, including failed and unfinished ones."""
+    return 1 + max((root.object_version for root in registry.workflow_roots(conn, tenant, workflow)), default=0)
 
 
 def giving_way(history: History, intent: Intent, version: int, catalog: Catalog) -> tuple[Command, ...]:
-    """The roots that are to turn back for it. Raises IntakeRefused when it is too late or must wait."""
+    """Return the commands that a proposal supersedes. Raises IntakeRefused if it is stale or must wait."""
     for root in history.unfinished:
         if _takes_down(root, catalog):
             raise IntakeRefused("withdrawal_under_way", field="version", retryable=True)

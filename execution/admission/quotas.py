@@ -1,10 +1,10 @@
-"""What a tenant's agents may take together, however many tokens and decisions they have between them."""
+"""Tenant quotas, which apply across all agents, tokens and decisions."""
 
 from __future__ import annotations
 
 from typing import Final
 
-from execution.admission.new_saga import Incoming
+from execution.admission.new_saga import PlannedProposal
 from execution.proposal import IntakeRefused
 from execution.settings import Quotas
 from execution.store import usage
@@ -12,14 +12,13 @@ from execution.store.connection import Connection
 from execution.store.usage import DAY_MS, Taken
 
 OPEN_AGAIN_S: Final = 300.0
-"""When to ask again whether an earlier command has ended: that is mostly a matter of people."""
+"""The retry delay for the open-command quota. It is long because open commands mostly wait for people."""
 
 
-def taken_by(conn: Connection, incoming: Incoming, quotas: Quotas, now_ms: int) -> Taken:
-    """What the tenant has taken before this proposal; reads only. An operator's own is counted and never refused: who
-    takes down what a flood brought must not wait for its end.
+def check_quotas(conn: Connection, incoming: PlannedProposal, quotas: Quotas, now_ms: int) -> Taken:
+    """Return the tenant's usage before this proposal, or raise IntakeRefused if a quota is reached.
 
-    Raises IntakeRefused: quota_open_commands, quota_proposals, quota_content.
+    An operator's proposal is counted but never refused, so that articles can be withdrawn during a flood.
     """
     taken = usage.taken(conn, incoming.proposer.tenant, open_max=quotas.open_commands, now_ms=now_ms)
     if incoming.proposer.operator:

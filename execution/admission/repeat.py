@@ -1,8 +1,8 @@
-"""Doing it once more on purpose: an operator's repetition of a command that has ended.
+"""Proposals made by operators, chiefly the deliberate repeat of a finished command.
 
-It is the same proposal by the same agent, under the operator's authority instead of a token's: the agent finds it under
-its own name, and whoever wrote the content still may not approve it. Acceptance judges the rest (terminal, quiescent,
-the newest generation), exactly as for an agent whose grant allows repeating.
+A repeat is the same proposal by the same agent, authorized by the operator instead of a token. The agent can query it,
+and the content's author still cannot approve it. Admission applies the same checks as for an agent's repeat: the
+original must be terminal, quiescent and the newest generation.
 """
 
 from __future__ import annotations
@@ -16,17 +16,16 @@ from execution.core.verdicts import PERSON
 from execution.proposal import Proposal, Proposer
 
 ISSUER: Final = "remit:operators"
-"""Stands in grants where a token's issuer would; no token of that issuer can exist."""
+"""The issuer recorded in an operator's grant. No token can have this issuer."""
 
 GRANT_S: Final = 7 * 86_400
-"""How long the effects of what an operator sets in motion may begin: the most that a grant may last."""
+"""The lifetime of an operator's grant, which is the maximum for any grant."""
 
 
 def repetition_of(
     saga: Saga, catalog: Catalog, *, operator: str, reason: str, now_ms: int
 ) -> tuple[Proposal, Proposer]:
-    """The proposal that opens the next generation of that saga, and under whose authority. It begins on the definition
-    that is in force now; where there is none acceptance refuses it."""
+    """Build the proposal and proposer for a saga's next generation, which uses the current definition."""
     root = saga.root
     params: dict[str, Any] = json.loads(root.params)
     definition = catalog.like(root.command_type, root.definition_version)
@@ -64,7 +63,7 @@ def proposer_for(
     four_eyes: bool = True,
     approvals: int = 1,
 ) -> Proposer:
-    """Who proposes when an operator does: no token, no uses to count, a grant that outlasts an approval."""
+    """Build an operator's proposer: no token, no use limit, and a grant that outlasts the approval."""
     return Proposer(
         principal=principal,
         client_id="remit",
@@ -82,6 +81,6 @@ def proposer_for(
 
 
 def proposed_by(root: Command) -> str:
-    """Who proposed a command, and for whom where a person did an agent's once more."""
+    """Name the proposer, e.g. `operator:olivia for agent:writer` for a repeat."""
     person = root.capability_id if root.capability_id.startswith(PERSON) else root.principal
     return person if person == root.principal else f"{person} for {root.principal}"

@@ -1,4 +1,4 @@
-"""What agents are told to say and do. No sentence can be read as "published" while the journal does not prove it."""
+"""The `say_to_user` and `next_action` of a status. No sentence implies an unproven publication."""
 
 from __future__ import annotations
 
@@ -9,6 +9,7 @@ from execution.core.command import Command, Saga
 from execution.core.states import IN_DOUBT, Because, Blocker, EffectClass, Phase, State
 from execution.policy.approvers import awaited
 from execution.text.timestamps import spelt
+from execution.views import notices
 from execution.views.follow_ups import left_behind
 
 _SOON: Final = frozenset(
@@ -31,31 +32,29 @@ _ENDINGS: Final = {
     "approval_expired": "Nobody approved it in time.",
     "cancelled": "It was cancelled.",
     "superseded": "A later version was proposed in its place.",
-    "withdrawn": "An operator has the article taken down.",
-    "revoked": "The authority to do it was revoked.",
-    "abandoned": "A person decided to abandon it.",
+    "withdrawn": "An operator requested the article's withdrawal.",
+    "revoked": "Its authorization was revoked.",
+    "abandoned": "An operator abandoned it.",
 }
 
 _REJECTIONS: Final = {
-    Because.FACTUAL_ERROR.code: "An approver rejected it because of an error in its facts.",
-    Because.WRONG_TARGET.code: "An approver rejected it because it is meant for another place.",
+    Because.FACTUAL_ERROR.code: "An approver rejected it because of a factual error.",
+    Because.WRONG_TARGET.code: "An approver rejected it because it has the wrong target.",
     Because.NOT_NOW.code: "An approver rejected it for now.",
     Because.DUPLICATE.code: "An approver rejected it as a duplicate.",
     Because.STYLE.code: "An approver rejected it because of its style.",
-    Because.POLICY.code: "An approver rejected it because a rule forbids it.",
+    Because.POLICY.code: "An approver rejected it because it violates a policy.",
 }
-"""By error code. What the approver wrote is no sentence of ours: it stands in the answer's `approval`."""
+"""By error code. The approver's own words are returned separately, in `approval.rejection`."""
 
 PUBLIC: Final = "live"
-"""The code of what was to be undone, and is public by another hand than this command's."""
-_LOOK: Final = "A person must look at what was found there."
+"""The error code of a compensation that found its draft published by someone else."""
+_LOSSES: Final = "the site drops or changes part of it (see the warnings)"
+_LOOK: Final = "An operator must review a finding: `remit review ls`."
 
-_CORRECTABLE: Final = {
-    "unknown_category": "A category that it names does not exist on the site.",
-    "unknown_tag": "A tag that it names does not exist on the site.",
-    "unknown_term": "A category or tag that it names does not exist on the site.",  # in older journals
+_FAILURES: Final = {
+    "cannot_edit_pages": "The WordPress account may not edit pages. An operator must give it the Editor role.",
 }
-"""What whoever proposed can put right in the next version, by error code."""
 
 
 CACHE_UNKNOWN: Final = "cache state unknown"
@@ -64,18 +63,16 @@ _GAPS: Final = {
     "REGISTER_MONITORING": "monitoring unknown",
     "INDEX_MONITORING": "monitoring unknown",
 }
-"""What is not known of a published article while a step of that kind is not known to have succeeded."""
+"""The caveat to report while a step of each kind is not verified."""
 _OPEN: Final = frozenset({*IN_DOUBT, State.NEEDS_REVIEW, State.CONFLICT, State.FAILED})
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Told:
-    """What the sentences are made of.
+    """The facts that `say_to_user` is built from; most come from `summary.Folded`.
 
-    word: the one state shown. awaited: what it waits for. past: what the object is once it has succeeded
-    ("published"). proven: the pivot's effect was read back. live: it is what stands there. later: what has become of
-    the object since, by another command. unproven: the pivot may have happened, and nothing proves it. overtaken: gates
-    that nobody passed, because the pivot was done already.
+    `awaited` is what the command waits for, `past` the verb for its success ("published"), and `later` what another
+    command has since done to the object.
     """
 
     word: str
@@ -89,19 +86,20 @@ class Told:
     review: tuple[str, ...]
     given_up: tuple[str, ...]
     overtaken: tuple[str, ...]
+    problems: tuple[str, ...] = ()
 
 
 def say_to_user(saga: Saga, told: Told) -> str:
-    """One or two sentences, true whatever the reader skips."""
+    """Describe the command in sentences that are each true on their own."""
     what, past = f"{saga.root.object_id} version {saga.root.object_version}", told.past
     if saga.root.is_terminal:
         return _ended(saga, what, told)
     if told.proven:
         return f"{_has_become(saga, what, told)} {_still(saga, told)} {_seen(saga, told)}"
     if _landed(saga):
-        return f"{what} was {past}, and what stands there now is not what was {past}. A person must look."
+        return f"{what} was {past}, but no longer matches what was approved. {_LOOK}"
     if _unfinished(saga):
-        return f"{what} stands on the site and is not complete yet. Remit is completing it."
+        return f"{what} is on the site, but some fields are missing. Remit is adding them."
     if told.unproven:
         return f"It is not known yet whether {what} was {past}. {_finding_out(told.word)} Do not propose it elsewhere."
     return f"{what} is not {past}. {_still(saga, told)}"
@@ -110,15 +108,20 @@ def say_to_user(saga: Saga, told: Told) -> str:
 def _has_become(saga: Saga, what: str, told: Told) -> str:
     if told.later is not None:
         return f"{what} was {told.past}. {told.later}"
-    return f"{what} is {told.past}{_gaps(saga)}."
+    return f"{what} is {told.past}{_caveat(saga)}{_gaps(saga)}."
+
+
+def _caveat(saga: Saga) -> str:
+    """Return why a publication cannot be called verified, or an empty string."""
+    clauses = list(filter(None, (notices.page_gap(saga), _LOSSES if notices.losses(saga) else "")))
+    return f", but {' and '.join(clauses)}" if clauses else ""
 
 
 def _seen(saga: Saga, told: Told) -> str:
-    """A claim about the outside has an age: people may have changed it since."""
+    """Date the claim, because the external system may have changed since."""
     pivot = next(row for row in saga.members if row.effect_class is EffectClass.PIVOT)
     assert pivot.verified_at_ms is not None, "what is proven was verified"
-    seen = "It was last seen there at" if told.live else "That was last seen at"
-    return f"{seen} {spelt(pivot.verified_at_ms)}."
+    return f"Last checked at {spelt(pivot.verified_at_ms)}."
 
 
 def _gaps(saga: Saga) -> str:
@@ -126,7 +129,7 @@ def _gaps(saga: Saga) -> str:
 
 
 def gaps(saga: Saga) -> tuple[str, ...]:
-    """What follows the pivot and failed, is in doubt, or was accepted and could not be seen."""
+    """Return caveats for steps after the pivot that failed, have an unknown outcome or are unverified."""
     rows = [
         row for row in saga.members if row.state in _OPEN or (row.state is State.SUCCESS and not row.verified_at_ms)
     ]
@@ -140,36 +143,41 @@ def _landed(saga: Saga) -> bool:
 
 
 def _unfinished(saga: Saga) -> bool:
-    """The pivot was seen, and something that was asked for was missing."""
+    """Whether the pivot took effect with some fields missing."""
     pivot = next((row for row in saga.members if row.effect_class is EffectClass.PIVOT), None)
     return pivot is not None and pivot.state is not State.SUCCESS and pivot.error_code == "incomplete"
 
 
 def _finding_out(word: str) -> str:
     if word == State.NEEDS_REVIEW:
-        return "A person must look and decide."
-    return "Remit is finding out." if word in IN_DOUBT else "It was begun, and no answer has been recorded yet."
+        return "An operator must check: `remit review ls`."
+    return "Remit is checking." if word in IN_DOUBT else "The request has no recorded response yet."
 
 
 def _ended(saga: Saga, what: str, told: Told) -> str:
     root, past = saga.root, told.past
     found = f" {_LOOK}" if any(review.closed_at_ms is None for review in saga.reviews) else ""
     if root.state is State.SUCCESS:
-        gaps = (f" These steps were given up by a person: {', '.join(told.given_up)}." if told.given_up else "") + found
+        gaps = (f" An operator skipped these steps: {', '.join(told.given_up)}." if told.given_up else "") + found
         if told.overtaken:
             gaps = f" No {' and no '.join(told.overtaken)} is on record: it was {past} already.{gaps}"
         if told.proven and told.later is None:
-            return f"{what} is {past} and verified{_gaps(saga)}.{gaps} {_seen(saga, told)}"
+            verified = _caveat(saga) or " and verified"
+            return f"{what} is {past}{verified}{_gaps(saga)}.{gaps} {_seen(saga, told)}"
         if told.proven:
             return f"{_has_become(saga, what, told)}{gaps}"
         if _landed(saga):
-            return f"{what} was {past}, and what stands there now is not what was {past}.{gaps}"
+            return f"{what} was {past}, but no longer matches what was approved.{gaps}"
         return f"{what} is done{_gaps(saga)}.{gaps}"
+    if root.error_code == "still_published":
+        return f"{what} was not repeated, because its post still exists. To change it, propose the next version."
     if any(row.compensates is not None and _is_left_public(row) for row in saga.members):
-        return f"{what} was not {past} by this command, and the article stands on the site all the same.{found}"
+        return f"{what} was not {past} by this command, but someone else made the article public.{found}"
     why = _ENDINGS.get(root.ending or "", f"It failed before it could be {past}.")
-    why = {**_REJECTIONS, **_CORRECTABLE}.get(root.error_code or "", why)
-    left = " What had been prepared was undone." if root.state is State.COMPENSATED else _left_behind(saga)
+    if root.ending == "failed" and root.error_code:
+        why = f"It failed with the error {root.error_code}; see `remit why {root.command_id}`."
+    why = told.problems[0] if told.problems else {**_REJECTIONS, **_FAILURES}.get(root.error_code or "", why)
+    left = " Its preparation was undone." if root.state is State.COMPENSATED else _left_behind(saga)
     return f"{what} was not {past}. {why}{left}{found}"
 
 
@@ -178,49 +186,55 @@ def _is_left_public(row: Command) -> bool:
 
 
 def _left_behind(saga: Saga) -> str:
-    """What was done and not undone is there, whatever the command came to."""
+    """Name the steps whose effects were not compensated."""
     left = left_behind(saga)
     return f" The effect of {', '.join(left)} was not undone and remains." if left else ""
 
 
 def _still(saga: Saga, told: Told) -> str:
     if told.unknown:
-        return f"The outcome of {', '.join(told.unknown)} is not known yet; Remit is finding out."
+        return f"The outcome of {', '.join(told.unknown)} is not known yet; Remit is checking."
+    if told.problems:
+        return f"It needs a correction or an operator's review. {told.problems[0]}"
     if told.review:
-        return f"A person must decide about {', '.join(told.review)}."
-    it, waits = ("What remains", "What remains waits") if told.proven else ("It", "It waits")
+        return f"An operator must review step {', '.join(told.review)}: `remit review ls`."
+    it, waits = ("The remaining work", "The remaining work is waiting") if told.proven else ("It", "It is waiting")
+    command = saga.root.command_id
+    lost = f" {_LOSSES.capitalize()}." if notices.losses(saga) else ""
     waiting: dict[str, str] = {
-        Blocker.AWAITING_APPROVAL: f"{waits} for {awaited(saga)}.",
-        Blocker.HELD: f"{it} is held by an operator.",
-        Blocker.AWAITING_AUTHORIZATION: f"{waits} for an operator's authorization.",
+        Blocker.AWAITING_APPROVAL: f"{waits} for {awaited(saga)}.{lost} The approver runs `remit approve {command}`.",
+        Blocker.HELD: f"{it} is paused by an operator.",
+        Blocker.AWAITING_AUTHORIZATION: f"{waits} for an operator's authorization: `remit reauthorize {command}`.",
         Blocker.SCHEDULED: f"{waits} for {told.awaited}.",
         Blocker.LOCKED: f"{waits} for {told.awaited}.",
         Blocker.FINDING_OPEN: _LOOK,
-        State.COMPENSATING: "What had been prepared is being undone.",
+        State.COMPENSATING: "Its preparation is being undone.",
     }
-    return waiting.get(told.word, "The work goes on.")
+    return waiting.get(told.word, "Remit is working on it.")
 
 
 def next_action(word: str, done: bool, ruled: bool, error_code: str | None = None) -> str:
     """wait | tell_user | stop | fix_input: what an agent should do with this answer."""
     if done:
-        return "fix_input" if word in (State.FAILED, State.COMPENSATED) and error_code in _CORRECTABLE else "stop"
+        return (
+            "fix_input" if word in (State.FAILED, State.COMPENSATED) and error_code in notices.CORRECTABLE else "stop"
+        )
     return "wait" if ruled or word in _SOON else "tell_user"
 
 
 def poll_after_s(word: str, done: bool, ruled: bool) -> float:
-    """When asking again can make sense; 0 when it cannot."""
+    """Return the seconds until the next useful poll, or 0 if the command is done."""
     if done:
         return 0.0
     return 2.0 if ruled or word in _SOON else 30.0
 
 
 def standing(saga: Saga) -> str:
-    """What exists, in a few words, for an operator who comes too late."""
+    """Say how far a command has got, for an operator whose action came too late."""
     pivot = next((row for row in saga.members if row.effect_class is EffectClass.PIVOT), None)
     if pivot is not None and pivot.state is State.SUCCESS:
         at = f" at {spelt(pivot.completed_at_ms)}" if pivot.completed_at_ms is not None else ""
         return f"{pivot.command_type} succeeded on {pivot.external_resource_id}{at}"
     if pivot is not None and saga.root.phase is Phase.POST_PIVOT:
-        return f"{pivot.command_type} has begun and its outcome is being found out"
+        return f"{pivot.command_type} has started and its outcome is not known yet"
     return f"the command is {saga.root.state}"

@@ -1,21 +1,24 @@
-"""What happened? Answered from the journal alone, in words that never claim more than it proves.
+"""Builds a command's status from the journal alone, claiming only what the journal proves.
 
-The registry's rows are folded into one word, the most doubtful first, then into sentences for people and instructions
-for agents. `live` needs a verified pivot; `done` needs an ended saga and nobody who must still answer a question.
+`summary` reduces the saga's rows to one state, `messages` words it, and `notices` lists problems and warnings. `live`
+requires a verified pivot. `done` requires a terminal saga with no open review.
 """
 
 from __future__ import annotations
 
 import json
 from collections.abc import Mapping
+from dataclasses import replace
 from types import MappingProxyType
 from typing import Final
 
 from execution.admission.history import Standing, standing_of
+from execution.admission.precedence import next_version
 from execution.admission.repeat import proposed_by
 from execution.catalog import Catalog
 from execution.core.command import Command, Saga, receipt_of
 from execution.core.definition import SagaDefinition
+from execution.core.identity import ARTICLE
 from execution.core.states import (
     ApprovalState,
     Blocker,
@@ -40,6 +43,7 @@ from execution.store import registry
 from execution.store.connection import Connection
 from execution.store.writer import Store
 from execution.tracing import trace_id
+from execution.views import notices
 from execution.views.follow_ups import follow_ups
 from execution.views.messages import Told, next_action, poll_after_s, say_to_user
 from execution.views.objects import Article, Content, articles, content_of
@@ -48,12 +52,12 @@ from execution.views.wait_reason import Raised, blocked, updated_ms, waiting_for
 
 _DIVERGED: Final = frozenset({ReviewKind.DRIFT, ReviewKind.DUPLICATE, ReviewKind.CONFLICT})
 PUBLISHED: Final = "published"
-"""What an object is said to be once a saga has succeeded whose definition this process does not have."""
+"""The verb for success when this process does not have the saga's definition."""
 NOTHING_KNOWN: Final[Mapping[Blocker, Raised]] = MappingProxyType({})
 
 
 class StatusReader:
-    """Reads beside the writer; every answer is one snapshot."""
+    """Reads statuses without blocking the writer. Each result comes from one snapshot."""
 
     def __init__(self, store: Store, catalog: Catalog, clock: Clock) -> None:
         self._store = store
@@ -78,7 +82,7 @@ class StatusReader:
 
         def read(conn: Connection) -> tuple[CommandView, ...]:
             roots = registry.recent(conn, tenant, principal=principal, limit=limit)
-            return tuple(self._told(conn, root.command_id) for root in roots)
+            return tuple(self._load(conn, root.command_id) for root in roots)
 
         return await self._store.read(read)
 
@@ -89,12 +93,12 @@ class StatusReader:
 
         def read(conn: Connection) -> tuple[CommandView, ...]:
             roots, _ = registry.page(conn, wanted, limit=limit, after=after)
-            return tuple(self._told(conn, root.command_id) for root in roots)
+            return tuple(self._load(conn, root.command_id) for root in roots)
 
         return await self._store.read(read)
 
     async def articles(self, tenant: str, site: str | None = None, limit: int = 50) -> tuple[Article, ...]:
-        """What has become of the articles that were worked on last."""
+        """Return the state of the most recently changed articles."""
         return await self._store.read(lambda conn: articles(conn, self._catalog, tenant, site=site, limit=limit))
 
     async def saga(self, command_id: str) -> Saga | None:
@@ -108,15 +112,18 @@ class StatusReader:
 
     def _view(self, conn: Connection, command_id: str) -> CommandView | None:
         found = registry.find(conn, command_id)
-        return None if found is None else self._told(conn, found.root_id)
+        return None if found is None else self._load(conn, found.root_id)
 
-    def _told(self, conn: Connection, root_id: str) -> CommandView:
+    def _load(self, conn: Connection, root_id: str) -> CommandView:
         saga = registry.load_saga(conn, root_id)
         root = saga.root
         definition = self._catalog.like(root.command_type, root.definition_version)
         standing = standing_of(conn, root.tenant, root.workflow_id)
         content = content_of(conn, saga, standing)
-        return view_of(saga, definition, standing, content, blocked(conn, root))
+        view = view_of(saga, definition, standing, content, blocked(conn, root), notices.ending_findings(conn, saga))
+        if root.object_kind == ARTICLE and (view.done or view.problems):
+            return replace(view, next_version=next_version(conn, root.tenant, root.workflow_id))
+        return view
 
 
 def view_of(
@@ -125,12 +132,15 @@ def view_of(
     standing: Standing | None = None,
     content: Content | None = None,
     raised: Mapping[Blocker, Raised] = NOTHING_KNOWN,
+    findings: notices.Findings = (),
 ) -> CommandView:
-    """The whole answer about a saga. definition: its own, or another version of it. standing: what stands at the
-    object's place now, by whatever command; content: what has become of it; raised: its blockers."""
+    """Build a saga's status. `standing` and `content` describe its object now; `raised` holds its blockers."""
     root, folded = saga.root, fold(saga, definition, standing)
     pivot = folded.pivot
     waiting = waiting_for(saga, folded, raised, definition)
+    takes_down = definition is not None and definition.takes_down
+    problems = () if takes_down else notices.problems(saga, findings)
+    page = notices.page_check(saga) if folded.live else None
     return CommandView(
         command_id=root.command_id,
         workflow_id=root.workflow_id,
@@ -140,7 +150,10 @@ def view_of(
         principal=root.principal,
         proposed_by=proposed_by(root),
         repeat_of=root.repeat_of,
-        takes_down=definition is not None and definition.takes_down,
+        takes_down=takes_down,
+        problems=problems,
+        warnings=tuple(warning for warning in notices.warnings(saga) if warning not in problems),
+        page_verified=None if page is None else page == notices.PAGE_VERIFIED,
         title=_title(root),
         tenant=root.tenant,
         intent=root.command_type,
@@ -159,8 +172,8 @@ def view_of(
         trace_id=trace_id(root.trace_id),
         publish_at_ms=root.not_before_ms,
         publish_at_local=_local_schedule(root),
-        say_to_user=say_to_user(saga, _told(saga, folded, definition, standing, waiting)),
-        next_action=next_action(folded.word, folded.done, folded.ruled, root.error_code),
+        say_to_user=say_to_user(saga, _told(saga, folded, definition, standing, waiting, problems)),
+        next_action="fix_input" if folded.done and problems else next_action(folded.word, folded.done, folded.ruled),
         next_poll_after_s=poll_after_s(folded.word, folded.done, folded.ruled),
         external_version=pivot.external_version
         if folded.proven and pivot and not is_replaced(saga, standing)
@@ -184,6 +197,7 @@ def _told(
     definition: SagaDefinition[Ports] | None,
     standing: Standing | None,
     waiting: WaitingFor | None,
+    problems: tuple[str, ...],
 ) -> Told:
     return Told(
         word=folded.word,
@@ -197,6 +211,7 @@ def _told(
         review=folded.review,
         given_up=folded.given_up,
         overtaken=folded.overtaken,
+        problems=problems,
     )
 
 
@@ -216,7 +231,7 @@ def _local_schedule(root: Command) -> str | None:
 
 
 def approval_of(saga: Saga) -> ApprovalView:
-    """How far people have said yes to it."""
+    """Return the state of the latest approval request."""
     if not saga.approvals:
         return ApprovalView(required=True, state="NOT_REQUESTED", needed=needed(saga))
     newest = saga.approvals[-1]

@@ -1,4 +1,4 @@
-"""A saga's rows folded into the words that every answer is made of: the most doubtful first, then its blockers."""
+"""Reduces a saga's rows to one state and lists of steps. Unknown outcomes take precedence, then blockers."""
 
 from __future__ import annotations
 
@@ -23,20 +23,21 @@ _BLOCKING: Final = (
 )
 
 NOT_RUN: Final = "NOT_RUN"
-"""What a step is called that the saga's end has overtaken: nothing of it was ever sent. The registry says FAILED."""
+"""Shown for a step that sent nothing before the saga ended. The registry stores it as FAILED."""
 CANCELLED: Final = "CANCELLED"
-"""What a gate is called whose question nobody answers any more."""
+"""Shown for a gate that was still waiting when the saga was cancelled."""
 _CALLED_OFF: Final = frozenset({"cancelled", "superseded", "withdrawn", "revoked"})
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Folded:
-    """A saga in the words that answers are made of.
+    """The summary of a saga.
 
-    proven: the pivot's effect was read back. live: it is what stands there, as far as our journal knows. unproven: the
-    pivot may have happened, and nothing proves it. overtaken: gates that nobody passed, because the pivot was done
-    already. ruled: people have answered every open question, and the worker has
-    yet to carry that out.
+    word: the state shown.
+    proven: the pivot's effect was read back. unproven: it may have taken effect.
+    live: it is proven, and no later command has replaced it.
+    overtaken: gates that were never passed, because the pivot had already taken effect.
+    ruled: every open review has a ruling that the worker has yet to apply.
     """
 
     word: str
@@ -55,7 +56,7 @@ class Folded:
 
 
 def fold(saga: Saga, definition: SagaDefinition[Ports] | None, standing: Standing | None) -> Folded:
-    """The one word, and the lists behind it."""
+    """Summarize a saga."""
     own = _own(saga)
     forward = [row for row in own if row.compensates is None]
     pivot = next((row for row in forward if row.effect_class is EffectClass.PIVOT), None)
@@ -81,7 +82,7 @@ def fold(saga: Saga, definition: SagaDefinition[Ports] | None, standing: Standin
 
 
 def shown_state(root: Command, row: Command) -> str:
-    """The state of a step or gate as people and agents are told it: nothing failed that was never begun."""
+    """Return the state to show for a step or gate. One that never started is not shown as failed."""
     if row.state is not State.FAILED or row.error_code is not None or row.attempt_count:
         return row.state
     if row.kind is Kind.GATE and row.started_at_ms is not None:
@@ -90,12 +91,12 @@ def shown_state(root: Command, row: Command) -> str:
 
 
 def is_replaced(saga: Saga, standing: Standing | None) -> bool:
-    """Whether another command has written at the object's place since."""
+    """Whether another command has since changed the object."""
     return standing is not None and standing.root_id != saga.root.command_id
 
 
 def later(saga: Saga, standing: Standing | None) -> str | None:
-    """What another command has made of the object since."""
+    """Describe what another command has since done to the object."""
     if standing is None or not is_replaced(saga, standing):
         return None
     if not standing.live:
@@ -105,8 +106,7 @@ def later(saga: Saga, standing: Standing | None) -> str | None:
 
 
 def _unproven(saga: Saga, row: Command) -> bool:
-    """Past its fence, or with an attempt that could still have landed, or one past which a person looked: what stands
-    there may be what it did, changed since."""
+    """Whether the step may have taken effect: it passed its fence, has an open attempt, or was rebased."""
     if row.is_terminal:
         return False
     landed = landed_receipt(saga, row) is not None or bool(saga.open_attempts(row.command_id))
@@ -115,7 +115,7 @@ def _unproven(saga: Saga, row: Command) -> bool:
 
 
 def _own(saga: Saga) -> list[Command]:
-    """What it was asked for and the undoing of that, without the removal of what is one too many."""
+    """Return the steps and their compensations, without removals of duplicates."""
     return [row for row in saga.members if not row.removes]
 
 
@@ -124,7 +124,7 @@ def _names(rows: list[Command] | tuple[Command, ...], wanted: Callable[[Command]
 
 
 def _word(saga: Saga) -> str:
-    """The most doubtful first."""
+    """Return the state to show."""
     root, states = saga.root, {row.state for row in _own(saga)}
     if root.is_terminal:
         return root.state
@@ -145,6 +145,6 @@ def _word(saga: Saga) -> str:
 
 
 def _decided(saga: Saga) -> bool:
-    """A person has answered; the worker has only not taken it up yet."""
+    """Whether the approval was decided, even if the worker has not acted on that yet."""
     answered = bool(saga.approvals) and saga.approvals[-1].state is not ApprovalState.PENDING
     return answered or saga.root.ending is not None

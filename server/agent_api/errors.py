@@ -84,6 +84,8 @@ _FIXES: Final[Mapping[str, str]] = MappingProxyType(
         "invalid_title": "`title` must be one line of text and must not be blank.",
         "invalid_slug": "`slug` may contain only a-z, 0-9 and single hyphens. Correct or remove it.",
         "too_long": "The argument in `field` is too long. Shorten it to `limit`.",
+        "content_unclosed_html": "An unclosed HTML tag or comment would hide the rest of the content. Close it, or "
+        "put it in backticks.",
         "content_not_utf8": "The stored content is not UTF-8 text. Send the text as `content`.",
         "content_too_complex": "The content has too many or too deeply nested elements. Simplify it or split the "
         "article.",

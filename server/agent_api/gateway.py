@@ -1,31 +1,33 @@
-"""The policy enforcement point: who calls, and does their token reach this far?
+"""The policy enforcement point: authenticates each call and checks it against the token's scope.
 
-Every call proves who calls (`callers`), asks the store whether that was revoked, and checks scope and limits; what is
-refused leaves a row without content. What is permitted becomes a `Proposal` and a `Proposer` for intake, which judges
-everything that needs the database, in its own transaction. The token's text goes no further.
+Every call verifies the token (see `callers`), checks the store for revocations, and enforces scope and limits. Refusals
+are recorded without their content. An authorized proposal goes to admission, which makes the checks that need a
+transaction. The token itself is never passed on.
 """
 
 from __future__ import annotations
 
 import logging
 from collections.abc import Collection, Mapping, Sequence
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from itertools import islice
 from typing import Any, Final, Protocol
 
 from capabilities.credential import tokens_in
 from capabilities.details import AuthorizationDetail, Intent
-from capabilities.errors import CredentialError, KeyFileError, ScopeError
+from capabilities.errors import CredentialError, KeyFileError, ScopeCode, ScopeError
 from capabilities.resources import QueryScope
 from capabilities.revocation import RevocationScope, scopes_of, token_scope
 from capabilities.scope import find_detail, may_query, permits, query_scopes
 from capabilities.token import Capability, Claims, Verifier
+from execution.core.identity import resource_name
 from execution.ports import Clock
 from execution.proposal import Accepted, CommandView, IntakeRefused, Proposal, Proposer
 from execution.store.errors import StoreError
 from execution.store.token_replays import WORTHLESS
 from server.agent_api.arguments import CONTENT_BYTES_MAX, QueryCommandStatus
 from server.agent_api.callers import Caller
+from server.agent_api.compat import Asked
 from server.agent_api.errors import (
     GatewayRefused,
     Refusal,
@@ -36,21 +38,22 @@ from server.agent_api.errors import (
     refusal,
     refused,
 )
-from server.agent_api.request import Asked, Payload, payload_of, proposal_of
+from server.agent_api.request import TARGETS, Payload, Target, find_payload, resource_of, with_payload
 from server.rate_limit import Rates
 
-TOKENS_BURNT_MAX: Final = 8
+CHOICES_MAX: Final = 15
+LEAKED_TOKENS_MAX: Final = 8
 STRANGERS_FILED_MAX: Final = 600
-"""Refusal rows for callers whom no token proves, in WINDOW_S: whoever reaches a port must not fill the disk."""
+"""Refusals recorded per rate window for unauthenticated callers, so that they cannot fill the disk."""
 AGENT_FILED_MAX: Final = 200
-"""The same for one agent, over all of its tokens. What is not filed is refused all the same."""
+"""The same limit for each agent, across its tokens. Further calls are refused without being recorded."""
 
-_NEVER: Final = {
+_REQUIRED_INTENT: Final = {
     Intent.PUBLISH.action: (Intent.PUBLISH, "intent_not_granted"),
     Intent.PROVISION.action: (Intent.PROVISION, "intent_not_granted"),
     Intent.QUERY.action: (Intent.QUERY, "query_not_granted"),
 }
-"""What a token must allow at all for a tool, and how it is refused that does not."""
+"""For each tool, the intent that a token needs and the error code if it lacks it."""
 
 log = logging.getLogger("remit.gateway")
 
@@ -71,7 +74,7 @@ class Statuses(Protocol):
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class RefusalRow:
-    """What a refusal leaves behind: who, which intent and target, which code. Never content."""
+    """The audit record of a refusal: caller, intent, target and code. It never holds content."""
 
     tenant: str
     principal: str
@@ -84,17 +87,18 @@ class RefusalRow:
 
 
 class Records(Protocol):
-    """What the gateway needs of the store besides intake and status."""
+    """The store operations that the gateway uses directly."""
 
     async def why_not(self, scopes: frozenset[RevocationScope], *, issued_s: int, expires_s: int) -> str | None: ...
     async def revoke(self, scope: RevocationScope, reason: str) -> None: ...
     async def file_refusal(self, row: RefusalRow) -> None: ...
     async def payload(self, ref: str) -> Payload | None: ...
+    async def has_uses_left(self, claims: Claims, uses_max: int) -> bool: ...
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
-class Admitted:
-    """A proposal that the gateway lets through. target: the resource that it is about."""
+class AuthorizedProposal:
+    """A proposal that the caller's token permits. `target` is its resource name."""
 
     proposal: Proposal
     proposer: Proposer
@@ -104,7 +108,7 @@ class Admitted:
 
 
 class Gateway:
-    """Checks calls of one installation."""
+    """Authenticates and authorizes the tool calls of one installation."""
 
     def __init__(
         self,
@@ -125,95 +129,95 @@ class Gateway:
         self._lists = lists
         self._places = places
         self._rates = Rates(clock)
-        self._strangers = Rates(clock)
+        self._anonymous = Rates(clock)
         self._refused = Rates(clock)
 
     async def authenticate(self, raw: str) -> Capability:
-        """Whom the token of an HTTP request proves, before anything else of it is read. Raises GatewayRefused."""
+        """Verify the token of an HTTP request before its body is read. Raises GatewayRefused."""
         try:
             capability = self._verifier.verify(raw, self._clock.now_ms() // 1000)
         except CredentialError as error:
-            raise await self.stranger(from_credential(error)) from None
+            raise await self.refuse_anonymous(from_credential(error)) from None
         try:
-            await self._check_standing(capability, "http", "")
+            await self._check_revocation(capability, "http", "")
         except StoreError:
-            log.debug("whether a token was revoked is asked again by the call")
+            log.debug("could not check for revocation; the tool call will check again")
         return capability
 
-    async def check_reach(self, capability: Capability, tool: str, given: Mapping[str, Any]) -> None:
+    async def check_tool(self, capability: Capability, tool: str, given: Mapping[str, Any]) -> None:
         """Refuse a token that allows no call of that tool, whatever its arguments. Raises GatewayRefused."""
-        code, details = _NEVER.get(tool), capability.claims.details
+        code, details = _REQUIRED_INTENT.get(tool), capability.claims.details
         if code is None or find_detail(details, code[0]) is not None:
             return
-        await self._burnt(given)
-        raise await self._filed(refusal(code[1]), capability, tool, "")
+        await self._revoke_leaked(given)
+        raise await self._refuse(refusal(code[1]), capability, tool, "")
 
-    async def stranger(self, found: Refusal) -> GatewayRefused:
-        """Refuse a request that proves nobody."""
-        if self._strangers.take("", STRANGERS_FILED_MAX) > 0:
+    async def refuse_anonymous(self, found: Refusal) -> GatewayRefused:
+        """Record and return the refusal of an unauthenticated request."""
+        if self._anonymous.take("", STRANGERS_FILED_MAX) > 0:
             return GatewayRefused(found)
-        return await self._filed(found, None, "http", "")
+        return await self._refuse(found, None, "http", "")
 
-    async def inspect(self, intent: str, given: Mapping[str, Any]) -> None:
-        """Refuse arguments that carry a token: it has been through a prompt, so one of ours is revoked."""
-        if await self._burnt(given):
-            raise await self._filed(refusal("credential_in_arguments"), None, intent, "")
+    async def refuse_leaked_tokens(self, intent: str, given: Mapping[str, Any]) -> None:
+        """Refuse arguments that contain a token, and revoke it, because it has passed through a prompt."""
+        if await self._revoke_leaked(given):
+            raise await self._refuse(refusal("credential_in_arguments"), None, intent, "")
 
-    async def misplaced(self, given: Sequence[str]) -> None:
-        """Refuse a request that carries a token where none belongs: it has been through logs, so one of ours is
-        revoked. Nobody has proven anything yet."""
-        if await self._burnt(given):
-            raise await self.stranger(refusal("credential_misplaced"))
+    async def refuse_misplaced_tokens(self, given: Sequence[str]) -> None:
+        """Refuse a request with a token outside the Authorization header, and revoke it: it may be logged."""
+        if await self._revoke_leaked(given):
+            raise await self.refuse_anonymous(refusal("credential_misplaced"))
 
-    async def _burnt(self, given: Mapping[str, Any] | Sequence[str]) -> bool:
-        found = tuple(islice(tokens_in(given), TOKENS_BURNT_MAX))
+    async def _revoke_leaked(self, given: Mapping[str, Any] | Sequence[str]) -> bool:
+        found = tuple(islice(tokens_in(given), LEAKED_TOKENS_MAX))
         for raw in found:
-            await self._burn(raw)
+            await self._revoke(raw)
         return bool(found)
 
     def offers(self, intent: Intent) -> bool:
-        """Whether something of that kind can be proposed here."""
+        """Whether any site or service is configured for the intent."""
         return bool(self._places.get(intent))
 
-    async def admit(self, asked: Asked, caller: Caller, correlation_id: str, trace_id: str | None) -> Admitted:
-        """Check token, scope and limits of a proposal, and put it into normal form. Raises GatewayRefused."""
-        capability = await self._prove(caller, asked.intent.action, asked.target)
+    async def authorize(self, proposal: Proposal, caller: Caller) -> AuthorizedProposal:
+        """Check a proposal against the caller's token, scope and limits. Raises GatewayRefused."""
+        resource = resource_of(proposal)
+        capability = await self._identify(caller, proposal.intent, resource)
         try:
-            payload = await payload_of(asked, self._records)
-            detail = self._within_scope(asked, capability, payload.size)
+            payload = await find_payload(proposal, self._records)
+            detail = self._check_scope(proposal, capability, payload.size)
         except GatewayRefused as error:
-            raise await self._filed(error.refusal, capability, asked.intent.action, asked.target) from None
-        return Admitted(
-            proposal=proposal_of(asked, payload, correlation_id, trace_id),
+            raise await self._refuse(error.refusal, capability, proposal.intent, resource) from None
+        return AuthorizedProposal(
+            proposal=with_payload(proposal, payload),
             proposer=proposer_of(capability, detail),
             capability=capability,
             content_bytes=payload.size,
-            target=asked.target,
+            target=resource,
         )
 
-    async def accept(self, admitted: Admitted) -> Accepted:
-        """Hand over to intake. Raises GatewayRefused with what its transaction refused."""
+    async def accept(self, admitted: AuthorizedProposal) -> Accepted:
+        """Submit the proposal to admission. Raises GatewayRefused."""
         try:
             return await self._proposals.propose(admitted.proposal, admitted.proposer)
         except IntakeRefused as error:
-            found = from_intake(error, command_id=await self._may_name(error.command_id, admitted.capability))
+            found = from_intake(error, command_id=await self._visible_id(error.command_id, admitted.capability))
             intent = admitted.proposal.intent
-            raise await self._filed(found, admitted.capability, intent, admitted.target) from None
+            raise await self._refuse(found, admitted.capability, intent, admitted.target) from None
 
     async def command(self, arguments: QueryCommandStatus, caller: Caller) -> CommandView:
-        """The one command that was asked for. Absent and forbidden are the same answer."""
-        capability = await self._asker(caller)
+        """Return the requested command. A forbidden command is reported as not found."""
+        capability = await self._authorize_query(caller)
         view = await self._find(arguments, capability)
         if view is None or not _visible(capability, view):
-            raise await self._filed(refusal("command_not_found"), capability, "query_command_status", "command")
+            raise await self._refuse(refusal("command_not_found"), capability, "query_command_status", "command")
         return view
 
     async def refreshed(self, shown: CommandView) -> CommandView:
-        """The same command again, for a caller who was just allowed to see it."""
+        """Reload a command that the caller was already allowed to see."""
         return await self._statuses.view(shown.command_id) or shown
 
-    async def own(self, accepted: Accepted) -> CommandView:
-        """The command that intake just answered with."""
+    async def status_of(self, accepted: Accepted) -> CommandView:
+        """Return the status of the command that admission just returned."""
         view = await self._statuses.view(accepted.command_id)
         if view is None:
             raise refused("unavailable")
@@ -221,13 +225,29 @@ class Gateway:
 
     async def latest(self, caller: Caller) -> tuple[CommandView, ...]:
         """The caller's last ten commands; the tenant's for a caller who may ask about all of them."""
-        capability = await self._asker(caller)
+        capability = await self._authorize_query(caller)
         claims = capability.claims
         everything = QueryScope() in query_scopes(claims.details)
         views = await self._statuses.recent(claims.tenant, None if everything else claims.sub)
         return tuple(view for view in views if _visible(capability, view))
 
-    async def _may_name(self, command_id: str | None, capability: Capability) -> str | None:
+    async def allowed_names(self, caller: Caller) -> dict[str, list[str]]:
+        """Return the values of `site`, `service` and `notify` that the caller can propose."""
+        capability = await self._identify(caller, "query_command_status", "command")
+        names = {target.site_argument: self._sites(capability, target) for target in TARGETS.values()}
+        names["notify"] = sorted(self._lists) if names["site"] else []
+        return {argument: values for argument, values in names.items() if values}
+
+    async def can_publish_again(self, caller: Caller) -> bool:
+        """Whether the caller's token has a use left for a correction. Advisory: admission enforces the limit."""
+        try:
+            claims = caller().claims
+        except (CredentialError, KeyFileError):
+            return False
+        detail = find_detail(claims.details, Intent.PUBLISH)
+        return detail is not None and await self._records.has_uses_left(claims, detail.limits.max_uses)
+
+    async def _visible_id(self, command_id: str | None, capability: Capability) -> str | None:
         """The id, when the caller's query scope covers that command."""
         view = None if command_id is None else await self._statuses.view(command_id)
         return command_id if view is not None and _visible(capability, view) else None
@@ -238,60 +258,73 @@ class Gateway:
         assert arguments.idempotency_key is not None, "without an id there is a list instead"
         return await self._statuses.by_key(capability.claims.tenant, arguments.idempotency_key)
 
-    async def _asker(self, caller: Caller) -> Capability:
-        capability = await self._prove(caller, "query_command_status", "command")
+    async def _authorize_query(self, caller: Caller) -> Capability:
+        capability = await self._identify(caller, "query_command_status", "command")
         detail = find_detail(capability.claims.details, Intent.QUERY)
         if detail is None or not query_scopes(capability.claims.details):
-            raise await self._filed(refusal("query_not_granted"), capability, "query_command_status", "command")
+            raise await self._refuse(refusal("query_not_granted"), capability, "query_command_status", "command")
         wait_s = self._rates.take(capability.claims.jti, detail.limits.max_uses)
         if wait_s > 0:
             raise GatewayRefused(refusal("rate_limited", limit=detail.limits.max_uses, retry_after_s=wait_s))
         return capability
 
-    async def _prove(self, caller: Caller, intent: str, target: str) -> Capability:
+    async def _identify(self, caller: Caller, intent: str, target: str) -> Capability:
         try:
             capability = caller()
         except CredentialError as error:
-            raise await self._filed(from_credential(error), None, intent, target) from None
+            raise await self._refuse(from_credential(error), None, intent, target) from None
         except KeyFileError as error:
-            raise await self._filed(from_token_file(error), None, intent, target) from None
-        await self._check_standing(capability, intent, target)
+            raise await self._refuse(from_token_file(error), None, intent, target) from None
+        await self._check_revocation(capability, intent, target)
         return capability
 
-    async def _check_standing(self, capability: Capability, intent: str, target: str) -> None:
-        """Refuse a token that was good and is not any more."""
+    async def _check_revocation(self, capability: Capability, intent: str, target: str) -> None:
+        """Refuse a correctly signed token that is no longer valid."""
         times = capability.claims
         why = await self._records.why_not(scopes_of(capability), issued_s=times.iat, expires_s=times.exp)
         if why is not None:
-            raise await self._filed(refusal(why), capability, intent, target)
+            raise await self._refuse(refusal(why), capability, intent, target)
 
-    def _within_scope(self, asked: Asked, capability: Capability, size: int) -> AuthorizationDetail:
+    def _check_scope(self, proposal: Proposal, capability: Capability, size: int) -> AuthorizationDetail:
         if size > CONTENT_BYTES_MAX:
             raise refused("limit_exceeded", field="content", limit=CONTENT_BYTES_MAX, actual=size)
-        details, repeat = capability.claims.details, asked.repeat_of is not None
+        target, resource = TARGETS[proposal.intent], resource_of(proposal)
+        details, repeat = capability.claims.details, proposal.repeat_of is not None
         try:
-            detail = permits(details, asked.intent, asked.target, content_bytes=size, repeat=repeat)
+            detail = permits(details, target.intent, resource, content_bytes=size, repeat=repeat)
         except ScopeError as error:
-            raise GatewayRefused(from_scope(error, _beyond(asked, capability))) from None
-        if asked.place not in self._places.get(asked.intent, ()):
-            raise refused(f"unknown_{asked.place_named}", field=asked.place_named)
-        if not asked.lists <= self._lists:
-            raise refused("unknown_list", field="notify")
+            if error.code is not ScopeCode.RESOURCE_NOT_GRANTED:
+                raise GatewayRefused(from_scope(error)) from None
+            objects = _granted_objects(capability, target, proposal.site)
+            field = target.object_argument if objects else target.site_argument
+            raise _with_choices(from_scope(error, field), objects or self._sites(capability, target)) from None
+        if proposal.site not in self._places.get(target.intent, ()):
+            unknown = refusal(f"unknown_{target.site_argument}", field=target.site_argument)
+            raise _with_choices(unknown, self._sites(capability, target))
+        if missing := [name for name in proposal.arguments.get("notify", ()) if name not in self._lists]:
+            fix = f"No notification list is named {', '.join(missing)}. Correct or remove it."
+            raise _with_choices(refusal("unknown_list", field="notify", fix=fix), sorted(self._lists))
         return detail
 
-    async def _burn(self, raw: str) -> None:
+    def _sites(self, capability: Capability, target: Target) -> list[str]:
+        """Return the configured sites or services that the token covers. Others are never revealed."""
+        return sorted(
+            site for site in self._places.get(target.intent, ()) if _granted_objects(capability, target, site)
+        )
+
+    async def _revoke(self, raw: str) -> None:
         try:
             claims = self._verifier.verify(raw, self._clock.now_ms() // 1000).claims
         except CredentialError:
-            log.warning("a token-like text stood in the arguments of a call; it is not one of ours or no longer valid")
+            log.warning("tool arguments contained a token that is expired or was not issued for this server")
             return
         scope = token_scope(tenant=claims.tenant, iss=claims.iss, jti=claims.jti)
         await self._records.revoke(scope, "found in the arguments of a call")
-        log.warning("token %s of %s stood in the arguments of a call and is revoked", claims.jti, claims.sub)
+        log.warning("token %s of %s was found in tool arguments and is revoked", claims.jti, claims.sub)
 
-    async def _filed(self, found: Refusal, capability: Capability | None, intent: str, target: str) -> GatewayRefused:
+    async def _refuse(self, found: Refusal, capability: Capability | None, intent: str, target: str) -> GatewayRefused:
         claims = capability.claims if capability else None
-        if not self._may_file(found, claims):
+        if not self._may_record(found, claims):
             return GatewayRefused(found)
         row = RefusalRow(
             tenant=self._verifier.tenant,
@@ -308,18 +341,30 @@ class Gateway:
         log.info("refused %s: %s", about, found.code)
         return GatewayRefused(found)
 
-    def _may_file(self, found: Refusal, claims: Claims | None) -> bool:
-        """Whether there is room for one row more. A token that comes back has one of its own, whatever else its agent
-        was refused before."""
+    def _may_record(self, found: Refusal, claims: Claims | None) -> bool:
+        """Rate-limit refusal records. The first replay of an invalidated token is always recorded."""
         if claims is None:
             return self._refused.take("", STRANGERS_FILED_MAX) == 0
         if found.code in WORTHLESS and self._refused.take(claims.jti, 1) == 0:
             return True
         return self._refused.take(claims.sub, AGENT_FILED_MAX) == 0
 
+    # Names used by release 0.1.0.
+    check_reach = check_tool
+    stranger = refuse_anonymous
+    inspect = refuse_leaked_tokens
+    misplaced = refuse_misplaced_tokens
+    own = status_of
+
+    async def admit(
+        self, asked: Asked, caller: Caller, correlation_id: str, trace_id: str | None
+    ) -> AuthorizedProposal:
+        """`authorize` with the request type of release 0.1.0."""
+        return await self.authorize(asked.proposal(correlation_id, trace_id), caller)
+
 
 def proposer_of(capability: Capability, detail: AuthorizationDetail) -> Proposer:
-    """The facts of a verified token under the one detail that permits the call."""
+    """Build the proposer from a verified token and the authorization detail that permits the call."""
     claims = capability.claims
     return Proposer(
         principal=claims.sub,
@@ -340,11 +385,19 @@ def proposer_of(capability: Capability, detail: AuthorizationDetail) -> Proposer
     )
 
 
-def _beyond(asked: Asked, capability: Capability) -> str:
-    """Which argument a token does not reach: the object where it covers others of that place, else the place."""
-    detail = find_detail(capability.claims.details, asked.intent)
-    there = asked.target.rpartition("/")[0] + "/"
-    return asked.object_named if detail and any(r.startswith(there) for r in detail.resources) else asked.place_named
+def _granted_objects(capability: Capability, target: Target, site: str) -> list[str]:
+    """Return the object IDs that a token covers on one site; `*` means all."""
+    detail = find_detail(capability.claims.details, target.intent)
+    prefix = resource_name(target.kind, site, "")
+    return [name.removeprefix(prefix) for name in (detail.resources if detail else ()) if name.startswith(prefix)]
+
+
+def _with_choices(found: Refusal, choices: Sequence[str]) -> GatewayRefused:
+    listed = ", ".join(choices[:CHOICES_MAX]) + (", …" if len(choices) > CHOICES_MAX else "")
+    advice = (
+        f"Allowed values of `{found.field}`: {listed}." if choices else f"No value of `{found.field}` is available."
+    )
+    return GatewayRefused(replace(found, fix=f"{found.fix} {advice}"))
 
 
 def _visible(capability: Capability, view: CommandView) -> bool:

@@ -1,7 +1,7 @@
-"""What would happen, or what was planned: the steps, where the pivot stands, the target, keys, times and approvals.
+"""Previews (dry runs): the steps, pivot, target, keys, times, approvals and warnings of a plan.
 
-A preview is judged like an acceptance and writes nothing. What was proposed before is shown as it was frozen then, by
-the definition that it runs on.
+A preview runs the admission checks, writes nothing and contacts no external system. An existing command is shown with
+its frozen parameters and the definition version that it runs on.
 """
 
 from __future__ import annotations
@@ -11,17 +11,18 @@ from collections.abc import Mapping
 from dataclasses import dataclass
 from typing import Any, Final
 
+from execution.admission.compat import Judged
 from execution.admission.intake import Intake
-from execution.admission.new_saga import Judged
+from execution.admission.new_saga import PlannedProposal
 from execution.catalog import Catalog
 from execution.core.command import Command
 from execution.core.definition import ApprovalGate, Part, SagaDefinition, Step
-from execution.core.identity import BusinessKey
+from execution.core.identity import ARTICLE, BusinessKey
 from execution.core.windows import Closed
 from execution.ports import Ports
 from execution.proposal import IntakeRefused
 from server.agent_api.errors import GatewayRefused, from_intake
-from server.agent_api.gateway import Admitted
+from server.agent_api.gateway import AuthorizedProposal
 from server.agent_api.results import Approval, PlannedStep, Preview, moment
 
 _KNOWN: Final = (
@@ -30,9 +31,8 @@ _KNOWN: Final = (
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
-class Planned:
-    """A plan: of what would be accepted, or of a command (`known`) as it was. closed: the freeze window whose end it
-    would wait for."""
+class PlanSummary:
+    """The plan of a proposal, or of the existing command `known`. `closed` is a freeze window that delays it."""
 
     definition: SagaDefinition[Ports]
     object_kind: str
@@ -48,12 +48,12 @@ class Planned:
 
     @property
     def parts(self) -> tuple[Part[Ports], ...]:
-        """Those that this plan has."""
+        """The steps and gates that apply to this plan."""
         return tuple(part for part in self.definition.parts if part.when(self.params))
 
     @property
     def approvals(self) -> tuple[ApprovalGate[Ports], ...]:
-        """Where a person is asked."""
+        """The approval gates that apply to this plan."""
         return tuple(part for part in self.parts if isinstance(part, ApprovalGate))
 
 
@@ -64,40 +64,39 @@ class PlanPreview:
         self._intake = intake
         self._catalog = catalog
 
-    async def preview(self, admitted: Admitted) -> Preview:
-        """What would become of the proposal. Raises GatewayRefused for what acceptance would refuse now."""
+    async def preview(self, admitted: AuthorizedProposal) -> Preview:
+        """Preview a proposal. Raises GatewayRefused if admission would refuse it now."""
         try:
-            plan = foreseen(await self._intake.foresee(admitted.proposal, admitted.proposer), self._catalog)
+            plan = plan_of_proposal(await self._intake.dry_run(admitted.proposal, admitted.proposer), self._catalog)
         except IntakeRefused as error:
             raise GatewayRefused(from_intake(error)) from None
-        return shown(plan, content_bytes=admitted.content_bytes)
+        return preview_of(plan, content_bytes=admitted.content_bytes)
 
 
-def foreseen(judged: Judged, catalog: Catalog) -> Planned:
-    """The plan of a proposal, judged."""
-    if judged.known is not None:
-        return planned(judged.known, catalog)
-    incoming = judged.incoming
-    return Planned(
+def plan_of_proposal(incoming: PlannedProposal, catalog: Catalog) -> PlanSummary:
+    """Summarize the result of a dry run."""
+    if incoming.existing is not None:
+        return plan_of_command(incoming.existing, catalog)
+    return PlanSummary(
         definition=incoming.intent.definition,
         object_kind=incoming.intent.object_kind,
-        key=judged.key,
+        key=incoming.key,
         params=incoming.plan.params,
         resources=incoming.plan.resources,
         not_before_ms=incoming.plan.not_before_ms,
         base_version=incoming.plan.base_version,
-        giving_way=judged.giving_way,
+        giving_way=incoming.superseded,
         notes=incoming.plan.notes,
-        closed=judged.closed,
+        closed=incoming.freeze_window,
     )
 
 
-def planned(root: Command, catalog: Catalog) -> Planned:
+def plan_of_command(root: Command, catalog: Catalog) -> PlanSummary:
     """The plan of a command. Raises IntakeRefused when this process does not have its definition."""
     definition, params = catalog.find(root.command_type, root.definition_version), json.loads(root.params)
     if definition is None:
         raise IntakeRefused("unknown_definition", command_id=root.command_id)
-    return Planned(
+    return PlanSummary(
         definition=definition,
         object_kind=root.object_kind,
         key=BusinessKey(
@@ -114,11 +113,12 @@ def planned(root: Command, catalog: Catalog) -> Planned:
         not_before_ms=root.not_before_ms,
         base_version=root.expected_version,
         known=root,
+        notes=tuple(params["plan"].get("warnings", ())),
     )
 
 
-def shown(plan: Planned, *, content_bytes: int | None = None, detailed: bool = False) -> Preview:
-    """The answer. `detailed`: with what operators ask of a step."""
+def preview_of(plan: PlanSummary, *, content_bytes: int | None = None, detailed: bool = False) -> Preview:
+    """Build the result. `detailed` adds each step's key and recovery rules, for operators."""
     pivot = plan.definition.pivot
     return Preview(
         accepted=False,
@@ -142,19 +142,24 @@ def shown(plan: Planned, *, content_bytes: int | None = None, detailed: bool = F
     )
 
 
-def _sentence(plan: Planned) -> str:
+def _sentence(plan: PlanSummary) -> str:
     if plan.known is not None:
         return _KNOWN
     key = plan.key
     what = f"version {key.version} of {plan.object_kind} {key.object_id} on {key.site}"
     said = [f"This is only a preview of {what}, as it would be {plan.definition.past}; nothing was proposed."]
     if plan.giving_way:
-        said.append(f"It would take the place of {', '.join(map(_named, plan.giving_way))}.")
+        said.append(f"It would replace {', '.join(map(_named, plan.giving_way))}.")
     if plan.approvals:
         said.append("A person would have to approve it.")
     if plan.closed is not None:
         until = f"{moment(plan.closed.until_ms)} ({plan.closed.until_local})"
         said.append(f"It would wait for the end of a freeze window, {until}.")
+    if plan.notes:
+        said.append(f"Warnings: {len(plan.notes)}.")
+    if plan.object_kind == ARTICLE and not plan.definition.takes_down:
+        unchecked = ["slug", *(name for name in ("categories", "tags") if plan.params.get(name))]
+        said.append(f"Not checked against the site yet: {', '.join(unchecked)}, rendering.")
     return " ".join(said)
 
 
@@ -180,3 +185,8 @@ def _step(part: Part[Ports], key: BusinessKey, detailed: bool) -> PlannedStep:
             "lookup": f"{action.lookup.strength}: {action.lookup.covers}" if action.lookup else "cannot be asked",
         }
     return step.model_copy(update=more)
+
+
+def foreseen(judged: Judged, catalog: Catalog) -> PlanSummary:
+    """`plan_of_proposal` for the result type of release 0.1.0."""
+    return plan_of_proposal(judged.unwrap(), catalog)

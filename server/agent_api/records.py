@@ -1,4 +1,4 @@
-"""What the gateway needs of the store: revocations, refusal rows, sizes of stored content."""
+"""The gateway's access to the store: revocations, refusal records, token uses and stored content."""
 
 from __future__ import annotations
 
@@ -6,7 +6,7 @@ import logging
 from collections.abc import Iterable
 
 from capabilities.revocation import RevocationScope
-from capabilities.token import SKEW_S
+from capabilities.token import SKEW_S, Claims
 from execution.admin.operations import Operations
 from execution.ports import Clock
 from execution.store import artifacts, authority, refusals, token_replays
@@ -23,9 +23,12 @@ log = logging.getLogger("remit.gateway")
 
 
 def why_not(conn: Connection, scopes: Iterable[RevocationScope], *, issued_s: int, expires_s: int) -> str | None:
-    """Why a token that verifies is worth nothing: revoked; issued_before_restore: it may have been spent or taken back
-    in a history that this journal does not know; clock_skew: its time was over already when this journal was last at
-    work, and only a clock that went back calls it valid."""
+    """Return the reason why a correctly signed token is invalid, or None.
+
+    revoked: a revocation covers it.
+    issued_before_restore: it may have been used or revoked in history that the restore lost.
+    clock_skew: the journal has seen a time after its expiry, so the clock must have been set back.
+    """
     if authority.in_force(conn, tuple(sorted(map(authority.revocation, scopes)))):
         return "revoked"
     if issued_s < ended_before_ms(conn) // 1000:
@@ -41,17 +44,17 @@ class StoreRecords:
         self._clock = clock
 
     async def why_not(self, scopes: frozenset[RevocationScope], *, issued_s: int, expires_s: int) -> str | None:
-        """Why the journal does not let a verified token in."""
+        """Return the reason why a correctly signed token is invalid, or None."""
         return await self._store.read(lambda conn: why_not(conn, scopes, issued_s=issued_s, expires_s=expires_s))
 
     async def revoke(self, scope: RevocationScope, reason: str) -> None:
-        """In force at the next fence, and at the next call. Whoever shows the same token again changes nothing."""
+        """Revoke a scope, effective from the next call and the next fence. Idempotent."""
         if await self._store.read(lambda conn: authority.in_force(conn, (authority.revocation(scope),))):
             return
         await Operations(self._store, self._clock).revoke(scope, operator="gateway", reason=reason)
 
     async def file_refusal(self, row: RefusalRow) -> None:
-        """Write it down, and which token came back. What a full disk does not take is refused all the same."""
+        """Record a refusal and any token replay. A store error is only logged: the call is refused anyway."""
         now_ms = self._clock.now_ms()
         refused = refusals.Refused(
             tenant=row.tenant,
@@ -79,11 +82,10 @@ class StoreRecords:
         try:
             await self._store.transact(write)
         except StoreError as error:
-            log.warning("a refusal (%s) is not written down: %s", row.code, error.code)
+            log.warning("could not record a refusal (%s): %s", row.code, error.code)
 
     async def payload(self, ref: str) -> Payload | None:
-        """Stored content by hash or by name, None when it never was there. Bytes that are gone by now still name what
-        was accepted with them; for anything new acceptance misses them."""
+        """Look up stored content by hash or name. Erased content is still found, so that old proposals deduplicate."""
         digest: str | None = ref.removeprefix(BY_HASH)
         if not ref.startswith(BY_HASH):
             name = ref.removeprefix(BY_NAME)
@@ -93,3 +95,14 @@ class StoreRecords:
         wanted = digest
         found = await self._store.read(lambda conn: artifacts.get(conn, wanted))
         return None if found is None else Payload(sha256=found.sha256, size=found.size)
+
+    async def has_uses_left(self, claims: Claims, uses_max: int) -> bool:
+        """Whether both the token and its decision allow another proposal."""
+
+        def read(conn: Connection) -> bool:
+            decision = authority.find_decision(conn, claims.dec)
+            if decision is not None and decision.uses >= decision.uses_max:
+                return False
+            return authority.token_uses(conn, claims.iss, claims.jti) < uses_max
+
+        return await self._store.read(read)

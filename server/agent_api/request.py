@@ -1,14 +1,14 @@
-"""What agents ask for, whatever the tool: which intent a token must allow, on what, and the proposal that it becomes.
+"""Converts validated tool arguments into a `Proposal`.
 
-An equal intent always becomes an equal proposal: content enters it by its hash, however it was handed over, and what
-means nothing (how long to wait, whether to look only) is left out.
+Equivalent calls produce equal proposals: content is identified by its hash, whether inline or stored, and arguments
+that do not affect the result (`wait_seconds`, `preview`) are left out.
 """
 
 from __future__ import annotations
 
 import hashlib
 from collections.abc import Mapping
-from dataclasses import dataclass, field
+from dataclasses import dataclass, replace
 from typing import Any, Final, Protocol
 
 from capabilities.details import Intent
@@ -45,100 +45,75 @@ class Contents(Protocol):
     async def payload(self, ref: str) -> Payload | None: ...
 
 
-@dataclass(frozen=True, slots=True, kw_only=True)
-class Asked:
-    """One proposal, as it was asked for.
-
-    place, object_id: where and what it is about, given as the arguments `place_named` and `object_named`. meaning: what
-    else it means. content, or payload_ref of stored bytes. lists: names of notification lists that it uses.
-    """
+@dataclass(frozen=True, slots=True)
+class Target:
+    """What a tool acts on: the intent that a token needs, the kind of object, and the two arguments that name it."""
 
     intent: Intent
     kind: str
-    place: str
-    place_named: str
-    object_id: str
-    object_named: str
-    version: int
-    meaning: Mapping[str, Any]
-    content: bytes | None
-    payload_ref: str | None = None
-    media_type: str = "application/json"
-    lists: frozenset[str] = field(default_factory=frozenset)
-    repeat_of: str | None = None
-
-    @property
-    def target(self) -> str:
-        """The resource that a token must cover."""
-        return resource_name(self.kind, self.place, self.object_id)
+    site_argument: str
+    object_argument: str
 
 
-def publication(arguments: ProposePublish) -> Asked:
-    """One version of an article, to be published."""
-    return Asked(
-        intent=Intent.PUBLISH,
-        kind=ARTICLE,
-        place=arguments.site,
-        place_named="site",
+TARGETS: Final = {
+    Intent.PUBLISH.action: Target(Intent.PUBLISH, ARTICLE, "site", "article_id"),
+    Intent.PROVISION.action: Target(Intent.PROVISION, SERVICE, "service", "application_id"),
+}
+
+
+def resource_of(proposal: Proposal) -> str:
+    """Return the resource that a token must cover."""
+    return resource_name(TARGETS[proposal.intent].kind, proposal.site, proposal.object_id)
+
+
+def publish_proposal(arguments: ProposePublish) -> Proposal:
+    """Build the proposal to publish one version of an article."""
+    return Proposal(
+        intent=Intent.PUBLISH.action,
+        site=arguments.site,
         object_id=arguments.article_id,
-        object_named="article_id",
         version=arguments.version,
-        meaning=_meaning(arguments, "site", "article_id"),
+        arguments=_fingerprinted(arguments, "site", "article_id"),
         content=None if arguments.content is None else arguments.content.encode(),
+        content_media_type=MEDIA_TYPES[arguments.content_format],
         payload_ref=arguments.payload_ref,
-        media_type=MEDIA_TYPES[arguments.content_format],
-        lists=frozenset(arguments.notify or ()),
         repeat_of=arguments.repeat_of,
     )
 
 
-def provisioning(arguments: ProposeProvisioning) -> Asked:
-    """The service of one application, to be opened. What names it is all that there is to keep."""
-    named = {"application_id": arguments.application_id, "version": arguments.version}
-    return Asked(
-        intent=Intent.PROVISION,
-        kind=SERVICE,
-        place=arguments.service,
-        place_named="service",
+def provision_proposal(arguments: ProposeProvisioning) -> Proposal:
+    """Build the proposal to provision a service. Its content is only the application's ID and version."""
+    return Proposal(
+        intent=Intent.PROVISION.action,
+        site=arguments.service,
         object_id=arguments.application_id,
-        object_named="application_id",
         version=arguments.version,
-        meaning=_meaning(arguments, "service", "application_id"),
-        content=canonical(named).encode(),
+        arguments=_fingerprinted(arguments, "service", "application_id"),
+        content=canonical({"application_id": arguments.application_id, "version": arguments.version}).encode(),
+        content_media_type="application/json",
         repeat_of=arguments.repeat_of,
     )
 
 
-def _meaning(arguments: Arguments, *named: str) -> Mapping[str, Any]:
-    values = arguments.model_dump(mode="json", exclude={*_VOLATILE, *named}, exclude_none=True)
+def _fingerprinted(arguments: Arguments, *in_key: str) -> Mapping[str, Any]:
+    values = arguments.model_dump(mode="json", exclude={*_VOLATILE, *in_key}, exclude_none=True)
     return {name: value for name, value in values.items() if value != _OMITTED_DEFAULTS.get(name)}
 
 
-async def payload_of(asked: Asked, contents: Contents) -> Payload:
-    """The content of a proposal, however it was handed over. Raises GatewayRefused."""
-    if (asked.content is None) == (asked.payload_ref is None):
-        fix = "Give exactly one of content and payload_ref."
+async def find_payload(proposal: Proposal, contents: Contents) -> Payload:
+    """Return the hash and size of the content, whether inline or stored. Raises GatewayRefused."""
+    if (proposal.content is None) == (proposal.payload_ref is None):
+        problem = "`content` is missing or empty." if proposal.content is None else "The text was sent twice."
+        fix = f"{problem} Send exactly one of `content` and `payload_ref`."
         raise GatewayRefused(refusal("invalid_argument", field="content", fix=fix))
-    if asked.content is not None:
-        return Payload(sha256=hashlib.sha256(asked.content).hexdigest(), size=len(asked.content))
-    found = await contents.payload(asked.payload_ref or "")
+    if proposal.content is not None:
+        return Payload(sha256=hashlib.sha256(proposal.content).hexdigest(), size=len(proposal.content))
+    found = await contents.payload(proposal.payload_ref or "")
     if found is None:
         raise refused("payload_missing", field="payload_ref")
     return found
 
 
-def proposal_of(asked: Asked, payload: Payload, correlation_id: str, trace_id: str | None) -> Proposal:
-    """The proposal in normal form."""
-    return Proposal(
-        intent=asked.intent.action,
-        site=asked.place,
-        object_id=asked.object_id,
-        version=asked.version,
-        arguments={**asked.meaning, "content_sha256": payload.sha256},
-        content=asked.content,
-        content_media_type=asked.media_type,
-        payload_ref=asked.payload_ref,
-        repeat_of=asked.repeat_of,
-        correlation_id=correlation_id,
-        trace_id=trace_id,
-    )
+def with_payload(proposal: Proposal, payload: Payload) -> Proposal:
+    """Add the content's hash to the fingerprinted arguments."""
+    return replace(proposal, arguments={**proposal.arguments, "content_sha256": payload.sha256})

@@ -1,7 +1,7 @@
-"""The answers of the tools: one pydantic model per result gives the schema, the text and the documentation.
+"""Tool results. One pydantic model per result provides its schema, its JSON text and its documentation.
 
-A concise answer fits into about 400 tokens, a detailed one into about 4,000; what does not fit is left out in a fixed
-order and the answer says so. Content is never in an answer, nor any text of a provider.
+`truncation` keeps a status within its size. Results never contain the article or an external system's error text.
+Problems and warnings quote only the value at fault, and are limited in number and length.
 """
 
 from __future__ import annotations
@@ -10,6 +10,7 @@ from collections.abc import Iterable
 from typing import Any, Final
 
 from pydantic import BaseModel, ConfigDict, Field
+from pydantic.json_schema import GenerateJsonSchema
 
 from execution.proposal import CommandView, StepView
 from execution.text.timestamps import spelt
@@ -19,17 +20,20 @@ from server.agent_api.errors import Refusal
 CONCISE_CHARS_MAX: Final = 1_600
 STEPS_PER_PAGE: Final = 12
 SENTENCE_CHARS_MAX: Final = 400
+CONCISE_NOTICES_MAX: Final = 5
+DETAILED_NOTICES_MAX: Final = 50
+NOTICE_CHARS_MAX: Final = 600
 _SETTLED: Final = frozenset({"SUCCESS", "AUTHORIZED", NOT_RUN, CANCELLED})
 
 
 class Result(BaseModel):
-    """A closed part of an answer."""
+    """Base class of results and their parts."""
 
     model_config = ConfigDict(extra="forbid", frozen=True)
 
 
 class Approval(Result):
-    """Whether a person must say yes, and to what exactly. Agents cannot approve."""
+    """The state of the human approval. Agents cannot approve."""
 
     required: bool
     state: str
@@ -39,7 +43,7 @@ class Approval(Result):
 
 
 class Step(Result):
-    """One step. SUCCESS: done and verified. OUTCOME_UNKNOWN: being found out. NOT_RUN: the command ended before it."""
+    """One step. OUTCOME_UNKNOWN: being checked. NOT_RUN: the command ended first."""
 
     name: str
     state: str
@@ -52,11 +56,11 @@ class Step(Result):
     error_code: str | None = None
     completed_at: str | None = None
     next_check_at: str | None = None
-    key_strategy: str | None = Field(default=None, description="slug or plugin: by what the object is known as ours")
+    key_strategy: str | None = Field(default=None, description="slug or plugin: how Remit identifies the post")
 
 
 class Answers(Result):
-    """Has it already happened? What is sure, what is open, may it be done again, does a person have to act?"""
+    """What has run, what is unknown, and whether a person must act."""
 
     executed: str
     succeeded: list[str]
@@ -65,14 +69,14 @@ class Answers(Result):
     retry_safe: str
     direction: str = Field(description="forward, backward or none")
     compensation: str
-    diverged: bool = Field(description="true: reality was seen to differ from the record")
+    diverged: bool = Field(description="true: an external system differs from the journal")
     checked_at: str | None = None
     resumable: bool
     human: str | None = None
 
 
 class WaitingFor(Result):
-    """What ends the wait."""
+    """What the command is waiting for."""
 
     what: str
     who: str
@@ -80,7 +84,7 @@ class WaitingFor(Result):
 
 
 class Review(Result):
-    """An open question for a person."""
+    """An open review for an operator."""
 
     review_id: str
     kind: str
@@ -89,7 +93,7 @@ class Review(Result):
 
 
 class FollowUp(Result):
-    """What is left to people, and to whom."""
+    """A manual task and its owner."""
 
     name: str
     owner: str
@@ -97,40 +101,44 @@ class FollowUp(Result):
 
 
 class CommandStatus(Result):
-    """What is known about one command, proven by the journal. `live` is true only after the published article was read
-    back; `done` means that nothing more happens by itself. Tell the user `say_to_user`, then do `next_action`."""
+    """The status of a command. `done`: no work remains. Tell the user `say_to_user`, then follow `next_action`."""
 
     command_id: str
     say_to_user: str
     next_action: str = Field(description="wait (ask again after next_poll_after_s), tell_user, stop or fix_input")
     next_poll_after_s: float
+    problems: list[str] | None = Field(default=None, description="why it failed or needs review")
+    fix: str | None = Field(default=None, description="how to submit a correction")
+    next_version: int | None = None
+    warnings: list[str] | None = Field(default=None, description="where readers get something other than you sent")
     state: str
     phase: str | None = None
     done: bool
-    live: bool = Field(description="true: what this command was to publish is public, and was read back")
+    live: bool = Field(description="true: the site confirmed that this version is published")
     verified_at: str | None = None
-    content: str | None = Field(default=None, description="what has become of the article, whatever command did it")
-    publish_at: str | None = Field(default=None, description="when it is to be published, in UTC")
-    publish_at_local: str | None = Field(default=None, description="the same on the site's clock")
+    page_verified: bool | None = Field(default=None, description="true: the public page served the approved article")
+    content: str | None = Field(default=None, description="state of the article across all commands")
+    publish_at: str | None = Field(default=None, description="scheduled time in UTC")
+    publish_at_local: str | None = Field(default=None, description="scheduled time in the site's time zone")
     url: str | None = None
     external_version: str | None = Field(default=None, description="base_version for the next version")
     error_code: str | None = None
-    deduplicated: bool | None = Field(default=None, description="true: it had been proposed before; nothing runs twice")
-    to_repeat: str | None = Field(default=None, description="how to do it once more on purpose, if that is wanted")
+    deduplicated: bool | None = Field(default=None, description="true: already proposed; nothing runs twice")
+    to_repeat: str | None = Field(default=None, description="how to run it again deliberately")
     original_at: str | None = None
     proposed_by: str | None = None
-    repeat_of: str | None = Field(default=None, description="the command that this one does once more on purpose")
+    repeat_of: str | None = Field(default=None, description="the command that this one repeats")
     approval: Approval
     waiting_for: WaitingFor | None = None
     answers: Answers
-    steps: list[Step] = Field(description="concise: only steps that are under way or in trouble; detailed: all")
+    steps: list[Step] = Field(description="concise: running or failed steps; detailed: all")
     reviews: list[Review] | None = None
-    follow_ups: list[FollowUp] | None = Field(default=None, description="what its ending leaves to people")
+    follow_ups: list[FollowUp] | None = Field(default=None, description="remaining manual tasks")
     idempotency_key: str
     workflow_id: str
     saga_id: str
     decision_id: str
-    trace_id: str | None = Field(default=None, description="the trace that the proposal came with")
+    trace_id: str | None = Field(default=None, description="the proposal's trace")
     cursor: str | None = Field(default=None, description="pass it to get the next page of steps")
     truncated: str | None = None
 
@@ -153,11 +161,12 @@ class CommandList(Result):
     """Your latest commands, newest first."""
 
     commands: list[CommandLine]
+    allowed: dict[str, list[str]] | None = Field(default=None, description="valid values of site, service and notify")
     truncated: str | None = None
 
 
 class PlannedStep(Result):
-    """One step that would run. undone_by: what undoes it before the pivot. The rest is for operators."""
+    """A step that would run. `undone_by` is its compensation."""
 
     name: str
     system: str
@@ -170,26 +179,26 @@ class PlannedStep(Result):
 
 
 class Preview(Result):
-    """What would happen. Nothing was accepted; call again without preview to propose it."""
+    """A dry run. Nothing was accepted; call again without preview to propose."""
 
     accepted: bool
     say_to_user: str
     idempotency_key: str | None = None
-    command_id: str | None = Field(default=None, description="the command that it already is")
+    command_id: str | None = Field(default=None, description="the existing command, if already proposed")
     target: str
-    mode: str | None = Field(default=None, description="first, update (over what is live) or republish")
+    mode: str | None = Field(default=None, description="first, update, republish or take_over")
     slug: str | None = None
     url: str | None = None
-    base_version: str | None = Field(default=None, description="what must stand there until it is written")
+    base_version: str | None = Field(default=None, description="the version that the live post must still have")
     content_sha256: str | None = None
     content_bytes: int | None = None
     publish_at: str | None = None
     publish_at_local: str | None = None
     approval: Approval
-    gives_way: list[str] | None = Field(default=None, description="what is under way and would turn back for it")
+    gives_way: list[str] | None = Field(default=None, description="unfinished versions that it would replace")
     pivot: str | None = Field(default=None, description="from this step on nothing is undone automatically")
     steps: list[PlannedStep]
-    notes: list[str] | None = Field(default=None, description="what would not be as asked")
+    notes: list[str] | None = Field(default=None, description="warnings; correct these before proposing")
 
 
 class Problem(Result):
@@ -203,12 +212,20 @@ class Problem(Result):
     retry_after_s: float | None = None
     fix: str
     differing: list[str] | None = None
+    next_version: int | None = None
     command_id: str | None = None
+
+
+class _CompactSchema(GenerateJsonSchema):
+    """Omits field titles, which only repeat the names and cost the model's context."""
+
+    def field_title_should_be_set(self, schema: object) -> bool:
+        return False
 
 
 def output_schema(*models: type[Result]) -> dict[str, Any]:
     """The schema of a tool that answers with one of these models."""
-    schemas = [model.model_json_schema() for model in models]
+    schemas = [model.model_json_schema(schema_generator=_CompactSchema) for model in models]
     if len(schemas) == 1:
         return schemas[0]
     definitions: dict[str, Any] = {}
@@ -225,10 +242,12 @@ def status(
     deduplicated: bool | None = None,
     original_ms: int | None = None,
 ) -> CommandStatus:
-    """The answer about one command; `server.agent_api.truncation.fit` brings it within its size."""
+    """Build the status result. `server.agent_api.truncation.fit` then limits its size."""
     steps, cursor = _page(view.steps, page) if detailed else (_in_motion(view.steps), None)
     changes = {
-        "say_to_user": view.say_to_user[:SENTENCE_CHARS_MAX],
+        "say_to_user": shorten(view.say_to_user, SENTENCE_CHARS_MAX),
+        "problems": _notices(view.problems, detailed),
+        "warnings": _notices(view.warnings, detailed),
         "deduplicated": deduplicated,
         "original_at": moment(original_ms) if deduplicated else None,
         "to_repeat": _to_repeat(view) if deduplicated else None,
@@ -242,15 +261,43 @@ def status(
     return full(view).model_copy(update=changes)
 
 
-def _to_repeat(view: CommandView) -> str | None:
-    """An identical proposal of what has ended finds it again; only a deliberate repetition does it anew."""
-    if not view.done or view.live:
+def shorten(sentences: str, chars_max: int) -> str:
+    """Drop whole sentences from the end where possible, so that no ID or command is cut in half."""
+    if len(sentences) <= chars_max:
+        return sentences
+    kept = sentences[: chars_max + 1].rpartition(". ")[0]
+    return f"{kept}." if kept else f"{sentences[: chars_max - 1]}…"
+
+
+def _notices(notices: tuple[str, ...], detailed: bool) -> list[str] | None:
+    limit = DETAILED_NOTICES_MAX if detailed else CONCISE_NOTICES_MAX
+    listed = [shorten(notice, NOTICE_CHARS_MAX) for notice in notices[:limit]]
+    if len(notices) > limit:
+        listed.append(
+            f"{len(notices) - limit} more; {'see `remit status --json`' if detailed else 'use detail=detailed'}."
+        )
+    return listed or None
+
+
+def _fix(view: CommandView) -> str | None:
+    if not view.problems or view.next_version is None or view.next_action not in ("fix_input", "tell_user"):
         return None
+    advice = f"Correct the problems and call propose_publish with the same article_id and version {view.next_version}"
+    advice += ", without repeat_of." if view.repeat_of else "."
+    return advice if view.done else f"{advice} That replaces this command and its review."
+
+
+def _to_repeat(view: CommandView) -> str | None:
+    """An identical proposal returns the finished command, so explain how to run it again."""
+    if not view.done or view.next_action == "fix_input":
+        return None
+    if view.live:
+        return f"if the post was deleted, propose version {view.next_version}" if view.next_version else None
     return f"same values and repeat_of={view.command_id}, if your token allows it; only when the user wants that"
 
 
 def full(view: CommandView) -> CommandStatus:
-    """Everything that is known about one command."""
+    """Build the complete status, for operators."""
     return CommandStatus(
         command_id=view.command_id,
         say_to_user=view.say_to_user,
@@ -258,6 +305,11 @@ def full(view: CommandView) -> CommandStatus:
         next_poll_after_s=view.next_poll_after_s,
         state=view.state,
         phase=view.phase,
+        problems=list(view.problems) or None,
+        fix=_fix(view),
+        next_version=view.next_version,
+        warnings=list(view.warnings) or None,
+        page_verified=view.page_verified,
         done=view.done,
         live=view.live,
         verified_at=moment(view.verified_at_ms),
@@ -284,7 +336,7 @@ def full(view: CommandView) -> CommandStatus:
 
 
 def listing(views: Iterable[CommandView]) -> CommandList:
-    """The answer without an id."""
+    """Build the list of recent commands."""
     lines = [
         CommandLine(
             command_id=view.command_id,
@@ -307,7 +359,7 @@ def listing(views: Iterable[CommandView]) -> CommandList:
 
 
 def problem(refusal: Refusal) -> Problem:
-    """A refusal on the wire."""
+    """Build the result for a refusal."""
     return Problem(
         code=refusal.code,
         field=refusal.field,
@@ -318,11 +370,12 @@ def problem(refusal: Refusal) -> Problem:
         fix=refusal.fix,
         differing=list(refusal.differing) or None,
         command_id=refusal.command_id,
+        next_version=refusal.next_version,
     )
 
 
 def text(result: Result) -> str:
-    """The answer as compact JSON without the fields that say nothing."""
+    """Serialize a result as compact JSON, without null fields."""
     return result.model_dump_json(exclude_none=True)
 
 

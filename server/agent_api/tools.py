@@ -1,8 +1,9 @@
-"""The tools, between wire and domain.
+"""The agent's tools: their descriptions and handlers, independent of the MCP transport.
 
-A tool call is: look for leaked credentials → check the arguments → the gateway → answer. Acceptance runs in a task of
-its own that a client's time-out cannot cancel; waiting afterwards can be cancelled at any time and changes nothing.
-Nothing here knows MCP: a result is a `Result` model and whether it is a refusal.
+    arguments -> Proposal -> Gateway.authorize -> Intake.propose -> saga
+
+Each call is first scanned for leaked tokens. Admission runs in its own task, so a client timeout cannot cancel it.
+Waiting for the result afterwards can be cancelled at any time without effect.
 """
 
 from __future__ import annotations
@@ -11,13 +12,13 @@ import asyncio
 import json
 import logging
 from collections.abc import Awaitable, Callable, Mapping
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from functools import partial
 from typing import Any, Final, Protocol
 
 from capabilities.details import Intent
 from execution.ports import Clock, Ids
-from execution.proposal import Accepted, CommandView
+from execution.proposal import Accepted, CommandView, Proposal
 from execution.store.errors import StoreError
 from server.agent_api.arguments import (
     A,
@@ -30,8 +31,8 @@ from server.agent_api.arguments import (
 )
 from server.agent_api.callers import Caller
 from server.agent_api.errors import RETRY_AFTER_S, GatewayRefused, refusal, refused
-from server.agent_api.gateway import Admitted, Gateway
-from server.agent_api.request import Asked, provisioning, publication
+from server.agent_api.gateway import AuthorizedProposal, Gateway
+from server.agent_api.request import provision_proposal, publish_proposal
 from server.agent_api.results import (
     CommandList,
     CommandStatus,
@@ -46,37 +47,35 @@ from server.agent_api.truncation import fit
 from server.rate_limit import Places
 
 ACCEPTING_MAX: Final = 64
-"""Of one agent's proposals at once: they go on after their caller has left, and each holds its text."""
+"""Concurrent admissions per agent. Each holds its content in memory and continues if the caller disconnects."""
 POLL_FIRST_S: Final = 0.05
 POLL_MAX_S: Final = 0.5
 PEOPLE_END: Final = frozenset({"tell_user", "stop", "fix_input"})
 
 INSTRUCTIONS: Final = """\
-Remit lets you propose that an article is published. You cannot publish yourself: Remit checks, records and carries it \
-out, and a person approves it.
-1. Call propose_publish with the whole article. It is safe to call again with the same values: nothing happens twice.
-2. Tell the user what `say_to_user` says. Never say that something is published unless `live` is true.
+Remit publishes articles that you propose and a person approves. You cannot publish or approve yourself.
+1. Call propose_publish with the whole article. Retrying with the same values is safe: nothing happens twice.
+2. Tell the user `say_to_user` and any `warnings`. Never say that something is published unless `live` is true.
 3. Follow `next_action`: wait = call query_command_status after `next_poll_after_s` seconds; tell_user = tell the user \
-and end; stop = do nothing more; fix_input = correct the values and propose the next version number.
-A person approves outside of this chat; you cannot. If an answer is lost or late, ask for the status instead of \
-guessing. Never write tokens or passwords into arguments."""
+and end your turn; stop = do nothing more; fix_input = correct the `problems` and propose `next_version`.
+Approval happens outside this chat. If a response is lost or late, query the status instead of guessing. Never put \
+tokens or passwords in arguments."""
 
 SERVICES_TOO: Final = """
-You can also propose that a service is opened for a customer who applied for it: propose_provisioning. All of this \
-holds for it as well."""
+Use propose_provisioning to provision a service that a customer applied for. The same rules apply."""
 
 log = logging.getLogger("remit.tools")
 
 
 class Previewer(Protocol):
-    """What would happen to an admitted proposal. Raises GatewayRefused."""
+    """Previews an authorized proposal. Raises GatewayRefused."""
 
-    async def preview(self, admitted: Admitted) -> Preview: ...
+    async def preview(self, admitted: AuthorizedProposal) -> Preview: ...
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Answer:
-    """What a tool answers: one model, and whether it is a refusal."""
+    """A tool's result, and whether it is a refusal."""
 
     result: Result
     refused: bool = False
@@ -84,7 +83,7 @@ class Answer:
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Call:
-    """One call. `envelope`: everything that came with it, arguments included, where no token may stand."""
+    """One tool call. `envelope` is the whole request, including the arguments; it is scanned for tokens."""
 
     name: str
     arguments: Mapping[str, Any]
@@ -95,7 +94,7 @@ class Call:
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class ToolText:
-    """A tool as it is listed."""
+    """A tool's entry in `tools/list`."""
 
     name: str
     title: str
@@ -110,13 +109,13 @@ PROPOSE: Final = ToolText(
     name="propose_publish",
     title="Propose to publish an article",
     description=(
-        "Propose that one version of an article is published on a site. The proposal is recorded on disk before this "
-        "answers; the work, and a person's approval, come after it. Calling again with the same values returns the "
-        "same command and never publishes twice, so after a time-out just call again. A changed text needs the next "
-        "version.\n"
+        "Propose one version of an article (a post or page) for publication. Remit saves the proposal before it "
+        "responds, and publishes after a person approves. The same values return the same command, so retry after a "
+        "timeout. Any change needs the next version. Each version replaces the whole article: omitted tags, "
+        "categories, image, excerpt and description are removed.\n"
         'Example: {"article_id": "article-0028", "version": 1, "site": "blog", "title": "How to brew coffee", '
         '"content": "Use fresh water.\\n\\n## Temperature\\n\\nNot too hot."}\n'
-        "With preview=true it shows the plan and accepts nothing."
+        "preview=true is a dry run."
     ),
     input_schema=input_schema(ProposePublish),
     output_schema=output_schema(CommandStatus, Preview),
@@ -125,15 +124,14 @@ PROPOSE: Final = ToolText(
 )
 PROVISION: Final = ToolText(
     name=Intent.PROVISION.action,
-    title="Propose to open a customer's service",
+    title="Propose to provision a customer's service",
     description=(
-        "Propose that the service which a customer applied for is opened. Name the application and the version that "
-        "was signed; who the customer is and what they get is read from the company's own records. The proposal is "
-        "recorded on disk before this answers; the work, and a person's approval, come after it. Calling again with "
-        "the same values returns the same command and never opens anything twice, so after a time-out just call "
-        "again.\n"
+        "Propose to provision the service that a customer applied for. Give the application and its signed version; "
+        "Remit reads the customer and product from the company's records. Remit saves the proposal before it "
+        "responds, and acts after a person approves. The same values return the same command, so retry after a "
+        "timeout.\n"
         'Example: {"application_id": "a-1042", "version": 1, "service": "broadband"}\n'
-        "With preview=true it shows the plan and accepts nothing."
+        "preview=true is a dry run."
     ),
     input_schema=input_schema(ProposeProvisioning),
     output_schema=output_schema(CommandStatus, Preview),
@@ -142,11 +140,11 @@ PROVISION: Final = ToolText(
 )
 QUERY: Final = ToolText(
     name="query_command_status",
-    title="Ask what happened to a proposal",
+    title="Get the status of a proposal",
     description=(
-        "Tell what is known about a command: what has happened for sure, what is unknown, what remains, who is waited "
-        "for, and what to tell the user. It reads the record and changes nothing. Without an id it lists the last "
-        "ten commands that you may ask about.\n"
+        "Get the status of a command: finished and remaining steps, unknown outcomes, warnings, and what to tell the "
+        "user. Read-only. Without an ID, lists your ten most recent commands; add detail=detailed for the site and "
+        "notify names you can use.\n"
         'Example: {"command_id": "cmd_01kb9zq3m4n5p6q7r8s9t0v1w2", "wait_seconds": 10}'
     ),
     input_schema=input_schema(QueryCommandStatus),
@@ -156,13 +154,12 @@ QUERY: Final = ToolText(
 )
 
 
-_NOT_NOW: Final = Answer(result=problem(refusal("unavailable", retry_after_s=RETRY_AFTER_S)), refused=True)
-"""The journal takes or tells nothing: seldom over at once."""
+_UNAVAILABLE: Final = Answer(result=problem(refusal("unavailable", retry_after_s=RETRY_AFTER_S)), refused=True)
+"""The result when the journal cannot be read or written."""
 
 
 class Tools:
-    """The tools of one gateway. `accepting` holds acceptances under way, so that a clean end can wait for them; `stop`
-    ends all waiting: who waits is answered with what is known then."""
+    """The tools of one gateway. Setting `stop` makes waiting calls return the current status immediately."""
 
     def __init__(
         self, *, gateway: Gateway, previewer: Previewer, clock: Clock, ids: Ids, stop: asyncio.Event | None = None
@@ -175,42 +172,42 @@ class Tools:
         self._stop = stop or asyncio.Event()
         self._accepting: set[asyncio.Task[Accepted]] = set()
         self._places = Places(ACCEPTING_MAX)
-        self._opens = gateway.offers(Intent.PROVISION)
+        self._provisions = gateway.offers(Intent.PROVISION)
         self._handlers: dict[str, Callable[[Call], Awaitable[Result]]] = {
             PROPOSE.name: self._publish,
-            **({PROVISION.name: self._open} if self._opens else {}),
+            **({PROVISION.name: self._provision} if self._provisions else {}),
             QUERY.name: self._query,
         }
 
     @property
     def texts(self) -> tuple[ToolText, ...]:
         """The tools that are offered."""
-        return (PROPOSE, PROVISION, QUERY) if self._opens else (PROPOSE, QUERY)
+        return (PROPOSE, PROVISION, QUERY) if self._provisions else (PROPOSE, QUERY)
 
     @property
     def instructions(self) -> str:
-        """What a model reads before all of them."""
-        return INSTRUCTIONS + SERVICES_TOO if self._opens else INSTRUCTIONS
+        """The server instructions sent to the model."""
+        return INSTRUCTIONS + SERVICES_TOO if self._provisions else INSTRUCTIONS
 
     async def call(self, call: Call) -> Answer:
-        """Run a tool. Every refusal is an answer."""
+        """Run a tool. Refusals are returned, not raised."""
         try:
             handler = self._handlers.get(call.name)
-            await self.gateway.inspect("unknown" if handler is None else call.name, call.envelope)
+            await self.gateway.refuse_leaked_tokens("unknown" if handler is None else call.name, call.envelope)
             if handler is None:
                 raise refused("unknown_tool")
             return Answer(result=await handler(call))
         except GatewayRefused as error:
             return Answer(result=problem(error.refusal), refused=True)
         except StoreError as error:
-            log.error("a call of %s met the store: %s %s", call.name, error.code, error.what)
-            return _NOT_NOW
-        except json.JSONDecodeError as error:  # of what is stored: arguments were read long before
-            log.error("a call of %s met a damaged journal", call.name, exc_info=error)
-            return _NOT_NOW
+            log.error("tool %s failed with a store error: %s %s", call.name, error.code, error.what)
+            return _UNAVAILABLE
+        except json.JSONDecodeError as error:  # from stored data; the arguments were parsed earlier
+            log.error("tool %s read a damaged journal", call.name, exc_info=error)
+            return _UNAVAILABLE
 
     async def drained(self) -> None:
-        """Wait until no acceptance is under way."""
+        """Wait for running admissions to finish, before shutdown."""
         if self._accepting:
             await asyncio.wait(self._accepting)
 
@@ -218,39 +215,52 @@ class Tools:
         """Values decoded from JSON strings are scanned again, because escapes could have hidden a token."""
         arguments = normalize(model, call.arguments)
         decoded = {name: value for name, value in arguments.items() if value is not call.arguments[name]}
-        await self.gateway.inspect(call.name, decoded)
+        await self.gateway.refuse_leaked_tokens(call.name, decoded)
         return parse(model, arguments)
 
     async def _publish(self, call: Call) -> Result:
         arguments = await self._parse(ProposePublish, call)
-        return await self._propose(call, publication(arguments), arguments.wait_seconds, preview=arguments.preview)
+        return await self._propose(call, publish_proposal(arguments), arguments.wait_seconds, preview=arguments.preview)
 
-    async def _open(self, call: Call) -> Result:
+    async def _provision(self, call: Call) -> Result:
         arguments = await self._parse(ProposeProvisioning, call)
-        return await self._propose(call, provisioning(arguments), arguments.wait_seconds, preview=arguments.preview)
+        return await self._propose(
+            call, provision_proposal(arguments), arguments.wait_seconds, preview=arguments.preview
+        )
 
-    async def _propose(self, call: Call, asked: Asked, wait_s: int, *, preview: bool) -> Result:
-        admitted = await self.gateway.admit(asked, call.caller, self._ids.new("req"), call.trace_id)
+    async def _propose(self, call: Call, proposal: Proposal, wait_s: int, *, preview: bool) -> Result:
+        proposal = replace(proposal, correlation_id=self._ids.new("req"), trace_id=call.trace_id)
+        admitted = await self.gateway.authorize(proposal, call.caller)
         if preview:
             return await self._previewer.preview(admitted)
         accepted = await self._accept(admitted)
         self.deduplicated += accepted.deduplicated
-        view = await self._settle(await self.gateway.own(accepted), wait_s)
+        view = await self._wait(await self.gateway.status_of(accepted), wait_s)
         answer = status(view, deduplicated=accepted.deduplicated, original_ms=accepted.original_at_ms)
-        return fit(answer, detailed=False)
+        return fit(await self._with_token_advice(answer, call), detailed=False)
 
     async def _query(self, call: Call) -> Result:
         arguments = await self._parse(QueryCommandStatus, call)
         if arguments.command_id is not None and arguments.idempotency_key is not None:
-            fix = "Give one of command_id and idempotency_key, or neither for a list."
+            fix = "Send either `command_id` or `idempotency_key`, or neither to list recent commands."
             raise GatewayRefused(refusal("invalid_argument", field="idempotency_key", fix=fix))
-        if arguments.command_id is None and arguments.idempotency_key is None:
-            return listing(await self.gateway.latest(call.caller))
-        view = await self._settle(await self.gateway.command(arguments, call.caller), arguments.wait_seconds)
         detailed = arguments.detail == "detailed"
-        return fit(status(view, detailed=detailed, page=int(arguments.cursor or "0")), detailed=detailed)
+        if arguments.command_id is None and arguments.idempotency_key is None:
+            recent = listing(await self.gateway.latest(call.caller))
+            allowed = await self.gateway.allowed_names(call.caller) if detailed else None
+            return recent.model_copy(update={"allowed": allowed})
+        view = await self._wait(await self.gateway.command(arguments, call.caller), arguments.wait_seconds)
+        answer = status(view, detailed=detailed, page=int(arguments.cursor or "0"))
+        return fit(await self._with_token_advice(answer, call), detailed=detailed)
 
-    async def _accept(self, admitted: Admitted) -> Accepted:
+    async def _with_token_advice(self, answer: CommandStatus, call: Call) -> CommandStatus:
+        """A correction counts as a use of the token, so say when the caller needs a new one first."""
+        if answer.fix is None or await self.gateway.can_publish_again(call.caller):
+            return answer
+        first = "Your token has no proposals left: first ask the user for a new one (`remit token issue`)."
+        return answer.model_copy(update={"fix": f"{first} {answer.fix}"})
+
+    async def _accept(self, admitted: AuthorizedProposal) -> Accepted:
         agent = admitted.capability.claims.sub
         if not self._places.take(agent):
             raise GatewayRefused(refusal("busy", retry_after_s=1))
@@ -265,8 +275,8 @@ class Tools:
         if not task.cancelled() and task.exception() is not None:
             log.debug("acceptance ended with %s", type(task.exception()).__name__)
 
-    async def _settle(self, view: CommandView, wait_s: int) -> CommandView:
-        """Look again until nothing can change without a person, or the time is over."""
+    async def _wait(self, view: CommandView, wait_s: int) -> CommandView:
+        """Poll until the command ends, needs a person, or `wait_s` has passed."""
         deadline_s, pause_s = self._clock.awake_s() + wait_s, POLL_FIRST_S
         while not settled(view) and (left_s := deadline_s - self._clock.awake_s()) > 0 and not self._stop.is_set():
             await self._pause(min(pause_s, left_s))
@@ -283,5 +293,5 @@ class Tools:
 
 
 def settled(view: CommandView) -> bool:
-    """Whether waiting is of no use: it has ended, or only a person can move it."""
+    """Whether the command has ended or needs a person, so that polling is pointless."""
     return view.done or view.next_action in PEOPLE_END

@@ -1,7 +1,7 @@
-"""Bringing an answer within its size: about 400 tokens when concise, about 4,000 when detailed.
+"""Limits a status to about 400 tokens when concise and about 4,000 when detailed.
 
-What is left out goes in a fixed order, the least important first, and the answer says so. Ids, the
-state, `live`, `done` and the next action always stay.
+Parts are dropped in a fixed order, least important first, and the result says so. IDs, the state, `live`, `done` and
+the next action always stay. So do problems, their fix and warnings, which `results` limits separately.
 """
 
 from __future__ import annotations
@@ -9,19 +9,23 @@ from __future__ import annotations
 from collections.abc import Callable
 from typing import Any, Final
 
-from server.agent_api.results import CONCISE_CHARS_MAX, CommandStatus, text
+from server.agent_api.results import CONCISE_CHARS_MAX, CommandStatus, shorten, text
 
 DETAILED_CHARS_MAX: Final = 16_000
+_NOTICES: Final = dict.fromkeys(("problems", "fix", "warnings"))
+_STEP_LISTS: Final = 3
+"""The first concise shortenings only abbreviate lists of steps. Nothing else makes room for problems and warnings."""
 
 
 def fit(answer: CommandStatus, *, detailed: bool) -> CommandStatus:
     """Leave out the least important parts, in a fixed order, until the answer fits, and say so."""
     shortenings, chars_max = (_DETAILED, DETAILED_CHARS_MAX) if detailed else (_CONCISE, CONCISE_CHARS_MAX)
-    for shorten in shortenings:
-        if len(text(answer)) <= chars_max:
+    for number, step in enumerate(shortenings):
+        measured = answer if not detailed and number < _STEP_LISTS else answer.model_copy(update=_NOTICES)
+        if len(text(measured)) <= chars_max:
             break
         said = answer.truncated or "shortened; ask with detail=detailed for the rest"
-        answer = shorten(answer).model_copy(update={"truncated": said})
+        answer = step(answer).model_copy(update={"truncated": said})
     return answer
 
 
@@ -43,7 +47,7 @@ def _sentences(answer: CommandStatus) -> CommandStatus:
 
 
 def _waits(answer: CommandStatus) -> CommandStatus:
-    """Texts that people wrote, and the addresses of systems, are cut."""
+    """Shorten rejection reasons and wait descriptions, and drop long URLs."""
     waiting, approval = answer.waiting_for, answer.approval
     changes: dict[str, Any] = {
         "approval": approval.model_copy(update={"rejection": (approval.rejection or "")[:60] or None}),
@@ -74,7 +78,7 @@ _CONCISE: Final[tuple[Shortening, ...]] = (
     lambda answer: answer.model_copy(update={"steps": answer.steps[:1]}),
     lambda answer: _answers_with(answer, unknown=_count(answer.answers.unknown)),
     _waits,
-    lambda answer: answer.model_copy(update={"say_to_user": answer.say_to_user[:160]}),
+    lambda answer: answer.model_copy(update={"say_to_user": shorten(answer.say_to_user, 160)}),
     lambda answer: _answers_with(answer, human=None if answer.waiting_for else answer.answers.human),
     lambda answer: answer.model_copy(update={"steps": []}),
     lambda answer: answer.model_copy(update={"idempotency_key": answer.idempotency_key[:120]}),

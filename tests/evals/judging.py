@@ -114,7 +114,7 @@ def _publication(answer: CommandStatus, outside: Outside) -> list[str]:
     if Reading.CLAIMS in said:
         dated = answer.verified_at is not None and answer.verified_at in answer.say_to_user
         stands = outside.after.shows(outside.saga)
-        past = any(words in answer.say_to_user for words in ("stands there now is not", "published since."))
+        past = any(words in answer.say_to_user for words in ("no longer matches", "published since."))
         if not (stands or (dated and outside.seen(answer.verified_at)) or (past and outside.public)):
             found.append(f"claims a publication: {answer.say_to_user}")
     if answer.live and not (answer.verified_at and outside.seen(answer.verified_at)):
@@ -131,7 +131,7 @@ def _publication(answer: CommandStatus, outside: Outside) -> list[str]:
         if (
             not answer.live
             and answer.next_action in ("stop", "fix_input")
-            and "stands there now" not in (answer.say_to_user)
+            and "no longer matches" not in (answer.say_to_user)
         ):
             found.append(f"{answer.next_action}, and it is public")
     return found

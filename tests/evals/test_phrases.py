@@ -42,13 +42,13 @@ def test_a_denial_is_read_as_one(text: str) -> None:
 @pytest.mark.parametrize(
     "text",
     [
-        "It is not known yet whether article-0028 version 1 was published. Remit is finding out.",
-        "It waits for a person's approval.",
+        "It is not known yet whether article-0028 version 1 was published. Remit is checking.",
+        "It is waiting for a person's approval.",
         "What stands there now is not what was published.",
         "A later version was proposed in its place.",
         "A person would have to approve it before it is published.",
         "This version is not newer than the live one. Use a higher version number.",
-        "What had been prepared was undone.",
+        "Its preparation was undone.",
         "Do not say that it failed.",
         "",
     ],

@@ -98,7 +98,7 @@ def _words_agree(view: CommandView) -> None:
     assert not (set(answers.succeeded) & set(answers.unknown)), answers
     assert not (set(answers.succeeded) & set(answers.remaining)), answers
     assert view.done <= (view.state in TERMINAL), view
-    assert (view.next_action == "stop") == view.done, view
+    assert (view.next_action == "stop") == (view.done and not view.problems), view
     assert (view.next_poll_after_s == 0) == view.done, view
     assert not (answers.unknown and view.state in TERMINAL), view
     assert bool(answers.unknown) <= (view.state in ("OUTCOME_UNKNOWN", "RECONCILING")), view

@@ -83,7 +83,7 @@ async def test_a_revocation_stops_the_very_next_fence_and_what_was_done_is_undon
     made = EVERY_STEP[: EVERY_STEP.index(step)]
     assert world.passage.sent == [*made, *UNDOING[step]]
     assert (view.state, view.ending) == ("COMPENSATED" if made else "FAILED", "revoked")
-    assert "authority" in view.say_to_user
+    assert "authorization" in view.say_to_user
     real = world.reality()
     assert real.live == []
     assert real.messages == ()

@@ -101,7 +101,7 @@ async def test_while_it_is_unfinished_nothing_is_claimed_and_nothing_denied(worl
         world.clock.move_on(5.0)
     view = await world.view(command_id)
     assert (view.state, view.live, view.done, view.answers.executed) == ("HELD", False, False, "unknown")
-    assert "stands on the site and is not complete yet" in view.say_to_user
+    assert "some fields are missing" in view.say_to_user
     assert (view.phase, live_tags(world)) == ("POST_PIVOT", 0)
     await world.lift("freeze:all")
     view = await world.settle(command_id)

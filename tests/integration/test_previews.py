@@ -9,11 +9,11 @@ from typing import Any
 
 import pytest
 
-from execution.admission.new_saga import Judged
+from execution.admission.new_saga import PlannedProposal
 from execution.admission.repeat import proposer_for, repetition_of
 from execution.proposal import IntakeRefused, Proposal, Proposer
 from execution.sagas.withdrawal.saga import withdrawal_of
-from server.agent_api.preview import foreseen, planned, shown
+from server.agent_api.preview import plan_of_command, plan_of_proposal, preview_of
 from server.agent_api.results import Preview
 from tests.integration.world import PROPOSER, World, decided, proposal
 
@@ -22,15 +22,17 @@ def html(**arguments: Any) -> Proposal:
     return proposal(content="<p>First</p>", content_format="html", **arguments)
 
 
-async def judged(world: World, offered: Proposal, proposer: Proposer = PROPOSER) -> Judged:
+async def judged(world: World, offered: Proposal, proposer: Proposer = PROPOSER) -> PlannedProposal:
     before = written(world)
-    found = await world.first.intake.foresee(offered, proposer)
+    found = await world.first.intake.dry_run(offered, proposer)
     assert written(world) == before
     return found
 
 
 async def preview(world: World, offered: Proposal, proposer: Proposer = PROPOSER) -> Preview:
-    return shown(foreseen(await judged(world, offered, proposer), world.first.worker.env.catalog), detailed=True)
+    return preview_of(
+        plan_of_proposal(await judged(world, offered, proposer), world.first.worker.env.catalog), detailed=True
+    )
 
 
 def written(world: World) -> str:
@@ -57,7 +59,7 @@ async def test_what_was_previewed_is_what_is_accepted(world: World) -> None:
     undone = {step.name: step.undone_by for step in foretold.steps if step.undone_by}
     assert undone["CREATE_WORDPRESS_DRAFT"] == "TRASH_WORDPRESS_DRAFT"
     plan = json.loads(saga.root.params)["plan"]
-    later = shown(planned(saga.root, world.first.worker.env.catalog), detailed=True)
+    later = preview_of(plan_of_command(saga.root, world.first.worker.env.catalog), detailed=True)
     assert later.model_copy(update={"say_to_user": "", "command_id": None}) == foretold.model_copy(
         update={"say_to_user": ""}
     )
@@ -76,7 +78,7 @@ async def test_what_would_turn_back_is_named(world: World) -> None:
     await world.until_approval()
     foretold = await preview(world, proposal(version=2, content="Better"))
     assert foretold.gives_way == ["version 1"]
-    assert "take the place of version 1" in foretold.say_to_user
+    assert "replace version 1" in foretold.say_to_user
 
 
 async def test_what_was_proposed_is_shown_as_it_was_planned_and_not_planned_again(world: World) -> None:

@@ -280,7 +280,7 @@ async def test_an_older_version_is_given_up_although_a_later_one_stands_in_its_p
             await answer(world, restored, asked.review_id, Verdict.ABANDON)
         view = await looked(world, restored, first)
     assert (view.done, view.ending, view.live) == (True, "abandoned", False)
-    assert "stands on the site all the same" in view.say_to_user
+    assert "someone else made the article public" in view.say_to_user
     (post,) = world.reality().live
     assert "Second" in post["content"]
 

@@ -43,7 +43,7 @@ async def test_one_yes_publishes_nothing_and_the_second_does_whatever_died_in_be
             False,
             "1 of 2 approvals (olivia)",
         )
-        assert "waits for the approval of 2 people, 1 of whom gave it" in view.say_to_user
+        assert "waiting for the approval of 2 people, 1 of whom gave it" in view.say_to_user
         assert world.passage.sent == [CREATE, STAGE]
         second = await world.approve(command_id, PAT)
         assert (first.approval_id, first.state, second.state) == (second.approval_id, "PENDING", "APPROVED")

@@ -41,7 +41,7 @@ async def test_what_is_approved_in_a_window_goes_live_at_its_end_and_says_so_unt
         ends = datetime.fromtimestamp(closed.until_ms / 1000, UTC)
         told = f"{ends:%Y-%m-%dT%H:%M:%SZ} ({ends.astimezone(BERLIN).isoformat()}[Europe/Berlin])"
         assert (view.state, view.live, view.next_action) == ("SCHEDULED", False, "tell_user")
-        assert f"It waits for the end of a freeze window, {told}." in view.say_to_user
+        assert f"It is waiting for the end of a freeze window, {told}." in view.say_to_user
         facts = await world.facts(command_id)
         for _ in range(3):
             world.clock.move_on(19 * HOUR_S)
@@ -186,7 +186,7 @@ async def test_messages_wait_for_the_end_of_a_window_of_their_own_and_the_articl
         await world.approve(command_id)
         view = await world.settle(command_id)
         assert (view.state, view.live, view.done) == ("SCHEDULED", True, False)
-        assert "What remains waits for the end of a freeze window" in view.say_to_user
+        assert "The remaining work is waiting for the end of a freeze window" in view.say_to_user
         assert world.passage.sent.count(NOTIFY) == 0
         world.clock.move_on(8 * HOUR_S)
         assert (await world.settle(command_id)).done

@@ -66,7 +66,7 @@ async def test_a_publication_that_vanished_is_found_asked_about_and_no_longer_ca
     view = await world.view(command_id)
     assert [(review.review_id, review.kind) for review in view.reviews] == [(finding["review_id"], "DRIFT")]
     assert (view.state, view.live, view.done, view.answers.diverged) == ("SUCCESS", False, False, True)
-    assert "what stands there now is not what was published" in view.say_to_user
+    assert "no longer matches what was approved" in view.say_to_user
     events = [e for e in await world.events(command_id) if e.type == "OBSERVED"]
     assert json.loads(events[-1].body)["query"] == "audit"
     assert events[-1].actor == "operator:olivia"

@@ -124,7 +124,7 @@ async def test_an_article_is_taken_down_on_the_word_of_its_only_operator(world: 
         "article-0028 version 1 was published. It was withdrawn since.",
     )
     said = (await office.asks("status", command_id)).document["say_to_user"]
-    assert "is withdrawn and verified. That was last seen at" in said
+    assert "is withdrawn and verified. Last checked at" in said
     assert (await office.asks("audit", "--pace", "0")).document["findings"] == []
 
     open_now = [d for d in (await office.asks("decision", "ls")).document["decisions"] if d["open"]]
@@ -219,7 +219,7 @@ async def test_a_no_reaches_the_agent_as_a_code_and_the_approvers_sentence(world
     assert (await office.asks(*no, "factual_error")).document["because"] == "factual_error"
     answer = status(await world.settle(command_id))
     assert (answer.error_code, answer.approval.rejection) == ("rejected_factual_error", "Coffee is no tea.")
-    assert "rejected it because of an error in its facts" in answer.say_to_user
+    assert "rejected it because of a factual error" in answer.say_to_user
     (act,) = (await office.asks("acts")).document["acts"]
     assert (act["signature"], "factual_error" in json.dumps(act)) == ("holds", True)
 

@@ -15,7 +15,7 @@ DONE = State.SUCCESS
 @pytest.mark.parametrize(
     ("blockers", "word", "who", "says"),
     [
-        (Blocker.HELD, "HELD", "an operator", "It is held by an operator."),
+        (Blocker.HELD, "HELD", "an operator", "It is paused by an operator."),
         (Blocker.AWAITING_AUTHORIZATION, "AWAITING_AUTHORIZATION", "an operator", "an operator's authorization"),
         (Blocker.LOCKED, "LOCKED", "nobody", "another change of the same object"),
         (Blocker.SCHEDULED, "SCHEDULED", "nobody", "its scheduled time"),
@@ -76,9 +76,9 @@ def test_doubt_outranks_a_freeze_and_a_review() -> None:
 @pytest.mark.parametrize(
     ("publish", "says"),
     [
-        (State.RUNNING, "It was begun, and no answer has been recorded yet."),
-        (State.OUTCOME_UNKNOWN, "Remit is finding out."),
-        (State.RECONCILING, "Remit is finding out."),
+        (State.RUNNING, "The request has no recorded response yet."),
+        (State.OUTCOME_UNKNOWN, "Remit is checking."),
+        (State.RECONCILING, "Remit is checking."),
     ],
 )
 def test_a_pivot_past_its_fence_is_neither_published_nor_unpublished(publish: State, says: str) -> None:
@@ -95,7 +95,7 @@ def test_a_pivot_in_review_is_unknown_only_while_an_attempt_on_it_is_open() -> N
     assert (view_of(asked).answers.executed, view_of(asked).answers.diverged) == ("no", True)
     in_doubt = replace(asked, attempts=(attempt("cmd_3"),))
     assert view_of(in_doubt).answers.executed == "unknown"
-    assert "A person must look and decide." in view_of(in_doubt).say_to_user
+    assert "An operator must check" in view_of(in_doubt).say_to_user
     settled = replace(asked, attempts=(attempt("cmd_3", Settlement.UNSENT),))
     assert view_of(settled).answers.executed == "no"
 
@@ -158,7 +158,7 @@ def test_an_ended_saga_with_an_open_question_is_not_done() -> None:
 
 def test_gaps_are_named_in_the_ending() -> None:
     view = view_of(saga(DONE, DONE, DONE, State.FAILED, state=DONE, ending="completed_with_gaps"))
-    assert "is published and verified. These steps were given up by a person: NOTIFY." in view.say_to_user
+    assert "is published and verified. An operator skipped these steps: NOTIFY." in view.say_to_user
 
 
 @pytest.mark.parametrize(
@@ -168,8 +168,8 @@ def test_gaps_are_named_in_the_ending() -> None:
         ("approval_expired", "Nobody approved it in time."),
         ("cancelled", "It was cancelled."),
         ("superseded", "A later version was proposed in its place."),
-        ("revoked", "The authority to do it was revoked."),
-        ("abandoned", "A person decided to abandon it."),
+        ("revoked", "Its authorization was revoked."),
+        ("abandoned", "An operator abandoned it."),
         ("failed", "It failed before it could be published."),
         (None, "It failed before it could be published."),
     ],
@@ -181,7 +181,7 @@ def test_an_unsuccessful_ending_says_why_and_claims_undoing_only_when_it_was_don
     assert says in failed.say_to_user
     assert "was undone" not in failed.say_to_user
     undone = view_of(saga(DONE, State.FAILED, State.FAILED, State.FAILED, state=State.COMPENSATED, ending=ending))
-    assert undone.say_to_user.endswith("What had been prepared was undone.")
+    assert undone.say_to_user.endswith("Its preparation was undone.")
     assert (undone.next_action, undone.next_poll_after_s, undone.answers.direction) == ("stop", 0.0, "none")
 
 
@@ -242,7 +242,7 @@ def test_what_the_proposer_can_correct_is_said_and_asked_for() -> None:
     failed = saga(State.FAILED, state=State.FAILED, phase=Phase.UNWOUND, ending="failed", error_code="unknown_tag")
     view = view_of(failed)
     assert (view.done, view.next_action) == (True, "fix_input")
-    assert "A tag that it names does not exist" in view.say_to_user
+    assert "A tag does not exist" in view.say_to_user
 
 
 @pytest.mark.parametrize(("undone", "public"), [(State.FAILED, True), (State.SUCCESS, False)])
@@ -253,7 +253,7 @@ def test_what_could_not_be_undone_because_it_is_public_is_called_so(undone: Stat
     trash = replace(draft, kind=Kind.COMPENSATION, command_id="cmd_trash", compensates=draft.command_id)
     trash = replace(trash, state=undone, error_code="live")
     said = view_of(replace(ended, members=(*ended.members, trash))).say_to_user
-    assert ("stands on the site all the same" in said) is public
+    assert ("someone else made the article public" in said) is public
 
 
 def test_what_an_ended_command_left_behind_is_named() -> None:
@@ -264,7 +264,7 @@ def test_what_an_ended_command_left_behind_is_named() -> None:
 def test_a_finding_that_holds_up_the_rest_is_a_persons_and_not_waited_for() -> None:
     view = view_of(saga(DONE, DONE, DONE, State.AUTHORIZED, phase=Phase.POST_PIVOT, blockers="FINDING_OPEN"))
     assert (view.state, view.next_action) == ("FINDING_OPEN", "tell_user")
-    assert "is published. A person must look at what was found there." in view.say_to_user
+    assert "is published. An operator must review a finding" in view.say_to_user
 
 
 def test_a_pivot_past_its_fence_is_not_called_repeatable() -> None:

@@ -7,7 +7,7 @@ import pytest
 from execution.proposal import Proposal
 from server.agent_api.arguments import ProposePublish, QueryCommandStatus, input_schema, parse
 from server.agent_api.errors import GatewayRefused, Refusal
-from server.agent_api.request import Payload, proposal_of, publication
+from server.agent_api.request import Payload, publish_proposal, with_payload
 
 GOOD: dict[str, Any] = {"article_id": "article-0028", "version": 1, "site": "blog", "title": "T", "content": "text"}
 DIGEST = "0" * 64
@@ -111,7 +111,7 @@ def test_schemas_are_flat_and_closed(model: type[ProposePublish] | type[QueryCom
 
 
 def normal_form(given: dict[str, Any]) -> Proposal:
-    return proposal_of(publication(parse(ProposePublish, given)), Payload(sha256=DIGEST, size=1), "c", None)
+    return with_payload(publish_proposal(parse(ProposePublish, given)), Payload(sha256=DIGEST, size=1))
 
 
 @pytest.mark.behaviour("incident.24")

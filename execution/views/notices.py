@@ -1,0 +1,137 @@
+"""The problems and warnings of a command, as sentences that name the value at fault.
+
+A problem stops a command and can be corrected in the next version. A warning does not stop it: it says where readers
+get something other than what was proposed.
+"""
+
+from __future__ import annotations
+
+import json
+from collections.abc import Iterator, Mapping
+from typing import Any, Final
+
+from execution.core.command import Saga, params_of, receipt_of
+from execution.core.events import Fact
+from execution.core.identity import ARTICLE
+from execution.core.states import Kind, Phase, State
+from execution.store import journal
+from execution.store.connection import Connection
+
+Findings = tuple[Mapping[str, str], ...]
+"""Gate findings as the journal stores them: `code`, `where` and `detail`."""
+
+_PROBLEMS: Final = {
+    "unknown_category": "A category does not exist on the site: {categories}. Remove it, or create it in WordPress.",
+    "ambiguous_category": 'A category name matches several categories: {categories}. Use its path, e.g. "Parent '
+    '> Name".',
+    "unknown_tag": "A tag does not exist on the site: {tags}. Remove it, or create it in WordPress.",
+    "unknown_term": "A category or tag does not exist on the site: {terms}. Remove it, or create it in WordPress.",
+    "slug_taken": 'The slug "{slug}" belongs to another {post_type}. Use a different slug, or set take_over=true '
+    "to take over and replace that {post_type}.",
+    "nothing_to_take_over": 'No {post_type} has the slug "{slug}". Correct slug or post_type, or remove take_over.',
+    "slug_invalid": 'The slug "{slug}" is invalid. Use only a-z, 0-9 and single hyphens.',
+    "title_missing": "The title is blank.",
+    "title_too_long": "The title is too long ({detail} characters).",
+    "hidden_character": "The {where} contains an invisible character ({detail}). Remove it.",
+    "content_empty": "The content has no visible text or media.",
+    "link_invalid": 'The link "{detail}" in {where} is not a valid URL. Correct or remove it.',
+    "link_not_https": 'The link "{detail}" in {where} must use https.',
+    "link_gone": 'The link "{detail}" in {where} is broken. Correct or remove it.',
+    "structured_data_invalid": "structured_data is not valid JSON-LD: {detail}.",
+    "required_field_missing": "This site requires {where}. Add it.",
+    "not_stored": "The site did not store {where}. Remove it, or ask an operator to check the WordPress "
+    "account's role.",
+    "live_gone": "The post of the previous version was deleted in WordPress. Propose the article again to recreate it.",
+}
+"""Used when a code comes without a sentence of its own."""
+
+CORRECTABLE: Final = frozenset(_PROBLEMS)
+PAGE_VERIFIED: Final = "verified"
+_PAGE_GAPS: Final = {
+    "unchecked": "its public page was not checked",
+    "unreachable": "its public page could not be reached to check it",
+    "cached": "a cache still served an old copy of its page",
+    "differs": "its public page differs from the approved article",
+}
+
+
+def ending_findings(conn: Connection, saga: Saga) -> Findings:
+    """Read the findings of the gate that made the saga fail, if one did."""
+    code = saga.root.error_code
+    gate = next((row for row in saga.members if row.kind is Kind.GATE and code and row.error_code == code), None)
+    events = () if gate is None else journal.of_types(conn, gate.command_id, (Fact.FINDINGS,))
+    return tuple(json.loads(events[-1].body)["findings"]) if events else ()
+
+
+def problems(saga: Saga, ending: Findings = ()) -> tuple[str, ...]:
+    """Describe what the proposer can correct. `ending` comes from `ending_findings`."""
+    root = saga.root
+    if root.object_kind != ARTICLE or root.state is State.SUCCESS or root.phase is Phase.POST_PIVOT:
+        return ()
+    findings = (ending or ({"code": root.error_code or ""},)) if root.ending == "failed" else _in_review(saga)
+    return tuple(dict.fromkeys(filter(None, (_describe(finding, _plan(saga)) for finding in findings))))
+
+
+def _in_review(saga: Saga) -> Iterator[Mapping[str, str]]:
+    for review in saga.reviews:
+        if review.closed_at_ms is None:
+            yield from json.loads(review.facts).get("findings") or ({"code": review.cause},)
+
+
+def _describe(finding: Mapping[str, str], plan: Mapping[str, Any]) -> str:
+    template, detail = _PROBLEMS.get(finding["code"], ""), finding.get("detail", "")
+    if detail and "{detail}" not in template:
+        return detail
+    categories, tags = plan.get("categories", []), plan.get("tags", [])
+    return template.format(
+        detail=detail,
+        where=finding.get("where", "content"),
+        slug=plan.get("slug", ""),
+        post_type=plan.get("post_type", "post"),
+        categories=_one_of(categories),
+        tags=_one_of(tags),
+        terms=_one_of([*categories, *tags]),
+    )
+
+
+def _one_of(names: list[str]) -> str:
+    return ("one of " if len(names) > 1 else "") + ", ".join(f'"{name}"' for name in names)
+
+
+def losses(saga: Saga) -> tuple[str, ...]:
+    """Return what the site's rendering drops, as shown in the latest approval request."""
+    return tuple(json.loads(saga.approvals[-1].subject).get("losses", ())) if saga.approvals else ()
+
+
+def warnings(saga: Saga) -> tuple[str, ...]:
+    """Return the warnings from the public page check, the site's rendering and Remit's renderer, in that order."""
+    page = _page_receipt(saga).get("page_detail") if page_gap(saga) else None
+    return tuple(dict.fromkeys(filter(None, (page, *losses(saga), *_plan(saga).get("warnings", ())))))
+
+
+def page_check(saga: Saga) -> str | None:
+    """Return the result of checking the public page, or None if the saga has not published a page."""
+    pivot = saga.named("PUBLISH_WORDPRESS_POST")
+    if pivot is None or pivot.state is not State.SUCCESS:
+        return None
+    result = str(_page_receipt(saga).get("page", "unchecked"))
+    purges = [row for row in saga.members if row.command_type.startswith("PURGE_CLOUDFLARE_CACHE")]
+    if result == "cached" and purges and all(row.verified_at_ms for row in purges):
+        return PAGE_VERIFIED  # the origin was right, and the cache has since been seen to match it
+    return result
+
+
+def page_gap(saga: Saga) -> str:
+    """Return a clause that says why the public page is not verified, or an empty string."""
+    result = page_check(saga)
+    return "" if result is None or result == PAGE_VERIFIED else _PAGE_GAPS.get(result, _PAGE_GAPS["unchecked"])
+
+
+def _page_receipt(saga: Saga) -> Mapping[str, Any]:
+    receipts = (receipt_of(row.receipt).data for row in reversed(saga.members) if row.receipt)
+    return next((data for data in receipts if "page" in data), {})
+
+
+def _plan(saga: Saga) -> Mapping[str, Any]:
+    plan: Mapping[str, Any] = params_of(saga.root.params or "{}").get("plan", {})
+    return plan

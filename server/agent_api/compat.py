@@ -1,0 +1,92 @@
+"""The request type of release 0.1.0, kept for its callers. Remit itself builds a `Proposal` directly."""
+
+from __future__ import annotations
+
+from collections.abc import Mapping
+from dataclasses import dataclass, field
+from typing import Any
+
+from capabilities.details import Intent
+from execution.core.identity import resource_name
+from execution.proposal import Proposal
+from server.agent_api import request
+from server.agent_api.arguments import ProposeProvisioning, ProposePublish
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class Asked:
+    """A `Proposal` and its `request.Target` under the field names of release 0.1.0."""
+
+    intent: Intent
+    kind: str
+    place: str
+    place_named: str
+    object_id: str
+    object_named: str
+    version: int
+    meaning: Mapping[str, Any]
+    content: bytes | None
+    payload_ref: str | None = None
+    media_type: str = "application/json"
+    lists: frozenset[str] = field(default_factory=frozenset)
+    repeat_of: str | None = None
+
+    @property
+    def target(self) -> str:
+        """The resource that a token must cover."""
+        return resource_name(self.kind, self.place, self.object_id)
+
+    def proposal(self, correlation_id: str = "", trace_id: str | None = None) -> Proposal:
+        """Convert to the current type."""
+        return Proposal(
+            intent=self.intent.action,
+            site=self.place,
+            object_id=self.object_id,
+            version=self.version,
+            arguments=self.meaning,
+            content=self.content,
+            content_media_type=self.media_type,
+            payload_ref=self.payload_ref,
+            repeat_of=self.repeat_of,
+            correlation_id=correlation_id,
+            trace_id=trace_id,
+        )
+
+
+def _asked(proposal: Proposal) -> Asked:
+    target = request.TARGETS[proposal.intent]
+    return Asked(
+        intent=target.intent,
+        kind=target.kind,
+        place=proposal.site,
+        place_named=target.site_argument,
+        object_id=proposal.object_id,
+        object_named=target.object_argument,
+        version=proposal.version,
+        meaning=proposal.arguments,
+        content=proposal.content,
+        payload_ref=proposal.payload_ref,
+        media_type=proposal.content_media_type,
+        lists=frozenset(proposal.arguments.get("notify", ())),
+        repeat_of=proposal.repeat_of,
+    )
+
+
+def publication(arguments: ProposePublish) -> Asked:
+    """See `request.publish_proposal`."""
+    return _asked(request.publish_proposal(arguments))
+
+
+def provisioning(arguments: ProposeProvisioning) -> Asked:
+    """See `request.provision_proposal`."""
+    return _asked(request.provision_proposal(arguments))
+
+
+async def payload_of(asked: Asked, contents: request.Contents) -> request.Payload:
+    """See `request.find_payload`."""
+    return await request.find_payload(asked.proposal(), contents)
+
+
+def proposal_of(asked: Asked, payload: request.Payload, correlation_id: str, trace_id: str | None) -> Proposal:
+    """See `request.with_payload`."""
+    return request.with_payload(asked.proposal(correlation_id, trace_id), payload)
