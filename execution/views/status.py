@@ -44,6 +44,7 @@ from execution.store.connection import Connection
 from execution.store.writer import Store
 from execution.tracing import trace_id
 from execution.views import notices
+from execution.views.deadline import approve_by_ms
 from execution.views.follow_ups import follow_ups
 from execution.views.messages import Told, next_action, poll_after_s, say_to_user
 from execution.views.objects import Article, Content, articles, content_of
@@ -121,6 +122,9 @@ class StatusReader:
         standing = standing_of(conn, root.tenant, root.workflow_id)
         content = content_of(conn, saga, standing)
         view = view_of(saga, definition, standing, content, blocked(conn, root), notices.ending_findings(conn, saga))
+        if view.approval.state == ApprovalState.PENDING:
+            deadline_ms = approve_by_ms(conn, saga, saga.approvals[-1])
+            view = replace(view, approval=replace(view.approval, expires_at_ms=deadline_ms))
         if root.object_kind == ARTICLE and (view.done or view.problems):
             return replace(view, next_version=next_version(conn, root.tenant, root.workflow_id))
         return view

@@ -10,7 +10,7 @@ from rich.console import RenderableType
 
 from server.admin.lookup import find
 from server.cli.options import HomeOption, JsonOption, OperatorOption, acting, duration_s, with_installation
-from server.cli.output import Output, counted, document, line, table
+from server.cli.output import Output, counted, fields, line, table
 from server.configuration.roles import Verb
 from server.exits import Exit
 
@@ -113,7 +113,8 @@ def clock(
             await at.store.transact(lambda conn: take_back(conn, now_ms))
             high_ms = min(high_ms, now_ms)
         data = {"now": moment(now_ms), "seen": moment(high_ms), "behind_s": max(0, high_ms - now_ms) // 1000}
-        Output(as_json).show(data, document(data))
+        labels = ("system time", "latest time in journal", "seconds behind")
+        Output(as_json).show(data, fields(zip(labels, data.values(), strict=True)))
 
     with_installation(home, work)
 

@@ -8,7 +8,7 @@ from typing import TYPE_CHECKING, Annotated, Any
 import typer
 
 from server.cli.help_text import group
-from server.cli.options import HomeOption, JsonOption, OperatorOption, acting, with_installation
+from server.cli.options import HomeOption, JsonOption, OperatorOption, acting, with_home, with_installation
 from server.cli.output import Output, line, table
 from server.configuration.roles import Verb
 from server.exits import WHICH_COMMAND, CommandFailed, Exit
@@ -93,7 +93,7 @@ def add(
             except InboxRefused as error:
                 raise _failed(error) from None
         data = _document(received.delivery) | {"again": received.again}
-        Output(as_json).show(data, line(_told(received.delivery, again=received.again)))
+        Output(as_json).show(data, line(with_home(_told(received.delivery, again=received.again), home)))
 
     with_installation(home, work)
 

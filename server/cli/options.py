@@ -3,6 +3,8 @@
 from __future__ import annotations
 
 import asyncio
+import re
+import shlex
 from collections.abc import Awaitable, Callable
 from pathlib import Path
 from typing import TYPE_CHECKING, Annotated, Any, Final, TypeVar
@@ -55,6 +57,13 @@ def with_installation(home: Path | None, work: Callable[[Installation], Awaitabl
 
 
 _UNITS: Final = {"s": 1, "m": 60, "h": 3_600, "d": 86_400}
+
+
+def with_home(advice: str, home: Path | None) -> str:
+    """Add the user's --home to each `remit …` command in Remit's own advice, so that it works as printed."""
+    if home is None:
+        return advice
+    return re.sub(r"`(remit [^`]+)`", lambda found: f"`{found[1]} --home {shlex.quote(str(home))}`", advice)
 
 
 def duration_s(text: str) -> int:

@@ -7,7 +7,15 @@ from typing import TYPE_CHECKING, Annotated
 import typer
 
 from server.admin.lookup import find
-from server.cli.options import HomeOption, JsonOption, OperatorOption, ReasonOption, acting, with_installation
+from server.cli.options import (
+    HomeOption,
+    JsonOption,
+    OperatorOption,
+    ReasonOption,
+    acting,
+    with_home,
+    with_installation,
+)
 from server.cli.output import Output, line
 from server.cli.status import next_for
 from server.configuration.roles import Verb
@@ -40,7 +48,7 @@ def withdraw(
         async with acting(at, operator, Verb.WITHDRAW).attempt(command, reason=reason) as by:
             accepted = await proposals.withdraw(at, command, operator=by, reason=reason)
         text = f"Withdrawal {accepted.command_id} needs approval. Run `remit approve {accepted.command_id}`."
-        await _show(at, accepted, text, as_json=as_json, withdraws=command)
+        await _show(at, accepted, with_home(text, home), as_json=as_json, withdraws=command)
 
     with_installation(home, work)
 
@@ -60,7 +68,7 @@ def repeat(
         async with acting(at, operator, Verb.REPEAT).attempt(command, reason=reason) as by:
             accepted = await proposals.repeat(at, command, operator=by, reason=reason)
         text = f"Started the repeat as {accepted.command_id}. Check it with `remit status {accepted.command_id}`."
-        await _show(at, accepted, text, as_json=as_json, repeats=command)
+        await _show(at, accepted, with_home(text, home), as_json=as_json, repeats=command)
 
     with_installation(home, work)
 

@@ -17,6 +17,7 @@ from server.cli.options import (
     ReasonOption,
     acting,
     does,
+    with_home,
     with_installation,
 )
 from server.cli.output import Output, line, table
@@ -95,15 +96,20 @@ def show(
 
     async def work(at: Installation) -> None:
         question = await question_of(at, review_id)
+        undecided = question.review.closed_at_ms is None and question.review.verdict is None
+        commands = "".join(
+            f"\n  `remit review rule {review_id} {each}`" for each in question.review.verdicts.split(",")
+        )
+        advice = [line(with_home(f"\nTo rule, run one of:{commands}", home))] if undecided else []
         orphan = await at.store.read(lambda conn: orphans.find(conn, review_id))
         if orphan is not None:
             document = orphan_view.document_of(orphan, at, await _state_now(at, orphan) if look else None)
-            Output(as_json).show(document, *orphan_view.rendered(document))
+            Output(as_json).show(document, *orphan_view.rendered(document), *advice)
             return
         found = await _case(at, question.review, look=look)
         compared = await read_compared(at.store, found.facts, whole=full or as_json)
         may_rule = having(at.config.settings, Role.REPAIR)
-        Output(as_json).show(document_of(found, compared, may_rule), *rendered(found, compared, may_rule))
+        Output(as_json).show(document_of(found, compared, may_rule), *rendered(found, compared, may_rule), *advice)
 
     with_installation(home, work)
 

@@ -12,7 +12,7 @@ from rich.console import RenderableType
 
 from server.admin.lookup import find, saga_of
 from server.cli.freeze import standing
-from server.cli.options import HomeOption, JsonOption, with_installation
+from server.cli.options import HomeOption, JsonOption, with_home, with_installation
 from server.cli.output import Output, fields, line, table
 from server.exits import CommandFailed, Exit
 
@@ -65,6 +65,7 @@ def status(
             line(""),
             steps_of(view),
             line(f"\n{view.say_to_user}", "bold"),
+            *(line(text, "yellow") for text in _cautions(view)),
             *standing(await _stops(at, view)),
             *(line(f"Follow-up for {duty.owner}: {duty.what}.") for duty in view.follow_ups),
             *_told(data),
@@ -92,10 +93,19 @@ def why(
             "state": view.state,
             "why": text,
             "next": following,
+            "problems": list(view.problems),
+            "warnings": list(view.warnings),
             "frozen": [each.scope for each in stops],
         }
         data |= await _bundled(at, view, bundle, with_content=with_content)
-        Output(as_json).show(data, line(text), *standing(stops), line(f"Next: {following}", "bold"), *_told(data))
+        Output(as_json).show(
+            data,
+            line(text),
+            *(line(each, "yellow") for each in _cautions(view)),
+            *standing(stops),
+            line(f"Next: {with_home(following, home)}", "bold"),
+            *_told(data),
+        )
         return exit_code(view)
 
     raise typer.Exit(with_installation(home, work))
@@ -119,16 +129,16 @@ def list_commands(
 
     async def work(at: Installation) -> None:
         if articles:
-            from server.cli.articles import listing
+            from server.cli.ls_view import listing
 
             Output(as_json).show(*await listing(at, site, limit))
             return
         from server.admin.freezes import frozen
-        from server.cli.pending_view import COLUMNS, rows_of, waiting
+        from server.cli.ls_view import COLUMNS, rows_of, waiting
 
         principal = None if agent is None else f"agent:{agent.removeprefix('agent:')}"
         views = await at.status.recent(at.tenant, principal, limit)
-        questions, asked = await waiting(at, principal)
+        questions, asked = await waiting(at, principal, home)
         stops = await frozen(at)
         shown = table(COLUMNS, rows_of(views)) if views else line("No commands yet.")
         data = {
@@ -269,6 +279,10 @@ def paragraph(view: CommandView) -> str:
     said += [f"Trace ID: {view.trace_id}."] if view.trace_id else []
     said += [f"Follow-up for {duty.owner}: {duty.what}." for duty in view.follow_ups]
     return " ".join(said)
+
+
+def _cautions(view: CommandView) -> list[str]:
+    return [*(f"Problem: {text}" for text in view.problems), *(f"Warning: {text}" for text in view.warnings)]
 
 
 async def _stops(at: Installation, view: CommandView) -> tuple[Restriction, ...]:

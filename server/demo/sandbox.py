@@ -35,7 +35,7 @@ class Sandbox:
                         return
                     await asyncio.sleep(POLL_S)
         except TimeoutError:
-            raise self.child.failure(f"saw no such request within {STRIKE_MAX_S:.0f} s") from None
+            raise self.child.failure(f"did not receive the expected request within {STRIKE_MAX_S:.0f} s") from None
 
     async def effects(self) -> Any:
         """Return the posts, accepted writes and emails recorded by the sandbox."""

@@ -85,9 +85,9 @@ async def test_questions_that_are_alike_are_one_line_and_hide_nothing_else(world
     ]
     assert len(listed["commands"]) == 9
     told = (await office.asks("ls", as_json=False)).stdout
-    assert f"`remit approve {other}`" in told
-    assert f"`remit approve --many --decision {PROPOSER.decision_id}`" in told
-    assert f"`remit approve {listed['waiting'][2]['example']}`" in told, "--many excludes two-person approvals"
+    assert f"`remit approve {other} --home {office.home}`" in told
+    assert f"`remit approve --many --decision {PROPOSER.decision_id} --home {office.home}`" in told
+    assert f"`remit approve {listed['waiting'][2]['example']} --home" in told, "--many excludes two-person approvals"
     assert (told.count("flood-"), "and 3 more" in told) == (5, True)
 
 

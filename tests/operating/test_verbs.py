@@ -77,7 +77,7 @@ async def test_what_the_screen_says_to_type_next_approves_exactly_that(world: Wo
     assert typed[:3] == ["remit", "approve", command_id]
     assert f"remit reject {command_id}" in reject
     refused = (await office.asks("approve", command_id)).document["error"]
-    assert shlex.split(refused["fix"].partition("then: ")[2]) == typed, "and so does who forgets the hash"
+    assert shlex.split(refused["fix"].partition("then run: ")[2]) == typed, "and so does who forgets the hash"
     assert (await office.asks(*typed[1:])).document["approved"] is True
     assert (await world.settle(command_id)).live
 

@@ -5,23 +5,65 @@ from __future__ import annotations
 from collections import Counter
 from collections.abc import Iterator, Sequence
 from dataclasses import asdict
+from pathlib import Path
 from typing import TYPE_CHECKING, Any, Final
 
 from rich.console import RenderableType
 
 from execution.store import pending
 from execution.text.timestamps import age, spelt
+from server.agent_api.results import moment
+from server.cli.options import with_home
 from server.cli.output import line, table
+from server.exits import CommandFailed, Exit
 from server.jobs.digest import ALIKE_SHOWN, answered_by
 
 if TYPE_CHECKING:
     from execution.proposal import CommandView
+    from execution.views.objects import Article
     from server.installation import Installation
 
 COLUMNS: Final = ("command", "state", "about", "by")
 
 
-async def waiting(at: Installation, principal: str | None) -> tuple[list[dict[str, Any]], list[RenderableType]]:
+_ARTICLE_COLUMNS = ("site", "article", "status", "version", "since", "url", "in progress")
+
+
+async def listing(at: Installation, site: str | None, limit: int) -> tuple[dict[str, Any], RenderableType]:
+    """Return the article list as JSON data and as a table."""
+    documents = [_document(found) for found in await at.status.articles(at.tenant, site, limit)]
+    known = sorted(at.config.settings.site)
+    if not documents and site is not None and site not in known:
+        raise CommandFailed("unknown_site", f'Unknown site "{site}".', f"Use one of: {', '.join(known)}.", Exit.USAGE)
+    rows = [
+        (d["site"], d["article_id"], d["content"], d["version"], d["since"], d["url"], _coming(d["under_way"]))
+        for d in documents
+    ]
+    return {"articles": documents}, table(_ARTICLE_COLUMNS, rows) if rows else line("No articles yet.")
+
+
+def _coming(under_way: list[dict[str, Any]]) -> str | None:
+    return ", ".join(f"v{each['version']} {each['state']} {each['command_id']}" for each in under_way) or None
+
+
+def _document(article: Article) -> dict[str, Any]:
+    return {
+        "site": article.site,
+        "article_id": article.object_id,
+        "content": article.content,
+        "version": article.version,
+        "command_id": article.command_id,
+        "since": moment(article.since_ms),
+        "url": article.reference,
+        "under_way": [
+            {"command_id": each.command_id, "version": each.version, "state": each.state} for each in article.under_way
+        ],
+    }
+
+
+async def waiting(
+    at: Installation, principal: str | None, home: Path | None = None
+) -> tuple[list[dict[str, Any]], list[RenderableType]]:
     """Return pending approvals and reviews as JSON data and as a table, which is omitted if empty."""
     now_ms = at.clock.now_ms()
     every = await at.store.read(lambda conn: pending.alike(conn, at.tenant, after_ms=0, until_ms=now_ms))
@@ -34,7 +76,7 @@ async def waiting(at: Installation, principal: str | None) -> tuple[list[dict[st
             group.site,
             group.principal,
             age((now_ms - group.oldest_ms) / 1000),
-            answered_by(group, at.config.settings),
+            with_home(answered_by(group, at.config.settings), home),
         )
         for group in groups
     ]
