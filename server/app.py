@@ -12,7 +12,7 @@ from typing import Final
 
 from execution.settings import EngineSettings, Quotas
 from execution.store.errors import StoreUnusable
-from execution.store.incarnation import Identity, establish, has_changed
+from execution.store.incarnation import Identity, establish, has_changed, has_lost_events
 from execution.store.incarnation import identity as stored_identity
 from execution.store.opening import open_store
 from execution.store.writer import Store
@@ -45,14 +45,14 @@ Identify = Callable[[Config, Store, SystemClock, Ulids], Awaitable[Identity]]
 
 @asynccontextmanager
 async def opened(config: Config) -> AsyncIterator[Installation]:
-    """Open the journal of a home and join the services over it. Raises StoreError."""
+    """Open a home. A copied or restored journal is frozen first. Raises StoreError."""
     async with _joined(config, _identity) as at:
         yield at
 
 
 @asynccontextmanager
 async def looked_into(config: Config) -> AsyncIterator[Installation]:
-    """The same for looking alone: a journal that was copied or restored is left as it is. Raises StoreError."""
+    """Open a home without reacting to a copied or restored journal. Raises StoreError."""
     async with _joined(config, _identity_as_stored) as at:
         yield at
 
@@ -81,18 +81,28 @@ async def _joined(config: Config, identify: Identify) -> AsyncIterator[Installat
 
 
 async def _identity(config: Config, store: Store, clock: SystemClock, ids: Ulids) -> Identity:
-    """Who this journal is. A history that may have gone back or split is frozen and put in doubt before anything runs
-    on it; the new incarnation is written last, so that a start that was cut off does it again."""
+    """Return the journal's identity, first suspending all work if it was copied or restored.
+
+    The new incarnation is written last, so an interrupted start repeats the whole procedure.
+    """
     known = await store.hot(stored_identity)
     if known is not None:
         _check_identity(config, known)
     incarnation = ids.new("inc")
     if await has_changed(store):
         from execution.engine.after_restore import distrust
+        from execution.policy.restrictions import lost_events_act_id, stop_everything
 
+        if await store.hot(has_lost_events):  # `establish` overwrites this evidence, and `confirm-move` needs it
+            act_id, reason = (
+                lost_events_act_id(incarnation),
+                "the journal was restored and its latest events are missing",
+            )
+            await store.transact(lambda conn: stop_everything(conn, act_id, reason=reason, now_ms=clock.now_ms()))
         log.warning(
-            "this journal is a copy or was restored: %d unfinished commands are in doubt, older tokens are refused, "
-            "and nothing is sent until `remit freeze off`",
+            "this journal is a copy or was restored: writes are frozen, older tokens are refused, and %d unfinished "
+            "commands have unknown outcomes. If Remit did not run after the copy was made, run `remit confirm-move`. "
+            "Otherwise rule on `remit review ls`, then run `remit freeze off`",
             await distrust(store, clock, ids, incarnation),
         )
     await _erase_again(config, store, clock)
@@ -104,7 +114,7 @@ async def _identity(config: Config, store: Store, clock: SystemClock, ids: Ulids
 
 
 async def _erase_again(config: Config, store: Store, clock: SystemClock) -> None:
-    """What was erased stays erased, whatever a backup brings back."""
+    """Erase content again that a restored backup brought back."""
     from execution.admin.erasure import erase_again
     from execution.store.diagnostics import empty_log
     from server.jobs.archive import erase_in_archives

@@ -29,6 +29,8 @@ IMPOSING: Final = frozenset({"freeze on", "hold", "revoke", "token revoke"})
 ENDING: Final = frozenset({"freeze off", "resume", "reinstate"})
 ITSELF: Final = "remit"
 """Who stops everything without anybody's word."""
+COPIED_OR_RESTORED: Final = "the journal is a copy or was restored"
+"""The stored reason of the freeze that follows a change of incarnation."""
 PUT_BACK: Final = "put back: it was gone, and no operator signed for its end"
 
 
@@ -48,6 +50,11 @@ def stop_everything(conn: Connection, act_id: str, *, reason: str, now_ms: int) 
     at_ms = max(now_ms, newest_ms(conn, (scope,), IMPOSING | ENDING) + 1)
     what = canonical({"reason": reason})
     record(conn, Act(act_id=act_id, verb="freeze on", subject=scope, by=ITSELF, at_ms=at_ms, what=what))
+
+
+def lost_events_act_id(incarnation: str) -> str:
+    """Return the ID of the freeze which records that this incarnation began with events provably missing."""
+    return f"act_{incarnation.removeprefix('inc_')}"
 
 
 def by_itself(act: Act) -> bool:

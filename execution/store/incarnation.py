@@ -1,28 +1,22 @@
-"""Who this store is: the installation (part of every marker) and the incarnation (of this very history).
+"""Detects a restored or copied journal, and stores the journal's identity and its clock high-water mark.
 
-A store whose history may have gone back or split (a restored backup, a copied home, a promoted stand-by) must not
-believe its own QUEUED and RUNNING. Such a store gets a new incarnation, and `establish` answers `changed=True`: every
-command that is not terminal is in doubt, and quiescence starts anew.
+The installation ID is part of every marker. The incarnation ID names one unbroken history. A journal whose history may
+have been rolled back or forked cannot trust its QUEUED and RUNNING states, so it gets a new incarnation and every
+unfinished command is treated as having an unknown outcome.
 
-How it is noticed. SQLite: a file beside the database, `<database>.incarnation`, holds the incarnation, the inode of the
-database file, the newest position of the journal, and when it was written. It is written at every `tick`, and before
-anything is sent that cannot be looked for afterwards (`mark`).
+On SQLite, the side file `<database>.incarnation` is replaced by a new file at every start, at every `tick`, and before
+a write that cannot be looked up later (`mark`). The history has changed if:
 
-* copied home, or both files put back from a backup: the side file was changed at another time than it says (a file's
-  time of change cannot be set);
-* database replaced: another inode, or the backup's incarnation differs from the side file's;
-* database written into the same file: the journal ends before the position in the side file;
-* side file lost or unreadable: nothing can be said, so it counts as changed.
+* the database has another inode or incarnation than the side file records (it was copied or replaced);
+* the journal ends before the recorded position (a backup was written into the same file);
+* the side file is not the file into which its content was first written (both files were restored);
+* the side file is missing or unreadable.
 
-A whole volume that was cloned or set back, side file included, looks unchanged from inside: whoever does that says so
-by removing the side file. PostgreSQL: the row itself holds the cluster's system identifier and timeline; a promotion
-changes the timeline, a restore into a new cluster the identifier.
+Rolling back a whole volume cannot be detected; the operator deletes the side file. On PostgreSQL, the row records the
+cluster's system identifier and timeline, which change on a restore and a promotion respectively.
 
-It also keeps the highest time that workers vouched for. Whoever judges whether authority is over judges by that or by
-now, whichever is later (`judged_ms`, and fences in their own statement): a clock that is set back gives nothing back.
-
-Safe order: the row is written first and the side file under the same write lock; a crash between the two shows as
-changed once more, never as unchanged.
+The row is written first and the side file under the same write lock, so a crash between them shows as another change.
+Expiry is judged by the later of now and the high-water mark, so setting the clock back revives nothing.
 """
 
 from __future__ import annotations
@@ -30,6 +24,7 @@ from __future__ import annotations
 import errno
 import json
 import os
+from contextlib import suppress
 from dataclasses import asdict, dataclass, fields, replace
 from pathlib import Path
 from typing import Any, Final
@@ -48,7 +43,9 @@ from remit import _platform
 SIDE_BYTES_MAX: Final = 4096
 READS_MAX: Final = 100
 WRITTEN_WITHIN_MS: Final = 60_000
-"""How long after it was begun a side file may be in its place: a stalled machine is slow, a backup is older."""
+"""How long a stalled machine may take to rename a new side file into place."""
+BORN_WITHIN_MS: Final = 10
+"""How far a new file's birth time and first modification time may differ: one tick of the kernel's clock."""
 M: Final = schema.STORE_META
 _HIGH: Final = Query(select(M.c.clock_high_ms))
 
@@ -66,33 +63,35 @@ class Identity:
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class _Side:
-    """What the side file holds. written_ms: when it was begun, by the clock of its file system."""
+    """The content of the side file. `written_ms` is by the file system's clock; older files have no `file_id`."""
 
     incarnation: str
     inode: int
     position: int
     written_ms: int = 0
+    file_id: str = ""
 
 
 async def establish(store: Store, *, installation: str, incarnation: str, now_ms: int) -> Identity:
-    """Find out who this store is, at start and before anything else. The two ids are fresh ones, used when needed."""
+    """Return the journal's identity at start-up. The two fresh IDs are used if it is new or has changed."""
     return await store.transact(lambda conn: _establish(conn, installation, incarnation, now_ms))
 
 
 async def has_changed(store: Store) -> bool:
-    """Whether `establish` would answer `changed`: asked before it, so that the doubt is written down first."""
+    """Return whether `establish` would report a change, so that the caller can suspend commands first."""
     return await store.hot(_has_changed)
 
 
 async def tick(store: Store, *, now_ms: int, vouched_ms: int) -> int:
-    """A worker's sign of life: note how far the journal has come, and raise the clock's high-water mark to the time
-    that the worker vouches for; the mark, never lower than before."""
+    """Record a worker's heartbeat and the journal's position. Raise the clock high-water mark and return it."""
     return await store.transact(lambda conn: _tick(conn, now_ms, vouched_ms))
 
 
 async def mark(store: Store) -> None:
-    """Note how far the journal has come, before something is sent that cannot be looked for: a journal that is put back
-    to before that would send it again. Raises StoreUnavailable when it cannot be noted."""
+    """Record the journal's position in the side file. Raises StoreUnavailable.
+
+    This precedes every write that cannot be looked up, which a journal restored to an earlier point would resend.
+    """
     if database_path(store.engine.url) is not None:
         await store.transact(_mark)
 
@@ -104,19 +103,32 @@ def clock_high_ms(conn: Connection) -> int:
 
 
 def judged_ms(conn: Connection, now_ms: int) -> int:
-    """The time by which is judged whether something is over."""
+    """Return the time by which expiry is judged."""
     return max(now_ms, clock_high_ms(conn))
 
 
 def take_back(conn: Connection, now_ms: int) -> None:
-    """A person says that the clock is right now and was wrong before: what was over by the wrong time alone is not."""
+    """Lower the high-water mark after an operator confirms that the clock was wrong before and is right now."""
     conn.execute(update(M).where(M.c.id == 1, M.c.clock_high_ms > now_ms).values(clock_high_ms=now_ms))
 
 
 def ended_before_ms(conn: Connection) -> int:
-    """When the history that this one may have forgotten a part of was left, 0 when there was none."""
+    """Return when the last restore was detected, or 0 if there was none."""
     row = conn.execute(select(M.c.created_at_ms, M.c.incarnated_at_ms)).first()
     return row.incarnated_at_ms if row is not None and row.incarnated_at_ms > row.created_at_ms else 0
+
+
+def backdate(conn: Connection, since_ms: int) -> None:
+    """Record that the history has been unbroken since `since_ms`, or since its creation if that is later."""
+    created_ms = conn.execute(select(M.c.created_at_ms)).scalar_one()
+    conn.execute(update(M).where(M.c.id == 1).values(incarnated_at_ms=max(since_ms, created_ms)))
+
+
+def has_lost_events(conn: Connection) -> bool:
+    """Return whether the side file proves that the journal once had more events than it has now."""
+    path = database_path(conn.engine.url)
+    read = None if path is None else _read_side(path)
+    return read is not None and read[0].position > _committed_position(conn)
 
 
 def identity(conn: Connection) -> Identity | None:
@@ -133,6 +145,9 @@ def identity(conn: Connection) -> Identity | None:
 def _establish(conn: Connection, installation: str, incarnation: str, now_ms: int) -> Identity:
     found = identity(conn)
     if found is not None and _unchanged(conn, found):
+        # A fresh side file makes every earlier backup recognizable. A full disk must not prevent opening the journal.
+        with suppress(StoreUnavailable):
+            _note(conn, found.incarnation)
         return found
     if found is not None:
         _renew(conn, incarnation, now_ms)
@@ -171,7 +186,7 @@ def _tick(conn: Connection, now_ms: int, vouched_ms: int) -> int:
 
 
 def _mark(conn: Connection) -> None:
-    """Under the write lock, so that no process notes less than another did before."""
+    """Runs under the write lock, so the recorded position never decreases."""
     _note(conn, conn.execute(select(M.c.incarnation)).scalar_one())
 
 
@@ -185,17 +200,35 @@ def _unchanged(conn: Connection, found: Identity) -> bool:
     now = _side_now(conn, path, found.incarnation)
     if read is None:
         return False
-    side, placed_ms = read
+    side, is_original = read
     return (
-        (side.incarnation, side.inode) == (now.incarnation, now.inode)
-        and side.position <= now.position
-        and _in_its_place(placed_ms, side)
+        (side.incarnation, side.inode) == (now.incarnation, now.inode) and side.position <= now.position and is_original
     )
 
 
-def _in_its_place(placed_ms: int, side: _Side) -> bool:
-    """Whether nobody put that side file there later than it was written."""
-    return abs(placed_ms - side.written_ms) <= WRITTEN_WITHIN_MS
+def _is_original(side: _Side, descriptor: int, folder: Path) -> bool:
+    """Return whether the open side file is the one that Remit wrote, rather than a restored copy of its content.
+
+    A restore changes the file's ctime, but so do `chown`, `chmod` and a new hard link. Only a restore puts the content
+    into a file that was created later. Where the file system has no birth times, every late ctime counts as a restore.
+    """
+    born_ns = _platform.birth_time_ns(descriptor)
+    born_after_ms = None if born_ns is None else born_ns // 1_000_000 - side.written_ms
+    if born_after_ms is not None and born_after_ms > BORN_WITHIN_MS:
+        return False
+    if abs(os.fstat(descriptor).st_ctime_ns // 1_000_000 - side.written_ms) <= WRITTEN_WITHIN_MS:
+        return True
+    same_birth = born_after_ms is not None and born_after_ms >= -BORN_WITHIN_MS
+    return same_birth and side.file_id in ("", _file_id(descriptor, folder))
+
+
+def _file_id(descriptor: int, folder: Path) -> str:
+    """Identify a file by its inode, because macOS copies birth times, and by its directory, because of hard links."""
+    directory = os.open(folder, os.O_RDONLY)
+    try:
+        return f"{os.fstat(descriptor).st_ino}:{_platform.birth_time_ns(directory)}"
+    finally:
+        os.close(directory)
 
 
 def _cluster(conn: Connection) -> str:
@@ -207,7 +240,7 @@ def _cluster(conn: Connection) -> str:
 
 
 def is_lost(database: Path) -> bool:
-    """Whether a history was kept in that file, as the one beside it says, and the file is gone or empty."""
+    """Return whether the database is missing or empty although its side file records events."""
     read = _read_side(database)
     return read is not None and read[0].position > 0 and not (database.exists() and database.stat().st_size)
 
@@ -221,7 +254,7 @@ def _side_now(conn: Connection, path: Path, incarnation: str) -> _Side:
 
 
 def _committed_position(conn: Connection) -> int:
-    """Without what this transaction writes: were it lost, the journal would end before what is noted."""
+    """Return the last position without this transaction's events, which could still be rolled back."""
     with conn.engine.connect() as beside:
         return last_position(beside.execution_options(**{READING: True}))
 
@@ -236,33 +269,40 @@ def _note(conn: Connection, incarnation: str) -> None:
         raise StoreUnavailable(f"the file beside the journal: {errno.errorcode.get(error.errno or 0, 'EIO')}") from None
 
 
-def _read_side(database: Path) -> tuple[_Side, int] | None:
-    """What it says, and when that very file was put there: a process at work may replace it in between."""
+def _read_side(database: Path) -> tuple[_Side, bool] | None:
+    """Return the side file's content and whether it is the original. Retry if another process replaces it."""
     path = _side_path(database)
     try:
         for _ in range(READS_MAX):
             with path.open("rb") as file:
                 held = _side_of(json.loads(file.read(SIDE_BYTES_MAX)))
-                status = os.fstat(file.fileno())
-            if status.st_nlink:  # else it was replaced, which changed its time
-                return held, status.st_ctime_ns // 1_000_000
+                is_original = _is_original(held, file.fileno(), path.parent)
+                if os.path.samestat(os.fstat(file.fileno()), path.stat()):
+                    return held, is_original
     except (OSError, ValueError, TypeError):
         return None
     return None
 
 
 def _side_of(said: dict[str, Any]) -> _Side:
-    """What another release says beside it is its own."""
+    """Parse the side file, ignoring fields that another release added."""
     return _Side(**{field.name: said[field.name] for field in fields(_Side) if field.name in said})
 
 
 def _write_side(database: Path, side: _Side) -> None:
-    """Whole or not at all, and on disk."""
+    """Replace the side file atomically and durably."""
     path = _side_path(database)
     fresh = path.with_name(path.name + ".new")
+    fresh.unlink(missing_ok=True)  # a file left by a crash would have an old birth time
     descriptor = os.open(fresh, os.O_WRONLY | os.O_CREAT | os.O_TRUNC | os.O_CLOEXEC, FILE_MODE)
     with os.fdopen(descriptor, "wb") as file:
-        begun = replace(side, written_ms=os.fstat(descriptor).st_mtime_ns // 1_000_000)
+        begun = replace(
+            side, written_ms=os.fstat(descriptor).st_mtime_ns // 1_000_000, file_id=_file_id(descriptor, path.parent)
+        )
+        if os.geteuid() == 0:  # after `sudo remit ...`, the journal's owner must still be able to read the file
+            owner = database.stat()
+            with suppress(PermissionError):
+                os.fchown(descriptor, owner.st_uid, owner.st_gid)
         file.write(json.dumps(asdict(begun)).encode())
         file.flush()
         _platform.full_sync(file.fileno())

@@ -16,6 +16,8 @@ from dataclasses import dataclass
 from pathlib import Path
 from typing import Final
 
+import tomlkit
+
 from adapters.wordpress_plugin import PLUGIN
 from capabilities.errors import KeyFileError
 from capabilities.identifiers import is_segment
@@ -134,6 +136,7 @@ def _fill(made: Path, home: Path, clock: Clock, ids: Ids, names: Names) -> NewHo
         tenant=tenant,
         kid=kid,
         operator=operator,
+        operator_table=tomlkit.key(operator).as_string(),  # a name with a dot must be quoted
         operator_key=key.public_key().encode(),
         user=SANDBOX_USER,
         zone=SANDBOX_ZONE,
@@ -182,12 +185,13 @@ def _is_free(port: int) -> bool:
 
 
 _TEMPLATE: Final = """\
-# Remit's configuration. As it stands everything runs against the sandbox on this machine.
-# For real systems fill in the lines marked with "real:", and set [sandbox] start = false.
-# Secrets are never written here: name a file of mode 0600 (…_file) or a variable (…_env).
+# Remit configuration. As generated, everything runs against the sandbox: fake servers on this machine.
+# For production, edit the settings marked "real:", delete the sections you do not use, and set [sandbox] start = false.
+# Do not put secrets here. Name a file with mode 0600 (*_file) or an environment variable (*_env).
+# Run `remit doctor` after editing.
 
 [installation]
-# This journal's identity; it is part of every marker left in other systems. Never change or copy it.
+# Identifies the posts, branches and rows that this installation creates. Never change or reuse it.
 id = "{installation_id}"
 
 [gateway]
@@ -197,55 +201,56 @@ tenant = "{tenant}"
 jwks = "keys/jwks.json"
 
 [http]
-# `remit serve --http` listens here; with enabled = true `remit serve` does too, instead of stdin and stdout.
+# The MCP endpoint of `remit serve --http`. With enabled = true, plain `remit serve` also uses HTTP instead of stdio.
 enabled = false
 host = "127.0.0.1"
 port = {gateway_port}
-# real: behind a front with TLS, the address that agents use and the host that the front passes on.
+# real: behind a TLS reverse proxy, set the URL that agents use and the Host header that the proxy forwards.
 # public_url = "https://remit.example.org/mcp"
 # allowed_hosts = ["remit.example.org"]
 
 [console]
-# `remit console` shows operators in a browser what needs them; whatever they do there they sign with their own key.
+# The web console (`remit console`), where operators approve and review commands.
 enabled = true
 host = "127.0.0.1"
 port = {console_port}
-# real: behind a front with TLS, the address that people open.
+# real: behind a TLS reverse proxy, set the URL that operators open.
 # public_url = "https://console.example.org"
 
 [metrics]
-# With enabled = true `remit serve --http` answers Prometheus here, at /metrics.
+# With enabled = true, `remit serve --http` serves Prometheus metrics at /metrics on this port.
 enabled = false
 host = "127.0.0.1"
 port = {metrics_port}
 
 [issuer]
-# Who holds this file can issue tokens. real: keep it on another machine or under another user.
+# Anyone who can read this key can issue tokens. real: keep it on another machine or under another user.
 key_file = "keys/{kid}.pem"
 
-[operator.{operator}]
-# Public half of operators/{operator}.pem. real: keep that file where no agent's process can read it.
+[operator.{operator_table}]
+# The public key of operators/{operator}.pem. real: keep that file where no agent can read it.
 key = "{operator_key}"
-# What this operator may do. real: where there are several people, to each their own.
+# real: add one [operator.NAME] section per person, with only the roles they need.
 roles = ["issue", "approve", "repair", "audit"]
 
 [site.blog]
-# real: address of your WordPress, a user with the role Editor, and an application password of that user.
+# real: your WordPress URL, a user with the Editor role, and a file with that user's application password.
 url = "http://127.0.0.1:{http_port}"
 user = "{user}"
 password_file = "secrets/blog.password"
-# real: "plugin" once wordpress/remit-business-key.php of this home lies in the site's wp-content/mu-plugins: the site
-# then makes each post once, refuses to write over what it does not expect, and keeps meta descriptions.
+# real: copy wordpress/remit-business-key.php to the site's wp-content/mu-plugins and set this to "plugin".
+# The plugin prevents duplicate posts, rejects conflicting updates and stores meta descriptions.
 key_strategy = "slug"
-# real: where an article appears, for example "https://blog.example.org/{{slug}}/".
+# real: the public URL of an article, for example "https://blog.example.org/{{slug}}/".
 public_url = "http://127.0.0.1:{http_port}/{{slug}}/"
-# In which zone people there read times, shown beside UTC:
+# The time zone in which times are shown next to UTC.
 # timezone = "Europe/Berlin"
-# real: how long a request may run on that server, and who enforces it; while this is not known a lost answer always
-# needs a person. For example 30 and "php-fpm request_terminate_timeout".
+# real: the server's time limit for a request and what enforces it, for example 30 and
+# "php-fpm request_terminate_timeout". Change both lines, or delete both if you do not know the limit.
+# Without a limit, Remit asks an operator before it resends a write whose response was lost.
 max_run_s = 5
 max_run_source = "the sandbox ends requests after this"
-# real: how long the server waits for the rest of a request, for example nginx client_body_timeout.
+# real: delete these six settings. They describe the sandbox and are ignored for a real site.
 incomplete_s = 3
 incomplete_source = "the sandbox drops incomplete requests after this"
 transit_s = 1
@@ -254,19 +259,19 @@ clock_s = 0.5
 pause_s = 1
 
 [site.blog.require]
-# What the validation gate insists on.
+# Fields that every article must have.
 title = true
 
 [site.blog.cloudflare]
-# The cache in front of the site. real: the zone's id, a token with the permission Cache Purge for it, and no url.
+# The Cloudflare cache. real: set the zone ID and a token with the Cache Purge permission, and delete url.
 zone = "{zone}"
 token_file = "secrets/cloudflare.token"
 url = "http://127.0.0.1:{http_port}/cloudflare"
-# What it is to forget after a publication; "{{url}}" is the article's own address. real: also pages that list articles.
+# URLs to purge after a publication; "{{url}}" is the article's URL. real: list your home page and other index pages.
 purge = ["{{url}}", "http://127.0.0.1:{http_port}/"]
-# Whether this machine can open the public pages, to see what is served.
+# Fetch the public pages after a purge to check that they are up to date.
 verify = true
-# real: remove these lines.
+# real: delete these eight settings; the defaults suit Cloudflare.
 max_run_s = 5
 max_run_source = "the sandbox ends requests after this"
 incomplete_s = 3
@@ -277,9 +282,9 @@ clock_s = 0.5
 pause_s = 1
 
 [github]
-# Every version is kept on a branch of its own, and only there; without this section none is.
-# real: your repository, and a fine-grained token for it alone: Contents read and write, and Pull requests read and
-# write where pull_request = true. Remove the line with the url.
+# Archives each article version on its own branch.
+# real: delete url, and set your repository and a fine-grained token for it. The token needs read and write access
+# to Contents, and to Pull requests if pull_request = true.
 url = "http://127.0.0.1:{http_port}/github"
 owner = "remit"
 repo = "archive"
@@ -287,13 +292,13 @@ token_file = "secrets/github.token"
 base_branch = "main"
 folder = "remit"
 pull_request = false
-# real: from whom the commits are.
+# real: the author of the commits.
 author_name = "Remit"
 author_email = "remit@remit.invalid"
 # real: max_run_s = 10, max_run_source = "GitHub's documentation: Troubleshooting the REST API, Timeouts".
 max_run_s = 5
 max_run_source = "the sandbox ends requests after this"
-# real: remove these five: what holds without them suits a service far away.
+# real: delete these five settings; the defaults suit GitHub.
 within_s = 2
 transit_s = 1
 stale_s = 0
@@ -301,37 +306,39 @@ clock_s = 0.5
 pause_s = 1
 
 [mail]
-# real: your relay; with a login: user, password_file, tls = "starttls".
+# real: your SMTP relay and sender address. To log in, add user, password_file and tls = "starttls".
 host = "127.0.0.1"
 port = {smtp_port}
 sender = "remit@remit.invalid"
+# real: delete these two settings, or set the time limit that the server enforces.
 max_run_s = 5
 max_run_source = "the sandbox ends conversations after this"
 
 [notify.team]
-# Proposals name this list, never an address. real: your addresses.
+# A notification list. Proposals name the list, never an address. real: your recipients.
 recipients = ["team@remit.invalid"]
 
 [notify.hook]
-# A list can be a program instead: it gets a signed request (Standard Webhooks). real: its https address, and the secret
-# "whsec_…" that it gave you, in the file.
+# A list can also be a webhook, signed as in the Standard Webhooks specification.
+# real: its HTTPS URL, and a file with its signing secret ("whsec_...").
 url = "http://127.0.0.1:{http_port}/webhooks/hook"
 secret_file = "secrets/hook.secret"
+# real: delete these two settings, or set the time limit that the server enforces.
 max_run_s = 5
 max_run_source = "the sandbox ends deliveries after this"
 
 [publications]
-# A table of publications in your own database. real: url_file = "secrets/publications.url"
+# Records each publication in your database. real: replace url with url_file = "secrets/publications.url".
 url = "sqlite:///{{home}}/sandbox/publications.db"
 
 [monitoring]
-# What watches published pages: a table of checks in your own database. Or kind = "healthchecks": then url is the
-# service's address, and api_key_file = "secrets/monitoring.key" holds a project's read-write key.
+# Monitors published pages. real: your database, as in [publications]. For Healthchecks, set kind = "healthchecks",
+# the service's url, and api_key_file = "secrets/monitoring.key" with a read-write API key.
 kind = "sql"
 url = "sqlite:///{{home}}/sandbox/monitoring.db"
 
-# A service that agents may propose to open for customers (`remit token issue --intent provision`). The database has the
-# applications, which you fill or keep as a view; `remit migrate` makes its tables. real: url_file, as above.
+# A service that agents may provision for customers (`remit token issue --intent provision`). `remit migrate` creates
+# its tables; you fill the applications table or replace it with a view. real: use url_file, as in [publications].
 # [service.broadband]
 # url = "sqlite:///{{home}}/sandbox/services.db"
 # [service.broadband.welcome]
@@ -339,35 +346,34 @@ url = "sqlite:///{{home}}/sandbox/monitoring.db"
 # text = "Your {{product}} is ready."
 
 [limits]
-# What all agents together may take, whatever their tokens allow: commands that are open at once, and in a day (UTC).
+# Quotas for all agents together, regardless of their tokens. Days are UTC days.
 open_commands = 1000
 proposals_per_day = 5000
 content_mib_per_day = 1024
 
 [audit]
-# Every so many hours the worker compares what the journal calls done with what is really there, and asks people about
-# what differs and what nobody works on (`remit review ls`). Without this line only `remit audit` does.
+# Hours between audits. An audit compares the journal with the external systems and opens a review for each
+# difference (`remit review ls`). Without every_h, only `remit audit` runs one.
 every_h = 24
 # notify = ["team"]
 
 [retention]
-# What ended so long ago leaves the journal for archives in this folder: by `remit archive`, or daily by the worker.
+# Set older_than_days to archive finished commands daily. `remit archive` does the same on demand.
 # older_than_days = 180
 folder = "archives"
 
 [alerts]
-# Lists that are told when people are needed: one message about all that is new, the next only after a while.
+# Lists to alert when an operator is needed, and the minimum number of minutes between alerts.
 # notify = ["team"]
 every_min = 15
 
 [checkpoints]
-# How many events the journal has and the root of a hash tree over them, signed, every few seconds: `remit verify` then
-# also shows that nothing was cut off, put back or written anew. real: a file on another machine that can only grow, and
-# checkpoints/journal.pub for whoever is to check.
+# Signed checkpoints let `remit verify` detect a truncated, restored or rewritten journal.
+# real: use an append-only file on another machine, and give checkpoints/journal.pub to your auditors.
 file = "checkpoints/journal.notes"
 
 [sandbox]
-# Stand-ins for WordPress, its cache, GitHub and the mail relay; `remit serve` starts them and ends them with itself.
+# Fake WordPress, Cloudflare, GitHub and SMTP servers, started and stopped by `remit serve`. real: start = false.
 start = true
 http_port = {http_port}
 smtp_port = {smtp_port}

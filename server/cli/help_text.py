@@ -45,6 +45,7 @@ WANTED: Final[Mapping[str, tuple[str, ...]]] = {
         "artifact",
         "upgrade",
         "migrate",
+        "confirm-move",
         "version",
     ),
     "Test the engine": ("simulate", "prove"),
@@ -129,6 +130,7 @@ artifact get REF --out article.md
 artifact erase REF --reason "data deletion request" --yes
 upgrade --check
 migrate
+confirm-move --reason "moved to the new server"
 version
 simulate --seeds 100 --world all
 prove

@@ -25,6 +25,7 @@ from server.cli import (
     freeze,
     inbox,
     keys,
+    move,
     plan,
     processes,
     proofs,
@@ -76,6 +77,7 @@ for module in (
     checkpoint,
     archive,
     proofs,
+    move,
 ):
     module.register(app)
 parser = explained(app)

@@ -26,6 +26,7 @@ from capabilities.keyfile import read_secret
 from remit import _files, _import_path
 from server.configuration.listeners import Section
 from server.configuration.private_files import told
+from server.configuration.sandbox_timings import without_sandbox_timings
 from server.configuration.settings import LogLevel, MonitoringSection, PublicationsSection, ServiceSection, Settings
 from server.configuration.validation import problems
 
@@ -73,6 +74,8 @@ class Config:
     settings: Settings
     log_level: LogLevel
     token_file: Path | None
+    ignored_timings: Mapping[str, tuple[str, ...]] = field(default_factory=dict)
+    """Sandbox timings that were left in sections for real systems and are not in force, by section."""
 
     @property
     def database(self) -> Path:
@@ -202,7 +205,7 @@ def load_config(
 ) -> Config:
     """The home's configuration as it is now, with what the command line says instead. Raises ConfigError."""
     home = find_home(option)
-    settings = _settings_of(home / CONFIG_NAME)
+    settings, ignored_timings = _settings_of(home / CONFIG_NAME)
     instead = {name: value for name, value in (("host", http_host), ("port", http_port)) if value is not None}
     if instead:
         settings = settings.model_copy(update={"http": settings.http.model_copy(update=instead)})
@@ -211,6 +214,7 @@ def load_config(
     return Config(
         home=home,
         settings=settings,
+        ignored_timings=ignored_timings,
         log_level=_log_level(settings),
         token_file=_absolute(named) if named else None if own is None else home / own,
     )
@@ -237,8 +241,8 @@ def child_environment(extra: Mapping[str, str] | None = None) -> dict[str, str]:
 
 
 @when_changed(files_max=FILES_KEPT_MAX)
-def _settings_of(file: Path) -> Settings:
-    return parse_settings(_read(file), file)
+def _settings_of(file: Path) -> tuple[Settings, Mapping[str, tuple[str, ...]]]:
+    return without_sandbox_timings(parse_settings(_read(file), file))
 
 
 def parse_settings(text: str, file: Path) -> Settings:

@@ -53,6 +53,7 @@ class Verb(StrEnum):
     AUDIT = "audit"
     CHECKPOINT = "checkpoint"
     CLOCK = "clock"
+    CONFIRM_MOVE = "confirm-move"
 
 
 ROLES: Final[Mapping[Verb, Role]] = MappingProxyType(
@@ -86,6 +87,7 @@ ROLES: Final[Mapping[Verb, Role]] = MappingProxyType(
         Verb.AUDIT: Role.AUDIT,
         Verb.CHECKPOINT: Role.AUDIT,
         Verb.CLOCK: Role.REPAIR,
+        Verb.CONFIRM_MOVE: Role.REPAIR,
     }
 )
-"""The one place that says it."""
+"""The role that each action requires."""

@@ -22,6 +22,7 @@ from execution.ports import Severity, Symptom
 from execution.store.errors import StoreError
 from server.app import looked_into
 from server.configuration.loader import Config, ConfigError, load_config
+from server.configuration.sandbox_timings import SANDBOX_VALUES, is_sandbox
 from server.doctor import (
     checkpoints,
     clock,
@@ -69,7 +70,11 @@ async def examine(home: Path, *, offline: bool) -> Report:
 
 def at_start(config: Config) -> tuple[Checked, ...]:
     """The cheap part, for whoever starts a process that stays: who can read and change what."""
-    return (*about("packages", packages.symptoms()), *about("files", files.symptoms(config)))
+    return (
+        *about("packages", packages.symptoms()),
+        *about("files", files.symptoms(config)),
+        *about("configuration", _sandbox_timings(config)),
+    )
 
 
 def _beside_the_journal(home: Path) -> tuple[tuple[Checked, ...], Config | None]:
@@ -121,6 +126,7 @@ def _configuration(config: Config) -> Iterator[Symptom]:
     settings = config.settings
     detail = f"{len(settings.site)} sites, tenant {settings.gateway.tenant}"
     yield Symptom(code="configuration_understood", detail=detail)
+    yield from _sandbox_timings(config)
     if settings.console.enabled:
         detail = (
             f"{settings.console.url(settings.console.port)}, for {', '.join(sorted(settings.operator)) or 'nobody'}"
@@ -133,6 +139,20 @@ def _configuration(config: Config) -> Iterator[Symptom]:
     if settings.engine.time_scale != 1.0:
         detail = f"every wait is multiplied by {settings.engine.time_scale:g}"
         yield Symptom(code="time_is_hurried", severity=Severity.NOTE, detail=detail, fix="Remove [engine] time_scale.")
+
+
+def _sandbox_timings(config: Config) -> Iterator[Symptom]:
+    for section, names in config.ignored_timings.items():
+        detail = f"[{section}] is a real system but still has the sandbox's {', '.join(names)}; the defaults are used"
+        fix = "Delete those lines from remit.toml, or replace them with that system's own limits."
+        yield Symptom(code="sandbox_timings", severity=Severity.WARNING, detail=detail, fix=fix)
+    for name, site in config.settings.site.items():
+        if site.transit_s <= SANDBOX_VALUES["transit_s"] and not is_sandbox(site, config.settings.sandbox):
+            detail = (
+                f"[site.{name}] has transit_s = {site.transit_s:g}; a request that is delayed longer can be duplicated"
+            )
+            fix = "Delete transit_s from remit.toml unless no proxy or queue can delay a request."
+            yield Symptom(code="sandbox_timings", severity=Severity.WARNING, detail=detail, fix=fix)
 
 
 def _unusable(error: ConfigError) -> Symptom:

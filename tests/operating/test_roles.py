@@ -48,6 +48,7 @@ WORDS: dict[Verb, tuple[str, ...]] = {
     Verb.AUDIT: ("audit", "--open-reviews"),
     Verb.CHECKPOINT: ("checkpoint", "--restart"),
     Verb.CLOCK: ("clock", "--trust"),
+    Verb.CONFIRM_MOVE: ("confirm-move",),
 }
 
 

@@ -5,6 +5,7 @@ from __future__ import annotations
 import asyncio
 import json
 import shutil
+import subprocess
 import time
 from pathlib import Path
 
@@ -14,6 +15,7 @@ from sqlalchemy import Connection
 from execution.store import incarnation as meta
 from execution.store.executors import InlineExecutor
 from execution.store.opening import open_store
+from remit import _platform
 from tests.unit.execution.store.building import NOW, accept
 
 
@@ -169,3 +171,58 @@ async def test_a_worker_that_starts_while_another_process_looks_is_no_restored_b
     monkeypatch.setattr(meta, "_side_now", ticks_in_between)
     assert not await meta.has_changed(worker)
     await worker.close()
+
+
+def _shell(command, folder):
+    subprocess.run(command, shell=True, check=True, cwd=folder)
+
+
+@pytest.fixture(params=["current", "without file_id"])
+def home(request, tmp_path, monkeypatch):
+    """A home whose side file is so old that its ctime proves nothing, in the current and the released format."""
+    home = tmp_path / "home"
+    home.mkdir()
+    asyncio.run(_start(home / "journal.db", 1, "cmd_a"))
+    side = home / "journal.db.incarnation"
+    with side.open() as file:
+        if _platform.birth_time_ns(file.fileno()) is None:
+            pytest.skip("this file system does not record birth times")
+        content = json.load(file)
+    if request.param != "current":
+        del content["file_id"]
+        side.write_text(json.dumps(content))
+    monkeypatch.setattr(meta, "WRITTEN_WITHIN_MS", -1)
+    clock = tmp_path / "clock"
+    while not clock.exists() or clock.stat().st_mtime_ns // 1_000_000 <= content["written_ms"] + meta.BORN_WITHIN_MS:
+        clock.touch()  # until the file system's clock has ticked
+    return home
+
+
+@pytest.mark.parametrize(
+    "command", ["chown -R $(id -u) home", "chmod -R go-rwx home", "cp -al home snapshot", "touch home/*"]
+)
+def test_a_metadata_change_is_not_a_restore(home, command):
+    _shell(command, home.parent)
+    assert not asyncio.run(_start(home / "journal.db", 2)).changed
+
+
+@pytest.mark.parametrize("command", ["cp -a backup/. home", "cp backup/* home", "rm -r home; cp -a backup home"])
+async def test_a_restore_is_detected_even_if_no_worker_ran_after_the_backup(home, command):
+    _shell("cp -a home backup", home.parent)
+    store = open_store(home / "journal.db")
+    assert not (await meta.establish(store, installation="inst_2", incarnation="inc_2", now_ms=NOW)).changed
+    await accept(store, "cmd_b")
+    await store.close()
+    _shell(command, home.parent)
+    assert (await _start(home / "journal.db", 3)).changed
+
+
+@pytest.mark.parametrize("home", ["current"], indirect=True)
+def test_a_hard_link_snapshot_is_itself_a_copy(home):
+    _shell("cp -al home snapshot", home.parent)
+    assert asyncio.run(_start(home.parent / "snapshot" / "journal.db", 2)).changed
+
+
+def test_without_birth_times_a_late_change_counts_as_a_restore(home, monkeypatch):
+    monkeypatch.setattr(_platform, "birth_time_ns", lambda descriptor: None)
+    assert asyncio.run(_start(home / "journal.db", 2)).changed
