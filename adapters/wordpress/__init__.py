@@ -1,19 +1,19 @@
-"""One WordPress site: the port `execution.ports.WordPress` over its REST interface.
+"""The `WordPress` port, implemented over a site's REST API.
 
-Ours is what we stored the id of, or what carries our marker: the slug `remit-<marker>` of a draft, and the private meta
-`_remit_key` where the must-use plugin (`adapters.wordpress_plugin`) is installed. All else in the way is Foreign.
+A post belongs to Remit if the journal holds its id or it carries Remit's marker: the draft slug `remit-<marker>`, or
+the private meta field `_remit_key` if the must-use plugin (`adapters.wordpress_plugin`) is installed. Any other post in
+the way is Foreign.
 
-A receipt never waits for the content to look right: a row that exists is reported with its id, and what differs is
-named. Refusals are in `adapters.wordpress.refusals`, the site's images in `adapters.wordpress.media`.
-
-A publication is recognised by its stored id and by its content being either the approved bytes or what the site made of
-them when the approved draft was saved (its baseline). Under another slug than the approved one it is Present but not
-complete, difference `slug`: the site has renamed it, which a person must know.
+A publication is recognised by its id and its content, which must be either the approved bytes or what the site made of
+them when it saved the draft (the baseline). If the site renamed the slug, the publication is Present but not complete,
+with the difference `slug`, so that an operator is told.
 """
 
 from __future__ import annotations
 
 import base64
+import copy
+import html
 import json
 import re
 from collections.abc import Callable, Mapping
@@ -22,7 +22,8 @@ from functools import partial
 from typing import Final
 
 from adapters.transport.http import CONNECT_S, READ_S, HttpSystem
-from adapters.transport.responses import Reply
+from adapters.transport.network import DIRECT, Network
+from adapters.transport.responses import Reply, Unreadable, text
 from adapters.wordpress import responses as answers
 from adapters.wordpress.diagnostics import symptoms
 from adapters.wordpress.media import WordPressMedia
@@ -36,9 +37,13 @@ from adapters.wordpress.posts import (
     differing,
     expected_part,
     marker_slug,
+    parse_rendering,
     same_slug,
 )
+from adapters.wordpress.public_site import PublicSite
 from adapters.wordpress.rest import API, Gone, UnknownTerm, WordPressReader
+from adapters.wordpress.terms import WordPressTerms
+from adapters.wordpress.transport import WordPressHttp
 from execution.core.outcomes import (
     Absent,
     Answer,
@@ -52,6 +57,7 @@ from execution.core.outcomes import (
 from execution.core.quiescence import Bounds
 from execution.core.request import Prepared
 from execution.ports import Article, Listing, Symptom
+from execution.ports.wordpress import PublicPage, Rendering
 
 _MARKER: Final = re.compile(r"[a-z2-7]{16,52}")
 
@@ -77,18 +83,24 @@ class WordPressSite:
         connect_s: float = CONNECT_S,
         read_s: float = READ_S,
         ca_file: str | None = None,
+        public_url: str = "",
+        network: Network = DIRECT,
     ) -> None:
         login = base64.b64encode(f"{user}:{app_password}".encode()).decode()
-        self._system = HttpSystem(
+        self._system = WordPressHttp(
             url,
             bounds=bounds,
             headers={"Authorization": f"Basic {login}"},
             connect_s=connect_s,
             read_s=read_s,
             ca_file=ca_file,
+            network=network,
         )
         self._read = WordPressReader(self._system)
+        self._public = PublicSite((url, public_url), ca_file=ca_file, network=network)
+        self._kind = "posts"
         self._plugin, self._own_posts_only = plugin, own_posts_only
+        self.terms = WordPressTerms(self._system)
         self.media = WordPressMedia(self._system, own_posts_only=own_posts_only)
 
     @property
@@ -102,18 +114,33 @@ class WordPressSite:
     async def aclose(self) -> None:
         """Close the kept connections."""
         await self._system.aclose()
+        await self._public.aclose()
+
+    def pages(self) -> WordPressSite:
+        view = copy.copy(self)  # shares the connections
+        view._kind = "pages"
+        return view
+
+    async def can_publish_pages(self) -> bool | CannotTell:
+        authority = await self._read.authority()
+        return authority if isinstance(authority, CannotTell) else authority.publish_pages
 
     async def create_draft(self, *, marker: str, article: Article) -> Prepared:
         if not _MARKER.fullmatch(marker):
             raise Unprepared(FailureClass.PERMANENT, "malformed_marker")
         own = {"slug": marker_slug(marker), "status": "draft", **self._meta(article, marker)}
-        return self._write("/posts", {**await self._fields(article), **own}, partial(answers.created, article=article))
+        return self._write(
+            f"/{self._kind}", {**await self._fields(article), **own}, partial(answers.created, article=article)
+        )
 
     async def complete_draft(self, *, post_id: str, expected_version: str, article: Article) -> Prepared:
         _checked(post_id)
         fields = {**await self._after_row(article), **self._meta(article)}
         return self._write(
-            f"/posts/{post_id}", fields, lambda reply: answers.kept(reply, article), self._if(expected_version)
+            f"/{self._kind}/{post_id}",
+            fields,
+            lambda reply: answers.kept(reply, article),
+            await self._if_current(post_id, expected_version),
         )
 
     async def publish(self, *, post_id: str, expected_version: str, article: Article) -> Prepared:
@@ -125,11 +152,11 @@ class WordPressSite:
     def trash(self, *, post_id: str, expected_version: str) -> Prepared:
         _checked(post_id)
         return self._system.write(
-            "DELETE", f"{API}/posts/{post_id}", b"", judge=lambda reply: answers.trashed(reply, post_id)
+            "DELETE", f"{API}/{self._kind}/{post_id}", b"", judge=lambda reply: answers.trashed(reply, post_id)
         )
 
     async def observe_draft(self, *, marker: str, article: Article, known_id: str | None) -> Sighting:
-        known = None if known_id is None else await self._read.by_id(known_id)
+        known = None if known_id is None else await self._read.by_id(known_id, self._kind)
         rows = await self._marked(marker, article.slug)
         if isinstance(known, CannotTell) or isinstance(rows, CannotTell):
             return known if isinstance(known, CannotTell) else _cannot(rows)
@@ -148,60 +175,61 @@ class WordPressSite:
             return replace(seen, unedited=unedited) if isinstance(seen, Present) else seen
         if ours:
             return Foreign(code="trashed", receipt=next(iter(ours.values())).receipt())
-        if holder := _holder(rows, article.slug):
+        if holder := _holder(tuple(row for row in rows if not row.parent), article.slug):
             return Foreign(code="slug_taken", receipt=holder.receipt())
         return await self._absent()
 
     async def observe_publication(
         self, *, post_id: str, expected_version: str, article: Article, baseline_hash: str = ""
     ) -> Sighting:
-        post = await self._read.by_id(post_id)
+        post = await self._read.by_id(post_id, self._kind)
         if isinstance(post, CannotTell):
             return post
         if isinstance(post, Gone) or post.is_trashed:
             return Foreign(code="gone", receipt=None if isinstance(post, Gone) else post.receipt())
         approved = {article_hash(article), baseline_hash or baseline_part(expected_version)}
         if post.status == "publish" and post.raw_hash in approved:
-            missing = await self._missing(post, article)
+            missing = await self._missing(post, article, leftovers=article.exact)
             if isinstance(missing, CannotTell):
                 return missing
             untouched = post.kept_beside(expected_version)  # what is missing was not written, and nobody wrote there
             seen = answers.live(post, article, missing, self._unkept(article), mendable=bool(missing) and untouched)
-            if seen.complete or post.version != expected_version:
+            if seen.complete or not post.is_at(expected_version):
                 return seen
-        if post.version != expected_version:
+        if not post.is_at(expected_version):
             return Foreign(code="changed", receipt=post.receipt(), difference=differing(post, article))
-        rows = await self._read.by_slugs((article.slug,))
+        rows = await self._read.by_slugs((article.slug,), self._kind)
         if isinstance(rows, CannotTell):
             return rows
-        if holder := _holder(tuple(row for row in rows if row.post_id != post.post_id), article.slug):
+        siblings = tuple(row for row in rows if row.post_id != post.post_id and row.parent == post.parent)
+        if holder := _holder(siblings, article.slug):
             return Foreign(code="slug_taken", receipt=holder.receipt())
         return Absent(receipt=post.receipt()) if post.keyed or not self._plugin else CannotTell(code="plugin_missing")
 
     async def observe_trashed(self, *, post_id: str, expected_version: str) -> Sighting:
-        post = await self._read.by_id(post_id)
+        post = await self._read.by_id(post_id, self._kind)
         if isinstance(post, CannotTell):
             return post
         if isinstance(post, Gone):
             return Present(receipt=answers.without_post(post_id, "gone"))
         if post.is_trashed:
             return Present(receipt=post.receipt())
-        if post.version == expected_version and post.status != "publish":
+        if post.is_at(expected_version) and post.status != "publish":
             return Absent(receipt=post.receipt())
         return Foreign(code="live" if post.status == "publish" else "changed", receipt=post.receipt())
 
     def unpublish(self, *, post_id: str, expected_version: str) -> Prepared:
         _checked(post_id)
         judge = partial(answers.unpublished, post_id=post_id)
-        return self._write(f"/posts/{post_id}", {"status": "draft"}, judge, self._if(expected_version))
+        return self._write(f"/{self._kind}/{post_id}", {"status": "draft"}, judge, self._if(expected_version))
 
     async def observe_unpublished(self, *, post_id: str, expected_version: str) -> Sighting:
-        post = await self._read.by_id(post_id)
+        post = await self._read.by_id(post_id, self._kind)
         if isinstance(post, CannotTell):
             return post
         if isinstance(post, Gone):
             return Present(receipt=answers.without_post(post_id, "gone"))
-        if post.status == "publish" and post.version == expected_version:
+        if post.status == "publish" and post.is_at(expected_version):
             return Absent(receipt=post.receipt())
         if post.status in ("publish", "future"):
             return Foreign(code="changed" if post.status == "publish" else "scheduled", receipt=post.receipt())
@@ -210,23 +238,66 @@ class WordPressSite:
         return Present(receipt=post.receipt())
 
     async def read(self, *, post_id: str) -> Sighting:
-        post = await self._read.by_id(post_id)
+        post = await self._read.by_id(post_id, self._kind)
         if isinstance(post, CannotTell):
             return post
         return await self._absent() if isinstance(post, Gone) else Present(receipt=post.receipt())
 
     async def texts(self, *, post_id: str) -> Mapping[str, str] | CannotTell:
-        post = await self._read.by_id(post_id)
+        post = await self._read.by_id(post_id, self._kind)
         if isinstance(post, CannotTell):
             return post
         return {} if isinstance(post, Gone) else {"title": post.title, "content": post.content, "excerpt": post.excerpt}
 
     async def find_public(self, *, slug: str) -> Sighting:
-        rows = await self._read.by_slugs((slug,))
+        rows = await self._read.by_slugs((slug,), self._kind)
         if isinstance(rows, CannotTell):
             return rows
         holder = _holder(rows, slug)
         return await self._absent() if holder is None else Present(receipt=holder.receipt())
+
+    async def shadowed(self, *, slug: str, url: str) -> bool | CannotTell:
+        for kind in ("pages",) if self._kind == "posts" else ("posts", "media"):
+            rows = await self._read.listed(kind, {"slug": slug, "context": "view", "_fields": "id,link"})
+            if isinstance(rows, CannotTell):
+                return rows
+            links = (str(row.get("link")) for row in rows if isinstance(row, dict))
+            if any(same_slug(link.rstrip("/"), url.rstrip("/")) for link in links):
+                return True
+        return False
+
+    async def rendering(self, *, post_id: str) -> Rendering | CannotTell:
+        row = await self._read.one(self._kind, post_id)
+        if isinstance(row, Gone):
+            return CannotTell(code="gone")
+        try:
+            return row if isinstance(row, CannotTell) else parse_rendering(row)
+        except Unreadable:
+            return CannotTell(code="unreadable_answer")
+
+    async def article(self, *, post_id: str) -> Article | CannotTell:
+        post = await self._read.by_id(post_id, self._kind)
+        if not isinstance(post, Post):
+            return CannotTell(code="gone") if isinstance(post, Gone) else post
+        categories = await self._term_names("categories", post.categories)
+        if isinstance(categories, CannotTell):
+            return categories
+        tags = await self._term_names("tags", post.tags)
+        if isinstance(tags, CannotTell):
+            return tags
+        return Article(
+            title=post.title,
+            content=post.content,
+            slug=post.slug,
+            excerpt=post.excerpt,
+            meta_description=post.description,
+            categories=categories,
+            tags=tags,
+            featured_media=str(post.featured_media or ""),
+        )
+
+    async def public_page(self, *, url: str, bypass_cache: bool = False) -> PublicPage | CannotTell:
+        return await self._public.page(url, bypass_cache=bypass_cache)
 
     async def check(self) -> tuple[str, ...]:
         """What stands in the way of using this site with this account, as codes; for people who set it up."""
@@ -244,7 +315,14 @@ class WordPressSite:
 
     async def marked(self, limit: int) -> Listing | CannotTell:
         """Drafts; once a post is public it carries its public slug, and once in the trash it is nobody's concern."""
-        return await self._read.marked("posts", "draft,pending,private,future", limit)
+        statuses = "draft,pending,private,future"
+        posts = await self._read.marked("posts", statuses, limit)
+        if isinstance(posts, CannotTell):
+            return posts
+        pages = await self._read.marked("pages", statuses, limit)
+        if isinstance(pages, CannotTell):
+            return posts if pages.code == "not_authorised" else pages  # an Author cannot have created pages
+        return Listing(marked=(*posts.marked, *pages.marked), whole=posts.whole and pages.whole)
 
     async def probe(self) -> tuple[Symptom, ...]:
         return symptoms(await self.check(), self.key_strategy)
@@ -252,8 +330,13 @@ class WordPressSite:
     async def _put_live(self, post_id: str, expected_version: str, article: Article) -> Prepared:
         _checked(post_id)
         fields = {**await self._fields(article), "slug": article.slug, "status": "publish", **self._meta(article)}
-        judge, headers = partial(answers.put, post_id=post_id, article=article), self._if(expected_version)
-        return self._write(f"/posts/{post_id}", fields, judge, headers)
+        if article.exact:
+            fields = {**self._cleared(article), **fields}
+        judge, headers = (
+            partial(answers.put, post_id=post_id, article=article),
+            await self._if_current(post_id, expected_version),
+        )
+        return self._write(f"/{self._kind}/{post_id}", fields, judge, headers)
 
     def _meta(self, article: Article, marker: str = "") -> dict[str, object]:
         """What the plugin keeps for us."""
@@ -264,6 +347,27 @@ class WordPressSite:
         expected = expected_part(expected_version) if self._plugin else ""
         return {"If-Match": f'"{expected}"'} if expected else {}
 
+    async def _if_current(self, post_id: str, expected_version: str) -> dict[str, str]:
+        """Return the precondition header as the site spells that version today (see `Post.is_at`)."""
+        if self._plugin and baseline_part(expected_version):
+            post = await self._read.by_id(post_id, self._kind)
+            if isinstance(post, Post) and post.is_at(expected_version):
+                return self._if(post.version)
+        return self._if(expected_version)
+
+    def _cleared(self, article: Article) -> dict[str, object]:
+        """Return the values that remove terms and the image. WordPress leaves an omitted field unchanged."""
+        terms = {"categories": list(article.default_categories or ()), "tags": []}
+        return {"featured_media": 0, **(terms if self._kind == "posts" else {})}
+
+    async def _term_names(self, taxonomy: str, ids: tuple[int, ...]) -> tuple[str, ...] | CannotTell:
+        wanted = {"include": ",".join(map(str, ids)), "context": "view"}
+        rows = await self._read.listed(taxonomy, wanted) if ids else []
+        if isinstance(rows, CannotTell):
+            return rows
+        names = {str(row.get("id")): str(row.get("name")) for row in rows if isinstance(row, dict)}
+        return tuple(html.unescape(names.get(str(term), f"#{term}")) for term in ids)
+
     async def _fields(self, article: Article) -> dict[str, object]:
         texts = {"title": article.title, "content": article.content, "excerpt": article.excerpt}
         return {**texts, **await self._after_row(article)}
@@ -271,17 +375,14 @@ class WordPressSite:
     async def _after_row(self, article: Article) -> dict[str, object]:
         """What WordPress writes after the row, and loses when its process ends in between."""
         fields: dict[str, object] = {}
-        for taxonomy, names, unknown in (
-            ("categories", article.categories, "unknown_category"),
-            ("tags", article.tags, "unknown_tag"),
-        ):
+        for taxonomy, names in (("categories", article.categories), ("tags", article.tags)):
             if not names:
                 continue
             ids = await self._read.term_ids(taxonomy, names)
             if isinstance(ids, CannotTell):
                 raise Unprepared(FailureClass.TRANSIENT, ids.code)
             if isinstance(ids, UnknownTerm):
-                raise Unprepared(FailureClass.BUSINESS, unknown)
+                raise Unprepared(FailureClass.BUSINESS, ids.code)
             fields[taxonomy] = list(ids)
         return {**fields, "featured_media": int(article.featured_media)} if article.featured_media else fields
 
@@ -292,10 +393,10 @@ class WordPressSite:
         return self._system.write("POST", API + path, body, judge=judge, headers=headers)
 
     async def _marked(self, marker: str, public_slug: str) -> tuple[Post, ...] | CannotTell:
-        rows = await self._read.by_slugs((*candidates(marker_slug(marker)), public_slug))
+        rows = await self._read.by_slugs((*candidates(marker_slug(marker)), public_slug), self._kind)
         if isinstance(rows, CannotTell) or not self._plugin:
             return rows
-        keyed = await self._read.by_key(marker)
+        keyed = await self._read.by_key(marker, self._kind)
         return keyed if isinstance(keyed, CannotTell) else (*rows, *keyed)
 
     async def _draft(self, post: Post, rows: int, article: Article) -> Sighting:
@@ -312,8 +413,14 @@ class WordPressSite:
             difference=named,
         )
 
-    async def _missing(self, post: Post, article: Article) -> tuple[str, ...] | CannotTell:
-        """What the post does not have as asked, of what WordPress writes after the row or drops without a word."""
+    async def _missing(self, post: Post, article: Article, *, leftovers: bool = False) -> tuple[str, ...] | CannotTell:
+        """Name the fields that differ among those WordPress writes after the row or may silently drop.
+
+        With `leftovers`, terms or an image that the article does not have are differences too.
+        """
+        pending = await self._read.existing_tag_ids(article.pending_tags) if leftovers and article.pending_tags else ()
+        if isinstance(pending, CannotTell):
+            return pending
         missing = []
         for taxonomy, names, stored in (
             ("categories", article.categories, post.categories),
@@ -322,9 +429,13 @@ class WordPressSite:
             ids = await self._read.term_ids(taxonomy, names) if names else ()
             if isinstance(ids, CannotTell):
                 return ids
-            if isinstance(ids, UnknownTerm) or not set(ids) <= set(stored):
+            if (
+                isinstance(ids, UnknownTerm)
+                or not set(ids) <= set(stored)
+                or (leftovers and set(stored) - {*ids, *pending, *_implied(taxonomy, post, article)})
+            ):
                 missing.append(taxonomy)
-        if article.featured_media and str(post.featured_media) != article.featured_media:
+        if (article.featured_media or leftovers) and post.featured_media != int(article.featured_media or 0):
             missing.append("featured_image")
         if self._plugin and post.description != article.meta_description:
             missing.append("meta_description")
@@ -347,6 +458,13 @@ class WordPressSite:
         return plugin if isinstance(plugin, CannotTell) else CannotTell(code="plugin_missing")
 
 
+def _implied(taxonomy: str, post: Post, article: Article) -> tuple[int, ...]:
+    """Return the terms that a post may have although the article does not name them: the site's default category."""
+    if taxonomy != "categories" or article.categories:
+        return ()
+    return post.categories[:1] if article.default_categories is None else article.default_categories
+
+
 def _cannot(rows: tuple[Post, ...] | CannotTell) -> CannotTell:
     assert isinstance(rows, CannotTell)
     return rows
@@ -360,4 +478,4 @@ def _checked(post_id: str) -> None:
 def _holder(rows: tuple[Post, ...], slug: str) -> Post | None:
     """Whoever holds a public slug, a live post before any other."""
     holders = [row for row in rows if same_slug(row.slug, slug) and not row.is_trashed]
-    return min(holders, key=lambda row: (row.status != "publish", row.post_id), default=None)
+    return min(holders, key=lambda row: (row.status != "publish", bool(row.parent), row.post_id), default=None)

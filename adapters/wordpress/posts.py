@@ -1,9 +1,9 @@
-"""A WordPress post as the REST interface answers it (context=edit), and what follows from it. Values only.
+"""A WordPress post or page as the REST API returns it with context=edit. No I/O.
 
-A *version* is opaque to everybody else: `1.<status>.<modified_gmt>.<state>.<raw>`, where `raw` hashes what a reader
-sees (title, content and excerpt as the site stores them) and `state` hashes that with slug, status, terms and featured
-image. WordPress has no entity tags and its modification time has a resolution of one second, hence both. What the
-must-use plugin compares an If-Match with is made of the same parts, so that a version means the same with and without.
+A version is opaque outside this package: `1.<status>.<modified_gmt>.<state>.<raw>`. `raw` hashes the stored title,
+content and excerpt; `state` hashes that with the slug, status, terms and featured image. Both the time and the hashes
+are needed because WordPress has no entity tags and its modification time has a resolution of one second. The must-use
+plugin's If-Match value is built from the same parts, so a version means the same with and without it.
 """
 
 from __future__ import annotations
@@ -11,6 +11,7 @@ from __future__ import annotations
 import hashlib
 import re
 from dataclasses import dataclass
+from datetime import datetime, timedelta
 from typing import Final
 from urllib.parse import unquote
 
@@ -18,6 +19,7 @@ from adapters.transport.responses import JsonObject, Unreadable, integer, parse,
 from capabilities.strict_json import JsonValue
 from execution.core.outcomes import Receipt
 from execution.ports import Article, Marked
+from execution.ports.wordpress import Rendering
 
 TRASHED: Final = "__trashed"
 KEY: Final = "_remit_key"
@@ -26,6 +28,9 @@ DUPLICATES_LOOKED_FOR: Final = 4
 """`X`, `X-2` … `X-5`: what WordPress makes of a slug that is created again."""
 _MARKED: Final = re.compile(r"remit-([a-z2-7]{16,52})(?:-[0-9a-f]{16})?(?:-[0-9]+)?")
 """The slug of a draft; that of an image names its bytes too."""
+_ZONE_STEP: Final = timedelta(minutes=15)
+_ZONE_SPAN: Final = timedelta(hours=26)
+"""UTC offsets are multiples of 15 minutes, from -12 to +14 hours."""
 _STRUCTURED: Final = re.compile(r'<script type="application/ld\+json">.*?(?:</script>|\Z)', re.DOTALL)
 _NOTICE: Final = re.compile(rb"\s*(?:<br|<b>|PHP |Notice|Warning|Deprecated)")
 _JSON_AFTER_NOTICE: Final = re.compile(rb'(?:>|\n)[^\S\n]*+(\[\]|\[?\{")')
@@ -51,6 +56,7 @@ class Post:
     keyed: bool = False
     key: str = ""
     description: str = ""
+    parent: int = 0
 
     @property
     def raw_hash(self) -> str:
@@ -61,6 +67,21 @@ class Post:
     def version(self) -> str:
         """What is expected of the post at our next write."""
         return f"1.{self.status}.{self.modified_gmt}.{self._state(self.raw_hash, self.status)}.{self.raw_hash}"
+
+    def is_at(self, version: str) -> bool:
+        """Return whether the post is unchanged since that version.
+
+        WordPress stores no UTC time for a new draft. It derives one from the local time and today's UTC offset, so the
+        time of an untouched draft moves when daylight saving begins or ends.
+        """
+        now, then = self.version.split("."), version.split(".")
+        if self.status != "draft" or now[:2] + now[3:] != then[:2] + then[3:]:
+            return now == then
+        try:
+            shift = abs(datetime.fromisoformat(now[2]) - datetime.fromisoformat(then[2]))
+        except (TypeError, ValueError):
+            return now == then
+        return shift <= _ZONE_SPAN and not shift % _ZONE_STEP
 
     def kept_beside(self, version: str) -> bool:
         """Whether terms, image and slug are what they were at that version of the same post."""
@@ -91,6 +112,8 @@ class Post:
         }
         if self.status == "publish":
             data["published_at"] = self.date_gmt
+        if self.parent:
+            data["parent"] = self.parent
         if difference:
             data["differs"] = ",".join(difference)
         return Receipt(resource_id=str(self.post_id), version=self.version, reference=self.link, data=data)
@@ -176,6 +199,23 @@ def parse_post(value: JsonValue) -> Post:
         keyed=isinstance(meta, dict) and KEY in meta,
         key=_text_or_empty(meta, KEY),
         description=_text_or_empty(meta, DESCRIPTION),
+        parent=integer(value, "parent") if "parent" in value else 0,
+    )
+
+
+def parse_rendering(value: JsonValue) -> Rendering:
+    """Read the rendered fields of a context=edit row. Raises Unreadable."""
+    if not isinstance(value, dict):
+        raise Unreadable
+    permalink = re.sub("%(?:post|page)name%", "{slug}", _text_or_empty(value, "permalink_template"))
+    year = _text_or_empty(value, "date")[:4]
+    return Rendering(
+        title=text(value, "title", "rendered"),
+        content=text(value, "content", "rendered"),
+        excerpt=text(value, "excerpt", "rendered"),
+        permalink=permalink,
+        dated=bool(year) and f"/{year}" in permalink,
+        categories=_ids(value, "categories"),
     )
 
 

@@ -1,7 +1,7 @@
-"""What an answer of WordPress to one of our writes proves. Values only.
+"""Interpret WordPress's response to a write. No I/O.
 
-A receipt never waits for the content to look right: a row that exists is reported with its id, and what differs is
-named. Everything that is neither a row as it was asked for nor a documented refusal is doubt.
+A post that exists is always reported with its id, even if its content differs; the receipt names the differing fields.
+Any response other than the requested post or a documented refusal is an unknown outcome.
 """
 
 from __future__ import annotations

@@ -40,6 +40,7 @@ class Authority:
     edit_others_posts: bool
     publish_posts: bool
     upload_files: bool
+    publish_pages: bool = False
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -56,22 +57,22 @@ class WordPressReader:
     def __init__(self, system: HttpSystem) -> None:
         self._system = system
 
-    async def by_id(self, post_id: str) -> Post | Gone | CannotTell:
+    async def by_id(self, post_id: str, kind: str = "posts") -> Post | Gone | CannotTell:
         """The post as it is now, whatever its status."""
-        found = await self.one("posts", post_id)
+        found = await self.one(kind, post_id)
         try:
             return found if isinstance(found, Gone | CannotTell) else parse_post(found)
         except Unreadable:
             return CannotTell(code="unreadable_answer")
 
-    async def by_slugs(self, slugs: tuple[str, ...]) -> tuple[Post, ...] | CannotTell:
+    async def by_slugs(self, slugs: tuple[str, ...], kind: str = "posts") -> tuple[Post, ...] | CannotTell:
         """Posts with one of these slugs in any status, trash included. The caller checks every row."""
-        return await self._rows({"slug": ",".join(slugs)})
+        return await self._rows(kind, {"slug": ",".join(slugs)})
 
-    async def by_key(self, key: str) -> tuple[Post, ...] | CannotTell:
+    async def by_key(self, key: str, kind: str = "posts") -> tuple[Post, ...] | CannotTell:
         """Posts with that business key, where the plugin is installed. Without it the filter is ignored: rows of others
         come back, so each row is checked here."""
-        rows = await self._rows({"remit_key": key})
+        rows = await self._rows(kind, {"remit_key": key})
         return rows if isinstance(rows, CannotTell) else tuple(row for row in rows if row.key == key)
 
     async def authority(self) -> Authority | CannotTell:
@@ -92,6 +93,7 @@ class WordPressReader:
             edit_posts=granted.get("edit_posts") is True,
             edit_others_posts=granted.get("edit_others_posts") is True,
             publish_posts=granted.get("publish_posts") is True,
+            publish_pages=granted.get("publish_pages") is True,
             upload_files=granted.get("upload_files") is True,
         )
 
@@ -126,8 +128,8 @@ class WordPressReader:
         matches = await TermLookup(self.listed, "tags").find(names)
         return matches if isinstance(matches, CannotTell) else _ids(matches)
 
-    async def _rows(self, params: dict[str, str]) -> tuple[Post, ...] | CannotTell:
-        rows = await self.listed("posts", {**params, "status": "any,trash", "orderby": "id", "order": "asc"})
+    async def _rows(self, kind: str, params: dict[str, str]) -> tuple[Post, ...] | CannotTell:
+        rows = await self.listed(kind, {**params, "status": "any,trash", "orderby": "id", "order": "asc"})
         try:
             return rows if isinstance(rows, CannotTell) else tuple(map(parse_post, rows))
         except Unreadable:

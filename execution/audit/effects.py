@@ -1,4 +1,4 @@
-"""Looking at what ended sagas left in the world, one object at a time, at a measured pace."""
+"""Look up the effects of finished sagas in the external systems, one object at a time and rate-limited."""
 
 from __future__ import annotations
 
@@ -10,11 +10,11 @@ from typing import Final
 
 from execution.audit.report import Finding, Kind, Wanted
 from execution.catalog import Catalog
-from execution.core.auditing import Oddity, asked_before, in_motion, odd, subjects
-from execution.core.command import Saga
-from execution.core.outcomes import CannotTell
+from execution.core.auditing import Expected, Oddity, Subject, asked_before, in_motion, odd, subjects
+from execution.core.command import Saga, receipt_of
+from execution.core.outcomes import CannotTell, Present
 from execution.engine.observer import Look, Looker
-from execution.store import registry
+from execution.store import archives, registry
 from execution.store.connection import Connection
 from execution.store.writer import Store
 
@@ -72,6 +72,7 @@ class Effects:
     in_motion: int = 0
     silent: dict[str, int] = field(default_factory=dict)
     unread: dict[tuple[str, str], int] = field(default_factory=dict)
+    _unchecked: list[Finding] = field(default_factory=list)
     _related: dict[str, tuple[Saga, ...]] = field(default_factory=dict)
 
     async def oddities(self, root_id: str) -> AsyncIterator[Odd]:
@@ -91,10 +92,40 @@ class Effects:
             look = await self.looker.look(saga, definition, subject.row.command_id, plan)
             if look is None:
                 continue
+            if isinstance(look.sighting, CannotTell) and look.sighting.code == "artifact_missing":
+                await self._without_content(saga, subject)
+                continue
             await self._looked(look)
+            self._note_public_page(saga, subject, look)
             oddity = odd(subject, look.sighting)
             if oddity is not None:
                 yield Odd(saga=saga, look=look, oddity=oddity)
+
+    async def _without_content(self, saga: Saga, subject: Subject) -> None:
+        """Report an effect that should still stand but cannot be compared. Archived commands are expected to be so."""
+        archive = await self.store.read(lambda conn: archives.file_of(conn, saga.root.command_id))
+        if archive is None and subject.expected is Expected.STANDS:
+            self._note(saga, subject, "artifact_missing", "The approved content was erased, so it cannot be compared.")
+
+    def _note_public_page(self, saga: Saga, subject: Subject, look: Look) -> None:
+        """Report a page that could not be verified, unless it was never reachable, as on a private site."""
+        if subject.expected is not Expected.STANDS or not isinstance(look.sighting, Present):
+            return
+        now, then = look.sighting.receipt.data, receipt_of(subject.row.receipt or "").data
+        if now.get("page") == "cached" or now.get("page") == "unreachable" != then.get("page"):
+            self._note(saga, subject, f"page_{now['page']}", str(now["page_detail"]))
+
+    def _note(self, saga: Saga, subject: Subject, code: str, detail: str) -> None:
+        self._unchecked.append(
+            Finding(
+                kind=Kind.UNREADABLE,
+                code=code,
+                command_id=saga.root.command_id,
+                step=subject.row.command_type,
+                about=about(saga),
+                facts={"detail": detail},
+            )
+        )
 
     async def _looked(self, look: Look) -> None:
         self.looks += 1
@@ -120,8 +151,8 @@ class Effects:
         return self._related[workflow_id]
 
     def unreadable(self) -> tuple[Finding, ...]:
-        """Systems about which nothing is known because they did not answer."""
-        return tuple(
+        """Return findings for the effects and systems that could not be checked."""
+        return tuple(self._unchecked) + tuple(
             Finding(kind=Kind.UNREADABLE, code=code, about=system, facts={"times": times})
             for (system, code), times in sorted(self.unread.items())
         )

@@ -17,7 +17,7 @@ from execution.core.command import Command, Review, Saga
 from execution.core.duplicates import counted, stands
 from execution.core.events import canonical
 from execution.core.outcomes import Absent, Foreign, Present, Receipt, Sighting
-from execution.core.states import CompensationState, Kind, Phase, ReviewKind, Settlement, State
+from execution.core.states import CompensationState, EffectClass, Kind, Phase, ReviewKind, Settlement, State
 
 STANDING_STILL: Final = frozenset({ReviewKind.STUCK, ReviewKind.GHOST_RUNNING})
 
@@ -56,7 +56,7 @@ def subjects(saga: Saga, related: Iterable[Saga]) -> tuple[Subject, ...]:
     """What to look at in an ended saga. `related`: every saga about the same object, this one included."""
     if not saga.root.is_terminal:
         return ()
-    last = _last_writers(related)
+    last = _last_writers(tuple(related))
     found = [Subject(row=row, expected=_expected(saga, row, last)) for row in saga.members if _left_something(row)]
     return tuple(found) + tuple(_given_up_in_doubt(saga))
 
@@ -82,7 +82,8 @@ def odd(subject: Subject, sighting: Sighting) -> Oddity | None:
         case Expected.COUNTED, Present(receipt=found) if _is_undone(subject.row, found):
             return _oddity(ReviewKind.DUPLICATE, "exists_after_undoing", **_counted(subject.row, sighting))
         case Expected.STANDS, Present(complete=False, receipt=receipt, difference=difference):
-            return _oddity(ReviewKind.DRIFT, "incomplete", difference=list(difference), version=receipt.version)
+            facts = {"difference": list(difference), "detail": receipt.data.get("page_detail")}
+            return _oddity(ReviewKind.DRIFT, "incomplete", **facts, version=receipt.version)
         case Expected.STANDS, Absent():
             return _oddity(ReviewKind.DRIFT, "effect_vanished")
         case ((Expected.STANDS | Expected.UNDONE), Foreign(code=code, receipt=receipt, difference=difference)):
@@ -138,7 +139,7 @@ def _is_last(row: Command, last: Mapping[tuple[str, str], str]) -> bool:
     return last.get((row.target_system, row.external_resource_id or "")) == row.command_id
 
 
-def _last_writers(related: Iterable[Saga]) -> dict[tuple[str, str], str]:
+def _last_writers(related: tuple[Saga, ...]) -> dict[tuple[str, str], str]:
     """Which row of ours wrote each object last, by system and the system's own id of it."""
     newest: dict[tuple[str, str], Command] = {}
     for row in (row for saga in related for row in saga.members if _left_something(row)):
@@ -146,6 +147,11 @@ def _last_writers(related: Iterable[Saga]) -> dict[tuple[str, str], str]:
         before = newest.get(place)
         if before is None or _when(row) >= _when(before):
             newest[place] = row
+    pivots = [row for saga in related for row in saga.members if row.effect_class is EffectClass.PIVOT]
+    pivots = sorted(filter(_left_something, pivots), key=_when)
+    for row in pivots:  # a deleted post that was published again is no longer expected under its old id
+        if row.external_resource_id != pivots[-1].external_resource_id:
+            newest.pop((row.target_system, row.external_resource_id or ""), None)
     return {place: row.command_id for place, row in newest.items()}
 
 

@@ -1,4 +1,4 @@
-"""One WordPress site, and an article as it is to be stored there."""
+"""The port for one WordPress site, and the values that cross it."""
 
 from __future__ import annotations
 
@@ -13,11 +13,14 @@ from execution.core.request import Prepared
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Article:
-    """The exact content of one version, as it is to be stored by the site.
+    """One version of an article, exactly as the site should store it.
 
-    content: final HTML or block markup. slug: the public slug. excerpt and meta_description may be empty. Terms are
-    names; the site's adapter resolves them. featured_media: id of its image in the site's media library; empty: the
-    post keeps the one it has.
+    content: final HTML or block markup. slug: the public slug. categories, tags: names, which the adapter resolves.
+    featured_media: the image's id in the media library.
+    pending_tags: tags that a later step creates and attaches. They are not sent, and may be present or absent.
+    exact: empty terms and an empty image clear those of the post, and verification reports leftovers. Otherwise the
+    post keeps what it has.
+    default_categories: the ids that the site gives a post without categories; None if not known.
     """
 
     title: str
@@ -28,8 +31,37 @@ class Article:
     categories: tuple[str, ...] = ()
     tags: tuple[str, ...] = ()
     featured_media: str = ""
+    pending_tags: tuple[str, ...] = ()
     exact: bool = False
     default_categories: tuple[int, ...] | None = None
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class Rendering:
+    """A post as the site renders it for readers. title, content and excerpt are HTML.
+
+    permalink: the post's public URL, with `{slug}` in place of its slug; empty if the site does not report it.
+    dated: the permalink contains the post's date. categories: ids.
+    """
+
+    title: str
+    content: str
+    excerpt: str
+    permalink: str = ""
+    dated: bool = False
+    categories: tuple[int, ...] = ()
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class PublicPage:
+    """What an anonymous reader gets at a URL.
+
+    post_id: the post that the response says it shows; empty if it names none. cached: a cache says it served a copy.
+    """
+
+    html: str
+    post_id: str = ""
+    cached: bool = False
 
 
 class WordPress(Protocol):
@@ -51,6 +83,14 @@ class WordPress(Protocol):
     @property
     def key_strategy(self) -> str:
         """ "slug" or "plugin": which one is in force."""
+        ...
+
+    def pages(self) -> WordPress:
+        """Return the same port for the site's pages instead of its posts."""
+        ...
+
+    async def can_publish_pages(self) -> bool | CannotTell:
+        """Return whether the account's role allows publishing pages."""
         ...
 
     async def create_draft(self, *, marker: str, article: Article) -> Prepared:
@@ -115,4 +155,20 @@ class WordPress(Protocol):
 
     async def find_public(self, *, slug: str) -> Sighting:
         """Whoever holds the public slug: Present(receipt) or Absent."""
+        ...
+
+    async def shadowed(self, *, slug: str, url: str) -> bool | CannotTell:
+        """Return whether an object of another type has this URL. WordPress keeps slugs unique only within a type."""
+        ...
+
+    async def rendering(self, *, post_id: str) -> Rendering | CannotTell:
+        """Return the site's rendering of a post in any status; CannotTell `gone` if there is no such post."""
+        ...
+
+    async def article(self, *, post_id: str) -> Article | CannotTell:
+        """Return a post's stored fields, with terms by name; CannotTell `gone` if there is no such post."""
+        ...
+
+    async def public_page(self, *, url: str, bypass_cache: bool = False) -> PublicPage | CannotTell:
+        """Fetch a page without credentials. Any status but 200 is CannotTell `http_<status>`."""
         ...

@@ -130,7 +130,7 @@ def _site(config: Config, name: str) -> WordPressSite:
     plugin = site.key_strategy == "plugin"
     bounds = bounds_of(site, config.settings.engine.time_scale)
     try:
-        return WordPressSite(site.url, site.user, password, bounds, plugin=plugin)
+        return WordPressSite(site.url, site.user, password, bounds, plugin=plugin, public_url=site.public_url)
     except ValueError as error:
         where = f"{config.home / CONFIG_NAME}, [site.{name}]"
         raise ConfigError(where, str(error), "Correct the address.") from None

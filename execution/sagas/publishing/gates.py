@@ -1,18 +1,26 @@
-"""The gates of a publication: is it in order, and does a person say yes to exactly this?"""
+"""The gates before the pivot: validate the article and its draft, then ask for approval of exactly that."""
 
 from __future__ import annotations
 
+import hashlib
+import re
 from collections.abc import Mapping
+from html import unescape
 from typing import Any, Final
+from urllib.parse import quote
 
 from execution.core.command import Context
 from execution.core.definition import ApprovalGate, CheckGate, Finding
 from execution.core.outcomes import Absent, CannotTell, Present, Receipt
 from execution.ports import Ports
+from execution.ports.wordpress import Rendering
 from execution.sagas.publishing.checks import LISTED_MAX, addresses, findings
 from execution.sagas.publishing.deleted_posts import nowhere
 from execution.sagas.publishing.featured_image import look_at_image
-from execution.sagas.publishing.params import IMAGE, Mode, PublishParams, artifact_ref, content_of
+from execution.sagas.publishing.params import IMAGE, Mode, PublishParams, article_of, artifact_ref, content_of
+from execution.sagas.publishing.purge_urls import live_address
+from execution.sagas.publishing.target import resolved
+from execution.sagas.publishing.verification import rendering_changes
 from execution.sagas.publishing.wordpress import (
     DRAFT_CHANGED,
     PUBLISH,
@@ -26,6 +34,9 @@ from execution.sagas.publishing.wordpress import (
 
 VALIDATE: Final = "VALIDATE_PUBLICATION"
 APPROVAL: Final = "HUMAN_APPROVAL"
+_LOST_BEFORE_EDIT: Final = (
+    "The site dropped part of this article when it first saved the draft. The previous approval request lists what."
+)
 SHOWN_DIFFERENTLY: Final = frozenset({"title", "content", "excerpt"})
 """What a site may store its own way: the approver sees it, no code judges it."""
 NOWHERE_KEPT: Final = SHOWN_DIFFERENTLY | {"meta_description"}
@@ -34,10 +45,10 @@ NOWHERE_KEPT: Final = SHOWN_DIFFERENTLY | {"meta_description"}
 
 async def validate(ports: Ports, context: Context) -> tuple[Finding, ...] | CannotTell:
     """The article as frozen, the draft as it stands in the site now, and the place where it is to appear."""
-    params = PublishParams.of(context.params)
+    params = resolved(context)
     html = await content_of(ports.artifacts, params)
     found = list(findings(params, html))
-    for look in (_draft_unchanged, _image_unchanged, _place_free):
+    for look in (_draft_unchanged, _image_unchanged, _place_free, _url_free):
         seen = await look(ports, context, params)
         if isinstance(seen, CannotTell):
             return seen
@@ -93,9 +104,10 @@ async def _place_free(ports: Ports, context: Context, params: PublishParams) -> 
     holder = await site.find_public(slug=params.slug)
     if isinstance(holder, CannotTell):
         return holder
-    if isinstance(holder, Present) and holder.receipt.resource_id not in own:
-        return (Finding(code="slug_taken", where="slug"),)
-    if params.mode is Mode.FIRST or params.post_id is None:
+    if isinstance(holder, Present) and holder.receipt.resource_id not in own and "parent" not in holder.receipt.data:
+        detail = f'Another {params.post_type} already has the slug "{params.slug}". Choose another slug.'
+        return (Finding(code="slug_taken", where="slug", detail=detail),)
+    if params.post_id is None:
         return ()
     live = await site.read(post_id=params.post_id)
     if isinstance(live, CannotTell):
@@ -103,6 +115,31 @@ async def _place_free(ports: Ports, context: Context, params: PublishParams) -> 
     if isinstance(live, Present) and live.receipt.version == params.base_version:
         return ()
     return (Finding(code="live_changed" if isinstance(live, Present) else "live_gone", where="base_version"),)
+
+
+async def _url_free(ports: Ports, context: Context, params: PublishParams) -> tuple[Finding, ...] | CannotTell:
+    """Check that no page has the URL of this post, or the reverse: WordPress accepts both and serves only one."""
+    if not params.exact:
+        return ()
+    site = site_of(ports, context)
+    rendering = await site.rendering(post_id=params.post_id or draft_of(context).resource_id)
+    if isinstance(rendering, CannotTell):
+        return () if rendering.code == "gone" else rendering  # the other checks report a missing post
+    url = _url(rendering, params) or params.url
+    taken = await site.shadowed(slug=params.slug, url=url)
+    if taken is not True:
+        return taken or ()
+    detail = f'A post or media file is already published at {url}. Choose a slug other than "{params.slug}".'
+    if params.post_type == "post":
+        detail = (
+            f'A page is already published at {url}. Choose a slug other than "{params.slug}", or take over that page '
+            'with post_type "page" and take_over true.'
+        )
+    return (Finding(code="slug_taken", where="slug", detail=detail),)
+
+
+def _url(rendering: Rendering, params: PublishParams) -> str:
+    return rendering.permalink.replace("{slug}", quote(params.slug).lower())
 
 
 async def subject(ports: Ports, context: Context) -> Mapping[str, Any] | CannotTell:
@@ -120,8 +157,8 @@ async def subject(ports: Ports, context: Context) -> Mapping[str, Any] | CannotT
     if not _is_baseline(seen.receipt, draft, context):
         return CannotTell(code=DRAFT_CHANGED)
     params = PublishParams.of(context.params)
-    target, image = target_of(context, params), context.receipts.get(IMAGE)
-    return {
+    target, image = target_of(context, resolved(context)), context.receipts.get(IMAGE)
+    shown = {
         **_proposed(params),
         "image": None if image is None else {"media_id": image.resource_id, "url": image.reference},
         "baseline": {
@@ -131,12 +168,73 @@ async def subject(ports: Ports, context: Context) -> Mapping[str, Any] | CannotT
             "preview": draft.reference,
         },
         "target": {
-            **_place(params),
+            **_place(resolved(context)),
             "post_id": target.post_id,
             "expected_version": target.expected_version,
         },
         "difference": list(seen.difference),
     }
+    return await _as_rendered(ports, context, shown) if params.exact else shown
+
+
+async def _as_rendered(ports: Ports, context: Context, shown: Mapping[str, Any]) -> Mapping[str, Any] | CannotTell:
+    """Add what only the site knows: the losses in its rendering, the permalink, and the post being replaced."""
+    site, params, draft = site_of(ports, context), resolved(context), draft_of(context)
+    rendering = await site.rendering(post_id=draft.resource_id)
+    if isinstance(rendering, CannotTell):
+        return rendering
+    permalink = await _permalink(ports, context, rendering)
+    if isinstance(permalink, CannotTell):
+        return permalink
+    unknown = params.mode is Mode.TAKE_OVER or params.base_edited or context.expected_version
+    replaced = await _replaced(ports, context, params.post_id) if params.post_id and unknown else {}
+    if isinstance(replaced, CannotTell):
+        return replaced
+    if shown["baseline"]["raw_hash"] != draft.data.get("raw_hash"):
+        # Someone edited the draft. The pivot overwrites that edit, so this rendering is not what readers will get.
+        edited = {"losses": [_LOST_BEFORE_EDIT]} if draft.data.get("losses") else {}
+        return {**shown, **replaced, **edited, "target": {**shown["target"], **permalink}}
+    losses, additions = rendering_changes(await article_of(ports, context), rendering)
+    return {
+        **shown,
+        **replaced,
+        **{name: found for name, found in (("losses", losses), ("additions", additions)) if found},
+        "target": {**shown["target"], **permalink},
+        "difference": [name for name in shown["difference"] if name not in SHOWN_DIFFERENTLY],
+    }
+
+
+async def _permalink(ports: Ports, context: Context, draft: Rendering) -> dict[str, str] | CannotTell:
+    """Return the `url` that the article will have, with a `url_note` if it can still change.
+
+    The draft has the new slug and categories, but an existing post keeps its own id, date and parent page.
+    """
+    params, source = resolved(context), draft
+    has_id = re.search(rf"(?<![\d.:]){draft_of(context).resource_id}(?!\d)", draft.permalink)
+    if params.post_id is not None and (draft.dated or has_id or params.post_type == "page"):
+        existing = await site_of(ports, context).rendering(post_id=params.post_id)
+        if isinstance(existing, CannotTell):
+            return existing
+        source = existing
+    note = {"url_note": "The date in this URL will be the date of publication."}
+    return {"url": live_address(_url(source, params), params.url), **(note if source is draft and draft.dated else {})}
+
+
+async def _replaced(ports: Ports, context: Context, post_id: str) -> dict[str, Any] | CannotTell:
+    """Describe a post whose current state is not in the journal, so that the approver sees the real difference."""
+    post = await site_of(ports, context).article(post_id=post_id)
+    if isinstance(post, CannotTell):
+        return post
+    fields = {
+        "title": unescape(post.title),
+        "excerpt": unescape(post.excerpt),
+        "meta_description": post.meta_description,
+        "categories": list(post.categories),
+        "tags": list(post.tags),
+        "featured_image": f"media library item {post.featured_media}" if post.featured_media else None,
+        "content_ref": artifact_ref(hashlib.sha256(post.content.encode()).hexdigest()),
+    }
+    return {"replaces": fields, "attached": [post.content]}
 
 
 def _is_baseline(seen: Receipt, draft: Receipt, context: Context) -> bool:
@@ -151,7 +249,12 @@ def _place(params: PublishParams) -> dict[str, str]:
 def planned(plan: Mapping[str, Any]) -> Mapping[str, Any]:
     """What of that follows from the frozen plan."""
     params = PublishParams.of(plan)
-    return _proposed(params) | {f"target.{name}": value for name, value in _place(params).items()}
+    place = _place(params)
+    if params.exact:
+        del place["url"]  # reported by the site
+        if params.post_id is not None:
+            del place["mode"]  # the post may turn out to be deleted
+    return _proposed(params) | {f"target.{name}": value for name, value in place.items()}
 
 
 def _proposed(params: PublishParams) -> dict[str, Any]:
@@ -182,6 +285,8 @@ def _proposed(params: PublishParams) -> dict[str, Any]:
         "removed": list(params.removed),
         "hidden": list(params.hidden),
         "policy_version": params.policy_version,
+        **({"warnings": list(params.warnings)} if params.warnings else {}),
+        **({"post_type": params.post_type} if params.post_type != "post" else {}),
     }
 
 

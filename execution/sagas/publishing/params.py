@@ -18,8 +18,10 @@ from execution.core.identity import BusinessKey, marker
 from execution.core.outcomes import FailureClass, Unprepared
 from execution.ports import Article, Artifacts, Ports
 from execution.sagas.frozen_params import digest_of, frozen_fields, frozen_json
+from execution.text.escaping import escape_text
 
 REF: Final = "artifact://sha256/"
+DRAFT: Final = "CREATE_WORDPRESS_DRAFT"
 IMAGE: Final = "UPLOAD_FEATURED_IMAGE"
 _GENERATION: Final = re.compile(r"#[a-z2-7]{16}")
 
@@ -175,16 +177,25 @@ async def article_of(ports: Ports, context: Context) -> Article:
     params = PublishParams.of(context.params)
     image = context.receipts.get(IMAGE)
     return Article(
-        title=params.title,
+        title=escape_text(params.title) if params.exact else params.title,
         content=await content_of(ports.artifacts, params),
         slug=params.slug,
-        excerpt=params.excerpt,
+        excerpt=escape_text(params.excerpt) if params.exact else params.excerpt,
         meta_description=params.meta_description,
         categories=params.categories,
         tags=params.tags,
         featured_media=image.resource_id if image is not None else "",
         exact=params.exact,
+        default_categories=None if params.categories else _draft_categories(context),
     )
+
+
+def _draft_categories(context: Context) -> tuple[int, ...] | None:
+    """Return the categories that the site gave the draft. Only administrators can read the default category itself."""
+    draft = context.receipts.get(DRAFT)
+    if draft is None or "categories" not in draft.data:
+        return None
+    return tuple(int(term) for term in str(draft.data["categories"]).split(",") if term)
 
 
 def step_marker(context: Context, system: str, operation: str) -> str:

@@ -27,6 +27,7 @@ from execution.sagas.publishing.mail import SEND_NOTIFICATION
 from execution.sagas.publishing.monitoring import REGISTER_MONITORING
 from execution.sagas.publishing.plan import PublishSettings, least, plan, policy
 from execution.sagas.publishing.records import RECORD_PUBLICATION, STAGE_PUBLICATION_RECORD
+from execution.sagas.publishing.target import FIND_EXISTING_POST
 from execution.sagas.publishing.webhook import SEND_WEBHOOK
 from execution.sagas.publishing.wordpress import CREATE_WORDPRESS_DRAFT, PUBLISH_WORDPRESS_POST, TRASH_STAGED_DRAFT
 
@@ -61,6 +62,7 @@ SEO_ARTICLE_PUBLISH_V2: Final[SagaDefinition[Ports]] = replace(
     SEO_ARTICLE_PUBLISH_V1,
     version=2,
     parts=(
+        FIND_EXISTING_POST,
         ARCHIVE_CONTENT_VERSION,
         OPEN_ARCHIVE_PULL_REQUEST,
         UPLOAD_FEATURED_IMAGE,

@@ -1,14 +1,15 @@
-"""The WordPress steps of a publication: a draft of our own, the pivot that makes it public, and the draft's removal.
+"""The WordPress steps of a publication: create a draft, publish (the pivot), and trash the staged draft.
 
-A first version publishes the post that its draft created. A later version stages a draft as well, which is the baseline
-that people approve and is thrown away afterwards; its pivot writes the approved bytes over the post that is live, under
-the version that was expected there. Either way the request of the pivot carries every approved byte, never just a
-status, so that an edit made in between cannot go live unapproved.
+A first version publishes its own draft. A later version also creates a draft, which the approver previews and which is
+trashed afterwards; its pivot overwrites the live post if that still has the expected version. In both cases the pivot
+sends every approved byte, not just a status, so an edit made in between cannot go live unapproved.
 """
 
 from __future__ import annotations
 
+from collections.abc import Mapping
 from dataclasses import dataclass
+from html import unescape
 from typing import Final
 
 from execution.core.command import Context
@@ -27,14 +28,17 @@ from execution.core.outcomes import (
 from execution.core.request import Prepared
 from execution.core.retry import RetryPolicy
 from execution.core.states import EffectClass, Repeat
-from execution.ports import Ports, WordPress
+from execution.ports import Ports
 from execution.sagas.publishing.deleted_posts import nowhere, once_told
+from execution.sagas.publishing.params import DRAFT as DRAFT
 from execution.sagas.publishing.params import Mode, PublishParams, article_of, artifact_ref, resource, step_marker
+from execution.sagas.publishing.target import NEW_POST, is_deleted, resolved
+from execution.sagas.publishing.target import PUBLISH as PUBLISH
+from execution.sagas.publishing.target import site_of as site_of
+from execution.sagas.publishing.verification import with_public_page, with_rendering
 
 SYSTEM: Final = "wordpress"
-DRAFT: Final = "CREATE_WORDPRESS_DRAFT"
 TRASH_DRAFT: Final = "TRASH_WORDPRESS_DRAFT"
-PUBLISH: Final = "PUBLISH_WORDPRESS_POST"
 TRASH_STAGED: Final = "TRASH_STAGED_DRAFT"
 DRAFT_OPERATION: Final = "draft"
 DRAFT_CHANGED: Final = "draft_changed"
@@ -51,11 +55,6 @@ BY_ID: Final = LookupContract(
     authority="the post itself answers with context=edit; its absence counts only as the account that may see it",
     cache_bypass="authenticated, context=edit",
 )
-
-
-def site_of(ports: Ports, context: Context) -> WordPress:
-    """The site's port. Raises Unprepared when this process has none for it."""
-    return needed(ports.wordpress.get(context.site), "site_not_configured")
 
 
 def draft_of(context: Context) -> Receipt:
@@ -75,7 +74,7 @@ def draft_marker(context: Context) -> str:
 
 async def look_at_draft(ports: Ports, context: Context, marker_: str, known_id: str | None) -> Sighting:
     """Our draft, or who stands in its place. The post that this version is to write over stands in nobody's way."""
-    params = PublishParams.of(context.params)
+    params = resolved(context)
     article = await article_of(ports, context)
     seen = await site_of(ports, context).observe_draft(marker=marker_, article=article, known_id=known_id)
     if isinstance(seen, Foreign) and seen.code == "slug_taken" and seen.receipt is not None:
@@ -103,14 +102,16 @@ async def _find_draft(ports: Ports, context: Context) -> Sighting:
         return Present(receipt=published) if seen.receipt.resource_id == published.resource_id else seen
     if known is None and isinstance(seen, Foreign) and seen.code == "trashed" and seen.receipt is not None:
         return Present(receipt=seen.receipt) if await _is_out_without_it(ports, context) else seen
-    return _thrown_away(seen, known) if known is not None and TRASH_STAGED in context.receipts else seen
+    if known is not None and TRASH_STAGED in context.receipts and resolved(context).mode not in NEW_POST:
+        return _thrown_away(seen, known)
+    return await with_rendering(ports, context, seen)
 
 
 async def _is_out_without_it(ports: Ports, context: Context) -> bool:
     """Whether a later version is public, which throws its draft away: a journal that went back may not know either."""
-    if PublishParams.of(context.params).mode is Mode.FIRST:
+    if resolved(context).mode in NEW_POST:
         return False
-    live = await _find_publication(ports, context)
+    live = await _find_stored(ports, context)
     return isinstance(live, Present) and live.complete
 
 
@@ -135,16 +136,18 @@ async def compare_target(ports: Ports, context: Context) -> ThreeWay | CannotTel
     """The post that the pivot writes to, or the staged draft when that is what somebody changed."""
     if await staged_drift(ports, context) == DRAFT_CHANGED:
         return await _compare(ports, context, draft_of(context).resource_id)
-    return await _compare(ports, context, target_of(context, PublishParams.of(context.params)).post_id)
+    return await _compare(ports, context, target_of(context, resolved(context)).post_id)
 
 
 async def _compare(ports: Ports, context: Context, post_id: str) -> ThreeWay | CannotTell:
     """What stands there beside what is to be written, and what was approved for it last."""
-    params, article = PublishParams.of(context.params), await article_of(ports, context)
+    params, article = resolved(context), await article_of(ports, context)
     ours = {"title": article.title, "content": article.content, "excerpt": article.excerpt}
     live = await site_of(ports, context).texts(post_id=post_id)
     if isinstance(live, CannotTell):
         return live
+    if params.exact:
+        ours, live = _as_text(ours), _as_text(live)
     if post_id != params.post_id or not params.base:
         return ThreeWay(baseline=ours, live=live, ours=ours)
     content = await ports.artifacts.get(artifact_ref(params.base["content_sha256"]))
@@ -152,8 +155,14 @@ async def _compare(ports: Ports, context: Context, post_id: str) -> ThreeWay | C
     return ThreeWay(baseline={name: baseline[name] for name in ours}, live=live, ours=ours)
 
 
+def _as_text(texts: Mapping[str, str]) -> dict[str, str]:
+    """Undo the escaping of the plain-text fields."""
+    return {name: text if name == "content" else unescape(text) for name, text in texts.items()}
+
+
 async def _verify_draft(ports: Ports, context: Context, receipt: Receipt) -> Sighting:
-    return await look_at_draft(ports, context, context.marker, receipt.resource_id)
+    seen = await look_at_draft(ports, context, context.marker, receipt.resource_id)
+    return await with_rendering(ports, context, seen)
 
 
 async def _trash(ports: Ports, context: Context) -> Prepared:
@@ -169,6 +178,13 @@ async def _find_trashed(ports: Ports, context: Context) -> Sighting:
     return once_told(seen, context, TRASH_DRAFT, TRASH_STAGED)
 
 
+async def _find_staged_trashed(ports: Ports, context: Context) -> Sighting:
+    """A draft that replaced a deleted post is now the public post, so there is nothing to trash."""
+    if resolved(context).mode is Mode.RECREATE:
+        return Present(receipt=Receipt(resource_id="none", data={"status": "not_needed"}))
+    return await _find_trashed(ports, context)
+
+
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Target:
     """The post that the pivot writes to, and the version that must stand there until then."""
@@ -179,7 +195,7 @@ class Target:
 
 def target_of(context: Context, params: PublishParams) -> Target:
     """Our draft's own post for a first version, else the one recorded. A ruling may have moved the expected version."""
-    if params.mode is Mode.FIRST:
+    if params.mode in NEW_POST:
         draft = draft_of(context)
         return Target(post_id=draft.resource_id, expected_version=context.expected_version or draft.version)
     expected = context.expected_version or params.base_version
@@ -193,7 +209,7 @@ async def staged_drift(ports: Ports, context: Context) -> str | CannotTell | Non
 
     A first version needs no such look: its draft is the very post that the pivot writes to.
     """
-    if PublishParams.of(context.params).mode is Mode.FIRST:
+    if resolved(context).mode in NEW_POST:
         return None
     draft = draft_of(context)
     seen = await look_at_draft(ports, context, draft_marker(context), draft.resource_id)
@@ -210,7 +226,7 @@ async def _publish(ports: Ports, context: Context) -> Prepared:
         raise Unprepared(FailureClass.TRANSIENT, drift.code, drift.retry_after_s)
     if drift is not None:
         raise Unprepared(FailureClass.CONFLICT, drift)
-    params = PublishParams.of(context.params)
+    params = resolved(context)
     target, article, site = target_of(context, params), await article_of(ports, context), site_of(ports, context)
     write = site.update if params.mode is Mode.UPDATE else site.publish
     return await write(post_id=target.post_id, expected_version=target.expected_version, article=article)
@@ -226,14 +242,24 @@ async def _publish_again(ports: Ports, context: Context) -> Prepared:
 
 
 async def _find_publication(ports: Ports, context: Context) -> Sighting:
+    """Look up the post and, if it is published, its public page."""
+    seen = await _find_stored(ports, context)
+    if isinstance(seen, Absent) and resolved(context).mode is Mode.RECREATE and not context.unproven:
+        deleted = await is_deleted(ports, context)
+        if deleted is not True:  # restored from the trash: publishing would make a second post
+            return deleted or Foreign(code="post_restored")
+    return await with_public_page(ports, context, seen)
+
+
+async def _find_stored(ports: Ports, context: Context) -> Sighting:
     """Live with our content under the approved slug: a site that renamed it says so in `difference`."""
-    params = PublishParams.of(context.params)
-    if params.mode is Mode.FIRST and DRAFT not in context.receipts:
+    params = resolved(context)
+    if params.post_id is None and (DRAFT not in context.receipts or params.mode is Mode.TAKE_OVER):
         return await _find_by_address(ports, context)
     target, draft = target_of(context, params), context.receipts.get(DRAFT)
     baseline = draft.data.get("raw_hash") if draft is not None else None
     expected = target.expected_version
-    if draft is not None and params.mode is Mode.FIRST and not context.expected_version:
+    if draft is not None and params.mode in NEW_POST and not context.expected_version:
         expected = _before_it_was_public(draft)
     return await site_of(ports, context).observe_publication(
         post_id=target.post_id,
@@ -261,7 +287,8 @@ async def _find_by_address(ports: Ports, context: Context) -> Sighting:
             expected = ""
         case _:
             return seen if isinstance(seen, CannotTell) else Absent()
-    return await site.observe_publication(post_id=post.resource_id, expected_version=expected, article=article)
+    found = await site.observe_publication(post_id=post.resource_id, expected_version=expected, article=article)
+    return Absent() if isinstance(found, Foreign) and resolved(context).mode is Mode.TAKE_OVER else found
 
 
 CREATE_WORDPRESS_DRAFT: Final[Step[Ports]] = Step(
@@ -331,7 +358,7 @@ TRASH_STAGED_DRAFT: Final[Step[Ports]] = Step(
         per_site=True,
         operation="trash_staged",
         forward=_trash,
-        observe=_find_trashed,
+        observe=_find_staged_trashed,
         repeat=Repeat.BY_KEY,
         retry=RetryPolicy(attempts_max=5, base_s=2.0),
         lookup=BY_ID,

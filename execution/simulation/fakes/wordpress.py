@@ -28,6 +28,7 @@ from execution.core.outcomes import (
 from execution.core.quiescence import Bounds
 from execution.core.request import Prepared
 from execution.ports import Article
+from execution.ports.wordpress import PublicPage, Rendering
 from execution.simulation.fakes.history import Past
 from execution.simulation.fakes.network import Effect, Request, Wire
 from execution.simulation.scenario import Act
@@ -94,6 +95,13 @@ class Site:
     @property
     def key_strategy(self) -> str:
         return "plugin" if self.plugin else "slug"
+
+    def pages(self) -> Site:
+        """Pages follow the same protocol as posts, so the fake keeps both in one table."""
+        return self
+
+    async def can_publish_pages(self) -> bool | CannotTell:
+        return True
 
     async def create_draft(self, *, marker: str, article: Article) -> Prepared:
         fields = {"marker": marker, **asdict(article)}
@@ -216,6 +224,37 @@ class Site:
         def look(at_s: float) -> Sighting:
             holder = _holder(self._past.at(at_s), slug)
             return Absent() if holder is None else Present(receipt=holder.receipt())
+
+        return await self.wire.read(look)
+
+    async def shadowed(self, *, slug: str, url: str) -> bool | CannotTell:
+        return False  # one table, so slugs are unique across types
+
+    async def rendering(self, *, post_id: str) -> Rendering | CannotTell:
+        post = await self.article(post_id=post_id)
+        if isinstance(post, CannotTell):
+            return post
+        permalink = "https://blog.example/{slug}/"
+        return Rendering(title=post.title, content=post.content, excerpt=post.excerpt, permalink=permalink)
+
+    async def article(self, *, post_id: str) -> Article | CannotTell:
+        def look(at_s: float) -> Article | CannotTell:
+            post = self._past.at(at_s).get(int(post_id))
+            if post is None:
+                return CannotTell(code="gone")
+            return Article(
+                title=post.title, content=post.content, slug=post.slug, excerpt=post.excerpt, featured_media=post.image
+            )
+
+        return await self.wire.read(look)
+
+    async def public_page(self, *, url: str, bypass_cache: bool = False) -> PublicPage | CannotTell:
+        def look(at_s: float) -> PublicPage | CannotTell:
+            post = _holder(self._past.at(at_s), url.rstrip("/").rpartition("/")[2])
+            if post is None or post.status != "publish":
+                return CannotTell(code="http_404")
+            html, stale = f"<h1>{post.title}</h1>{post.content}", post != self.posts[post.post_id]
+            return PublicPage(html=html, post_id=str(post.post_id), cached=stale)
 
         return await self.wire.read(look)
 
@@ -366,8 +405,8 @@ class Site:
 
 
 def _image(request: Request, post: Post, article: Article) -> str:
-    """What a post shows after that request; without an image of its own it keeps the one it has."""
-    return post.image if request.half else article.featured_media or post.image
+    """Return the post's image after that request."""
+    return post.image if request.half or not (article.featured_media or article.exact) else article.featured_media
 
 
 def _lacking(post: Post) -> tuple[str, ...]:

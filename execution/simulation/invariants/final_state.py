@@ -291,7 +291,9 @@ def _is_there(at: Deployment, saga: Saga, row: Command) -> bool:
         case name if name == TRASH_STAGED:
             draft = saga.named(DRAFT)
             post = at.world.post(draft.external_resource_id or 0) if draft is not None else None
-            return post is None or post.status == "trash"
+            return (
+                post is None or post.status == "trash" or str(post.post_id) == row_post(saga)
+            )  # replaced a deleted post
         case name if name == NOTIFY:
             return len(_landed(at, saga, NOTIFY)) == 1
         case _:

@@ -1,0 +1,93 @@
+"""Fetch a site's pages as an anonymous reader.
+
+No credential is sent. Only the origins in the site's configuration are contacted, so neither a permalink nor a redirect
+that the site reports can send a worker to another host.
+"""
+
+from __future__ import annotations
+
+import asyncio
+import re
+import secrets
+from collections.abc import Iterable
+from typing import Final
+from urllib.parse import urljoin
+
+from adapters.transport.addresses import below
+from adapters.transport.http import MALFORMED, HttpSystem
+from adapters.transport.network import DIRECT, Network
+from adapters.transport.responses import NoReply, Reply
+from execution.core.outcomes import CannotTell
+from execution.core.quiescence import Bounds
+from execution.ports.wordpress import PublicPage
+from execution.sagas.publishing.purge_urls import origin
+
+FETCH_S: Final = 5.0
+"""Short enough that a slow page does not use up the deadline of the lookup that it is part of."""
+REDIRECTS_MAX: Final = 3
+_POST_ID: Final = re.compile(r"/wp/v2/(?:posts|pages|media)/(\d+)>")
+"""WordPress names the object on a page in the Link header."""
+
+
+class PublicSite:
+    """The public pages at the origins of `urls`."""
+
+    def __init__(self, urls: Iterable[str], *, ca_file: str | None = None, network: Network = DIRECT) -> None:
+        self._origins = frozenset(origin(url) for url in urls if url)
+        self._ca_file, self._network = ca_file, network
+        self._systems: dict[tuple[str, str], HttpSystem] = {}
+
+    async def aclose(self) -> None:
+        """Close the open connections."""
+        for system in self._systems.values():
+            await system.aclose()
+
+    async def page(self, url: str, *, bypass_cache: bool) -> PublicPage | CannotTell:
+        """Fetch a page. `bypass_cache` adds a query parameter that no cache has seen."""
+        if bypass_cache:
+            url += f"{'&' if '?' in url else '?'}remit_at={secrets.token_hex(8)}"
+        try:
+            async with asyncio.timeout(FETCH_S):
+                return await self._follow(url)
+        except TimeoutError:
+            return CannotTell(code="no_answer_in_time")
+        except MALFORMED:
+            return CannotTell(code="malformed_url")
+
+    async def _follow(self, url: str) -> PublicPage | CannotTell:
+        for _ in range(REDIRECTS_MAX + 1):
+            if origin(url) not in self._origins:
+                return CannotTell(code="other_host")
+            reply = await self._system(origin(url)).get(below(url))
+            if isinstance(reply, NoReply):
+                return CannotTell(code=reply.code)
+            if reply.status == 200:
+                return _page(reply)
+            if reply.status // 100 != 3 or "location" not in reply.headers:
+                return CannotTell(code=f"http_{reply.status}")
+            url = urljoin(url, reply.headers["location"])
+        return CannotTell(code="too_many_redirects")
+
+    def _system(self, at: tuple[str, str]) -> HttpSystem:
+        if at not in self._systems:
+            headers = {"Accept": "text/html,*/*"}
+            self._systems[at] = HttpSystem(
+                "://".join(at),
+                bounds=Bounds(),
+                headers=headers,
+                plain_http=True,
+                ca_file=self._ca_file,
+                network=self._network,
+            )
+        return self._systems[at]
+
+
+def _page(reply: Reply) -> PublicPage:
+    named = _POST_ID.search(reply.headers.get("link", ""))
+    statuses = " ".join(value for name, value in reply.headers.items() if "cache" in name and "control" not in name)
+    hit = re.search(r"\b(?:hit|stale|updating)\b", statuses, re.IGNORECASE) is not None
+    return PublicPage(
+        html=reply.body.decode(errors="replace"),
+        post_id=named[1] if named else "",
+        cached=hit or reply.headers.get("age", "0") != "0",
+    )

@@ -1,0 +1,95 @@
+"""Decide which post a publication writes to.
+
+The plan is made from the journal alone, so it cannot know that a post was deleted in WordPress or which post has the
+slug to take over. The FIND_EXISTING_POST gate asks the site before anything is written and records the result as its
+receipt. Later steps read that receipt, so the target cannot change between approval and publication.
+"""
+
+from __future__ import annotations
+
+from dataclasses import replace
+from typing import Final
+
+from execution.core.command import Context
+from execution.core.definition import CheckGate, Finding
+from execution.core.outcomes import CannotTell, Present, Receipt, needed
+from execution.ports import Ports, WordPress
+from execution.sagas.publishing.params import Mode, PublishParams
+
+FIND_POST: Final = "FIND_EXISTING_POST"
+PUBLISH: Final = "PUBLISH_WORDPRESS_POST"
+NEW_POST: Final = frozenset({Mode.FIRST, Mode.RECREATE})
+"""The modes in which the draft itself becomes the public post."""
+
+
+def site_of(ports: Ports, context: Context) -> WordPress:
+    """Return the port for the command's site and post type. Raises Unprepared if the site is not configured."""
+    site = needed(ports.wordpress.get(context.site), "site_not_configured")
+    return site.pages() if context.params.get("post_type") == "page" else site
+
+
+def resolved(context: Context) -> PublishParams:
+    """Return the parameters with the mode and post that the gate found. Take the proposal hash from the frozen ones."""
+    params, found = PublishParams.of(context.params), context.receipts.get(FIND_POST)
+    if found is None:
+        return params
+    if found.data.get("status") == "gone":
+        return replace(params, mode=Mode.RECREATE, post_id=None, base_version=None)
+    return replace(params, post_id=found.resource_id, base_version=found.version)
+
+
+async def is_deleted(ports: Ports, context: Context) -> bool | CannotTell:
+    """Return whether the post of the previous version is deleted or in the trash."""
+    seen = await site_of(ports, context).read(post_id=context.params["post_id"])
+    if isinstance(seen, CannotTell):
+        return seen
+    return not isinstance(seen, Present) or seen.receipt.data.get("status") == "trash"
+
+
+async def _find(ports: Ports, context: Context) -> Receipt | tuple[Finding, ...] | CannotTell:
+    params = PublishParams.of(context.params)
+    site = site_of(ports, context)
+    allowed = await site.can_publish_pages() if params.post_type == "page" else True
+    if allowed is not True:
+        detail = f'The WordPress account for site "{params.site}" cannot publish pages. Give it the Editor role.'
+        return allowed or (Finding(code="cannot_edit_pages", where="post_type", detail=detail),)
+    if params.post_id is None:
+        return await _find_by_slug(site, params) if params.mode is Mode.TAKE_OVER else ()
+    deleted = await is_deleted(ports, context)
+    if isinstance(deleted, CannotTell):
+        return deleted
+    stale_s = site.bounds.stale_s
+    if deleted and stale_s and context.attempt_number == 1:  # a lagging replica does not have a new post yet
+        return CannotTell(code="gone", retry_after_s=stale_s)
+    if deleted:
+        return Receipt(resource_id=params.post_id, data={"status": "gone"})
+    if params.only_if_deleted:
+        detail = (
+            f"Version {params.version} was already published and its {params.post_type} still exists in WordPress. "
+            f"To change it, propose version {params.version + 1}."
+        )
+        return (Finding(code="still_published", where="repeat_of", detail=detail),)
+    return ()
+
+
+async def _find_by_slug(site: WordPress, params: PublishParams) -> Receipt | tuple[Finding, ...] | CannotTell:
+    holder = await site.find_public(slug=params.slug)
+    if isinstance(holder, CannotTell):
+        return holder
+    if isinstance(holder, Present):
+        return holder.receipt
+    detail = (
+        f'No {params.post_type} on site "{params.site}" has the slug "{params.slug}". Correct slug or post_type, '
+        f"or leave out take_over to publish a new {params.post_type}."
+    )
+    return (Finding(code="nothing_to_take_over", where="slug", detail=detail),)
+
+
+FIND_EXISTING_POST: Final[CheckGate[Ports]] = CheckGate(
+    name=FIND_POST,
+    check=_find,
+    reads=PUBLISH,
+    when=lambda params: params["mode"] != Mode.FIRST or params.get("post_type") == "page",
+    ends=frozenset({"cannot_edit_pages", "nothing_to_take_over", "still_published"}),
+    summary="find the post or page that this version replaces, if any",
+)

@@ -1,0 +1,174 @@
+"""Compare what readers get with what was approved.
+
+Before approval, the site's rendering of the draft is compared with the article, and the approver sees any loss. After
+publication, and in every audit, the public page is fetched and compared again. The result is recorded in the receipt as
+`page`, with a sentence in `page_detail`:
+
+    verified      the URL serves this post, with nothing missing but the losses that the approver saw
+    cached        a cache still serves another copy
+    unreachable   the page could not be fetched, so nothing is claimed about it
+    differs       readers get something else, which opens a review
+"""
+
+from __future__ import annotations
+
+import hashlib
+from dataclasses import dataclass, replace
+from html import escape, unescape
+from typing import Final
+
+from execution.core.command import Context
+from execution.core.outcomes import CannotTell, Present, Receipt, Sighting, Unprepared
+from execution.ports import Article, Ports
+from execution.ports.wordpress import PublicPage, Rendering
+from execution.sagas.publishing.params import DRAFT, PublishParams, article_of, artifact_ref
+from execution.sagas.publishing.purge_urls import live_address
+from execution.sagas.publishing.target import PUBLISH, site_of
+from execution.text.comparison import compare, leftovers, same_text, shows_text
+from execution.text.html_tokens import Tag, pieces
+
+PROBLEMS_SHOWN_MAX: Final = 3
+_NEXT_PAGE: Final = "<!--nextpage-->"
+"""WordPress serves only the content before this comment at the post's own URL."""
+_CAUSES: Final = {
+    "other_host": "it is on, or redirects to, a host other than the site's url and public_url in remit.toml",
+    "no_answer_in_time": "the request timed out",
+    "connect_failed": "the connection failed",
+}
+
+
+def rendering_changes(article: Article, rendering: Rendering) -> tuple[list[str], list[str]]:
+    """Return what the site's rendering loses and what it adds, as sentences."""
+    found = compare(article.content, rendering.content)
+    losses = [difference.message for difference in found if difference.lost]
+    title, excerpt = unescape(article.title), unescape(article.excerpt)
+    if not same_text(title, rendering.title):
+        losses.append(f'The site does not show the title "{title}" as written.')
+    if excerpt.strip() and not shows_text(excerpt, rendering.excerpt):
+        losses.append("The site does not show the excerpt as written.")
+    return losses, [difference.message for difference in found if not difference.lost]
+
+
+def _losses_digest(article: Article, rendering: Rendering) -> str:
+    losses, _ = rendering_changes(article, rendering)
+    return hashlib.sha256("\n".join(losses).encode()).hexdigest() if losses else ""
+
+
+async def with_rendering(ports: Ports, context: Context, seen: Sighting) -> Sighting:
+    """Add to a draft's receipt what later steps need: a digest of its losses, and the categories the site gave it."""
+    if not isinstance(seen, Present) or not context.params.get("exact"):
+        return seen
+    known = context.receipts.get(DRAFT)
+    if known is not None and "losses" in known.data:
+        return _noting(seen, losses=str(known.data["losses"]), categories=str(known.data["categories"]))
+    rendering = await site_of(ports, context).rendering(post_id=seen.receipt.resource_id)
+    if isinstance(rendering, CannotTell):
+        return rendering
+    losses = _losses_digest(await article_of(ports, context), rendering)
+    return _noting(seen, losses=losses, categories=",".join(map(str, rendering.categories)))
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class _Expected:
+    """What the public page should show.
+
+    title, description: plain text; empty if the page need not show it. previous: the content of the replaced version.
+    accepted: the site's rendering, if it loses exactly what the approver saw it lose.
+    """
+
+    post_id: str
+    title: str
+    content: str
+    description: str
+    previous: str
+    accepted: Rendering | None
+
+    def problems(self, page: PublicPage) -> list[str]:
+        if page.post_id not in ("", self.post_id):
+            return [f"It serves another post or page (id {page.post_id})."]
+        found = _missing(self.content, page)
+        if found and self.accepted is not None:
+            found = _missing(self.accepted.content, page)
+        if self.title and not shows_text(self.title, page.html.replace("<title", "<p").replace("</title", "</p")):
+            found.append(f'The title "{self.title}" is missing.')
+        if self.description and not _has_description(page, self.description):
+            found.append("Its meta description is missing or is not the approved one.")
+        return found + [old.message for old in leftovers(self.previous, self.content, page.html)]
+
+
+def _missing(content: str, page: PublicPage) -> list[str]:
+    found = compare(content.partition(_NEXT_PAGE)[0], page.html, whole_page=True)
+    return [difference.message for difference in found if difference.lost]
+
+
+def _has_description(page: PublicPage, description: str) -> bool:
+    tags = (dict(tag.attributes) for tag in pieces(page.html) if isinstance(tag, Tag) and tag.name == "meta")
+    found = [tag.get("content", "") for tag in tags if tag.get("name", "").lower() == "description"]
+    return bool(found) and all(same_text(description, escape(text)) for text in found)
+
+
+async def with_public_page(ports: Ports, context: Context, seen: Sighting) -> Sighting:
+    """Check the public page of a post that is stored as approved, and add the result to its receipt."""
+    if not isinstance(seen, Present) or not seen.complete or not context.params.get("exact"):
+        return seen
+    expected = await _expected(ports, context, seen)
+    if isinstance(expected, CannotTell):
+        return expected
+    site, url = site_of(ports, context), live_address(seen.receipt.reference, context.params["url"])
+    page = await site.public_page(url=url)
+    if isinstance(page, PublicPage) and not expected.problems(page):
+        return _noting(seen, page="verified")
+    fresh = await site.public_page(url=url, bypass_cache=True)
+    if isinstance(fresh, PublicPage) and (problems := expected.problems(fresh)) and not fresh.cached:
+        return _differs(seen, url, problems)
+    if isinstance(page, CannotTell):
+        return _unreachable(seen, url, page.code, context.receipts.get(PUBLISH))
+    if isinstance(fresh, CannotTell):
+        return _unreachable(seen, url, fresh.code, None)
+    return _noting(seen, page="cached", page_detail=f"A cache still serves an older copy of {url}.")
+
+
+async def _expected(ports: Ports, context: Context, seen: Present) -> _Expected | CannotTell:
+    params, article = PublishParams.of(context.params), await article_of(ports, context)
+    draft, accepted = context.receipts.get(DRAFT), None
+    if draft is not None and draft.data.get("losses"):
+        rendering = await site_of(ports, context).rendering(post_id=seen.receipt.resource_id)
+        if isinstance(rendering, CannotTell):
+            return rendering
+        accepted = rendering if _losses_digest(article, rendering) == draft.data["losses"] else None
+    # Themes often hide the title of a page, such as the front page.
+    titled = params.post_type == "post" and (accepted is None or same_text(params.title, accepted.title))
+    return _Expected(
+        post_id=seen.receipt.resource_id,
+        title=params.title if titled else "",
+        content=article.content,
+        description="" if "meta_description" in seen.difference else params.meta_description.strip(),
+        previous=await _previous_content(ports, params),
+        accepted=accepted,
+    )
+
+
+async def _previous_content(ports: Ports, params: PublishParams) -> str:
+    if "content_sha256" not in params.base:
+        return ""
+    try:
+        return (await ports.artifacts.get(artifact_ref(params.base["content_sha256"]))).decode()
+    except Unprepared:  # erased or archived
+        return ""
+
+
+def _unreachable(seen: Present, url: str, code: str, before: Receipt | None) -> Present:
+    """A page that was never reachable may be private or not built yet. One that has disappeared is drift."""
+    cause = _CAUSES.get(code) or code.replace("http_", "HTTP ").replace("_", " ")
+    if code in ("http_404", "http_410") and before is not None and before.data.get("page") in ("verified", "cached"):
+        return _differs(seen, url, [f"It now returns {cause}."])
+    return _noting(seen, page="unreachable", page_detail=f"The public page {url} could not be checked: {cause}.")
+
+
+def _differs(seen: Present, url: str, problems: list[str]) -> Present:
+    detail = " ".join((f"The public page {url} differs from what was approved.", *problems[:PROBLEMS_SHOWN_MAX]))
+    return replace(_noting(seen, page="differs", page_detail=detail), complete=False, difference=("public_page",))
+
+
+def _noting(seen: Present, **data: str) -> Present:
+    return replace(seen, receipt=replace(seen.receipt, data={**seen.receipt.data, **data}))
