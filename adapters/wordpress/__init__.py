@@ -21,9 +21,9 @@ from dataclasses import replace
 from functools import partial
 from typing import Final
 
-from adapters.transport.http import CONNECT_S, READ_S, HttpSystem
+from adapters.transport.http import CONNECT_S, READ_S
 from adapters.transport.network import DIRECT, Network
-from adapters.transport.responses import Reply, Unreadable, text
+from adapters.transport.responses import Reply, Unreadable
 from adapters.wordpress import responses as answers
 from adapters.wordpress.diagnostics import symptoms
 from adapters.wordpress.media import WordPressMedia

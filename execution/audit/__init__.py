@@ -1,12 +1,9 @@
-"""The audit: does reality still agree with what the journal calls done, and is anything forgotten?
+"""The audit: check that external systems still agree with the journal, and that no work is forgotten.
 
-A saga that ended is not looked at by the engine any more. The audit goes over a window of them, at a measured pace, and
-asks each system the same questions that the engine asked: is our effect there as we left it, once (`effects`)? It lists
-what carries our marker and belongs to no command (`orphans`), and finds in the journal alone what nobody works on any
-more (`waiting`). It mends nothing. It reports, and when it is told to it opens typed reviews with the facts (`filing`):
-SUCCESS stays, gets a finding, and is no longer called verified.
-
-What a person has been asked about, or has answered, is not asked again while it is the same.
+The engine stops checking a saga once it has finished. The audit repeats the engine's lookups, rate-limited, for a range
+of finished sagas (`effects`), lists objects that carry a Remit marker but belong to no command (`orphans`), and finds
+stalled work in the journal (`stalled`). It repairs nothing. On request it opens reviews (`findings`): the command stays
+SUCCESS but is no longer reported as verified. An unchanged finding does not open a second review.
 """
 
 from __future__ import annotations

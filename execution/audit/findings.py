@@ -1,4 +1,4 @@
-"""Filing what an audit found: one guarded commit on the saga, beside whoever drives it."""
+"""Record an audit finding as a review, in one guarded commit that does not need the saga's lease."""
 
 from __future__ import annotations
 

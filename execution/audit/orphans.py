@@ -1,7 +1,7 @@
-"""What carries a marker of ours and belongs to no command: left by a journal that was lost, or by another installation.
+"""Find objects that carry a Remit marker but belong to no command, left by a lost journal or another installation.
 
-A marker is a hash of installation and business key. It cannot be read backwards, so the markers of every step that our
-journal knows are worked out and compared with what a system lists.
+A marker is a hash of the installation and the business key and cannot be reversed, so the markers of all known steps
+are computed and compared with what each system lists.
 """
 
 from __future__ import annotations

@@ -1,4 +1,4 @@
-"""What is audited, and what was found."""
+"""The scope of an audit and its findings."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""What nobody works on any more, from the journal alone: forgotten questions, undoings that stand still, stuck work."""
+"""Find stalled work from the journal alone: forgotten reviews, unfinished compensations and stuck commands."""
 
 from __future__ import annotations
 

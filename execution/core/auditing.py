@@ -1,9 +1,8 @@
-"""What a look at an ended saga should find, and what is odd when it does not. Pure; `auditing` looks and files.
+"""Decide what an audit should find for a finished saga, and classify deviations. Pure.
 
-Not every step's effect is still to be seen: a draft became the public post, a later version was written over an
-earlier one, a row moved on. So only the last of our writes on an object must stand as it was left; earlier ones are
-counted, because a second object under the same key is odd whenever it is found. After an unwinding what was undone must
-be gone, and what was given up in doubt must never have come.
+Not every effect stays visible: a draft becomes the public post, and a later version overwrites an earlier one. Only the
+last write to an object must be unchanged. Earlier writes are only counted, because a second object under the same key
+is always a finding. Compensated effects must be gone, and a write abandoned with an unknown outcome must not exist.
 """
 
 from __future__ import annotations

@@ -1,4 +1,4 @@
-"""What an ending leaves to operators, whatever the saga was about."""
+"""Manual follow-up tasks that any saga can leave to operators."""
 
 from __future__ import annotations
 
@@ -9,12 +9,12 @@ from execution.core.follow_up import After, FollowUp
 FINISH_BY_HAND: Final = FollowUp(
     name="FINISH_BY_HAND",
     owner="operators",
-    what="do by hand what was given up: `remit card` says how, step by step",
+    what="finish the abandoned steps manually; `remit card` lists the instructions",
     after=frozenset({After.GAPS}),
 )
 TAKE_AWAY_BY_HAND: Final = FollowUp(
     name="TAKE_AWAY_BY_HAND",
     owner="operators",
-    what="take away by hand what was not undone: `remit card` says where to look, step by step",
+    what="remove the leftover objects manually; `remit card` lists where they are",
     after=frozenset({After.REMAINS}),
 )

@@ -1,6 +1,6 @@
-"""Parameters that are frozen when a proposal is accepted: a dataclass as JSON values, and back.
+"""Convert the parameters frozen at acceptance between a dataclass and JSON.
 
-Whoever adds a field gives it a default that means as before: what was frozen without it is still read, and keeps its
+A new field needs a default that keeps the old behaviour, so that parameters frozen without it still load and keep their
 hash.
 """
 

@@ -1,8 +1,7 @@
-"""Telling people and programs: what is sent at most once.
+"""Steps that send an email or a webhook at most once.
 
-Nobody can take a message back, and nothing can look for it from here. So it is sent last, never again by itself, and a
-person who is asked about it is told which id to look for; the id follows from the business key and is the same on every
-try.
+A message cannot be recalled or looked up, so it is sent last and never resent automatically after an unknown outcome.
+The review names the message id to look for, which derives from the business key and is the same on every attempt.
 """
 
 from __future__ import annotations
@@ -78,7 +77,7 @@ def by_webhook(*, name: str, operation: str, event: Callable[[Context], Event], 
         on_exhausted=OnRefused.REVIEW,
         evidence=_to_look_for,
         summary=summary,
-        manual="ask whoever runs the receiver to look for the webhook-id: it stands in the question",
+        manual="ask the receiver's operator to search for the webhook-id shown in the review",
     )
 
 

@@ -105,7 +105,7 @@ async def blog(world, wordpress):
 async def test_an_update_removes_terms_and_image_and_the_audit_finds_leftovers(blog):
     tag = blog.create("tags", name=blog.name)
     blog.create("categories", name=blog.name)
-    image = await blog.world.stored(png())
+    image = await blog.world.stored(png(1))
     await blog.published(tags=[blog.name], categories=[blog.name], featured_image=image, excerpt="Short")
     second, post_id = await blog.published(version=2, tags=[])
     post = blog.wordpress.rest("GET", f"/wp/v2/posts/{post_id}?context=edit").body

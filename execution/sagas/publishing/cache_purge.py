@@ -1,7 +1,6 @@
-"""Purging what the cache in front of the site still holds of an article: after the pivot, in one or several requests.
+"""Purge an article from the site's cache after the pivot, in one or more requests.
 
-Each request is a command of its own, so that one which fails is repeated alone. Nothing here ever touches the
-publication: what a purge cannot do is said of the cache.
+Each request is its own command, so a failed one is retried alone. A failed purge never affects the publication.
 """
 
 from __future__ import annotations
@@ -26,9 +25,9 @@ LAG_S: Final = 30.0
 
 _LOOKUP: Final = LookupContract(
     strength="eventual",
-    covers="the first addresses of the request, as the cache nearest to this worker serves them; no other place",
-    authority="none is needed: readers see these pages. A purge without its answer counts as not made",
-    cache_bypass="the cache is what is asked; a copy that may be old is compared with a read past it",
+    covers="the first URLs of the request, as served by the cache nearest to this worker",
+    authority="none, the pages are public; a purge without a response counts as not done",
+    cache_bypass="a copy that may be stale is compared with an uncached response",
     lag_s=LAG_S,
 )
 
@@ -89,8 +88,8 @@ def purge_step(number: int, *, after: str, operation: str, addresses: Named) -> 
         on_exhausted=OnRefused.REVIEW,
         finish_only=True,
         receipt_columns=("addresses", "cache"),
-        summary="make the cache forget old copies of the article and of the pages that list it",
-        manual="open the article in a private window; purge its address in the cache's own console when it is old",
+        summary="purge the article and the pages that list it from the cache",
+        manual="open the article in a private window; if it is stale, purge its URL in the cache's dashboard",
     )
 
 

@@ -1,8 +1,7 @@
-"""What is gone, and what only seems so.
+"""Tell a deleted object from one that a lagging replica does not have yet.
 
-A read that lags behind does not know yet what is young: to it that is gone as well. So a step whose effect is that
-something is gone believes nobody but the system itself, in its answer to the write, which it takes as done when there
-is nothing any more; and whoever needs something that is nowhere to be seen looks again before a person is asked.
+Both look missing. A step that deletes something therefore trusts only the response to its own write, and a step that
+needs a missing object looks again before it opens a review.
 """
 
 from __future__ import annotations

@@ -1,7 +1,7 @@
-"""The featured image of a publication: uploaded before the draft that names it, deleted when that is unwound.
+"""Upload the featured image before the draft that uses it, and delete it if the saga is compensated.
 
-An image in a media library can be read by whoever finds its address, before the article is approved. What is uploaded
-is one file for one version, never shared with another: undoing it takes nothing from anybody.
+Anyone who knows the URL can read a media library file before the article is approved. Each version uploads its own
+file, so deleting it affects no other post.
 """
 
 from __future__ import annotations
@@ -27,8 +27,8 @@ UPLOAD_S: Final = 150.0
 
 _BY_NAME: Final = LookupContract(
     strength="strong",
-    covers="every file of the media library under our name, whoever uploaded it: by stored id, by slug, trash included",
-    authority="a read as the account itself (users/me, context=edit) must show that it sees the files of others",
+    covers="all media files, including the trash, by stored id or slug",
+    authority="users/me must show that the account can see other users' files",
     cache_bypass="authenticated, context=edit",
 )
 
@@ -115,10 +115,10 @@ UPLOAD_FEATURED_IMAGE: Final[Step[Ports]] = Step(
         lookup=_BY_NAME,
     ),
     compensation_type=DELETE_IMAGE,
-    compensable_while="the file is as we stored it and nothing outside the trash uses it",
+    compensable_while="the file is unchanged and no post outside the trash uses it",
     resource=resource,
     when=lambda params: bool(params["featured_image"]),
     receipt_columns=("status", "slug", "media_type"),
-    summary="store the featured image in the site's media library, where it can be read by its address",
+    summary="upload the featured image to the media library, where its URL is public",
     manual="look for remit-… in the site's media library; delete it when no post uses it",
 )

@@ -296,7 +296,7 @@ VALIDATE_PUBLICATION: Final[CheckGate[Ports]] = CheckGate(
     reads=PUBLISH,
     compare=compare_target,
     compares=frozenset({DRAFT_CHANGED, "live_changed"}),
-    summary="title, address, content, links, structured data and the stored draft are in order",
+    summary="check the title, URL, content, links, structured data and stored draft",
 )
 
 HUMAN_APPROVAL: Final[ApprovalGate[Ports]] = ApprovalGate(
@@ -304,5 +304,5 @@ HUMAN_APPROVAL: Final[ApprovalGate[Ports]] = ApprovalGate(
     guards=PUBLISH,
     subject=subject,
     planned=planned,
-    summary="a person says yes to exactly these bytes, this address, this time and these recipients",
+    summary="wait for approval of this exact content, URL, schedule and recipients",
 )

@@ -1,6 +1,6 @@
-"""What an image file says about itself, and whether all of it is there. Nothing is decompressed.
+"""Detect an image's format and check that the file is complete, without decompressing it.
 
-Four formats are taken, each told by its signature. SVG is not an image here: it is a document that can carry scripts.
+Four formats are accepted, identified by signature. SVG is not, because it can contain scripts.
 """
 
 from __future__ import annotations

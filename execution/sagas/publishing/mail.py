@@ -1,4 +1,4 @@
-"""The notification of a publication: one message, to the lists that were approved, after everything else succeeded."""
+"""Email the approved lists about a publication, after every other step has succeeded."""
 
 from __future__ import annotations
 
@@ -31,5 +31,5 @@ SEND_NOTIFICATION: Final[Step[Ports]] = by_mail(
     name=NOTIFY,
     operation="notify",
     message=message_of,
-    summary="tell the approved lists that the article is live",
+    summary="email the approved lists that the article is live",
 )

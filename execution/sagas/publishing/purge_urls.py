@@ -1,7 +1,7 @@
-"""Which addresses a publication purges, and in how many requests. Pure arithmetic over configured texts.
+"""Work out which URLs a publication purges, and in how many requests. Pure.
 
-An entry with `{url}` stands for the article's own address: the one where it is live, which only the pivot's receipt
-knows, and the one where the version before was. All other entries are addresses as they stand.
+`{url}` in an entry stands for both the article's live URL, known only from the pivot's receipt, and the URL of its
+previous version. Other entries are literal URLs.
 """
 
 from __future__ import annotations

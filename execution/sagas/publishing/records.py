@@ -1,6 +1,6 @@
-"""The steps in the customer's own table of publications: staged before the pivot, published after it.
+"""Steps that write the publications table: a row is staged before the pivot and marked published after it.
 
-One row serves all of them, under one key of ours that no other installation or tenant can make.
+All of them use one row, under a key that is unique to the installation and tenant.
 """
 
 from __future__ import annotations
@@ -24,9 +24,9 @@ RECORD: Final = "RECORD_PUBLICATION"
 
 BY_ROW: Final = LookupContract(
     strength="strong",
-    covers="every row of the table with our key, whoever wrote it",
-    authority="the query names the table: without the right to read it fails instead of finding nothing",
-    cache_bypass="a read of its own on the database that is written to",
+    covers="all rows with the command's key",
+    authority="without read permission the query fails instead of returning no rows",
+    cache_bypass="a separate query on the primary database",
 )
 
 
@@ -111,7 +111,7 @@ STAGE_PUBLICATION_RECORD: Final[Step[Ports]] = Step(
     resource=resource,
     when=lambda params: bool(params["publications"]),
     receipt_columns=("status",),
-    summary="announce the publication in the customer's table",
+    summary="add a staged row to the publications table",
     manual="look up the row by its key; set its status to cancelled when nothing was published",
 )
 
@@ -134,6 +134,6 @@ RECORD_PUBLICATION: Final[Step[Ports]] = Step(
     on_exhausted=OnRefused.REVIEW,
     finish_only=True,
     receipt_columns=("status",),
-    summary="note post id and address of what went live in the customer's table",
-    manual="set the row to published with post id and address from the status of this command",
+    summary="record the post id and URL in the publications table",
+    manual="set the row to published, with the post id and URL from `remit status`",
 )

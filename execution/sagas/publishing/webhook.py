@@ -1,4 +1,4 @@
-"""Telling a program that an article is live: one signed request, after everything else succeeded."""
+"""Send one signed webhook about a publication, after every other step has succeeded."""
 
 from __future__ import annotations
 
@@ -38,5 +38,5 @@ SEND_WEBHOOK: Final[Step[Ports]] = by_webhook(
     name=SEND,
     operation="notify",
     event=event_of,
-    summary="tell the approved receiver that the article is live",
+    summary="notify the approved webhook that the article is live",
 )

@@ -45,14 +45,14 @@ DRAFT_CHANGED: Final = "draft_changed"
 
 _BY_MARKER: Final = LookupContract(
     strength="strong",
-    covers="every post of the site, whoever created it: by stored id, by marker, by public slug, trash included",
-    authority="a read as the account itself (users/me, context=edit) must show that it sees the drafts of others",
+    covers="all posts, including the trash, by stored id, marker or public slug",
+    authority="users/me must show that the account can see other users' drafts",
     cache_bypass="authenticated, context=edit",
 )
 BY_ID: Final = LookupContract(
     strength="strong",
-    covers="the one post, by stored id, whoever changed it",
-    authority="the post itself answers with context=edit; its absence counts only as the account that may see it",
+    covers="the post with the stored id",
+    authority="a context=edit read; a missing post counts only if the account could see it",
     cache_bypass="authenticated, context=edit",
 )
 
@@ -320,7 +320,7 @@ CREATE_WORDPRESS_DRAFT: Final[Step[Ports]] = Step(
         expects=True,
     ),
     compensation_type=TRASH_DRAFT,
-    compensable_while="the draft is as we stored it and not public",
+    compensable_while="the draft is unchanged and not public",
     resource=resource,
     receipt_columns=("status", "slug", "raw_hash", "modified_gmt"),
     summary="store the article as a draft that only editors see",
@@ -346,8 +346,8 @@ PUBLISH_WORDPRESS_POST: Final[Step[Ports]] = Step(
     on_refused=OnRefused.UNWIND,
     on_exhausted=OnRefused.REVIEW,
     receipt_columns=("status", "slug", "published_at", "raw_hash", "modified_gmt"),
-    summary="make the approved bytes public under their address",
-    manual="compare the public page with the approved preview; the post's revisions show what stood there before",
+    summary="publish the approved content at its URL",
+    manual="compare the public page with the approved preview; earlier content is in the post's revisions",
 )
 
 TRASH_STAGED_DRAFT: Final[Step[Ports]] = Step(
@@ -371,6 +371,6 @@ TRASH_STAGED_DRAFT: Final[Step[Ports]] = Step(
     on_exhausted=OnRefused.REVIEW,
     finish_only=True,
     receipt_columns=("status",),
-    summary="throw away the draft that was the baseline of a later version",
+    summary="move the preview draft to the trash",
     manual="trash the draft with the slug remit-… by hand; the public post does not depend on it",
 )

@@ -1,7 +1,6 @@
-"""The correction of a withdrawal: one message and one signed event, to whoever was told of the publication.
+"""Notify the recipients of a publication that it was withdrawn, by email and webhook.
 
-Nobody can take either back, so both go out last, and neither says why: the reason is written for those who keep the
-site, not for its readers.
+Neither can be recalled, so both are sent last. They omit the reason, which is meant for the site's operators.
 """
 
 from __future__ import annotations
@@ -55,12 +54,12 @@ SEND_CORRECTION: Final[Step[Ports]] = by_mail(
     name=CORRECT,
     operation="correct",
     message=correction_of,
-    summary="tell those who were told of the publication that it is withdrawn",
+    summary="email the publication's recipients that it was withdrawn",
 )
 
 SEND_CORRECTION_WEBHOOK: Final[Step[Ports]] = by_webhook(
     name=CORRECT_BY_WEBHOOK,
     operation="correct",
     event=event_of,
-    summary="tell the receiver that was told of the publication that it is withdrawn",
+    summary="notify the publication's webhook that it was withdrawn",
 )

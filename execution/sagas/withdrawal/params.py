@@ -1,8 +1,7 @@
-"""The frozen parameters of a withdrawal, and the plan that makes them from what our journal knows of the publication.
+"""The frozen parameters of a withdrawal, planned from the journal's record of the publication.
 
-What is withdrawn is named by the command that published it, so that nobody takes down a version they did not mean.
-Where the post is, under which version it was left, whose row and which lists belong to it: all of that was recorded
-when it was published and is read from there, never given by whoever withdraws.
+A withdrawal names the command that published the article, so it cannot remove a different version by mistake. The post,
+its expected version, its row and its recipients all come from that record, never from the caller.
 """
 
 from __future__ import annotations

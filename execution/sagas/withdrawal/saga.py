@@ -1,8 +1,7 @@
-"""Withdrawing an article: ARTICLE_WITHDRAW, version 1. The semantic compensation of a publication, never a delete.
+"""The withdrawal saga, ARTICLE_WITHDRAW: unpublish an article without deleting it.
 
-An operator sets it in motion and a person approves what exactly would be taken down. Before the pivot nothing has been
-done; after it recovery goes forward only. What is withdrawn can be published again by a later version, over the same
-post, under the version that the withdrawal left there.
+An operator proposes it and an approver confirms exactly what will be unpublished. Nothing is written before the pivot,
+and after it recovery only goes forward. A later version can publish the same post again.
 """
 
 from __future__ import annotations
@@ -87,13 +86,13 @@ WITHDRAWAL_APPROVAL: Final[ApprovalGate[Ports]] = ApprovalGate(
     guards=UNPUBLISH,
     subject=subject,
     planned=planned,
-    summary="a person says yes to taking exactly this down",
+    summary="wait for approval to unpublish this article",
 )
 
 ASK_SEARCH_ENGINES: Final = FollowUp(
     name="ASK_SEARCH_ENGINES",
-    owner="whoever keeps the site",
-    what="ask search engines and archives to drop its address: the copies that they keep are out of reach from here",
+    owner="the site owner",
+    what="ask search engines and web archives to remove the URL; Remit cannot delete their copies",
     after=frozenset({After.DONE, After.GAPS}),
 )
 
@@ -103,7 +102,7 @@ ARTICLE_WITHDRAW_V1: Final[SagaDefinition[Ports]] = SagaDefinition(
     intent=WITHDRAW,
     operation="withdraw",
     past="withdrawn",
-    summary="take down what a command published, say why, and tell whoever was told of the publication",
+    summary="unpublish an article, record the reason, and notify the publication's recipients",
     target="site/{site}/{article_id}",
     follow_ups=(ASK_SEARCH_ENGINES, FINISH_BY_HAND),
     takes_down=True,
@@ -118,6 +117,10 @@ ARTICLE_WITHDRAW_V1: Final[SagaDefinition[Ports]] = SagaDefinition(
         SEND_CORRECTION_WEBHOOK,
     ),
 )
+
+ARTICLE_WITHDRAW_V2: Final[SagaDefinition[Ports]] = replace(ARTICLE_WITHDRAW_V1, version=2)
+"""The same steps, for pages too. A worker that has only version 1 would look for a page among the posts, not find it,
+and report it withdrawn."""
 
 
 def withdrawal_of(publication: Saga, *, reason: str) -> Proposal:
@@ -138,12 +141,17 @@ def withdrawal_of(publication: Saga, *, reason: str) -> Proposal:
 
 def intent(settings: PublishSettings) -> Intent:
     """The intent `withdraw_article`, which operators alone can have."""
+    older, current = (
+        replace(definition, deadline_s=settings.deadline_s, approval_ttl_s=settings.approval_ttl_s)
+        for definition in (ARTICLE_WITHDRAW_V1, ARTICLE_WITHDRAW_V2)
+    )
     return Intent(
         name=ARTICLE_WITHDRAW_V1.intent,
         operation=ARTICLE_WITHDRAW_V1.operation,
         system="remit",
         object_kind="article",
-        definition=replace(ARTICLE_WITHDRAW_V1, deadline_s=settings.deadline_s, approval_ttl_s=settings.approval_ttl_s),
+        definition=current,
+        older=(older,),
         plan=partial(plan, settings),
         policy=partial(policy, settings),
     )

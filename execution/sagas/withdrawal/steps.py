@@ -1,7 +1,7 @@
-"""The steps of a withdrawal at the site and in the customer's tables: post, cache, check, incident, row.
+"""The steps of a withdrawal: unpublish the post, purge the cache, and update monitoring and the business tables.
 
-The pivot carries the status and nothing else, under the version that was left there: what a person wrote in between
-makes it a conflict and is never lost. What comes after it can be repeated until it is done.
+The pivot changes only the status, and only if the post has the expected version, so a concurrent edit causes a conflict
+and is never lost. Later steps can be retried until they succeed.
 """
 
 from __future__ import annotations
@@ -123,8 +123,8 @@ UNPUBLISH_WORDPRESS_POST: Final[Step[Ports]] = Step(
     on_refused=OnRefused.UNWIND,
     on_exhausted=OnRefused.REVIEW,
     receipt_columns=("status", "slug", "raw_hash", "modified_gmt"),
-    summary="take the article down: set its post to draft, its words untouched",
-    manual="look whether the public page is gone; the post stands among the site's drafts",
+    summary="set the post to draft without changing its content",
+    manual="check that the public page is gone and the post is listed under Drafts",
 )
 
 OPEN_INCIDENT: Final[Step[Ports]] = Step(
@@ -146,7 +146,7 @@ OPEN_INCIDENT: Final[Step[Ports]] = Step(
     on_exhausted=OnRefused.REVIEW,
     finish_only=True,
     receipt_columns=("status",),
-    summary="write down in the customer's table what was taken down and why",
+    summary="record the withdrawal and its reason in the incidents table",
     manual="insert the row of the incident by hand, with the reason from this command",
 )
 
@@ -169,7 +169,7 @@ MARK_PUBLICATION_WITHDRAWN: Final[Step[Ports]] = Step(
     on_exhausted=OnRefused.REVIEW,
     finish_only=True,
     receipt_columns=("status",),
-    summary="mark the publication withdrawn in the customer's table",
+    summary="mark the row as withdrawn in the publications table",
     manual="set the row of the publication to withdrawn by hand",
 )
 
@@ -204,6 +204,6 @@ INDEX_MONITORING: Final[Step[Ports]] = Step(
     on_exhausted=OnRefused.REVIEW,
     finish_only=True,
     receipt_columns=("slug",),
-    summary="have the article's check say that its page must be gone",
-    manual="look for the check by its key remit-… and mark it withdrawn, or take it away",
+    summary="update the monitoring check to expect that the page is gone",
+    manual="find the check with the key remit-… and mark it withdrawn or delete it",
 )
