@@ -101,7 +101,7 @@ async def test_a_withdrawal_leaves_what_only_people_can_do_and_to_whom(world: Wo
     assert (await world.settle(down)).follow_ups == ()
     await world.approve(down, "operator:pat")
     (duty,) = (await world.settle(down)).follow_ups
-    assert (duty.name, duty.owner) == ("ASK_SEARCH_ENGINES", "whoever keeps the site")
+    assert (duty.name, duty.owner) == ("ASK_SEARCH_ENGINES", "the site owner")
 
 
 @pytest.mark.behaviour("article.duties")

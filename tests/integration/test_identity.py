@@ -220,7 +220,8 @@ async def test_an_operator_repeats_without_a_token_and_the_agent_still_owns_and_
     real = world.reality()
     assert (len(real.live), len(real.with_status("trash"))) == (1, 1)
     assert await world.repeated(first) == second
-    assert (await repeat_refused(world, second)).code == "stale_version"
+    assert (await world.settle(await world.repeated(second))).error_code == "still_published"
+    assert world.reality() == real
     assert (await world.saga(first)).root.state == "COMPENSATED"
 
 

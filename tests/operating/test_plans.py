@@ -138,7 +138,7 @@ async def test_a_withdrawal_and_a_repetition_are_planned_and_nothing_is_written(
         "UNPUBLISH_WORDPRESS_POST",
         (await world.view(publication)).external_version,
     )
-    assert (await office.asks("plan", "repeat", publication)).error == "stale_version"
+    assert (await office.asks("plan", "repeat", publication)).document["pivot"] == "PUBLISH_WORDPRESS_POST"
     waiting = await world.until_approval(proposal(article="article-0029", slug="another"))
     assert (await office.asks("plan", "withdraw", waiting)).error == "not_live"
     assert (await office.asks("plan", "repeat", waiting)).error == "not_repeatable_yet"

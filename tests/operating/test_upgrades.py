@@ -37,8 +37,8 @@ async def test_a_release_names_beforehand_what_it_could_not_finish(world: World,
     said = await office.asks("upgrade", "--check")
     assert (said.code, said.document["ok"]) == (1, False)
     assert said.document["definitions"] == [
-        {"name": NAME, "version": 1, "finishes": True, "commands": [begun]},
-        {"name": NAME, "version": 2, "finishes": False, "commands": [later]},
+        {"name": NAME, "version": 2, "finishes": True, "commands": [begun]},
+        {"name": NAME, "version": 3, "finishes": False, "commands": [later]},
     ]
     assert "Keep `remit worker` from the previous release" in said.document["fixes"][0]
     shown = (await office.asks("upgrade", "--check", as_json=False)).stdout
@@ -46,7 +46,7 @@ async def test_a_release_names_beforehand_what_it_could_not_finish(world: World,
     assert later in shown
     assert begun not in shown
     assert (
-        "a worker whose release has SEO_ARTICLE_PUBLISH v2" in (await office.asks("why", later, as_json=False)).stdout
+        "a worker whose release has SEO_ARTICLE_PUBLISH v3" in (await office.asks("why", later, as_json=False)).stdout
     )
 
 

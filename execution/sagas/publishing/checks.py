@@ -57,7 +57,7 @@ def _hidden(where: str, text: str) -> Iterator[Finding]:
 
 
 def _slug(params: PublishParams) -> Iterator[Finding]:
-    if not is_slug(params.slug):
+    if params.post_id is None and not is_slug(params.slug):  # an existing post keeps the slug it has
         yield Finding(code="slug_invalid", where="slug")
         yield from _hidden("slug", params.slug)
 

@@ -19,7 +19,7 @@ from execution.sagas.publishing.deleted_posts import nowhere
 from execution.sagas.publishing.featured_image import look_at_image
 from execution.sagas.publishing.params import IMAGE, Mode, PublishParams, article_of, artifact_ref, content_of
 from execution.sagas.publishing.purge_urls import live_address
-from execution.sagas.publishing.target import resolved
+from execution.sagas.publishing.target import rebased_version, resolved
 from execution.sagas.publishing.verification import rendering_changes
 from execution.sagas.publishing.wordpress import (
     DRAFT_CHANGED,
@@ -47,7 +47,7 @@ async def validate(ports: Ports, context: Context) -> tuple[Finding, ...] | Cann
     """The article as frozen, the draft as it stands in the site now, and the place where it is to appear."""
     params = resolved(context)
     html = await content_of(ports.artifacts, params)
-    found = list(findings(params, html))
+    found = list(findings(params, html, with_lint=params.exact))
     for look in (_draft_unchanged, _image_unchanged, _place_free, _url_free):
         seen = await look(ports, context, params)
         if isinstance(seen, CannotTell):
@@ -186,7 +186,7 @@ async def _as_rendered(ports: Ports, context: Context, shown: Mapping[str, Any])
     permalink = await _permalink(ports, context, rendering)
     if isinstance(permalink, CannotTell):
         return permalink
-    unknown = params.mode is Mode.TAKE_OVER or params.base_edited or context.expected_version
+    unknown = params.mode is Mode.TAKE_OVER or params.base_edited or rebased_version(context)
     replaced = await _replaced(ports, context, params.post_id) if params.post_id and unknown else {}
     if isinstance(replaced, CannotTell):
         return replaced

@@ -38,6 +38,11 @@ def resolved(context: Context) -> PublishParams:
     return replace(params, post_id=found.resource_id, base_version=found.version)
 
 
+def rebased_version(context: Context) -> str | None:
+    """Return the version that a `rebase` ruling made the pivot expect instead of the planned one, if any."""
+    return None if context.expected_version == context.params["base_version"] else context.expected_version
+
+
 async def is_deleted(ports: Ports, context: Context) -> bool | CannotTell:
     """Return whether the post of the previous version is deleted or in the trash."""
     seen = await site_of(ports, context).read(post_id=context.params["post_id"])

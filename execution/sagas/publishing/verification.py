@@ -73,6 +73,7 @@ class _Expected:
     """What the public page should show.
 
     title, description: plain text; empty if the page need not show it. previous: the content of the replaced version.
+    header: the title and excerpt as HTML. They may repeat text that was removed from the content.
     accepted: the site's rendering, if it loses exactly what the approver saw it lose.
     """
 
@@ -81,6 +82,7 @@ class _Expected:
     content: str
     description: str
     previous: str
+    header: str
     accepted: Rendering | None
 
     def problems(self, page: PublicPage) -> list[str]:
@@ -93,7 +95,7 @@ class _Expected:
             found.append(f'The title "{self.title}" is missing.')
         if self.description and not _has_description(page, self.description):
             found.append("Its meta description is missing or is not the approved one.")
-        return found + [old.message for old in leftovers(self.previous, self.content, page.html)]
+        return found + [old.message for old in leftovers(self.previous, self.content + self.header, page.html)]
 
 
 def _missing(content: str, page: PublicPage) -> list[str]:
@@ -144,6 +146,7 @@ async def _expected(ports: Ports, context: Context, seen: Present) -> _Expected 
         content=article.content,
         description="" if "meta_description" in seen.difference else params.meta_description.strip(),
         previous=await _previous_content(ports, params),
+        header=f"<h1>{article.title}</h1><p>{article.excerpt}</p>",
         accepted=accepted,
     )
 

@@ -32,7 +32,7 @@ from execution.ports import Ports
 from execution.sagas.publishing.deleted_posts import nowhere, once_told
 from execution.sagas.publishing.params import DRAFT as DRAFT
 from execution.sagas.publishing.params import Mode, PublishParams, article_of, artifact_ref, resource, step_marker
-from execution.sagas.publishing.target import NEW_POST, is_deleted, resolved
+from execution.sagas.publishing.target import NEW_POST, is_deleted, rebased_version, resolved
 from execution.sagas.publishing.target import PUBLISH as PUBLISH
 from execution.sagas.publishing.target import site_of as site_of
 from execution.sagas.publishing.verification import with_public_page, with_rendering
@@ -197,7 +197,7 @@ def target_of(context: Context, params: PublishParams) -> Target:
     """Our draft's own post for a first version, else the one recorded. A ruling may have moved the expected version."""
     if params.mode in NEW_POST:
         draft = draft_of(context)
-        return Target(post_id=draft.resource_id, expected_version=context.expected_version or draft.version)
+        return Target(post_id=draft.resource_id, expected_version=rebased_version(context) or draft.version)
     expected = context.expected_version or params.base_version
     if params.post_id is None or not expected:
         raise Unprepared(FailureClass.PERMANENT, "target_missing")
@@ -259,7 +259,7 @@ async def _find_stored(ports: Ports, context: Context) -> Sighting:
     target, draft = target_of(context, params), context.receipts.get(DRAFT)
     baseline = draft.data.get("raw_hash") if draft is not None else None
     expected = target.expected_version
-    if draft is not None and params.mode in NEW_POST and not context.expected_version:
+    if draft is not None and params.mode in NEW_POST and not rebased_version(context):
         expected = _before_it_was_public(draft)
     return await site_of(ports, context).observe_publication(
         post_id=target.post_id,

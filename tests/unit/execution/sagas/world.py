@@ -23,6 +23,7 @@ from execution.ports import (
     PublicationRecord,
     PullRequest,
 )
+from execution.ports.wordpress import PublicPage, Rendering
 from execution.proposal import Proposal, Stored
 from execution.sagas.publishing.plan import PublishSettings, SiteRules, plan
 from execution.sagas.publishing.saga import SEO_ARTICLE_PUBLISH_V1
@@ -178,6 +179,21 @@ class Site:
 
     async def find_public(self, *, slug: str) -> Sighting:
         return self._seen("find_public", slug=slug)
+
+    async def shadowed(self, *, slug, url):
+        return False
+
+    async def article(self, *, post_id):
+        """The article that was last looked up: this site stores and renders everything unchanged."""
+        return next(given["article"] for _, given in reversed(self.calls) if "article" in given)
+
+    async def rendering(self, *, post_id):
+        article = await self.article(post_id=post_id)
+        return Rendering(title=article.title, content=article.content, excerpt=article.excerpt)
+
+    async def public_page(self, *, url, bypass_cache=False):
+        article = await self.article(post_id="")
+        return PublicPage(html=f"<h1>{article.title}</h1>{article.content}")
 
 
 @dataclass
