@@ -153,7 +153,7 @@ def paces(settings: Settings) -> dict[str, Rules]:
     }
     shared: dict[str, Sequence[Paced]] = {
         "cloudflare": [site.cloudflare for site in settings.site.values() if site.cloudflare is not None],
-        "webhook": [found for found in settings.notify.values() if found.url is not None],
+        "webhook": [found for found in settings.notify.values() if found.is_webhook],
     }
     paces = {name: _pace(section) for name, section in systems.items() if section is not None}
     return paces | {name: _slowest(sections) for name, sections in shared.items() if sections}

@@ -134,6 +134,8 @@ class CloudflareSection(Timed):
 
     zone: str = Field(pattern="^[0-9a-f]{32}$")
     """Cloudflare zone ID."""
+    account_id: str | None = Field(default=None, pattern="^[0-9a-f]{32}$")
+    """Cloudflare account ID. `remit doctor` needs it to verify an account-owned token."""
     token_file: str | None = None
     """File that contains the API token."""
     token_env: str | None = None
@@ -275,12 +277,33 @@ class MonitoringSection(Timed):
     """Environment variable that contains the Healthchecks project's read-write API key."""
     tags: tuple[Annotated[str, Field(pattern=r"^\S{1,50}$")], ...] = Field(default=(), max_length=5)
     """Tags added to each check."""
+    check_pages: bool = True
+    """Have a worker fetch published pages and report failures. Turn it off if you run your own probe."""
+    every_min: float = Field(default=15.0, ge=1, le=7 * 24 * 60)
+    """Minutes between page checks."""
+    pages_max: int = Field(default=100, ge=1, le=10_000)
+    """Number of articles fetched per page check. A larger site is covered over several checks."""
+    channels: tuple[Annotated[str, Field(pattern="^[^,]+$")], ...] = ()
+    """Names or IDs of the Healthchecks integrations to alert. By default, all of the project's."""
+    checks_max: int | None = Field(default=None, ge=1)
+    """Once the Healthchecks project has this many checks, further articles use the shared check."""
 
     @property
     def assumed(self) -> MonitoringSection:
         """This one; of a service that does not say how long a request may run there, with `LATE`."""
         known = self.kind == "sql" or self.max_run_s is not None
         return self if known else self.model_copy(update=LATE)
+
+
+class MailOauthSection(Section):
+    """Fetches access tokens for `auth = "xoauth2"`. The password file of `[mail]` then contains the client secret."""
+
+    token_url: str
+    """OAuth token endpoint that offers the client credentials grant."""
+    client_id: str
+    """OAuth client ID."""
+    scope: str = "https://outlook.office365.com/.default"
+    """Scope to request. The default is for Microsoft 365."""
 
 
 class MailSection(Timed):
@@ -300,6 +323,13 @@ class MailSection(Timed):
     """Environment variable that contains the SMTP password."""
     tls: Literal["none", "starttls", "tls"] = "none"
     """Encryption: `none`, `starttls` or implicit `tls`."""
+    ca_file: str | None = None
+    """PEM certificates to trust for the relay, instead of those of the operating system."""
+    client_name: str | None = Field(default=None, pattern=r"^[A-Za-z0-9.:\[\]-]{1,255}$")
+    """Name sent in EHLO. By default, the sender's domain."""
+    auth: Literal["password", "xoauth2"] = "password"
+    """Login method. With `xoauth2` and no `[mail.oauth]`, the password file contains the access token."""
+    oauth: MailOauthSection | None = None
 
 
 class NotifyList(Timed):
@@ -309,12 +339,25 @@ class NotifyList(Timed):
     """Email addresses."""
     url: str | None = None
     """Webhook URL. It must use HTTPS unless it is on this machine."""
+    url_file: str | None = None
+    """File that contains the webhook URL. Use it for Slack and Teams, whose URLs are credentials."""
+    url_env: str | None = None
+    """Environment variable that contains the webhook URL."""
+    format: Literal["standard", "slack", "teams"] = "standard"
+    """Body format: `standard` (Standard Webhooks, which needs a signing secret), `slack` or `teams`."""
+    health_path: str | None = Field(default=None, pattern="^/[!-~]*$")
+    """Path on the receiver's host that must respond to GET with 2xx before a delivery is sent."""
     secret_file: str | None = None
     """File that contains the webhook signing secret (`whsec_...`)."""
     secret_env: str | None = None
     """Environment variable that contains the webhook signing secret (`whsec_...`)."""
     private: bool = False
     """Allow the webhook URL to resolve to a private network address."""
+
+    @property
+    def is_webhook(self) -> bool:
+        """Whether the list has a webhook URL, from any source."""
+        return (self.url, self.url_file, self.url_env) != (None, None, None)
 
 
 class LinksSection(Section):

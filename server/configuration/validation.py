@@ -58,6 +58,7 @@ def problems(settings: Settings) -> Iterator[Problem]:
             yield from _purge(site.cloudflare, f"site.{name}.cloudflare")
     for name, found in settings.notify.items():
         yield from _list(found, f"notify.{name}")
+    yield from _mail_login(settings)
     yield from _services(settings)
     yield from _told(settings)
     yield from _policy(settings)
@@ -204,9 +205,21 @@ def _purge(section: CloudflareSection, where: str) -> Iterator[Problem]:
 
 
 def _list(found: NotifyList, where: str) -> Iterator[Problem]:
-    if bool(found.recipients) == (found.url is not None):
+    if bool(found.recipients) == found.is_webhook:
         fix = "Give it recipients (addresses of people), or a url with a secret_file (a receiver of webhooks)."
         yield Problem(where, "not one kind of list", fix)
+    if sum(source is not None for source in (found.url, found.url_file, found.url_env)) > 1:
+        yield Problem(where, "the URL is set more than once", "Keep only one of url, url_file and url_env.")
+    if found.recipients and (found.format != "standard" or found.health_path):
+        yield Problem(where, "format and health_path apply only to webhooks", "Remove them from this email list.")
+
+
+def _mail_login(settings: Settings) -> Iterator[Problem]:
+    mail = settings.mail
+    if mail is not None and mail.auth == "xoauth2" and not mail.user:
+        yield Problem("mail.user", "an XOAUTH2 login needs a user", "Set user to the address of the mailbox.")
+    if mail is not None and mail.oauth is not None and mail.auth != "xoauth2":
+        yield Problem("mail.oauth", "this section is not used for password logins", 'Set auth = "xoauth2" in [mail].')
 
 
 def _limits(timed: Timed, where: str) -> Iterator[Problem]:

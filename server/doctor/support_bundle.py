@@ -125,7 +125,15 @@ def configuration(config: Config) -> dict[str, Any]:
     document: dict[str, Any] = config.settings.model_dump(mode="json")
     for section in document["notify"].values():
         section["recipients"] = f"{len(section['recipients'])} addresses"
+        section["url"] = section["url"] and _host_only(section["url"])
+        section["health_path"] = section["health_path"] and HIDDEN
     return document
+
+
+def _host_only(url: str) -> str:
+    """The path and query of a webhook URL are often its credential."""
+    found = re.match(r"(https?://)(?:[^/?#]*@)?([\w.:\[\]-]+)", url)
+    return f"{found[1]}{found[2]}/{HIDDEN}" if found else HIDDEN
 
 
 def cleaner(config: Config) -> Callable[[str], str]:

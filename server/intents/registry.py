@@ -1,4 +1,4 @@
-"""The catalog as configured: which intents this installation offers, with their rules."""
+"""Builds the catalog of intents, and their policy, from the configuration."""
 
 from __future__ import annotations
 
@@ -29,7 +29,7 @@ def catalog_of(config: Config) -> Catalog:
 
 
 def policy_hash(config: Config) -> str:
-    """Of all rules of what may be proposed, for decisions."""
+    """Return the hash of all proposal rules, which decisions record."""
     rules = {**asdict(publish_settings(config)), "windows": [one.model_dump() for one in config.settings.window]}
     if config.settings.service:
         rules |= {"services": asdict(provision_settings(config))["services"]}
@@ -37,13 +37,13 @@ def policy_hash(config: Config) -> str:
 
 
 def publish_settings(config: Config) -> PublishSettings:
-    """What publishing needs of the configuration."""
+    """Return the settings that the publishing sagas need."""
     settings = config.settings
     sender = settings.mail.sender if settings.mail else ""
     return PublishSettings(
         sites={name: _rules(site, least_of(settings, name)) for name, site in settings.site.items()},
-        lists={name: found.recipients for name, found in settings.notify.items() if found.url is None},
-        webhooks=frozenset(name for name, found in settings.notify.items() if found.url is not None),
+        lists={name: found.recipients for name, found in settings.notify.items() if not found.is_webhook},
+        webhooks=frozenset(name for name, found in settings.notify.items() if found.is_webhook),
         archive=settings.github is not None,
         pull_request=settings.github is not None and settings.github.pull_request,
         publications=settings.publications is not None,
@@ -58,7 +58,7 @@ def publish_settings(config: Config) -> PublishSettings:
 
 
 def provision_settings(config: Config) -> ProvisionSettings:
-    """What opening services needs of the configuration."""
+    """Return the settings that the provisioning saga needs."""
     settings, publishing = config.settings, publish_settings(config)
     rules = {
         name: ServiceRules(

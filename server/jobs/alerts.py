@@ -1,19 +1,19 @@
-"""Alerts to operators: always a line in the log, and a message to the lists that the configuration names.
+"""Delivers operator alerts to the log and to the configured notification lists.
 
-One message per list, sent at most once. A relay that takes no message is told in the log with a code: the alert says
-what anybody can look up, so nothing is lost with it.
+Each list gets one attempt. A failure is logged and not retried, because an alert only repeats what the CLI and the
+console show.
 """
 
 from __future__ import annotations
 
 import logging
-from collections.abc import Iterator
 from dataclasses import dataclass
 from typing import Final
 
-from execution.core.outcomes import Landed, Unprepared
+from adapters.transport.unjournaled import send_unjournaled
+from execution.core.outcomes import Landed, Unprepared, needed
 from execution.core.request import Prepared
-from execution.ports import Event, Ids, Message, Ports
+from execution.ports import Clock, Event, Ids, Message, Ports
 from execution.ports.alerts import Alert
 from server.configuration.loader import Config
 
@@ -24,30 +24,36 @@ log = logging.getLogger("remit.alert")
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Alerts:
-    """`execution.ports.alerts.Notifier` over the log and the configured lists `names`."""
+    """A `Notifier` that writes to the log and to the lists in `names`. `clock` dates emails."""
 
     ports: Ports
     ids: Ids
     config: Config
     names: tuple[str, ...]
+    clock: Clock | None = None
 
     async def alert(self, alert: Alert) -> None:
         log.warning("%s: %s", alert.kind, alert.summary, extra={"lines": " | ".join(alert.lines[:LINES_MAX])})
         for name in self.names:
-            try:
-                for prepared in self._messages(name, alert):
-                    await self._deliver(name, prepared)
-            except Unprepared as error:
-                log.warning("the list %s was not told: %s", name, error.code)
+            if code := await self.send(name, alert):
+                log.warning("the alert to list %s failed: %s. Run `remit notify test %s`", name, code, name)
 
-    def _messages(self, name: str, alert: Alert) -> Iterator[Prepared]:
-        recipients = self.ports.recipients.get(name, ())
-        if self.ports.mail is not None and recipients:
-            yield self.ports.mail.send(self._mail(alert, recipients))
-        receiver = self.ports.webhooks.get(name)
-        if receiver is not None:
-            told = {"summary": alert.summary, "lines": "\n".join(alert.lines[:LINES_MAX])}
-            yield receiver.send(Event(event_id=self.ids.new("alert"), kind=f"remit.{alert.kind}", data=told))
+    async def send(self, name: str, alert: Alert) -> str | None:
+        """Send the alert to one list. Returns None if it was accepted for all recipients, otherwise an error code."""
+        try:
+            result = await send_unjournaled(self._request(name, alert), DEADLINE_S)
+        except Unprepared as error:
+            return error.code
+        if not isinstance(result, Landed):
+            return result.code
+        return "recipients_refused" if result.receipt.data.get("refused") else None
+
+    def _request(self, name: str, alert: Alert) -> Prepared:
+        if (receiver := self.ports.webhooks.get(name)) is not None:
+            data = {"summary": alert.summary, "lines": "\n".join(alert.lines[:LINES_MAX])}
+            return receiver.send(Event(event_id=self.ids.new("alert"), kind=f"remit.{alert.kind}", data=data))
+        recipients = needed(self.ports.recipients.get(name), "unknown_list")
+        return needed(self.ports.mail, "mail_not_configured").send(self._mail(alert, recipients))
 
     def _mail(self, alert: Alert, recipients: tuple[str, ...]) -> Message:
         section = self.config.settings.mail
@@ -59,13 +65,6 @@ class Alerts:
             message_id=f"<remit.{self.ids.new('alert')}@{domain}>",
             recipients=recipients,
             subject=f"Remit: {alert.summary}",
-            text="\n".join([alert.summary, "", *lines, "", home, "Look at `remit ls`.", ""]),
+            text="\n".join([alert.summary, "", *lines, "", home, "Run `remit ls` to list recent commands.", ""]),
+            date_ms=self.clock.now_ms() if self.clock else None,
         )
-
-    async def _deliver(self, name: str, prepared: Prepared) -> None:
-        try:
-            answer = await prepared.connect() or await prepared.send(DEADLINE_S)
-        finally:
-            await prepared.close()
-        if not isinstance(answer, Landed):
-            log.warning("the list %s was not told: %s", name, answer.code)

@@ -1,6 +1,7 @@
-"""Archives of the journal: SQLite files in one folder, a new one each year, which nothing here needs to go on.
+"""Moves old commands to archive files, and reads, restores, erases and verifies archived data.
 
-What they hold is read from there wherever somebody asks for it, as long as the files lie in that folder.
+Archives are SQLite files in one folder, one per year. The engine runs without them. Their contents are read on demand
+while the files are in that folder.
 """
 
 from __future__ import annotations
@@ -84,7 +85,7 @@ def _alone(place: Path) -> Iterator[None]:
         _platform.lock_file(descriptor, wait=False)
         yield
     except BlockingIOError:
-        raise StoreUnavailable("another process is archiving", "wait until it has ended") from None
+        raise StoreUnavailable("another process is archiving", "wait for it to finish, then try again") from None
     finally:
         os.close(descriptor)
 
@@ -200,7 +201,7 @@ async def erase_in_archives(config: Config, sha256: str, now_ms: int) -> tuple[i
                 await kept.close()
             empty_log(path)
         except StoreError as error:
-            log.warning("the archive %s could not be reached: %s", path.name, error)
+            log.warning("the archive %s could not be updated: %s", path.name, error)
             closed.append(path)
     return reached, tuple(closed)
 
@@ -217,8 +218,8 @@ async def restore(at: Installation, root_id: str) -> bool:
 
 
 def absence(config: Config, file: str) -> StoreUnusable:
-    """What to say of an archive that is needed and not there."""
-    return StoreUnusable(f"the archive {file} is not there, or damaged", f"put it back into {folder(config)}")
+    """Return the error for a missing archive."""
+    return StoreUnusable(f"the archive {file} is missing or damaged", f"restore it from a backup to {folder(config)}")
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)

@@ -1,14 +1,13 @@
-"""The audit as configured: once for an operator, or from time to time in a worker, with alerts about what is new."""
+"""Runs the audit, on demand or periodically in a worker, and sends an alert about new findings."""
 
 from __future__ import annotations
 
 import asyncio
 import hashlib
-import json
 import logging
-from collections.abc import Mapping, Sequence
+from collections.abc import Sequence
 from dataclasses import asdict, replace
-from typing import Any, Final
+from typing import Final
 
 from execution.audit import Auditor, AuditReport, Files, Finding, Wanted
 from execution.core.events import canonical
@@ -26,12 +25,11 @@ from server.sandbox_process import is_listening
 
 ACTOR: Final = "audit"
 TOLD: Final = "audit_told"
-"""The round that keeps what people were told last."""
+"""Job state: the findings in the last alert."""
 REACHED: Final = "audit_reached"
-"""The round that keeps how far back commands were gone over: the next audit goes on from there, and begins anew at the
-window's end."""
+"""Job state: where the next audit continues. It starts again at the end of the window."""
 PATIENCE_S: Final = 120.0
-"""An audit is in no hurry: so long it waits for a system that takes nothing now."""
+"""How long an audit waits for a throttled system."""
 TURN_S: Final = 60.0
 """How often a worker asks whether the next audit is due and its own."""
 DAY_S: Final = 86_400.0
@@ -44,7 +42,7 @@ async def run_audit(at: Installation, wanted: Wanted, *, actor: str | None) -> A
     from server.intents.ports import adapters_of
 
     if at.config.settings.sandbox.start and not is_listening(at.config):
-        fix = "Start it with `remit serve`, `remit worker` or `remit sandbox`: nothing can be compared without it."
+        fix = "Start it with `remit serve`, `remit worker` or `remit sandbox`, then run the audit again."
         raise ConfigError(f"{at.config.home}, [sandbox]", "the sandbox is not running", fix)
     outside = adapters_of(at)
     try:
@@ -54,14 +52,14 @@ async def run_audit(at: Installation, wanted: Wanted, *, actor: str | None) -> A
 
 
 def auditor(at: Installation, ports: Ports, pace: Pace, actor: str | None) -> Auditor:
-    """Joined by hand; it keeps to the pace that it is given."""
+    """Build an auditor that respects the given rate limits."""
     files = None if actor is None else Files(store=at.store, clock=at.clock, ids=at.ids, actor=actor)
     looker = at.looker(ports, pace, PATIENCE_S)
     return Auditor(store=at.store, catalog=at.catalog, ports=ports, looker=looker, clock=at.clock, files=files)
 
 
 async def audit_from_time_to_time(at: Installation, ports: Ports, pace: Pace, notifier: Notifier) -> None:
-    """Until it is cancelled. One of all workers has each turn; the others find it taken."""
+    """Run until cancelled. Only one worker does each audit."""
     every_h = at.config.settings.audit.every_h
     assert every_h is not None, "asked for only where it is configured"
     every_ms = int(every_h * 3_600_000)
@@ -82,40 +80,32 @@ async def _is_ours(at: Installation, every_ms: int) -> bool:
 
 
 async def audit_and_tell(at: Installation, ports: Ports, pace: Pace, notifier: Notifier) -> None:
-    """One turn."""
+    """Run one audit and send an alert about new findings."""
     wanted = replace(wanted_of(at.config, at.clock.now_ms()), beyond=await at.store.read(_reached))
     report = await auditor(at, ports, pace, ACTOR).audit(wanted)
     result = canonical({"commands": report.commands, "findings": len(report.findings), "fresh": len(report.fresh)})
     now_ms = at.clock.now_ms()
     await at.store.transact(lambda conn: periodic_jobs.finish(conn, periodic_jobs.AUDIT, now_ms=now_ms, result=result))
     reached = {} if report.reached is None else asdict(report.reached)
-    await at.store.transact(lambda conn: _keep(conn, REACHED, reached, now_ms))
-    log.info("the audit looked at %d commands: %d findings", report.commands, len(report.findings))
+    await at.store.transact(lambda conn: schedule.save_state(conn, REACHED, reached, now_ms))
+    log.info("the audit checked %d commands: %d findings", report.commands, len(report.findings))
     lines = [_line(finding) for finding in report.fresh]
-    new = await at.store.transact(lambda conn: _untold(conn, lines, now_ms))
+    new = await at.store.transact(lambda conn: _not_yet_alerted(conn, lines, now_ms))
     if new:
-        await notifier.alert(Alert(kind="audit.findings", summary=f"{len(new)} new findings of the audit", lines=new))
+        await notifier.alert(Alert(kind="audit.findings", summary=f"new audit findings: {len(new)}", lines=new))
 
 
-def _untold(conn: Connection, lines: Sequence[str], now_ms: int) -> tuple[str, ...]:
-    """Those that the audit before did not tell. No question is kept of a system that does not answer: without this it
-    would be new every time."""
-    before = periodic_jobs.last(conn, TOLD)
-    told = [] if before is None else json.loads(before.result).get("told", [])
+def _not_yet_alerted(conn: Connection, lines: Sequence[str], now_ms: int) -> tuple[str, ...]:
+    """Drop findings that the last audit reported. An unreachable system has no review, so it always looks new."""
+    told = schedule.load_state(conn, TOLD).get("told", [])
     named = {hashlib.sha256(line.encode()).hexdigest()[:16]: line for line in lines}
-    _keep(conn, TOLD, {"told": sorted(named)}, now_ms)
+    schedule.save_state(conn, TOLD, {"told": sorted(named)}, now_ms)
     return tuple(line for name, line in named.items() if name not in told)
 
 
 def _reached(conn: Connection) -> Cursor | None:
-    before = periodic_jobs.last(conn, REACHED)
-    known = {} if before is None else json.loads(before.result)
+    known = schedule.load_state(conn, REACHED)
     return Cursor(**known) if known else None
-
-
-def _keep(conn: Connection, name: str, known: Mapping[str, Any], now_ms: int) -> None:
-    periodic_jobs.note(conn, name, now_ms=now_ms)
-    periodic_jobs.finish(conn, name, now_ms=now_ms, result=canonical(known))
 
 
 def wanted_of(config: Config, now_ms: int) -> Wanted:
@@ -132,6 +122,6 @@ def wanted_of(config: Config, now_ms: int) -> Wanted:
 
 
 def _line(found: Finding) -> str:
-    """What people are told of it."""
+    """Format a finding for an alert."""
     said = (found.kind, found.code, found.about, found.step, found.command_id, found.review_id)
     return " ".join(part for part in said if part)

@@ -1,8 +1,8 @@
-"""Checkpoints of the journal, exported to a file outside the database.
+"""Exports signed checkpoints of the journal to a file outside the database.
 
-The file only grows: one signed note after the other, each followed by an empty line. Its place is configured, and best
-lies where whoever can write the database cannot (another machine's mount, `chattr +a`). A checkpoint is never signed
-over a journal that contradicts the last one: that would be the keeper's signature under a forgery.
+The file is append-only: signed notes, each followed by an empty line. It should be stored where users who can write the
+database cannot rewrite it (a remote mount, `chattr +a`). If the journal contradicts the last checkpoint, no new one is
+signed, because that would endorse the altered journal.
 """
 
 from __future__ import annotations
@@ -60,7 +60,7 @@ log = logging.getLogger("remit.checkpoints")
 
 
 class JournalContradicts(Exception):
-    """The journal does not bear out what was said about it: nothing is signed."""
+    """The journal does not match an earlier checkpoint."""
 
     code = "journal_contradicts"
 
@@ -112,16 +112,16 @@ def read_checking_key(path: Path) -> NotePublicKey:
     try:
         return decode_note_key(_files.decode(read_public_file(path, bytes_max=NOTE_BYTES_MAX), path).strip())
     except (NoteError, _files.FileError):
-        fix = "Put it back from a backup, or take the copy of whoever checks elsewhere."
-        raise ConfigError(str(path), "not the public half of a key for checkpoints", fix) from None
+        fix = "Restore it from a backup, or from the copy that your auditor holds."
+        raise ConfigError(str(path), "not a checkpoint public key", fix) from None
 
 
 def export_file(config: Config) -> Path:
     """Where checkpoints go. Raises ConfigError."""
     named = config.settings.checkpoints.file
     if named is None:
-        fix = "Set file under [checkpoints], at a place where nobody who can write the database can write."
-        raise ConfigError(f"{config.home / CONFIG_NAME}, checkpoints", "no file is named", fix)
+        fix = "Set file in [checkpoints] to a path that users with write access to the database cannot change."
+        raise ConfigError(f"{config.home / CONFIG_NAME}, checkpoints", "no checkpoint file is configured", fix)
     return config.path(named)
 
 
@@ -268,7 +268,7 @@ async def export_from_time_to_time(at: Installation) -> None:
         try:
             await exporter.turn()
         except JournalContradicts as error:
-            log.error("no checkpoint is signed, and nothing is sent: %s (`remit verify` tells more)", error)
+            log.error("the journal does not match a checkpoint (%s). Writes are frozen; run `remit verify`", error)
             frozen = frozen or await _freeze(at)
             exporter = Exporter(at)
             await asyncio.sleep(CONTRADICTED_S)
@@ -292,11 +292,11 @@ async def _due(at: Installation, position: int, every_s: float) -> None:
 
 async def _freeze(at: Installation) -> bool:
     """Whether it could be written down."""
-    reason, now_ms = "the journal is not what was signed", at.clock.now_ms()
+    reason, now_ms = "the journal does not match a signed checkpoint", at.clock.now_ms()
     try:
         await at.store.transact(lambda conn: stop_everything(conn, at.ids.new("act"), reason=reason, now_ms=now_ms))
     except StoreError as error:
-        log.warning("the store could not be reached: %s", error.code)
+        log.warning("the freeze could not be recorded: %s", error.code)
         return False
     return True
 

@@ -1,8 +1,8 @@
-"""People are told that they are needed: one message about all that is new, and the next only after a while.
+"""Batches pending approvals, reviews and other conditions that need an operator into alerts.
 
-Whoever gets a message for each question stops reading them, and an agent that floods would make the messages its own.
-The first question after a quiet time is told at once; what comes within `[alerts] every_min` of it waits for the next
-message. A token that comes back after it was spent or revoked has messages of its own, for somebody else may hold it.
+One message per item would be ignored, and would let an agent flood the operators. The first item after a quiet period
+is sent at once; later ones wait until `[alerts] every_min` has passed. Reuse of a spent or revoked token has its own
+alert, because the token may have been stolen.
 """
 
 from __future__ import annotations
@@ -29,9 +29,9 @@ from server.installation import Installation
 from server.jobs import schedule
 
 TURN_S: Final = 10.0
-"""How often a worker looks whether there is something to tell."""
+"""How often a worker checks for new alerts."""
 WRITTEN_WITHIN_MS: Final = 10_000
-"""What is that young is told the next time: a question is on disk a little later than it says."""
+"""Newer items wait for the next alert, because a row is committed slightly after its timestamp."""
 TOKENS_MAX: Final = 50
 ALIKE_SHOWN: Final = 3
 """Of commands that wait alike so many are listed one by one, so that a flood hides nothing else."""
@@ -39,23 +39,22 @@ ALIKE_SHOWN: Final = 3
 log = logging.getLogger("remit.attention")
 
 Topic: TypeAlias = Callable[[Connection, Settings, int, int], tuple[Alert, int] | None]
-"""What people are to be told of what came after the one time and until the other, and until when that tells
-everything: the next message goes on there. None: nothing."""
+"""Returns the alert for a time range and the time at which the next one continues, or None if nothing is new."""
 
 
 async def tell_from_time_to_time(at: Installation, notifier: Notifier) -> None:
-    """Until it is cancelled. Of several workers one tells it."""
+    """Run until cancelled. Only one worker sends each alert."""
     while True:
         try:
             for alert in await due(at, at.clock.now_ms()):
                 await notifier.alert(alert)
         except StoreError as error:
-            log.warning("nobody could be told what is new: %s", error.code)
+            log.warning("could not check for new alerts: %s", error.code)
         await asyncio.sleep(TURN_S)
 
 
 async def due(at: Installation, now_ms: int) -> tuple[Alert, ...]:
-    """What this worker is to tell now; it counts as told."""
+    """Return the alerts that this worker should send now, and record them as sent."""
     found = [await _due(at, name, topic, now_ms) for name, topic in _TOPICS.items()]
     return tuple(alert for alert in found if alert is not None)
 
@@ -96,7 +95,7 @@ def _questions(conn: Connection, settings: Settings, after_ms: int, until_ms: in
     fresh, every = sum(group.fresh for group in groups), sum(group.count for group in groups)
     if not fresh:
         return None
-    summary = f"{every} question{'s' * (every != 1)} for people, {fresh} new"
+    summary = f"{every} {'approval or review' if every == 1 else 'approvals or reviews'} waiting, {fresh} new"
     return Alert(
         kind="questions.open", summary=summary, lines=tuple(_line(group, settings) for group in groups)
     ), until_ms
@@ -109,7 +108,7 @@ def _line(group: Alike, settings: Settings) -> str:
 
 
 def answered_by(group: Alike, settings: Settings) -> str:
-    """What a person does about it. Many are approved in a list only where each may be (`cli.many_approvals`)."""
+    """Return the command that handles this group. Bulk approval is suggested only where it is allowed."""
     if group.asked != APPROVAL:
         return f"`remit review ls --kind {group.asked}`"
     if group.count == 1:
@@ -124,26 +123,26 @@ def _returned_tokens(conn: Connection, settings: Settings, after_ms: int, until_
     count, found = token_replays.between(conn, settings.gateway.tenant, after_ms, until_ms, TOKENS_MAX)
     if not found:
         return None
-    summary, more = f"{count} token{'s' * (count != 1)} came back after being spent or revoked", count - len(found)
+    summary, more = f"{count} token{'s' * (count != 1)} presented after being used up or revoked", count - len(found)
     if more:
-        summary, until_ms = f"{summary}; {more} of them are named in the next message", found[-1].at_ms
+        summary, until_ms = f"{summary}; {more} of them will be listed in the next alert", found[-1].at_ms
     return Alert(kind="tokens.returned", summary=summary, lines=tuple(_told(conn, found))), until_ms
 
 
 def _told(conn: Connection, found: tuple[Returned, ...]) -> Iterator[str]:
     for token in found:
         whose = f"{token.jti} of {token.sub}, client {token.client_id}"
-        used = ", ".join(token_replays.used_for(conn, token)) or "nothing"
-        undo = f"if its agent does not know of that, `remit revoke token {token.jti}` undoes it"
-        yield f"{whose}: {token.code} at {spelt(token.at_ms)}. Accepted with it: {used}; {undo}"
+        used = ", ".join(token_replays.used_for(conn, token)) or "none"
+        undo = f"if the agent did not send these, run `remit revoke token {token.jti}`"
+        yield f"{whose}: {token.code} at {spelt(token.at_ms)}. Commands accepted with it: {used}; {undo}"
 
 
 def _log_held_back(conn: Connection, settings: Settings, after_ms: int, until_ms: int) -> tuple[Alert, int] | None:
     held = held_back_bytes(conn.engine)
     if held <= WAL_BYTES_MAX:
         return None
-    summary = f"{held // 2**20} MiB of the journal's log are held back by a reader, and the log grows"
-    line = "`remit doctor` names who has the journal open: end the program that keeps a long read open"
+    summary = f"the journal's write-ahead log is growing: a long-running read is holding back {held // 2**20} MiB"
+    line = "Run `remit doctor` to see which processes have the journal open, and stop the one that is reading."
     return Alert(kind="journal.held_back", summary=summary, lines=(line,)), until_ms
 
 

@@ -1,8 +1,8 @@
-"""A worker's signs of life, and the time that it vouches for.
+"""Records the worker's heartbeat and the latest time that it trusts.
 
-The journal keeps the highest time that was vouched for, and what was over by then stays over, whatever the clock says
-later. So a clock that jumps ahead for a moment must not be believed: a worker vouches for no more time than its boot
-clock has counted since it last agreed with the wall clock. A jump that lasts is the time after all.
+The journal keeps the highest trusted time, and anything that had expired by then stays expired. A brief forward jump of
+the wall clock must therefore not be trusted: a worker reports no more time than its boot clock has counted since the
+two clocks last agreed. A jump that lasts for an hour is accepted.
 """
 
 from __future__ import annotations

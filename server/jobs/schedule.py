@@ -1,13 +1,16 @@
-"""Whose turn it is, of all workers, with what is done from time to time, whatever a clock has said meanwhile.
+"""Decides which worker runs a periodic job, and keeps a job's state between runs.
 
-A clock that was ahead leaves a turn in the future. Once it is right again that turn counts as one of long ago: else
-nobody would be told anything, and nothing held against reality, until that time has come.
+A clock that was ahead leaves a start time in the future. It is treated as long past; otherwise alerts and audits would
+stop until that time.
 """
 
 from __future__ import annotations
 
-from typing import Final
+import json
+from collections.abc import Mapping
+from typing import Any, Final
 
+from execution.core.events import canonical
 from execution.store import periodic_jobs
 from execution.store.connection import Connection
 
@@ -16,13 +19,25 @@ APART_MS: Final = 10_000
 
 
 def began_ms(conn: Connection, name: str, now_ms: int) -> int:
-    """When it was begun last; 0 when it never was, or at a time that is yet to come."""
+    """Return when the job last started, or 0 if it never did or that time is in the future."""
     last = periodic_jobs.last(conn, name)
     return 0 if last is None or last.began_ms > now_ms + APART_MS else last.began_ms
 
 
 def take(conn: Connection, name: str, *, now_ms: int, every_ms: int) -> bool:
-    """Whether it is this worker's turn: nobody began it within `every_ms`. Whoever asks first has it."""
+    """Claim the job unless another worker started it within `every_ms`."""
     if not began_ms(conn, name, now_ms):
         periodic_jobs.note(conn, name, now_ms=0)
     return periodic_jobs.begin(conn, name, now_ms=now_ms, every_ms=every_ms)
+
+
+def load_state(conn: Connection, name: str) -> dict[str, Any]:
+    """Return what `save_state` last stored under this name, or an empty dictionary."""
+    last = periodic_jobs.last(conn, name)
+    return {} if last is None else dict(json.loads(last.result))
+
+
+def save_state(conn: Connection, name: str, state: Mapping[str, Any], now_ms: int) -> None:
+    """Store a job's state for its next run. Use another name than for `take`, which clears it."""
+    periodic_jobs.note(conn, name, now_ms=now_ms)
+    periodic_jobs.finish(conn, name, now_ms=now_ms, result=canonical(state))

@@ -1,7 +1,7 @@
-"""Logs: one JSON object a line on stderr, with secrets and tokens taken out and control characters escaped.
+"""Logging and tracing setup. Logs are JSON lines on stderr, with secrets redacted and control characters escaped.
 
-stdout belongs to the protocol. Tracebacks are logged as the chain of exception types with their places, without the
-messages and source lines that third-party code fills with the data it failed on.
+stdout is reserved for the MCP protocol. A traceback is logged as exception types and locations only, because
+third-party code puts the data it failed on into its messages.
 """
 
 from __future__ import annotations
@@ -10,7 +10,7 @@ import json
 import logging
 import sys
 import traceback
-from collections.abc import Iterable, Iterator
+from collections.abc import Collection, Iterable, Iterator
 from contextlib import contextmanager
 from datetime import UTC, datetime
 from typing import Final, TextIO
@@ -29,10 +29,10 @@ EXPORT_S_MAX: Final = 5
 _FRAMES_MAX: Final = 12
 _STANDARD: Final = frozenset(vars(logging.makeLogRecord({}))) | {"message", "asctime", "taskName"}
 _TOLD: Final = frozenset({"at", "level", "from", "message"})
+_LOGS_URLS: Final = ("httpx", "httpcore")
+"""Silenced even at debug level: the URL of a webhook or a ping is a credential."""
 _NOISY: Final = (
-    "httpx",
     "httpx2",
-    "httpcore",
     "aiosqlite",
     "asyncio",
     "mcp",
@@ -51,7 +51,7 @@ class JsonFormatter(logging.Formatter):
 
     def hide(self, secrets: Iterable[Secret]) -> None:
         """From now on these values are replaced wherever they occur."""
-        self._secrets |= {secret.value for secret in secrets if len(secret.value) >= SECRET_CHARS_MIN}
+        self._secrets = self._secrets | {secret.value for secret in secrets if len(secret.value) >= SECRET_CHARS_MIN}
 
     def format(self, record: logging.LogRecord) -> str:
         at = datetime.fromtimestamp(record.created, UTC).isoformat(timespec="milliseconds").replace("+00:00", "Z")
@@ -65,13 +65,13 @@ class JsonFormatter(logging.Formatter):
         return json.dumps(line, ensure_ascii=True)
 
     def _clean(self, text: str) -> str:
-        for secret in self._secrets:
+        for secret in sorted(self._secrets, key=len, reverse=True):
             text = text.replace(secret, HIDDEN)
         return redact(text)[:MESSAGE_CHARS_MAX]
 
 
 class PeopleFormatter(JsonFormatter):
-    """The same for whoever watches it at a terminal."""
+    """Formats a record as plain text for a terminal, with the same redaction."""
 
     def _written(self, line: dict[str, str]) -> str:
         level = "" if line["level"] == "info" else f"{line['level']}: "
@@ -80,8 +80,7 @@ class PeopleFormatter(JsonFormatter):
 
 
 def start_logging(level: LogLevel, stream: TextIO | None = None) -> JsonFormatter:
-    """Send everything that is logged in this process to stderr, as JSON unless a person sits there. The formatter
-    learns secrets as they are read."""
+    """Send this process's logs to stderr, as JSON unless it is a terminal."""
     stream = stream or sys.stderr
     formatter = PeopleFormatter() if stream.isatty() else JsonFormatter()
     handler = logging.StreamHandler(stream)
@@ -89,10 +88,16 @@ def start_logging(level: LogLevel, stream: TextIO | None = None) -> JsonFormatte
     root = logging.getLogger()
     root.handlers[:] = [handler]
     root.setLevel(level.upper())
-    if level != "debug":
-        for name in _NOISY:
-            logging.getLogger(name).setLevel(logging.WARNING)
+    for name in _LOGS_URLS if level == "debug" else (*_LOGS_URLS, *_NOISY):
+        logging.getLogger(name).setLevel(logging.WARNING)
     return formatter
+
+
+def hide_in_logs(secrets: Collection[Secret]) -> None:
+    """Redact secrets that were read after logging started."""
+    for handler in logging.getLogger().handlers:
+        if isinstance(handler.formatter, JsonFormatter):
+            handler.formatter.hide(secrets)
 
 
 @contextmanager

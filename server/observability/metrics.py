@@ -1,8 +1,8 @@
-"""Metrics for Prometheus, on an address of their own: off unless the configuration says so.
+"""Prometheus metrics, served on their own port if the configuration enables them.
 
-They are read from the journal when they are asked for: gauges from what stands there now, counters from what was
-written since this process began. One process a journal is enough, whoever works on it. Labels come from closed lists of
-our own: no id, no name, no text of anybody.
+Each scrape reads the journal: gauges show its current state, and counters count what was written since this process
+started. One exporting process per journal is enough. Labels come from fixed lists and never contain ids, names or user
+text.
 """
 
 from __future__ import annotations
@@ -53,18 +53,18 @@ class Metrics:
         self._gauges = _gauges(self._registry)
         self._found = Histogram(
             "remit_reconcile_seconds",
-            "From a lost answer until it was found out.",
+            "Time from a lost response until its outcome was established.",
             registry=self._registry,
             buckets=_DOUBTS_S,
         )
         self._decided = Histogram(
             "remit_approval_wait_seconds",
-            "From the question to a person's answer.",
+            "Time from an approval request to the decision.",
             registry=self._registry,
             buckets=_WAITS_S,
         )
-        self._prevented = self._counter("remit_duplicates_prevented", "Not done again, and who noticed.", "by")
-        self._events = self._counter("remit_events", "What was journaled, by type.", "type")
+        self._prevented = self._counter("remit_duplicates_prevented", "Duplicates prevented, by detection stage.", "by")
+        self._events = self._counter("remit_events", "Journal events, by type.", "type")
         self._refusals = self._counter("remit_refusals", "Calls that were refused, by code.", "code")
         self._lost = self._counter("remit_leases_lost", "Sagas that another worker took over.")
         for by in ("proposal", *_PREVENTED.values()):
@@ -134,13 +134,13 @@ def _gauges(registry: CollectorRegistry) -> Mapping[str, Gauge]:
     described: Mapping[str, tuple[str, tuple[str, ...]]] = {
         "remit_commands": ("Commands by state.", ("state",)),
         "remit_oldest_seconds": ("Age of the oldest unfinished command of a state.", ("state",)),
-        "remit_waiting": ("What waits: approvals and reviews for people, due sagas for a worker.", ("what",)),
-        "remit_waiting_seconds": ("How long the oldest of them has waited.", ("what",)),
+        "remit_waiting": ("Pending approvals, open reviews and commands overdue for a worker.", ("what",)),
+        "remit_waiting_seconds": ("Age of the oldest item in remit_waiting.", ("what",)),
         "remit_steps_in_doubt": ("Steps whose outcome is not known.", ()),
-        "remit_attempts_watched": ("Attempts that are not individually settled.", ()),
-        "remit_outbox_unsent": ("Accepted and not yet announced.", ()),
+        "remit_attempts_watched": ("Attempts whose outcome has not been confirmed.", ()),
+        "remit_outbox_unsent": ("Accepted commands not yet announced to workers.", ()),
         "remit_wal_bytes": ("Size of the write-ahead log; 0 where there is none.", ()),
-        "remit_worker_seen_seconds": ("Since a worker last showed a sign of life.", ()),
+        "remit_worker_seen_seconds": ("Time since the last worker heartbeat.", ()),
     }
     return {name: Gauge(name, text, labels, registry=registry) for name, (text, labels) in described.items()}
 

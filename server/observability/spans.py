@@ -1,4 +1,4 @@
-"""Spans on their way out of this process. What an agent calls a tool is their name, and it may be a token."""
+"""Redacts tokens from exported spans. A span is named after the tool an agent called, which can be any text."""
 
 from __future__ import annotations
 

@@ -79,6 +79,7 @@ NUMBERS: Final = {
 CHECKS: Final = 'kind = "sql"\nurl = "sqlite:///{home}/sandbox/monitoring.db"\n'
 CHECKS_OF_A_SERVICE: Final = (
     'kind = "healthchecks"\nurl = "http://127.0.0.1:{port}/healthchecks"\napi_key_file = "secrets/monitoring.key"\n'
+    "check_pages = false\n"  # its requests would use up the faults that a test arms for a step
     f'max_run_s = {MAX_RUN_S}\nmax_run_source = "the sandbox ends requests after this"\n'
     f"transit_s = {TRANSIT_S}\nclock_s = {CLOCK_S}\npause_s = {PAUSE_S}\nstale_s = 0\n"
 )

@@ -1,4 +1,4 @@
-"""Having the published page watched: one check for each article, which a later version takes over."""
+"""The step that registers a published page for monitoring. All versions of an article use the same check."""
 
 from __future__ import annotations
 
@@ -12,6 +12,7 @@ from execution.core.request import Prepared
 from execution.core.retry import RetryPolicy
 from execution.core.states import EffectClass, Repeat
 from execution.ports import Check, Monitoring, Ports
+from execution.ports.monitoring import SHARED
 from execution.sagas.publishing.params import PublishParams, resource
 from execution.sagas.publishing.purge_urls import live_address
 from execution.sagas.publishing.wordpress import PUBLISH, publication_of
@@ -22,9 +23,9 @@ EVERY_VERSION: Final = 0
 
 BY_KEY: Final = LookupContract(
     strength="strong",
-    covers="every check with our key, whoever made it; several are counted",
-    authority="the same credential that writes; without it the answer is an error and no empty list",
-    cache_bypass="a read of its own on the system that is written to",
+    covers="all checks with this key, including duplicates",
+    authority="uses the write credential; an invalid one gives an error, not an empty list",
+    cache_bypass="reads directly from the monitoring system",
 )
 
 
@@ -33,20 +34,25 @@ def monitoring_of(ports: Ports) -> Monitoring:
 
 
 def check_key(context: Context, site: str, article_id: str) -> str:
-    """One per article: no version and no generation is in it."""
+    """Return the article's check key in this command's installation."""
+    return article_check_key(context.installation, context.tenant, site, article_id)
+
+
+def article_check_key(installation: str, tenant: str, site: str, article_id: str) -> str:
+    """Return the key of an article's check, which is the same for all versions and generations."""
     key = BusinessKey(
-        tenant=context.tenant,
-        system=SYSTEM,
-        operation="check",
-        site=site,
-        object_id=article_id,
-        version=EVERY_VERSION,
+        tenant=tenant, system=SYSTEM, operation="check", site=site, object_id=article_id, version=EVERY_VERSION
     )
-    return f"remit-{marker(context.installation, key)}"
+    return f"remit-{marker(installation, key)}"
+
+
+def uses_shared_check(context: Context) -> bool:
+    """Return whether this command's monitoring step has settled on the shared check."""
+    return any(receipt.data.get(SHARED) for receipt in context.receipts.values())
 
 
 def check_of(context: Context) -> Check:
-    """What is to be watched. Raises Unprepared before the publication and when nobody knows the address."""
+    """Return the check to register. Raises Unprepared before publication or if the URL is unknown."""
     params = PublishParams.of(context.params)
     live = publication_of(context)
     url = needed(live_address(live.reference, params.url) or None, "address_unknown")
@@ -58,6 +64,7 @@ def check_of(context: Context) -> Check:
         site=params.site,
         article_id=params.article_id,
         version=params.version,
+        shared=uses_shared_check(context),
     )
 
 
@@ -89,6 +96,6 @@ REGISTER_MONITORING: Final[Step[Ports]] = Step(
     on_exhausted=OnRefused.REVIEW,
     finish_only=True,
     receipt_columns=("slug",),
-    summary="have the published page watched",
-    manual="look for the check by its key remit-… among the checks of the project; make it by hand when it is missing",
+    summary="register the published page for monitoring",
+    manual="find the check by its key (remit-…) in the monitoring system, and create it if it is missing",
 )
