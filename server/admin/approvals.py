@@ -1,8 +1,7 @@
-"""What an approver sees, and the signed yes.
+"""Approval requests: what the approver is shown, and recording a signed approval.
 
-The subject comes from the journal: what would be sent, where, and what the site stored already. The statement that is
-signed names one request for approval and one hash; the signature is verified with the configured public half before
-anything is written, so that a key nobody configured approves nothing.
+The subject comes from the journal: what will be sent, where, and how the site rendered the draft. The signed statement
+names one request and one hash. Its signature is verified against the configured public key before anything is written.
 """
 
 from __future__ import annotations
@@ -26,7 +25,9 @@ from execution.sagas.publishing.params import artifact_ref
 from execution.views.deadline import approve_by_ms
 from execution.views.status import approval_of
 from server.admin.blockers import authorization_problem, blockers_of
-from server.admin.diff import LINES_MAX, read_text, unified
+from server.admin.diff import LINES_MAX, collapse_whitespace, read_text, unified
+from server.admin.html_text import as_read
+from execution.sagas.publishing.inline_images import InlineImage, inline_images
 from server.agent_api.results import moment
 from server.configuration.loader import load_config
 from server.configuration.roles import Verb
@@ -35,8 +36,17 @@ from server.installation import Installation
 from server.operators import approvers_of, check_role
 
 _SIDES: Final = ("live", "proposed")
-_OWN: Final = frozenset(
+_CAUTIONS: Final = {
+    "losses": "The site drops or changes this content",
+    "additions": "The site adds this content",
+    "warnings": "Content warnings",
+    "hidden": "Invisible characters",
+}
+SHOWN_SEPARATELY: Final = frozenset({*_CAUTIONS, "replaces"})
+"""Fields that have a section of their own on the approval screens."""
+_NOT_COMPARED: Final = frozenset(
     {
+        *SHOWN_SEPARATELY, "new_tags", "inline_images", "target.url_note", "content_format", "image_bytes", "image_type", "image",
         "approvals",
         "baseline",
         "command_id",
@@ -44,8 +54,6 @@ _OWN: Final = frozenset(
         "content_ref",
         "content_sha256",
         "difference",
-        "hidden",
-        "image.media_id",
         "plan_hash",
         "policy_hash",
         "proposal_hash",
@@ -58,7 +66,7 @@ _OWN: Final = frozenset(
         "version",
     }
 )
-"""What every version has of its own, or what Remit noted about it: shown, and compared with nothing."""
+"""Fields that are specific to each version, or are Remit's own notes. They are shown but not diffed."""
 FOR_MACHINES: Final = frozenset(
     {
         "approvals",
@@ -83,19 +91,19 @@ FOR_MACHINES: Final = frozenset(
         "target.site",
     }
 )
-"""Digests and ids of what people are shown. Whatever is not in this list they are shown, also what is new."""
+"""Digests and IDs, shown only with `--full`. Any field not listed here is shown by default."""
 _NAMES: Final = {
     "title": "title",
-    "target.url": "address",
+    "target.url": "URL", "target.url_note": "URL note", "post_type": "type",
     "publish_at": "not before",
-    "publish_at_local": "on the site's clock",
+    "publish_at_local": "site time",
     "recipients": "notifies",
-    "webhooks": "notifies the receiver",
+    "webhooks": "calls webhook",
     "reason": "reason",
     "excerpt": "excerpt",
     "meta_description": "meta description",
     "categories": "categories",
-    "tags": "tags",
+    "tags": "tags", "new_tags": "creates tag",
     "sources": "sources",
     "featured_image": "image",
     "image.url": "image on the site",
@@ -110,41 +118,47 @@ _NAMES: Final = {
     "application_id": "application",
     "version": "version",
     "site": "site",
-    "target.mode": "what it does",
+    "target.mode": "action",
     "target.slug": "slug",
-    "approvals": "people who must say yes",
+    "approvals": "approvals required",
 }
-"""What people read first, in this order; every other field follows under its own name."""
+"""Labels, in display order. Other fields follow under their own names."""
 _AUTH: Final = frozenset(
     {"proposer_cannot_approve", "unknown_approver", "bad_signature", "not_what_was_shown", "same_person"}
 )
-_FIXES: Final = {
-    "unknown_command": WHICH_COMMAND,
-    "unknown_review": "`remit review ls` lists the open ones.",
-    "not_awaiting_approval": "See `remit why`.",
-    "hash_differs": "What is asked for has changed: look at it again (`remit approve COMMAND --show`).",
-    "not_approved": "See `remit why`; `remit reject` says no.",
-    "already_withdrawn": "See `remit review ls`.",
-    "already_ended": "See `remit why`.",
-    "approval_expired": "It was not approved in time; propose it again.",
-    "proposer_cannot_approve": "Somebody else must approve it.",
-    "same_person": "One person says yes once, by whatever name or key: somebody else must approve it too.",
-    "unknown_approver": "The configured key of that operator cannot be read: see `remit doctor`.",
-    "not_what_was_shown": "Somebody changed the journal: see `remit verify`.",
-    "bad_signature": "That key is not the one that is configured for its name.",
-    "not_held": "See `remit freeze ls`.",
-    "too_late": "See `remit why`; what is public is corrected by the next version.",
-    "verdict_not_offered": "See `remit review show`.",
-    "artifact_missing": "Check the reference.",
-    "artifact_erased": "Only its hash is kept.",
-    "artifact_in_use": "Wait until those commands have ended, or cancel them.",
-    "already_taken": "`remit review assign` gives it to somebody else.",
+_REFUSALS: Final = {
+'unknown_command': ('the command does not exist', WHICH_COMMAND),
+'unknown_review': ('the review does not exist', 'Run `remit review ls` to list open reviews.'),
+'not_awaiting_approval': ('the command is not awaiting approval', 'Run `remit why COMMAND`.'),
+'hash_differs': ('the hash does not match the current request', 'Run `remit approve COMMAND --show` again.'),
+'not_approved': ('the command has no approval to withdraw', 'To reject it, run `remit reject COMMAND`.'),
+'already_withdrawn': ('the approval was already withdrawn', 'Run `remit review ls`.'),
+'already_decided': ('someone has already decided', 'Run `remit why COMMAND`.'),
+'already_ended': ('the command has already ended', 'Run `remit why COMMAND`. To unpublish an article, run `remit withdraw COMMAND`.'),
+'approval_expired': ('the approval request has expired', 'Run `remit repeat COMMAND` to request approval again.'),
+'proposer_cannot_approve': ('you cannot approve your own proposal', 'Ask another approver.'),
+'same_person': ('you have already approved this', 'The next approval must come from a different person.'),
+'unknown_approver': ("the operator's configured public key cannot be read", 'Run `remit doctor`.'),
+'not_what_was_shown': ('the approval request was altered in the journal', 'Run `remit verify`.'),
+'bad_signature': ("the key does not match the operator's configured public key", 'Pass the right key with --operator-key.'),
+'not_held': ('the command is not paused', 'Run `remit freeze ls` to list holds and freezes.'),
+'too_late': ('the command has gone too far for this action', 'Run `remit why COMMAND`. To unpublish an article, run `remit withdraw COMMAND`.'),
+'until_is_past': ('the end time is in the past', 'Use a future time.'),
+'reason_too_long': ('the reason has too many characters', 'Shorten it.'),
+'busy': ('the command kept changing during the operation', 'Try again.'),
+'ruling_under_way': ('an earlier ruling is still being applied', 'Run `remit why COMMAND`.'),
+'verdict_not_offered': ('this review does not offer that verdict', 'Run `remit review show REVIEW` to list its verdicts.'),
+'artifact_missing': ('the artifact does not exist', 'Check the reference.'),
+'artifact_erased': ('the artifact was already erased', 'Only its hash is kept.'),
+'artifact_in_use': ('the artifact is in use', 'Wait for those commands to finish, or cancel them.'),
+'already_taken': ('the review is already assigned', 'Run `remit review assign` to reassign it.'),
 }
+"""The cause and the next step for each refusal code."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Live:
-    """What stands there now, as far as the journal knows it: the same fields that a subject has, and the content."""
+    """The article that will be replaced: the same fields as a subject, and its content."""
 
     fields: Mapping[str, Any]
     content: str
@@ -152,7 +166,7 @@ class Live:
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Shown:
-    """One request for approval: what would be done, and the difference to what is live."""
+    """One approval request, and its difference from the live article."""
 
     approval: Approval
     subject: dict[str, Any]
@@ -170,7 +184,7 @@ class Shown:
 
     @property
     def slug(self) -> str:
-        """What an approver types: an article's stands in the address that readers see, whatever an agent calls it."""
+        """The word that the approver types to confirm. For an article it is part of the public URL."""
         return str(self.subject["target"]["slug"] or self.saga.root.object_id)
 
     @property
@@ -180,46 +194,84 @@ class Shown:
         return f"{root.object_id} v{root.object_version} on {root.site}"
 
     def document(self) -> dict[str, Any]:
-        """For programs: everything."""
+        """Return the whole request, for `--json`."""
         return {
             "command_id": self.approval.root_id,
             "content_hash": self.approval.content_hash,
             "expires_at": moment(self.deadline_ms),
             "subject": self.subject,
-            "content": self.proposed,
+            "content": self.proposed, "cautions": self.cautions(),
             "diff": self.diff(whole=True),
             "changes": {name: self.difference(name, whole=True) for name in self.changes()},
         }
 
     def facts(self, without: Collection[str] = ()) -> list[tuple[str, str]]:
-        """Everything that the approved hash covers, by name, but for those paths. The fields are those that the subject
-        has, found by walking it, so that nothing is approved which was not shown."""
+        """Return a labelled row for each signed field not in `without`. Unknown fields are included too."""
         return _facts(self.subject, without)
 
     def diff(self, *, whole: bool) -> list[str]:
-        """Lines of a unified difference between the content that is live and that which is proposed."""
+        """Return the diff from the live source to the proposed source."""
         return unified(self.live.content if self.live else "", self.proposed, _SIDES, whole=whole)
 
+    def text_diff(self, *, whole: bool) -> list[str]:
+        """Return the diff of the readable text, or of the source if only the markup differs."""
+        before, after = ("\n".join(as_read(html)) for html in (self.live.content if self.live else "", self.proposed))
+        return unified(before, after, _SIDES, whole=whole) or self.diff(whole=whole)
+
+    def cautions(self) -> dict[str, list[str]]:
+        """Return what the approver must not overlook, by heading."""
+        found = {heading: list(self.subject.get(name) or ()) for name, heading in _CAUTIONS.items()}
+        if self.subject.get("target", {}).get("mode") == "take_over":
+            found["Overwrites content that Remit did not create"] = [self.subject.get("replaces", {}).get("title", self.slug)]
+        found["Removed from the live article"] = list(self._removals())
+        texts = {"content": self.proposed, **_parts(self.subject)}
+        found["Long runs of whitespace (collapsed here, published as they are)"] = [
+            f"in {named(name)}" for name, text in texts.items() if collapse_whitespace(text) != text
+        ]
+        return {heading: [collapse_whitespace(item) for item in items] for heading, items in found.items() if items}
+
+    def _removals(self) -> Iterator[str]:
+        """Version 1 of the publishing saga leaves omitted fields as they are."""
+        if self.live is None or self.saga.root.definition_version == 1 or "tags" not in self.subject:
+            return
+        for name, label in (("categories", "category"), ("tags", "tag")):
+            for term in self.live.fields.get(name, ()):
+                if not any(_same_term(term, kept) for kept in self.subject[name]):
+                    yield f'{label} "{term}"'
+        for name in ("featured_image", "excerpt", "meta_description", "structured_data"):
+            if self.live.fields.get(name) and not self.subject.get(name):
+                yield name.replace("_", " ")
+
+    def images(self) -> tuple[InlineImage, ...]:
+        """Return the stored images that the content shows."""
+        return inline_images(self.proposed)
+
     def changes(self) -> tuple[str, ...]:
-        """Names of the fields beside the content in which what is live is something else."""
+        """Return the fields, other than the content, that differ from the live article."""
         live, subject = (_parts(self.live.fields) if self.live else {}), _parts(self.subject)
         known = set(self.live.fields) & set(self.subject) if self.live else set()
-        names = {name: None for name in (*subject, *live) if _head(name) in known and _head(name) not in _OWN}
-        return tuple(name for name in names if name not in _OWN and live.get(name) != subject.get(name))
+        names = {name: None for name in (*subject, *live) if _head(name) in known and _head(name) not in _NOT_COMPARED}
+        return tuple(name for name in names if name not in _NOT_COMPARED and live.get(name) != subject.get(name))
 
     def difference(self, name: str, *, whole: bool) -> list[str]:
-        """Lines of a unified difference of one such field."""
+        """Return the diff of one field."""
         before, after = _parts(self.live.fields if self.live else {}), _parts(self.subject)
         return unified(before.get(name, ""), after.get(name, ""), _SIDES, whole=whole)
 
     def is_long(self) -> bool:
-        """Whether some difference is shown whole only to whoever asks for that."""
-        every = [self.diff(whole=False), *(self.difference(name, whole=False) for name in self.changes())]
+        """Whether any diff is shortened by default."""
+        every = [self.diff(whole=False), self.text_diff(whole=False), *(self.difference(name, whole=False) for name in self.changes())]
         return any(len(lines) > LINES_MAX for lines in every)
 
 
+def _same_term(first: str, second: str) -> bool:
+    """WordPress ignores case in names, and `Care` may be short for `Tulips > Care`."""
+    paths = (reversed(term.casefold().split(">")) for term in (first, second))
+    return all(ours.strip() == theirs.strip() for ours, theirs in zip(*paths, strict=False))
+
+
 def _parts(fields: Mapping[str, Any]) -> dict[str, str]:
-    """Every field as a text, those inside a field as `target.url`; what is not there is the empty text."""
+    """Flatten the fields to text, with paths such as `target.url`."""
     found: dict[str, str] = {}
     for name, value in fields.items():
         inner = {f"{name}.{key}": each for key, each in value.items()} if isinstance(value, dict) else {name: value}
@@ -234,17 +286,19 @@ def _head(path: str) -> str:
 def _as_text(value: Any) -> str:
     if isinstance(value, str):
         return value
+    if isinstance(value, list) and all(isinstance(item, str) for item in value):
+        return "\n".join(value)
     return json.dumps(value, indent=1, ensure_ascii=False) if value not in (None, [], {}) else ""
 
 
 def _facts(subject: dict[str, Any], without: Collection[str]) -> list[tuple[str, str]]:
-    """Each leaf in a row of its own. What is not there at all says nothing."""
+    """Return one row per leaf, skipping empty fields."""
     given = ((name, value) for name, value in subject.items() if value not in (None, "", [], {}))
-    rows = [leaf for name, value in given for leaf in _leaves(name, value) if leaf[0] not in without]
+    rows = [leaf for name, value in given for leaf in _leaves(name, value) if leaf[0] not in without and name not in without]
     first = {name: place for place, name in enumerate(_NAMES)}
     rows.sort(key=lambda row: first.get(row[0], len(first)))
     lost = subject.get("difference") or ()
-    return [(named(path) + (" (not kept)" * _is_lost(path, lost)), text) for path, text in rows]
+    return [(named(path) + (" (not stored by the site)" * _is_lost(path, lost)), collapse_whitespace(text)) for path, text in rows]
 
 
 def _is_lost(path: str, lost: Any) -> bool:
@@ -253,7 +307,7 @@ def _is_lost(path: str, lost: Any) -> bool:
 
 
 def named(path: str) -> str:
-    """What people call that field."""
+    """Return a field's label."""
     return _NAMES.get(path, path.replace("_", " "))
 
 
@@ -276,14 +330,15 @@ def _leaves(path: str, value: Any) -> Iterator[tuple[str, str]]:
 
 @asynccontextmanager
 async def operating() -> AsyncIterator[None]:
-    """An operation that is refused becomes a line for the operator."""
+    """Convert OperationRefused into an error for the operator."""
     try:
         yield
     except OperationRefused as error:
         exit_code = Exit.AUTH if error.code in _AUTH else Exit.FAILED
-        message = f"Nothing was changed: {error.code.replace('_', ' ')}"
+        cause, fix = _REFUSALS.get(error.code, (error.code.replace("_", " "), ""))
+        fix = fix.replace("COMMAND", error.command_id or "COMMAND")
         detail = f" ({error.detail})" if error.detail else ""
-        raise CommandFailed(error.code, f"{message}{detail}.", _FIXES.get(error.code, ""), exit_code) from None
+        raise CommandFailed(error.code, f"Nothing was changed: {cause}{detail}.", fix, exit_code) from None
 
 
 def held_until(at: Installation, shown: Shown) -> str | None:
@@ -308,7 +363,7 @@ async def remaining_blockers(at: Installation, shown: Shown) -> list[str]:
 
 
 async def pending(at: Installation, command_id: str) -> Shown:
-    """What waits for a yes."""
+    """Load a command's pending approval request."""
     async with operating():
         saga, approval = await at.operations().pending(command_id)
     subject = subject_of(approval)
@@ -316,7 +371,7 @@ async def pending(at: Installation, command_id: str) -> Shown:
         approval=approval,
         subject=subject,
         proposed=await _text(at, subject.get("content_ref")),
-        live=await _live(at, saga),
+        live=await _live(at, saga, subject),
         saga=saga,
         approve_by_ms=await at.store.read(lambda conn: approve_by_ms(conn, saga, approval)),
         unauthorized=await authorization_problem(at, saga),
@@ -324,21 +379,20 @@ async def pending(at: Installation, command_id: str) -> Shown:
 
 
 def statement(shown: Shown, name: str) -> bytes:
-    """What that operator has to sign for a yes."""
+    """Return the bytes that an operator signs to approve."""
     return approval_statement(shown.approval, f"operator:{name}")
 
 
 def signed(shown: Shown, key: OperatorKey) -> str:
-    """The signature of an operator whose key lies here."""
+    """Sign the approval with a local key."""
     return base64url.encode(sign_approval(key, statement(shown, key.name)))
 
 
 async def approve(at: Installation, shown: Shown, content_hash: str, name: str, signature: str) -> ApprovalView:
-    """Judge that operator's signed yes, and record it: the request as it stands then. The configuration is read anew,
-    as workers do: whoever was added since this process began counts."""
+    """Verify and record a signed approval. The configuration is reloaded, so newly added operators count."""
     settings = load_config(at.config.home).settings
     if name not in settings.operator:
-        fix = f"Add [operator.{name}] with the public half of the key, or use a key that is configured."
+        fix = f"Add [operator.{name}] with the public key to remit.toml, or use a configured operator's key."
         raise CommandFailed("unknown_operator", f"No operator {name} is configured.", fix, Exit.AUTH)
     check_role(settings, name, Verb.APPROVE)
     async with operating():
@@ -352,21 +406,25 @@ async def approve(at: Installation, shown: Shown, content_hash: str, name: str, 
     return approval_of(replace(shown.saga, approvals=(decided,)))
 
 
-async def _live(at: Installation, saga: Saga) -> Live | None:
-    """What is live: that of the newest version which our journal knows, with the texts that a person's ruling `rebase`
-    took for the new baseline."""
+async def _live(at: Installation, saga: Saga, subject: Mapping[str, Any]) -> Live | None:
+    """Return the article to compare with: as read from the site, or else the newest live version in the journal.
+
+    Texts that a `rebase` ruling accepted as the new baseline override the journal's.
+    """
     from execution.store.registry import Filter
 
     root, rebased = saga.root, _rebased_on(saga)
-    if root.object_kind != ARTICLE:
+    if root.object_kind != ARTICLE or subject.get("target", {}).get("mode") == "recreate":
         return None
     wanted = Filter(tenant=root.tenant, site=root.site, object_id=root.object_id)
     views = [view for view in await at.status.listed(wanted, 100) if view.live and view.command_id != root.command_id]
     newest = max(views, key=lambda view: view.object_version, default=None)
     known = await at.status.saga(newest.command_id) if newest is not None else None
+    fields = _approved(known) if known is not None else {}
+    if replaced := subject.get("replaces"):
+        return Live(fields={**fields, **replaced}, content=await _text(at, replaced["content_ref"]))
     if known is None and not rebased:
         return None
-    fields = _approved(known) if known is not None else {}
     texts = {name: await read_text(at.store, ref) for name, ref in rebased.items()}
     content = texts.pop("content", None)
     return Live(
@@ -375,7 +433,7 @@ async def _live(at: Installation, saga: Saga) -> Live | None:
 
 
 def _approved(saga: Saga) -> dict[str, Any]:
-    """What was approved for it; what was accepted, where nobody was asked."""
+    """Return a saga's approved fields, or its plan if it has no approval."""
     if saga.approvals:
         return subject_of(saga.approvals[-1])
     plan: dict[str, Any] = json.loads(saga.root.params)["plan"]
@@ -392,5 +450,5 @@ def _rebased_on(saga: Saga) -> dict[str, str | None]:
 
 
 async def _text(at: Installation, ref: str | None) -> str:
-    """That content; nothing where nothing is named, and a word where it is not there."""
+    """Return the referenced content, or an empty string if there is no reference."""
     return await read_text(at.store, ref) if ref else ""

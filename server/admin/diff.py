@@ -1,7 +1,7 @@
-"""Texts beside each other, for people: nothing in them hides, and whatever is left out is said.
+"""Text diffs for approvers and operators. Invisible characters are spelled out, and every omission is marked.
 
-A long line is folded, never cut: at the end of a sentence or before a tag, so that what comes after an insertion falls
-into the same pieces again and only what differs is shown as different. Lines end at a newline and nowhere else.
+Long lines are wrapped, never cut. They wrap after a sentence or before a tag, so the text after an insertion splits the
+same way and is not reported as changed. Only a newline ends a line.
 """
 
 from __future__ import annotations
@@ -19,28 +19,42 @@ from execution.store.writer import Store
 from execution.text.invisible_chars import visible
 
 LINES_MAX: Final = 400
-"""Of a difference that nobody asked to see whole."""
+"""The lines of a diff shown without `--full`."""
 CHARS_MAX: Final = 400_000
-"""Of each side that is compared line by line, which takes time in proportion to the product of both."""
+"""The largest text compared line by line, which takes quadratic time."""
 LINE_CHARS_MAX: Final = 160
-GONE: Final = "(not kept, or not kept any more)"
+GONE: Final = "(content not stored, erased or archived)"
 CONTINUED: Final = "↪ "
-"""What stands before a piece that continues the line above it."""
+"""The prefix of a wrapped line's continuation."""
 PAIRS_MAX: Final = 25_000_000
 EQUAL_PAIRS_MAX: Final = 100_000
-"""Of lines, one from each side: comparing takes time in proportion to all, and more than that to those that are equal
-without being so common that they are left aside."""
+"""Limits on line pairs. Comparison time grows with all pairs, and faster with equal pairs of uncommon lines."""
 _MARK: Final = "\n"
-"""The same while comparing: no line holds one, so that a folded line never equals several."""
+"""Marks continuations during comparison. No line contains it, so a wrapped line never equals several lines."""
 _CONTEXT: Final = 2
 _PIECE: Final = re.compile(
     rf".{{1,{LINE_CHARS_MAX}}}?(?:(?=<[A-Za-z])|(?<=[.!?])(?=\s))|.{{1,{LINE_CHARS_MAX}}}", re.DOTALL
 )
+BLANK_RUN_MIN: Final = 80
+BLANK_LINES_MIN: Final = 20
+"""A run of this many whitespace characters, or of this many line breaks, could push text out of view."""
+_BLANK: Final = re.compile(r"\s|&(?:nbsp|e[mn]sp|#160|#xa0);|<br ?/?>", re.IGNORECASE)
+_BLANK_RUN: Final = re.compile(rf"(?:{_BLANK.pattern}){{{BLANK_LINES_MIN},}}+", re.IGNORECASE)
+
+
+def collapse_whitespace(text: str) -> str:
+    """Replace each very long run of whitespace with a marker that gives its length."""
+
+    def marker(run: re.Match[str]) -> str:
+        length, lines = len(_BLANK.findall(run[0])), run[0].count("\n") + run[0].count("<")
+        return f" [{length} whitespace characters] " if length >= BLANK_RUN_MIN or lines >= BLANK_LINES_MIN else run[0]
+
+    return _BLANK_RUN.sub(marker, text)
 
 
 def unified(before: str, after: str, names: tuple[str, str], *, whole: bool = False) -> list[str]:
-    """Lines of a unified difference, `shortened`."""
-    old, new = list(_pieces(before)), list(_pieces(after))
+    """Return a unified diff, shortened unless `whole`."""
+    old, new = list(_pieces(collapse_whitespace(before))), list(_pieces(collapse_whitespace(after)))
     if max(len(before), len(after)) > CHARS_MAX or _takes_long(old, new):
         changes = _apart(old, new, names)
     else:
@@ -55,7 +69,7 @@ def _takes_long(old: list[str], new: list[str]) -> bool:
 
 
 def shortened(listed: list[str], *, whole: bool) -> list[str]:
-    """Unless `whole` is asked for at most `LINES_MAX` of them, and a word about the rest."""
+    """Keep the first `LINES_MAX` lines and say how much was left out, unless `whole`."""
     if whole or len(listed) <= LINES_MAX:
         return listed
     rest = listed[LINES_MAX:]
@@ -78,7 +92,7 @@ def _shown(change: str) -> str:
 
 
 def _apart(old: list[str], new: list[str], names: tuple[str, str]) -> list[str]:
-    """Of long texts: everything between what both begin with and what both end with."""
+    """Compare long texts cheaply: report everything between their common prefix and common suffix."""
     if old == new:
         return []
     begin = _alike(old, new)
@@ -102,7 +116,7 @@ def _alike(old: list[str], new: list[str]) -> int:
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Compared:
-    """One field three ways. changed: from what was approved last to what stands there. ours: to what we would write."""
+    """A three-way diff of one field: from the approved text to the live one (`changed`) and to ours (`ours`)."""
 
     field: str
     changed: Sequence[str]
@@ -118,14 +132,14 @@ async def read_compared(store: Store, facts: Mapping[str, Any], *, whole: bool) 
             Compared(
                 field=each["field"],
                 changed=unified(baseline, live, ("approved", "live now"), whole=whole),
-                ours=unified(baseline, ours, ("approved", "ours"), whole=whole),
+                ours=unified(baseline, ours, ("approved", "proposed"), whole=whole),
             )
         )
     return tuple(found)
 
 
 async def read_text(store: Store, ref: str | None) -> str:
-    """A stored text, or a word that it is not there."""
+    """Return a stored text, or a placeholder if it is gone."""
     if ref is None:
         return GONE
     found = await store.read(lambda conn: artifacts.get(conn, ref.rpartition("/")[2]))

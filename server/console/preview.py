@@ -1,8 +1,7 @@
-"""What an agent wrote, as readers would see it and unable to do anything.
+"""The sandboxed preview of a proposed article, and its stored images.
 
-The page of a preview has rules of its own: no script, no form, no style but ours, nothing from elsewhere, an origin
-that is nobody's. It is shown in a frame that says whose words these are. Where its links and pictures lead is written
-out.
+The preview has its own content security policy: no scripts, forms, foreign styles or external resources, and an opaque
+origin. It appears in a frame that names its author. Link and image URLs are written out instead of being loaded.
 """
 
 from __future__ import annotations
@@ -20,6 +19,7 @@ from execution.sagas.publishing.images import image_type
 from execution.store import artifacts
 from execution.text.invisible_chars import visible
 from server.admin import approvals
+from server.admin.diff import collapse_whitespace
 from server.console.rendering import Visit
 from server.exits import CommandFailed
 
@@ -28,6 +28,7 @@ STYLE: Final = """
 body{margin:0 auto;max-width:42rem;padding:1.5rem;font:1.0625rem/1.65 Charter,Georgia,Cambria,serif;
 overflow-wrap:anywhere;color:#222;background:#fff}
 h1,h2,h3{line-height:1.25}
+pre{white-space:pre-wrap}
 pre,table{max-width:100%;overflow:auto}
 td,th{border:1px solid #8886;padding:.3em .6em}
 a[data-to]{text-decoration:underline}
@@ -42,7 +43,7 @@ POLICY: Final = (
     "frame-ancestors 'self'; sandbox"
 )
 
-_TANGLED: Final = "This is too tangled to be shown as readers would see it. Its source:"
+_TOO_COMPLEX: Final = "This content is too complex to preview. Its HTML source:"
 
 
 async def preview(visit: Visit) -> Response:
@@ -53,21 +54,23 @@ async def preview(visit: Visit) -> Response:
 
 
 def page_of(html: str) -> str:
-    """The whole page. What nobody can draw in time is shown as it is written."""
+    """Build the preview page. Content that is too complex to sanitize is shown as source."""
     try:
         drawn = inert(html)
     except ContentRefused:
-        drawn = f"<p><b>{_TANGLED}</b></p><pre>{escape(html)}</pre>"
-    content = visible(drawn, keep="\n\r\t").replace("<U+", "&lt;U+")
+        drawn = f"<p><b>{_TOO_COMPLEX}</b></p><pre>{escape(html)}</pre>"
+    content = visible(collapse_whitespace(drawn), keep="\n\r\t").replace("<U+", "&lt;U+")
     return f'<!doctype html><html lang="en"><meta charset="utf-8"><title>Preview</title><style>{STYLE}</style>{content}'
 
 
 async def picture(visit: Visit) -> Response:
-    """Its lead image, as it was stored here."""
+    """Serve the request's featured image, or with `?inline=SHA256` one of its inline images."""
     shown = await approvals.pending(visit.at, visit.request.path_params["command_id"])
     digest = str(shown.subject.get("featured_image") or "").rpartition("/")[2]
+    if (inline := visit.request.query_params.get("inline")) is not None:
+        digest = inline if any(image.sha256 == inline for image in shown.images()) else ""
     found = await visit.at.store.read(lambda conn: artifacts.get(conn, digest)) if digest else None
     kind = image_type(found.content) if found is not None and found.content is not None else None
     if found is None or kind is None:
-        raise CommandFailed("artifact_missing", "That image is not here.")
+        raise CommandFailed("artifact_missing", "This approval request has no such image.")
     return Response(found.content, media_type=kind)

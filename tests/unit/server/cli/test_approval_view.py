@@ -13,9 +13,11 @@ from rich.console import Console
 
 from execution.core.command import Approval
 from execution.core.states import ApprovalState
+from execution.sagas.publishing.content import render
+from server.console.preview import page_of
 from server.admin.approvals import Live, Shown
 from server.cli.approval_view import rendered
-from server.cli.html_text import as_read
+from server.admin.html_text import as_read
 from tests.unit.execution.core.rows import saga
 
 LETTERS = st.text("abcdefgh", min_size=1, max_size=6)
@@ -111,7 +113,7 @@ def test_each_field_that_differs_from_what_is_live_is_said_with_both_sides() -> 
         before = {**REAL, name: "" if isinstance(REAL[name], str) else []}
         found = shown(REAL, before)
         assert found.changes() == (name,)
-        assert ", compared with what is live:" in screen(found)
+        assert ", compared with the live article:" in screen(found)
     found = shown(REAL, {**REAL, "structured_data": {**REAL["structured_data"], "wordCount": 4, "about": "z"}})
     assert found.changes() == ("structured_data.wordCount", "structured_data.about")
     assert found.document()["changes"]["structured_data.about"][-1] == "-z"
@@ -174,6 +176,34 @@ def test_an_article_is_read_as_text_and_whatever_is_more_than_layout_stays_as_it
         "- hot",
         "",
         '<p style="display:none">Hidden',
+        '',
         '<a href="https://a.example/" onclick="x()">b</a><img src="i">'
         "<script>if (1 <p> 2) {}</script><!-- <p> --><pre><p></pre><!-- <em>",
     ]
+
+
+def test_block_markup_reads_like_its_markdown():
+    source = "## Tea & [milk]\n\n3. one\n4. `a[0] < b`\n\n```\nif a < b:\n    pass\n```\n\n![Cup](https://a.example/c.png)"
+    assert as_read(render(source.encode(), "markdown").html) == source.split("\n")
+
+
+@pytest.mark.parametrize("markup", ['<!-- wp:block {"ref":7} /-->', '<!-- wp:paragraph {"metadata":{}} -->', '<p class="hidden">'])
+def test_markup_that_can_change_the_text_is_shown(markup):
+    assert as_read(markup) == [markup]
+
+
+@pytest.mark.parametrize("blank", [" ", "\n", "\t", "\u3000", "&nbsp;"])
+@pytest.mark.parametrize("live", [None, REAL])
+def test_long_whitespace_is_collapsed_and_flagged(blank, live):
+    request = replace(shown(REAL, live), proposed=f"<pre>Start{blank * 4000}end</pre>")
+    for output in (screen(request), screen(request, whole=True), page_of(request.proposed)):
+        assert "Start [4000 whitespace characters] end" in output
+    assert list(request.cautions().values()) == [["in content"]]
+
+
+def test_losses_and_removals_follow_the_content():
+    subject = {**REAL, "tags": [], "categories": ["A > C"], "featured_image": None, "losses": ["An iframe is lost."]}
+    request = replace(shown(subject, REAL), saga=saga(definition_version=2))
+    assert list(request.cautions().values()) == [["An iframe is lost."], ['category "d"', 'tag "f"', "featured image"]]
+    assert "An iframe is lost." in screen(request).partition("Content")[2]
+    assert shown(REAL, REAL).cautions() == {}
