@@ -179,7 +179,7 @@ MOVED: Final[Mapping[str, str]] = {
     "server.cli.many_approvals": "server.cli.bulk_approvals",
     "server.cli.planning": "server.cli.plan",
     "server.cli.proposing": "server.cli.repeat_withdraw",
-    "server.cli.reading": "server.cli.html_text",
+    "server.cli.reading": "server.admin.html_text",
     "server.cli.reviewing": "server.cli.review",
     "server.cli.revoking": "server.cli.revoke",
     "server.cli.showing": "server.cli.review_view",

@@ -21,13 +21,13 @@ from execution.core.states import Verdict
 from execution.engine.gates import subject_of
 from execution.policy.approvers import approval_statement
 from execution.proposal import ApprovalView
+from execution.sagas.publishing.inline_images import InlineImage, inline_images
 from execution.sagas.publishing.params import artifact_ref
 from execution.views.deadline import approve_by_ms
 from execution.views.status import approval_of
 from server.admin.blockers import authorization_problem, blockers_of
 from server.admin.diff import LINES_MAX, collapse_whitespace, read_text, unified
 from server.admin.html_text import as_read
-from execution.sagas.publishing.inline_images import InlineImage, inline_images
 from server.agent_api.results import moment
 from server.configuration.loader import load_config
 from server.configuration.roles import Verb
@@ -46,7 +46,14 @@ SHOWN_SEPARATELY: Final = frozenset({*_CAUTIONS, "replaces"})
 """Fields that have a section of their own on the approval screens."""
 _NOT_COMPARED: Final = frozenset(
     {
-        *SHOWN_SEPARATELY, "new_tags", "inline_images", "target.url_note", "content_format", "image_bytes", "image_type", "image",
+        *SHOWN_SEPARATELY,
+        "new_tags",
+        "inline_images",
+        "target.url_note",
+        "content_format",
+        "image_bytes",
+        "image_type",
+        "image",
         "approvals",
         "baseline",
         "command_id",
@@ -94,7 +101,9 @@ FOR_MACHINES: Final = frozenset(
 """Digests and IDs, shown only with `--full`. Any field not listed here is shown by default."""
 _NAMES: Final = {
     "title": "title",
-    "target.url": "URL", "target.url_note": "URL note", "post_type": "type",
+    "target.url": "URL",
+    "target.url_note": "URL note",
+    "post_type": "type",
     "publish_at": "not before",
     "publish_at_local": "site time",
     "recipients": "notifies",
@@ -103,7 +112,8 @@ _NAMES: Final = {
     "excerpt": "excerpt",
     "meta_description": "meta description",
     "categories": "categories",
-    "tags": "tags", "new_tags": "creates tag",
+    "tags": "tags",
+    "new_tags": "creates tag",
     "sources": "sources",
     "featured_image": "image",
     "image.url": "image on the site",
@@ -127,31 +137,43 @@ _AUTH: Final = frozenset(
     {"proposer_cannot_approve", "unknown_approver", "bad_signature", "not_what_was_shown", "same_person"}
 )
 _REFUSALS: Final = {
-'unknown_command': ('the command does not exist', WHICH_COMMAND),
-'unknown_review': ('the review does not exist', 'Run `remit review ls` to list open reviews.'),
-'not_awaiting_approval': ('the command is not awaiting approval', 'Run `remit why COMMAND`.'),
-'hash_differs': ('the hash does not match the current request', 'Run `remit approve COMMAND --show` again.'),
-'not_approved': ('the command has no approval to withdraw', 'To reject it, run `remit reject COMMAND`.'),
-'already_withdrawn': ('the approval was already withdrawn', 'Run `remit review ls`.'),
-'already_decided': ('someone has already decided', 'Run `remit why COMMAND`.'),
-'already_ended': ('the command has already ended', 'Run `remit why COMMAND`. To unpublish an article, run `remit withdraw COMMAND`.'),
-'approval_expired': ('the approval request has expired', 'Run `remit repeat COMMAND` to request approval again.'),
-'proposer_cannot_approve': ('you cannot approve your own proposal', 'Ask another approver.'),
-'same_person': ('you have already approved this', 'The next approval must come from a different person.'),
-'unknown_approver': ("the operator's configured public key cannot be read", 'Run `remit doctor`.'),
-'not_what_was_shown': ('the approval request was altered in the journal', 'Run `remit verify`.'),
-'bad_signature': ("the key does not match the operator's configured public key", 'Pass the right key with --operator-key.'),
-'not_held': ('the command is not paused', 'Run `remit freeze ls` to list holds and freezes.'),
-'too_late': ('the command has gone too far for this action', 'Run `remit why COMMAND`. To unpublish an article, run `remit withdraw COMMAND`.'),
-'until_is_past': ('the end time is in the past', 'Use a future time.'),
-'reason_too_long': ('the reason has too many characters', 'Shorten it.'),
-'busy': ('the command kept changing during the operation', 'Try again.'),
-'ruling_under_way': ('an earlier ruling is still being applied', 'Run `remit why COMMAND`.'),
-'verdict_not_offered': ('this review does not offer that verdict', 'Run `remit review show REVIEW` to list its verdicts.'),
-'artifact_missing': ('the artifact does not exist', 'Check the reference.'),
-'artifact_erased': ('the artifact was already erased', 'Only its hash is kept.'),
-'artifact_in_use': ('the artifact is in use', 'Wait for those commands to finish, or cancel them.'),
-'already_taken': ('the review is already assigned', 'Run `remit review assign` to reassign it.'),
+    "unknown_command": ("the command does not exist", WHICH_COMMAND),
+    "unknown_review": ("the review does not exist", "Run `remit review ls` to list open reviews."),
+    "not_awaiting_approval": ("the command is not awaiting approval", "Run `remit why COMMAND`."),
+    "hash_differs": ("the hash does not match the current request", "Run `remit approve COMMAND --show` again."),
+    "not_approved": ("the command has no approval to withdraw", "To reject it, run `remit reject COMMAND`."),
+    "already_withdrawn": ("the approval was already withdrawn", "Run `remit review ls`."),
+    "already_decided": ("someone has already decided", "Run `remit why COMMAND`."),
+    "already_ended": (
+        "the command has already ended",
+        "Run `remit why COMMAND`. To unpublish an article, run `remit withdraw COMMAND`.",
+    ),
+    "approval_expired": ("the approval request has expired", "Run `remit repeat COMMAND` to request approval again."),
+    "proposer_cannot_approve": ("you cannot approve your own proposal", "Ask another approver."),
+    "same_person": ("you have already approved this", "The next approval must come from a different person."),
+    "unknown_approver": ("the operator's configured public key cannot be read", "Run `remit doctor`."),
+    "not_what_was_shown": ("the approval request was altered in the journal", "Run `remit verify`."),
+    "bad_signature": (
+        "the key does not match the operator's configured public key",
+        "Pass the right key with --operator-key.",
+    ),
+    "not_held": ("the command is not paused", "Run `remit freeze ls` to list holds and freezes."),
+    "too_late": (
+        "the command has gone too far for this action",
+        "Run `remit why COMMAND`. To unpublish an article, run `remit withdraw COMMAND`.",
+    ),
+    "until_is_past": ("the end time is in the past", "Use a future time."),
+    "reason_too_long": ("the reason has too many characters", "Shorten it."),
+    "busy": ("the command kept changing during the operation", "Try again."),
+    "ruling_under_way": ("an earlier ruling is still being applied", "Run `remit why COMMAND`."),
+    "verdict_not_offered": (
+        "this review does not offer that verdict",
+        "Run `remit review show REVIEW` to list its verdicts.",
+    ),
+    "artifact_missing": ("the artifact does not exist", "Check the reference."),
+    "artifact_erased": ("the artifact was already erased", "Only its hash is kept."),
+    "artifact_in_use": ("the artifact is in use", "Wait for those commands to finish, or cancel them."),
+    "already_taken": ("the review is already assigned", "Run `remit review assign` to reassign it."),
 }
 """The cause and the next step for each refusal code."""
 
@@ -200,7 +222,8 @@ class Shown:
             "content_hash": self.approval.content_hash,
             "expires_at": moment(self.deadline_ms),
             "subject": self.subject,
-            "content": self.proposed, "cautions": self.cautions(),
+            "content": self.proposed,
+            "cautions": self.cautions(),
             "diff": self.diff(whole=True),
             "changes": {name: self.difference(name, whole=True) for name in self.changes()},
         }
@@ -222,13 +245,20 @@ class Shown:
         """Return what the approver must not overlook, by heading."""
         found = {heading: list(self.subject.get(name) or ()) for name, heading in _CAUTIONS.items()}
         if self.subject.get("target", {}).get("mode") == "take_over":
-            found["Overwrites content that Remit did not create"] = [self.subject.get("replaces", {}).get("title", self.slug)]
+            found["Overwrites content that Remit did not create"] = [
+                self.subject.get("replaces", {}).get("title", self.slug)
+            ]
         found["Removed from the live article"] = list(self._removals())
         texts = {"content": self.proposed, **_parts(self.subject)}
         found["Long runs of whitespace (collapsed here, published as they are)"] = [
             f"in {named(name)}" for name, text in texts.items() if collapse_whitespace(text) != text
         ]
         return {heading: [collapse_whitespace(item) for item in items] for heading, items in found.items() if items}
+
+    def needs_individual_approval(self) -> bool:
+        """Whether a bulk list would hide something. Additions do not count: many plugins add to every post."""
+        cautions = self.cautions().keys() - {_CAUTIONS["additions"]}
+        return bool(cautions or self.subject.get("removed") or self.subject.get("new_tags") or self.images())
 
     def _removals(self) -> Iterator[str]:
         """Version 1 of the publishing saga leaves omitted fields as they are."""
@@ -260,7 +290,11 @@ class Shown:
 
     def is_long(self) -> bool:
         """Whether any diff is shortened by default."""
-        every = [self.diff(whole=False), self.text_diff(whole=False), *(self.difference(name, whole=False) for name in self.changes())]
+        every = [
+            self.diff(whole=False),
+            self.text_diff(whole=False),
+            *(self.difference(name, whole=False) for name in self.changes()),
+        ]
         return any(len(lines) > LINES_MAX for lines in every)
 
 
@@ -294,11 +328,16 @@ def _as_text(value: Any) -> str:
 def _facts(subject: dict[str, Any], without: Collection[str]) -> list[tuple[str, str]]:
     """Return one row per leaf, skipping empty fields."""
     given = ((name, value) for name, value in subject.items() if value not in (None, "", [], {}))
-    rows = [leaf for name, value in given for leaf in _leaves(name, value) if leaf[0] not in without and name not in without]
+    rows = [
+        leaf for name, value in given for leaf in _leaves(name, value) if leaf[0] not in without and name not in without
+    ]
     first = {name: place for place, name in enumerate(_NAMES)}
     rows.sort(key=lambda row: first.get(row[0], len(first)))
     lost = subject.get("difference") or ()
-    return [(named(path) + (" (not stored by the site)" * _is_lost(path, lost)), collapse_whitespace(text)) for path, text in rows]
+    return [
+        (named(path) + (" (not stored by the site)" * _is_lost(path, lost)), collapse_whitespace(text))
+        for path, text in rows
+    ]
 
 
 def _is_lost(path: str, lost: Any) -> bool:

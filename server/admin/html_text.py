@@ -45,7 +45,7 @@ _TOKEN: Final = re.compile(
             r"<code>(?P<code>[^<]*+)</code>",
             rf'<a href="(?P<href>[^"<>]*+)"{_ATTRIBUTES}>(?P<label>[^<>]*+)</a>',
             r'<img src="(?P<src>[^"<>]*+)" alt="(?P<alt>[^"<>]*+)"(?: ?/)?>',
-            rf'<(?P<end>/?)(?P<tag>ul|ol|li|{"|".join(_LAYOUT)})'
+            rf"<(?P<end>/?)(?P<tag>ul|ol|li|{'|'.join(_LAYOUT)})"
             rf'(?: start="(?P<start>[0-9]{{1,9}})")?{_ATTRIBUTES}(?: ?/)?>',
         )
     ),

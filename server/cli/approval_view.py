@@ -16,13 +16,15 @@ from execution.text.timestamps import age
 from execution.views.status import approval_of
 from server.admin.approvals import FOR_MACHINES, SHOWN_SEPARATELY, Shown, named
 from server.admin.diff import shortened
-from server.agent_api.results import moment
 from server.admin.html_text import as_read
+from server.agent_api.results import moment
 from server.cli.output import fields, line
 
 _ASKS: Final = {
     "first": "to publish a new article",
-    "update": "to update a live article", "take_over": "to take over and replace an existing article", "recreate": "to republish an article that was deleted in WordPress",
+    "update": "to update a live article",
+    "take_over": "to take over and replace an existing article",
+    "recreate": "to republish an article that was deleted in WordPress",
     "republish": "to republish a withdrawn article",
     "withdraw": "to withdraw an article",
     "provision": "to provision a customer's service",
@@ -50,7 +52,8 @@ def rendered(shown: Shown, *, whole: bool, now_ms: int, held: str | None = None)
         line(f"{proposed_by(shown.saga.root)} asks {_ASKS.get(does, f'for {does}')}:\n", "bold"),
         fields(facts),
         *told,
-        *_content(shown, whole=whole), *_cautions(shown),
+        *_content(shown, whole=whole),
+        *_cautions(shown),
         line(""),
     ]
 

@@ -27,7 +27,6 @@ if TYPE_CHECKING:
     from server.admin.approvals import Shown
     from server.installation import Installation
 
-_OWN_LOOK: Final = ("hidden", "removed")
 _WHY: Final = {
     "risk_not_low": "its decision or [policy] rates it above low risk",
     "needs_own_look": "it has content warnings that this list cannot show",
@@ -119,7 +118,7 @@ async def _item(at: Installation, command_id: str) -> Item:
         return Item(shown=shown, apart="risk_not_low")
     if needed(shown.saga) > 1:
         return Item(shown=shown, apart="needs_others")
-    return Item(shown=shown, apart="needs_own_look" if any(map(shown.subject.get, _OWN_LOOK)) else None)
+    return Item(shown=shown, apart="needs_own_look" if shown.needs_individual_approval() else None)
 
 
 async def _approved(at: Installation, item: Item, key: OperatorKey) -> str | None:

@@ -143,7 +143,7 @@ async def test_a_question_is_answered_at_the_console(world: World, office: Desk,
         assert str(told(verdict["would"])) in page.text
     assert (await olivia.does(page, "review assign", owner="pat")).json() == {"go": place}
     taken = await olivia.does(await olivia.get(place), "review take")
-    assert (taken.status_code, "already taken (by operator:pat)" in taken.json()["say"]) == (409, True)
+    assert (taken.status_code, "already assigned (by operator:pat)" in taken.json()["say"]) == (409, True)
     refused = await olivia.does(page, "review rule", verdict="rebase", reason="looked")
     assert refused.json()["error"] == "verdict_not_offered"
     ruled = await olivia.does(page, "review rule", verdict="present", reason="it is in the team's inbox")
@@ -199,7 +199,7 @@ async def test_only_roles_and_others_proposals_are_decided(world: World, office:
     command_id = await world.until_approval()
     await pat.logs_in("pat")
     page = await pat.get(f"/approvals/{command_id}")
-    assert "Approving is up to olivia." in text(page)
+    assert "Approvers: olivia." in text(page)
     assert [form.action for form in forms(page)] == ["/logout"]
     token = forms(await pat.get("/freezes"))
     assert [form.action for form in token] == ["/logout"]
@@ -246,7 +246,7 @@ async def test_a_preview_is_text_that_can_do_nothing(world: World, olivia: Visit
         True,
     )
     assert '<mark class="hidden" title="INVISIBLE SEPARATOR">U+2063</mark>' in page.text
-    assert "Characters that hide from readers" in text(page)
+    assert "Invisible characters" in text(page)
     assert (
         f'<iframe src="/previews/{command_id}" title="The article, without its links, scripts and pictures" sandbox>'
         in page.text
@@ -300,9 +300,9 @@ async def test_taking_an_article_down_is_approved_there_too(world: World, olivia
     page = await olivia.get(f"/approvals/{command_id}")
     told_there = text(page)
     for part in (
-        "Take down How to brew coffee",
+        "Withdraw How to brew coffee",
         "a wrong name",
-        "operator:pat asks for it",
+        "operator:pat proposed this",
         '-<h1 id="how-to-brew-coffee">How to brew coffee',
     ):
         assert part in told_there

@@ -72,7 +72,7 @@ async def test_what_the_screen_says_to_type_next_approves_exactly_that(world: Wo
     told = (await office.asks("approve", command_id, "--show", "--operator-key", key, as_json=False)).stdout
     assert told.index("Use fresh water") < told.index("To approve exactly this:"), "the text comes before the answer"
     _, _, after = told.partition("To approve exactly this:")
-    approve, _, reject = after.partition("To say no")
+    approve, _, reject = after.partition("To reject")
     typed = shlex.split(approve.replace("\\\n", ""))
     assert typed[:3] == ["remit", "approve", command_id]
     assert f"remit reject {command_id}" in reject

@@ -14,10 +14,10 @@ from rich.console import Console
 from execution.core.command import Approval
 from execution.core.states import ApprovalState
 from execution.sagas.publishing.content import render
-from server.console.preview import page_of
 from server.admin.approvals import Live, Shown
-from server.cli.approval_view import rendered
 from server.admin.html_text import as_read
+from server.cli.approval_view import rendered
+from server.console.preview import page_of
 from tests.unit.execution.core.rows import saga
 
 LETTERS = st.text("abcdefgh", min_size=1, max_size=6)
@@ -176,18 +176,22 @@ def test_an_article_is_read_as_text_and_whatever_is_more_than_layout_stays_as_it
         "- hot",
         "",
         '<p style="display:none">Hidden',
-        '',
+        "",
         '<a href="https://a.example/" onclick="x()">b</a><img src="i">'
         "<script>if (1 <p> 2) {}</script><!-- <p> --><pre><p></pre><!-- <em>",
     ]
 
 
 def test_block_markup_reads_like_its_markdown():
-    source = "## Tea & [milk]\n\n3. one\n4. `a[0] < b`\n\n```\nif a < b:\n    pass\n```\n\n![Cup](https://a.example/c.png)"
+    source = (
+        "## Tea & [milk]\n\n3. one\n4. `a[0] < b`\n\n```\nif a < b:\n    pass\n```\n\n![Cup](https://a.example/c.png)"
+    )
     assert as_read(render(source.encode(), "markdown").html) == source.split("\n")
 
 
-@pytest.mark.parametrize("markup", ['<!-- wp:block {"ref":7} /-->', '<!-- wp:paragraph {"metadata":{}} -->', '<p class="hidden">'])
+@pytest.mark.parametrize(
+    "markup", ['<!-- wp:block {"ref":7} /-->', '<!-- wp:paragraph {"metadata":{}} -->', '<p class="hidden">']
+)
 def test_markup_that_can_change_the_text_is_shown(markup):
     assert as_read(markup) == [markup]
 
