@@ -1,11 +1,11 @@
-"""What the engine and the sagas need of the world, in their own words.
+"""The interfaces through which the engine and the sagas use external systems.
 
-Adapters implement the system ports; the composition root implements the clock, ids and chance. A modelled system in a
-simulation and a stand-in in a test implement the same protocols and pass the same conformance suites.
+Adapters implement the system ports; the composition root supplies the clock, ids and randomness. The simulation's fakes
+implement the same protocols.
 
-Every write is a `Prepared` request (execution.core.definition): bytes first, connection second, fence third, send last.
-Every read answers a `Sighting` and never raises for what the world does. Every adapter of an external system also
-offers `probe()` (execution.ports.probing), by which `remit doctor` finds out whether it could do its work.
+A write returns a `Prepared` request (`execution.core.request`): the engine builds the bytes, connects, commits the
+fence and then sends. A read returns a lookup result and never raises because of the external system. Each adapter also
+has a `probe()` for `remit doctor` (`execution.ports.probes`).
 """
 
 from __future__ import annotations
@@ -32,10 +32,10 @@ from execution.ports.wordpress import Article, WordPress
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Ports:
-    """Everything that saga definitions use, composed by hand in the composition root.
+    """All adapters that sagas use.
 
-    wordpress, media, caches: by site name. services: by service name. recipients, webhooks: configured notification
-    lists by name. links: None where nobody asks whether they lead anywhere.
+    wordpress, media, caches: by site name. services: by service name. recipients, webhooks: by notification list name.
+    links: None if link checks are off.
     """
 
     artifacts: Artifacts

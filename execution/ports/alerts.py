@@ -1,5 +1,8 @@
-"""Telling operators that something needs them. An alert is no business effect: it is sent at most once, and a lost one
-is found again by whoever looks (`remit review ls`, `remit audit`)."""
+"""The port for alerting operators.
+
+An alert is not a business effect and is not retried. If one is lost, `remit review ls` and `remit audit` still show its
+cause.
+"""
 
 from __future__ import annotations
 
@@ -9,7 +12,7 @@ from typing import Protocol
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Alert:
-    """kind: stable, lower case (`audit.findings`). summary: one line. lines: what was found, in our own words."""
+    """kind: a stable lower-case name (`audit.findings`). summary: one line. lines: details, in Remit's own words."""
 
     kind: str
     summary: str
@@ -17,6 +20,6 @@ class Alert:
 
 
 class Notifier(Protocol):
-    """Never raises for what the world does; what could not be told is logged with a code."""
+    """Delivers alerts. A failed delivery is logged, not raised."""
 
     async def alert(self, alert: Alert) -> None: ...

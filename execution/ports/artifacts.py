@@ -1,4 +1,4 @@
-"""Content by hash."""
+"""The port for reading stored content by its hash."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""The cache in front of a site."""
+"""The port for purging the cache in front of a site."""
 
 from __future__ import annotations
 
@@ -10,18 +10,15 @@ from execution.core.request import Prepared
 
 
 class Cache(Protocol):
-    """What keeps copies of a site's pages, and can be told to forget them.
-
-    A purge leaves no trace that could be asked for: one whose answer was lost is made again, which harms nothing.
-    """
+    """A page cache. A purge cannot be looked up, so one whose response was lost is repeated, which is harmless."""
 
     @property
     def bounds(self) -> Bounds: ...
 
     def purge(self, addresses: tuple[str, ...]) -> Prepared:
-        """Forget the copies of these pages. Landed means accepted; whether they are gone shows only in what is served.
+        """Purge these URLs. Landed means that the request was accepted, not that the copies are gone.
 
-        Raises `Unprepared` (PERMANENT) for what is no address, and for more addresses than one request may name.
+        Raises `Unprepared` (PERMANENT) for an invalid URL or too many URLs.
         """
         ...
 

@@ -1,4 +1,4 @@
-"""What is known about addresses that an article leads to."""
+"""The port for checking the links in an article."""
 
 from __future__ import annotations
 
@@ -6,8 +6,8 @@ from typing import Protocol
 
 
 class Links(Protocol):
-    """Anybody's pages. Whatever cannot be told in a short time is not known to be gone."""
+    """A link checker. A link that cannot be checked quickly does not count as broken."""
 
     async def gone(self, addresses: tuple[str, ...]) -> frozenset[str]:
-        """Those of them that provably lead nowhere."""
+        """Return the URLs that are certainly broken."""
         ...

@@ -1,4 +1,4 @@
-"""What carries a marker of ours in a system that can list it: how an audit finds what belongs to no command."""
+"""The port for listing objects that carry a Remit marker. The audit uses it to find objects without a command."""
 
 from __future__ import annotations
 
@@ -19,7 +19,7 @@ class Marked:
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Listing:
-    """What was listed. whole: there is no more, so that what is missing is not there."""
+    """The objects found. `whole` means that the list is complete."""
 
     marked: tuple[Marked, ...]
     whole: bool
@@ -30,5 +30,5 @@ class Lists(Protocol):
     """An adapter that can list what carries our markers. Markers of other installations are among them."""
 
     async def marked(self, limit: int) -> Listing | CannotTell:
-        """Of the newest objects, at most so many, those that carry one."""
+        """Return the marked objects among the newest `limit`."""
         ...

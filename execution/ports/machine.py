@@ -1,4 +1,4 @@
-"""What the engine asks of the machine: time, fresh names, chance."""
+"""The ports for time, unique ids and randomness, which the simulation replaces."""
 
 from __future__ import annotations
 
@@ -22,7 +22,7 @@ class Clock(Protocol):
 
 
 class Ids(Protocol):
-    """Fresh names."""
+    """Generates unique ids."""
 
     def new(self, prefix: str) -> str:
         """A prefixed lower-case ULID: cmd_01kb9zq3m4n5p6q7r8s9t0v1w2."""

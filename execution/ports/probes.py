@@ -1,20 +1,18 @@
-"""What `remit doctor` asks an adapter: could you do your work now, and how late can a request of yours still land?
+"""The health check that `remit doctor` runs on each adapter.
 
-Every adapter of an external system offers this beside its port; a field of `Ports` whose value (or whose mapping's
-values) does so is examined without being named anywhere else:
+Doctor finds adapters in the fields of `Ports`, including mapping values, so they need no registration:
 
     class GitHub:
-        system = "github"                   the name by which sagas call it; without it the name of the field counts
+        system = "github"                   the name that sagas use; defaults to the field's name
 
         @property
-        def bounds(self) -> Bounds: ...     as every port has it
+        def bounds(self) -> Bounds: ...     how late a request can take effect
 
-        async def probe(self) -> tuple[Symptom, ...]:
-            ...
+        async def probe(self) -> tuple[Symptom, ...]: ...
 
-A probe reads and never writes: it connects as the configured account, asks the system who that is and what it may do,
-and names what is missing. It answers with one symptom for each thing it looked at, the good ones too; it neither
-repeats what the system said nor shows a credential. What it raises is told as `probe_failed`.
+A probe never writes. It connects as the configured account, checks its permissions and returns one symptom per check,
+including those that passed. It never includes a credential or text from the system. An exception is reported as
+`probe_failed`.
 """
 
 from __future__ import annotations
@@ -35,11 +33,7 @@ class Severity(StrEnum):
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Symptom:
-    """One thing that was looked at.
-
-    code: stable, lower case. detail: facts in our own words (numbers, our names, codes). fix: what a person does about
-    it; nothing when it is fine.
-    """
+    """The result of one check. code: stable, lower case. detail: the facts. fix: what to do, if anything."""
 
     code: str
     severity: Severity = Severity.FINE
@@ -49,8 +43,8 @@ class Symptom:
 
 @runtime_checkable
 class Probed(Protocol):
-    """An adapter that can be asked."""
+    """An adapter with a health check."""
 
     async def probe(self) -> tuple[Symptom, ...]:
-        """Look, within seconds, and change nothing."""
+        """Check the system within a few seconds, without changing anything."""
         ...

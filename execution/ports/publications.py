@@ -1,4 +1,4 @@
-"""The customer's own table of publications."""
+"""The port for recording publications and withdrawals in the operator's own database."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""A Git repository in which versions of content are kept, a branch for each."""
+"""The port for archiving each version of an article on its own Git branch."""
 
 from __future__ import annotations
 

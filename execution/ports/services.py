@@ -1,4 +1,4 @@
-"""Where a company keeps its customers' applications, and what it writes down when it opens a service."""
+"""The port for provisioning: reads customer applications, and writes service records and entitlements."""
 
 from __future__ import annotations
 
@@ -31,7 +31,7 @@ class Application:
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Service:
-    """A customer's service as it is written down, as a record and as an entitlement. key: ours, the same every time."""
+    """The contents of a service record or entitlement. `key` is the same on every attempt."""
 
     key: str
     application_id: str
@@ -52,7 +52,7 @@ class Services(Protocol):
     def bounds(self) -> Bounds: ...
 
     async def application(self, application_id: str) -> Application | CannotTell | None:
-        """As it stands now; None when there is none. What can be read and not understood is hopeless."""
+        """Return the current application, or None. An invalid row gives a hopeless `CannotTell`."""
         ...
 
     async def recorded(self, *, key: str) -> Service | CannotTell | None:
@@ -76,8 +76,11 @@ class Services(Protocol):
         ...
 
     def entitle(self, service: Service) -> Prepared:
-        """Let the customer in; the same again changes nothing. Refused (CONFLICT) where the application has another
-        entitlement (`already_entitled`), or this one was ended (`already_ended`)."""
+        """Grant the entitlement; repeating this changes nothing.
+
+        Refused (CONFLICT) if the application has another one (`already_entitled`) or this one has ended
+        (`already_ended`).
+        """
         ...
 
     async def observe_entitlement(self, *, key: str, application_id: str) -> Sighting:

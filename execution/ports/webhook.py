@@ -1,4 +1,4 @@
-"""A receiver of signed HTTP notifications, and one notification."""
+"""The port for sending webhooks."""
 
 from __future__ import annotations
 
@@ -12,10 +12,7 @@ from execution.core.request import Prepared
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Event:
-    """What happened, for programs. `event_id` names the notification and not its sending: every try carries the same.
-
-    at: RFC 3339 in UTC, when the event happened; empty when nobody knows. data: texts and numbers.
-    """
+    """One notification. `event_id` is the same on every attempt. `at` is RFC 3339 in UTC, or empty if unknown."""
 
     event_id: str
     kind: str
@@ -24,7 +21,7 @@ class Event:
 
 
 class Webhook(Protocol):
-    """One receiver. It cannot be asked whether it took an event, so there is no observe."""
+    """One receiver. A delivery cannot be looked up, so there is no `observe`."""
 
     @property
     def bounds(self) -> Bounds: ...

@@ -37,6 +37,7 @@ WANTED: Final[Mapping[str, tuple[str, ...]]] = {
         "issuer",
         "sandbox",
         "doctor",
+        "notify",
         "audit",
         "verify",
         "checkpoint",
@@ -62,6 +63,7 @@ token inspect remit-home/tokens/writer
 token ls
 token revoke TOKEN --reason "it was pasted into a chat"
 console
+notify test team
 ls --limit 50
 ls --articles --site blog
 status COMMAND

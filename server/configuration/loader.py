@@ -127,9 +127,18 @@ class Config:
         return self._required("monitoring", "api_key", section.api_key_file, section.api_key_env)
 
     def webhook_secret(self, name: str) -> Secret:
-        """What one receiver of webhooks and we know."""
+        """Return a webhook's signing secret. It is empty for a Slack or Teams list that has none."""
         found = self.settings.notify[name]
+        if found.format != "standard" and found.secret_file is None and found.secret_env is None:
+            return Secret("")
         return self._required(f"notify.{name}", "secret", found.secret_file, found.secret_env)
+
+    def webhook_url(self, name: str) -> Secret:
+        """Return a webhook's URL, which may itself be a credential."""
+        found = self.settings.notify[name]
+        if found.url is not None:
+            return Secret(found.url)
+        return self._required(f"notify.{name}", "url", found.url_file, found.url_env)
 
     def mail_password(self) -> Secret | None:
         """The relay's password, when it wants one."""
@@ -143,7 +152,8 @@ class Config:
         settings = self.settings
         yield from (partial(self.site_password, name) for name in settings.site)
         yield from (partial(self.cloudflare_token, name) for name, site in settings.site.items() if site.cloudflare)
-        yield from (partial(self.webhook_secret, name) for name, found in settings.notify.items() if found.url)
+        for name in (name for name, found in settings.notify.items() if found.is_webhook):
+            yield from (partial(self.webhook_secret, name), partial(self.webhook_url, name))
         yield from (partial(self.service_url, name) for name, found in settings.service.items() if found.url is None)
         yield from (self.mail_password, self.monitoring_key)
         if settings.github is not None:
@@ -162,7 +172,7 @@ class Config:
         named += [settings.mail.password_file] if settings.mail else []
         named += [settings.publications.url_file] if settings.publications else []
         named += [settings.monitoring.url_file, settings.monitoring.api_key_file] if settings.monitoring else []
-        named += [found.secret_file for found in settings.notify.values()]
+        named += [file for found in settings.notify.values() for file in (found.secret_file, found.url_file)]
         named += [found.url_file for found in settings.service.values()]
         named += [settings.issuer.key_file] if settings.issuer else []
         keys = sorted((self.home / "operators").glob("*.pem")) if (self.home / "operators").is_dir() else []

@@ -372,7 +372,7 @@ async def test_a_worker_audits_from_time_to_time_and_tells_what_is_new_once(worl
             [asyncio.create_task(one.alerts.get()) for one in heard], return_when="FIRST_COMPLETED"
         )
         (alert,) = [task.result() for task in done]
-        assert alert.summary == "1 new findings of the audit"
+        assert alert.summary == "new audit findings: 1"
         assert command_id in alert.lines[0]
         for task in both:
             task.cancel()
@@ -427,7 +427,7 @@ async def test_an_alert_reaches_each_list_by_mail_and_a_dead_relay_only_the_log(
         world.arm("SMTP DATA", FaultKind.STATUS_BEFORE, status=451)
         await alerts.alert(alert)
     assert len(world.reality().messages) == 3
-    assert "the list team was not told" in caplog.text
+    assert "the alert to list team failed" in caplog.text
 
 
 async def test_an_alert_reaches_a_program_as_a_signed_request(world: World, office: Desk) -> None:

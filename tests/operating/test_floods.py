@@ -104,7 +104,7 @@ async def test_people_get_one_message_about_many_questions_and_the_next_only_aft
         await flood(world, 3)
         told_at = now(1)
         (alert,) = await digest.due(one, told_at)
-        assert (alert.kind, alert.summary) == ("questions.open", "3 questions for people, 3 new")
+        assert (alert.kind, alert.summary) == ("questions.open", "3 approvals or reviews waiting, 3 new")
         (line,) = alert.lines
         assert "3 × APPROVAL" in line
         assert PROPOSER.decision_id in line
@@ -112,7 +112,7 @@ async def test_people_get_one_message_about_many_questions_and_the_next_only_aft
         for worker in (one, two):
             assert await digest.due(worker, told_at + PERIOD_MS - 1) == ()
         (alert,) = await digest.due(two, told_at + PERIOD_MS)
-        assert alert.summary == "5 questions for people, 2 new"
+        assert alert.summary == "5 approvals or reviews waiting, 2 new"
         assert await digest.due(one, told_at + 3 * PERIOD_MS) == (), "what was told is not told again"
 
 
@@ -124,7 +124,7 @@ async def test_a_clock_that_was_ahead_silences_nobody(world: World, office: Desk
         await flood(world, 1, first=1)
         now_ms = world.clock.now_ms() + digest.WRITTEN_WITHIN_MS
         (alert,) = await digest.due(at, now_ms)
-        assert alert.summary == "2 questions for people, 2 new"
+        assert alert.summary == "2 approvals or reviews waiting, 2 new"
         assert await digest.due(at, now_ms + 1) == (), "once"
 
 
@@ -244,7 +244,7 @@ async def test_a_token_that_comes_back_spent_or_revoked_is_told_once_and_never_b
     assert await propose("first") == "revoked"
     (line,) = await told()
     assert f"{issued['token_id']} of agent:writer" in line
-    assert "Accepted with it: nothing" in line
+    assert "accepted with it: none" in line
 
 
 @pytest.mark.behaviour("token.returns")
@@ -267,7 +267,7 @@ async def test_of_many_tokens_that_come_back_the_number_is_told_at_once_and_each
             await at.store.transact(partial(note, returned=token))
         told = [await digest.due(at, now_ms + turn * PERIOD_MS) for turn in range(1, 4)]
     first, second = (alert for alerts in told for alert in alerts)
-    assert first.summary.startswith("8 tokens came back after being spent or revoked; 4 of them")
+    assert first.summary.startswith("8 tokens presented after being used up or revoked; 4 of them")
     assert [line.split()[0] for line in (*first.lines, *second.lines)] == [f"tok_{number}" for number in range(8)]
 
 

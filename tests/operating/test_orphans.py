@@ -177,7 +177,7 @@ async def test_people_are_told_that_it_waits_and_that_nobody_has_touched_it(worl
         old_ms = taken_ms + 86_400_000 - 1
         left = await at.store.read(lambda conn: forgotten(conn, wanted, old_ms, at.catalog.known))
         both = await at.store.read(lambda conn: forgotten(conn, wanted, old_ms + 1, at.catalog.known))
-    assert alert.summary == "2 questions for people, 2 new"
+    assert alert.summary == "2 approvals or reviews waiting, 2 new"
     assert alert.lines[0].startswith("1 × ORPHAN: on wordpress blog, since ")
     assert alert.lines[0].endswith("`remit review ls --kind ORPHAN`")
     assert [(found.code, found.about) for found in left] == [("orphan", f"{post} on wordpress shop")]

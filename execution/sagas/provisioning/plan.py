@@ -1,6 +1,6 @@
-"""From a proposal to open a service to its frozen parameters. Pure: configuration comes in as a value.
+"""Turns a provisioning proposal into frozen parameters. No I/O.
 
-What the company knows of the application is no part of it: that is read by the worker, and may change until the end.
+The application's data is not frozen. The worker reads it, because it can change until the entitlement is granted.
 """
 
 from __future__ import annotations
@@ -24,8 +24,7 @@ SERVICE: Final = "service"
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class ServiceRules:
-    """One service. subject, text: of the message to its customer; empty: nobody is told. database: as the configuration
-    names it. least: what is asked of opening it."""
+    """One service's configuration. subject, text: the welcome email, if any. least: minimum risk and approvals."""
 
     subject: str = ""
     text: str = ""
@@ -94,7 +93,7 @@ def plan(settings: ProvisionSettings, proposal: Proposal, content_sha256: str, p
 
 
 def policy(settings: ProvisionSettings, params: Mapping[str, Any]) -> str:
-    """The hash of what the configuration says about such a plan, but for what was frozen with it."""
+    """Return the hash of the rules that apply to this plan and are not frozen in it."""
     rules = settings.services.get(params["service"])
     judged = None if rules is None else [rules.database, rules.least.risk.value, rules.least.approvals]
     return hashlib.sha256(canonical(judged).encode()).hexdigest()

@@ -1,11 +1,11 @@
-"""Opening a customer's service: SERVICE_PROVISION, version 1.
+"""The saga that provisions a customer's service: SERVICE_PROVISION, version 1.
 
-Whoever proposes names an application and its version, and nothing else: who the customer is, what they get and where
-they are written to is read from the company's own table. Only what was approved, signed, made ready and paid for in
-that one version is written down, as a record that can be cancelled. A person approves what that record says; the pivot
-lets the customer in by it, unless the application says something else by then; and by it they are told, last.
+A proposal names only an application and its version. The customer, product and email address come from the company's
+table. If that version is approved, signed, prepared and paid, the saga writes a service record, which can be cancelled.
+A person approves the record. The pivot grants the entitlement unless the application has changed, and the welcome email
+is sent last.
 
-It is the shortest saga: begin here to write one of your own.
+This is the shortest saga, and a good one to copy when writing your own.
 """
 
 from __future__ import annotations
@@ -48,8 +48,8 @@ _PLACE: Final = re.compile(r"\{([a-z]+)\}")
 BY_ROW: Final = LookupContract(
     strength="strong",
     covers="every row with our key, and any other entitlement of the application",
-    authority="the query names the table: without the right to read it fails instead of finding nothing",
-    cache_bypass="a read of its own on the database that is written to",
+    authority="without read permission the query fails instead of returning no rows",
+    cache_bypass="reads directly from the database that is written to",
 )
 
 
@@ -71,7 +71,7 @@ async def application_of(ports: Ports, context: Context) -> Application:
 
 
 async def check(ports: Ports, context: Context, application: Application) -> None:
-    """Raises Unprepared with what keeps it from being opened: a person can put that right, and have it tried again."""
+    """Raise Unprepared if the application is not ready. An operator can correct it and retry."""
     wanted = Provision.of(context.params)
     standing = {
         "not_approved": application.approved_version == wanted.version,
@@ -142,13 +142,13 @@ async def _find_entitlement(ports: Ports, context: Context) -> Sighting:
 
 
 async def _welcome(ports: Ports, context: Context) -> Prepared:
-    """By what let the customer in: their address stands in no journal."""
+    """Read the address from the entitlement, so that it is never stored in the journal."""
     entitlement = needed(context.receipts.get(ENTITLE), "entitlement_missing")
     return told(ports, context, _read(await services_of(ports, context).entitled(key=entitlement.resource_id)))
 
 
 def told(ports: Ports, context: Context, service: Service) -> Prepared:
-    """The message to that customer. Raises Unprepared where it cannot be sent."""
+    """Prepare the welcome email. Raises Unprepared if it cannot be sent."""
     wanted = Provision.of(context.params)
     message = Message(
         message_id=message_id(context),
@@ -160,13 +160,13 @@ def told(ports: Ports, context: Context, service: Service) -> Prepared:
 
 
 def filled(text: str, service: Service) -> str:
-    """A text for that customer."""
+    """Replace the placeholders in a template."""
     said = {"customer": service.customer, "product": service.product, "application": service.application_id}
     return _PLACE.sub(lambda place: said.get(place[1], place[0]), text)
 
 
 async def subject(ports: Ports, context: Context) -> Mapping[str, Any] | CannotTell:
-    """What a person approves: who gets what, and by which facts. The customer's address is told, not kept."""
+    """Return what the approver sees. The email address is masked."""
     wanted, service = Provision.of(context.params), await recorded(ports, context)
     application = await application_of(ports, context)
     name, _, domain = service.email.partition("@")
@@ -191,7 +191,7 @@ async def subject(ports: Ports, context: Context) -> Mapping[str, Any] | CannotT
 
 
 def planned(frozen: Mapping[str, Any]) -> Mapping[str, Any]:
-    """What of that follows from the frozen plan."""
+    """Return the part of the approval that comes from the frozen plan."""
     wanted = Provision.of(frozen)
     return {
         "service": wanted.service,
@@ -206,7 +206,7 @@ PROVISIONING_APPROVAL: Final[ApprovalGate[Ports]] = ApprovalGate(
     guards=ENTITLE,
     subject=subject,
     planned=planned,
-    summary="a person says yes to this customer's getting exactly this",
+    summary="a person approves the customer and product",
 )
 
 CREATE_SERVICE_RECORD: Final[Step[Ports]] = Step(
@@ -232,12 +232,12 @@ CREATE_SERVICE_RECORD: Final[Step[Ports]] = Step(
         per_site=True,
     ),
     compensation_type=CANCEL,
-    compensable_while="the customer has no entitlement by it",
+    compensable_while="no entitlement has been granted from the record",
     resource=resource,
     on_refused=OnRefused.REVIEW,
     receipt_columns=("status",),
-    summary="write down what was approved, signed, made ready and paid for, in this very version",
-    manual="look up the record by its key; set its status to cancelled when the customer was not let in",
+    summary="create a service record if this version is approved, signed, prepared and paid",
+    manual="look up the record by its key; set its status to cancelled if no entitlement was granted",
 )
 
 ENTITLE_CUSTOMER: Final[Step[Ports]] = Step(
@@ -256,8 +256,8 @@ ENTITLE_CUSTOMER: Final[Step[Ports]] = Step(
     on_refused=OnRefused.UNWIND,
     on_exhausted=OnRefused.REVIEW,
     receipt_columns=("status",),
-    summary="let the customer in",
-    manual="look whether the application has an active entitlement",
+    summary="grant the entitlement",
+    manual="check whether the application has an active entitlement",
 )
 
 WELCOME_CUSTOMER: Final[Step[Ports]] = Step(
@@ -270,8 +270,8 @@ WELCOME_CUSTOMER: Final[Step[Ports]] = Step(
     on_exhausted=OnRefused.REVIEW,
     receipt_columns=("accepted",),
     evidence=lambda context: {"message_id": message_id(context)},
-    summary="tell the customer that their service is open",
-    manual="ask the customer whether the message with that Message-ID arrived before it is sent again",
+    summary="send the welcome email",
+    manual="before resending, look for the ID in the Message-ID or X-Remit-Message-ID header of sent mail",
 )
 
 SERVICE_PROVISION_V1: Final[SagaDefinition[Ports]] = SagaDefinition(
@@ -280,7 +280,7 @@ SERVICE_PROVISION_V1: Final[SagaDefinition[Ports]] = SagaDefinition(
     intent=PROVISION,
     operation="provision",
     past="opened",
-    summary="open the service that a customer applied for, as a person approved it",
+    summary="provision the service that a customer applied for, after approval",
     target="service/{service}/{application_id}",
     follow_ups=(FINISH_BY_HAND, TAKE_AWAY_BY_HAND),
     parts=(CREATE_SERVICE_RECORD, PROVISIONING_APPROVAL, ENTITLE_CUSTOMER, WELCOME_CUSTOMER),

@@ -17,7 +17,7 @@ from execution.core.retry import RetryPolicy
 from execution.core.states import EffectClass, Repeat
 from execution.ports import Check, Incident, Ports
 from execution.sagas.publishing.cache_purge import purge_step
-from execution.sagas.publishing.monitoring import BY_KEY, check_key, monitoring_of
+from execution.sagas.publishing.monitoring import BY_KEY, check_key, monitoring_of, uses_shared_check
 from execution.sagas.publishing.monitoring import SYSTEM as MONITORING
 from execution.sagas.publishing.params import effect_key, resource
 from execution.sagas.publishing.purge_urls import BATCHES_MAX, batch
@@ -95,6 +95,7 @@ def check_of(context: Context) -> Check:
         site=params.site,
         article_id=params.article_id,
         version=params.version,
+        shared=uses_shared_check(context),
     )
 
 

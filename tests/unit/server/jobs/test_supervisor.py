@@ -32,4 +32,4 @@ async def test_what_breaks_off_is_told_and_begins_again_and_ends_with_its_proces
     keeping.cancel()
     await asyncio.wait({keeping})
     assert (begun, ended, keeping.cancelled()) == (2, True, True)
-    assert [record.getMessage() for record in caplog.records] == ["attention broke off and begins again in 0 s"]
+    assert [record.getMessage() for record in caplog.records] == ["attention stopped unexpectedly and restarts in 0 s"]

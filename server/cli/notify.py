@@ -1,0 +1,65 @@
+"""`remit notify test`: sends a test message to a notification list."""
+
+from __future__ import annotations
+
+from typing import TYPE_CHECKING, Annotated, Final
+
+import typer
+
+from server.cli.options import HomeOption, JsonOption, with_installation
+from server.cli.output import Output, line
+from server.exits import CommandFailed, Exit
+
+if TYPE_CHECKING:
+    from server.installation import Installation
+
+_FIXES: Final = {
+    "http_400": 'For Slack or Teams, set format = "slack" or format = "teams" in [notify.{name}].',
+    "mail_not_configured": "Add a [mail] section to remit.toml.",
+    "recipients_refused": "The relay rejected at least one address. Check recipients in [notify.{name}].",
+}
+_OTHERWISE: Final = "Check [notify.{name}] and its secret files, then run `remit doctor`."
+
+
+def register(app: typer.Typer) -> None:
+    """Add these commands."""
+    group = typer.Typer(help="Test notification lists.", no_args_is_help=True, rich_markup_mode=None)
+    group.command("test")(send_test)
+    app.add_typer(group, name="notify")
+
+
+def send_test(
+    name: Annotated[str, typer.Argument(metavar="LIST", help="Name of a [notify.LIST] section in remit.toml.")],
+    home: HomeOption = None,
+    as_json: JsonOption = False,
+) -> None:
+    """Send a test message to a notification list.
+
+    Run this as the worker's user, because it reads the worker's secrets.
+    """
+    if code := with_installation(home, lambda at: _send(at, name)):
+        message = f'The test message to list "{name}" failed: {code}.'
+        raise CommandFailed("notification_failed", message, _FIXES.get(code, _OTHERWISE).format(name=name))
+    Output(as_json).show(
+        {"list": name, "accepted": True}, line(f'Test message sent to "{name}". Check that it arrived.')
+    )
+
+
+async def _send(at: Installation, name: str) -> str | None:
+    from execution.ports.alerts import Alert
+    from server.intents.ports import adapters_of
+    from server.jobs.alerts import Alerts
+
+    if name not in (lists := at.config.settings.notify):
+        fix = f"Use one of: {', '.join(sorted(lists))}." if lists else "Add a [notify.NAME] section to remit.toml."
+        raise CommandFailed("unknown_list", f'Notification list "{name}" does not exist.', fix, Exit.USAGE)
+    test = Alert(
+        kind="test", summary="test message", lines=(f"Sent by `remit notify test {name}`. No action is needed.",)
+    )
+    outside = adapters_of(at)
+    try:
+        return await Alerts(ports=outside.ports, ids=at.ids, config=at.config, names=(), clock=at.clock).send(
+            name, test
+        )
+    finally:
+        await outside.aclose()

@@ -1,0 +1,140 @@
+"""Mail through a real SMTP server that is configured like the relays people use."""
+
+import base64
+import json
+import time
+from contextlib import contextmanager
+from urllib.parse import parse_qs
+
+import pytest
+from aiosmtpd.controller import Controller
+from aiosmtpd.smtp import SMTP, AuthResult
+
+from adapters.mail import Login, Security, SmtpMail
+from adapters.oauth import AccessTokens
+from execution.core.outcomes import FailureClass, Landed, Refused, Unsent
+from tests.conformance.beds import carry_out
+from tests.conformance.test_mail_port import SENDER, message
+from tests.services import free_port
+from tests.unit.adapters.raw_server import answering, reply, self_signed, serving
+
+OAUTH_ONLY = {"auth_require_tls": False, "auth_exclude_mechanism": ["LOGIN", "PLAIN"]}
+
+
+class Relay:
+    def __init__(self):
+        self.port, self.token, self.envelopes, self.greetings = free_port(), "t1", [], []
+
+    def client(self, sender=SENDER, security=Security.NONE, **options):
+        return SmtpMail("127.0.0.1", self.port, sender, security=security, **options)
+
+    async def handle_EHLO(self, server, session, envelope, hostname, responses):
+        session.host_name = hostname
+        self.greetings.append(hostname)
+        return ["421 4.7.0 Try again later"] if hostname == "localhost" else responses
+
+    async def auth_XOAUTH2(self, server, args):
+        expected = f"user={SENDER}\x01auth=Bearer {self.token}\x01\x01"
+        return AuthResult(success=base64.b64decode(args[1]).decode() == expected, handled=False)
+
+    async def handle_DATA(self, server, session, envelope):
+        self.envelopes.append(envelope)
+        return "250 OK"
+
+
+@contextmanager
+def running(**options):
+    relay = Relay()
+    controller = Controller(relay, hostname="127.0.0.1", port=relay.port, **options)
+    controller.start()
+    try:
+        yield relay
+    finally:
+        controller.stop()
+
+
+async def test_the_ehlo_name_is_the_senders_domain_and_a_rejected_one_is_named():
+    with running() as relay:
+        assert isinstance(await carry_out(relay.client().send(message())), Landed)
+        assert await carry_out(relay.client(client_name="localhost").send(message())) == Unsent(code="ehlo_refused")
+    assert relay.greetings == ["example.test", "localhost"]
+
+
+async def test_lines_that_begin_with_a_dot_arrive_unchanged():
+    with running() as relay:
+        await carry_out(relay.client().send(message(text=".\n..a\r.\r\nQUIT\n.")))
+    assert relay.envelopes[0].content.endswith(b"\r\n\r\n.\r\n..a\r\n.\r\nQUIT\r\n.\r\n")
+
+
+async def test_a_shutdown_before_the_text_is_sent_can_be_retried(monkeypatch):
+    async def shutting_down(server, arg):
+        await server.push("421 4.3.2 shutting down")
+
+    monkeypatch.setattr(SMTP, "smtp_DATA", shutting_down)
+    with running() as relay:
+        result = await carry_out(relay.client().send(message()))
+    assert result == Refused(failure=FailureClass.TRANSIENT, code="message_refused")
+
+
+async def test_international_domains_need_no_support_from_the_relay():
+    sent = message(recipients=("info@Müller.example", "a@straße.example"), message_id="<1@müller.example>")
+    with running(enable_SMTPUTF8=False) as relay:
+        await carry_out(relay.client("remit@müller.example").send(sent))
+    (envelope,) = relay.envelopes
+    assert envelope.mail_from == "remit@xn--mller-kva.example"
+    assert envelope.rcpt_tos == ["info@xn--mller-kva.example", "a@xn--strae-oqa.example"]
+    assert envelope.content.isascii()
+
+
+async def test_an_international_mailbox_uses_smtputf8_where_it_is_offered():
+    one, two = message(recipients=("jürgen@x.test",)), message(recipients=("jürgen@x.test", "a@x.test"))
+    with running(enable_SMTPUTF8=True) as relay:
+        await carry_out(relay.client().send(one))
+    assert (relay.envelopes[0].smtp_utf8, relay.envelopes[0].rcpt_tos) == (True, ["jürgen@x.test"])
+    assert "To: jürgen@x.test".encode() in relay.envelopes[0].content
+    with running(enable_SMTPUTF8=False) as relay:
+        assert (await carry_out(relay.client().send(one))).code == "smtputf8_not_offered"
+        assert (await carry_out(relay.client().send(two))).receipt.data["refused_recipients"] == "jürgen@x.test"
+    assert [envelope.rcpt_tos for envelope in relay.envelopes] == [["a@x.test"]]
+
+
+@pytest.mark.parametrize(
+    ("password", "xoauth2", "code"),
+    [("t1", True, "relay_ready"), ("old", True, "not_authenticated"), ("t1", False, "oauth_required")],
+)
+async def test_a_relay_that_offers_only_xoauth2(password, xoauth2, code):
+    with running(**OAUTH_ONLY) as relay:
+        (symptom,) = await relay.client(login=Login(username=SENDER, password=password, xoauth2=xoauth2)).probe()
+    assert symptom.code == code
+
+
+async def test_an_access_token_is_reused_until_it_expires_or_is_rejected():
+    async def issue(server, reader, writer):
+        await server.request(reader)
+        writer.write(reply(200, json.dumps({"access_token": f"t{len(server.requests)}", "expires_in": 3600}).encode()))
+
+    now, codes = [0], []
+    async with serving(issue) as issuer:
+        tokens = AccessTokens(f"{issuer.url}/token", "app", "s&cret", "smtp", lambda: now[0])
+        with running(**OAUTH_ONLY) as relay:
+            mail = relay.client(login=Login(username=SENDER, password="", xoauth2=True, tokens=tokens))
+            for seconds, valid in ((0, "t1"), (60, "t1"), (3500, "t2"), (3501, "t3"), (3502, "t3")):
+                now[0], relay.token = seconds, valid
+                codes += [symptom.code for symptom in await mail.probe()]
+    assert codes == ["relay_ready"] * 3 + ["not_authenticated", "relay_ready"]
+    assert parse_qs(issuer.requests[0].partition(b"\r\n\r\n")[2])[b"client_secret"] == [b"s&cret"]
+
+
+@pytest.mark.parametrize(
+    ("status", "code"), [(401, "not_authenticated"), (503, "oauth_unavailable"), (200, "oauth_unavailable")]
+)
+async def test_a_failed_token_request_means_that_nothing_was_sent(status, code):
+    async with serving(answering(reply(status))) as issuer:
+        assert await AccessTokens(issuer.url, "app", "secret", "smtp", time.time).get() == Unsent(code=code)
+
+
+async def test_a_private_certificate_authority_has_to_be_configured(tmp_path):
+    context, ca_file = self_signed(tmp_path)
+    with running(tls_context=context) as relay:
+        found = [await relay.client(security=Security.STARTTLS, ca_file=file).probe() for file in (None, ca_file)]
+    assert [symptom.code for (symptom,) in found] == ["certificate_invalid", "relay_ready"]
