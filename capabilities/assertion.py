@@ -1,8 +1,7 @@
-"""Client assertions (RFC 7523 §3, `private_key_jwt`): a registered program proves that it holds its key.
+"""Verifies client assertions (RFC 7523 §3, `private_key_jwt`), by which an OAuth client proves it holds its key.
 
-The same narrow JWS as a token: one algorithm pinned by the client's key, length and shape before anything else, strict
-JSON. The claims are a closed world too. An assertion is for one issuer, by its identifier and nothing else, lives five
-minutes at most, and works once: whoever accepts it counts its id.
+As with tokens, the key determines the algorithm, length and shape are checked first, and unknown claims are rejected.
+An assertion names exactly one issuer and lasts at most five minutes. The caller records its ID to prevent reuse.
 """
 
 from __future__ import annotations

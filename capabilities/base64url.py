@@ -1,7 +1,7 @@
-"""base64url (RFC 4648 §5) as JWS uses it (RFC 7515 §2): no padding, and one spelling per byte string.
+"""Canonical base64url (RFC 4648 §5) without padding, as JWS uses it (RFC 7515 §2).
 
-The library decoder accepts padding, foreign characters and non-zero trailing bits; with those, one signature has many
-spellings, and a token could be changed without becoming another one.
+The standard decoder accepts padding, stray characters and non-zero trailing bits, which would give one token many valid
+spellings.
 """
 
 from __future__ import annotations

@@ -1,8 +1,8 @@
-"""Finding tokens where none may be: in arguments a model wrote, in text about to be stored.
+"""Detects tokens that leaked into tool arguments or into text about to be stored.
 
-A capability in a tool argument has been through a prompt and a transcript, so it is burnt: the gateway refuses the
-call (`credential_in_arguments`), redacts, and revokes what it finds. The search takes any compact JWS whose header
-says it is an access token (RFC 9068 §2.1), also glued to other text and also unsigned, in time linear in the text.
+Such a token has passed through a prompt and a transcript, so the gateway refuses the call (`credential_in_arguments`),
+redacts the token and revokes it. The search runs in linear time and matches any compact JWS with an access-token header
+(RFC 9068 §2.1), even if it is unsigned or embedded in other text.
 """
 
 from __future__ import annotations

@@ -1,7 +1,7 @@
-"""Authorization details (RFC 9396): what one token lets its bearer propose.
+"""Authorization details (RFC 9396): what a token allows its bearer to propose.
 
-The wire shape is a closed world. A token holds at most one detail per intent; a member, action or limit that is not
-listed here makes the whole token invalid, because a constraint we do not understand is one we would not enforce.
+A token has at most one detail per intent. An unknown member, action or limit makes the whole token invalid, because
+Remit could not enforce it.
 """
 
 from __future__ import annotations

@@ -1,33 +1,12 @@
-"""Every way in which this package says no.
+"""The errors of this package and their stable codes, which are safe to show, log and journal.
 
-    CapabilityError            code: a stable word, safe to show, log and journal
-    ├── CredentialError        401: get another token        (CredentialCode)
-    │   └── ClockSkewError     401: carries both clocks, so that a person sees which one is wrong
-    ├── ScopeError             403: ask for less              (ScopeCode; limit and actual where they are numbers)
-    ├── IssueError             the issuer refuses to sign     (IssueCode)
-    ├── KeyFileError           an operator must mend a file   (KeyFileCode)
-    ├── NoteError              a signed note proves nothing   (NoteCode)
-    └── ApprovalSignatureError an approval is not signed by the key it names
+* `CredentialError`: the token is invalid (401 invalid_token, RFC 6750 §3.1). `ClockSkewError` adds both clocks.
+* `ScopeError`: the token does not allow the request (403 insufficient_scope).
+* `IssueError`: the issuer refuses to sign.
+* `KeyFileError`: an operator must fix a file.
+* `NoteError`, `ApprovalSignatureError`: a signed note or an approval does not verify.
 
-Codes of CredentialError: malformed_token, malformed_header, unknown_header, wrong_token_type, unsupported_algorithm,
-unknown_key, algorithm_mismatch, bad_signature, malformed_payload, missing_claim, unknown_claim, invalid_claim,
-unsupported_version, invalid_details, unknown_detail_member, wrong_issuer, wrong_audience, wrong_tenant,
-lifetime_too_long, clock_skew, not_yet_valid, expired, revoked, credential_in_arguments.
-
-Codes of ScopeError: intent_not_granted, resource_not_granted, malformed_resource, limit_exceeded, uses_exhausted,
-open_commands_exceeded, repeat_not_granted, query_not_granted, grant_lapsed, not_permitted.
-
-Codes of IssueError: decision_closed, decision_expired, decision_not_approved, decision_not_found,
-decision_not_signed, decision_other_tenant, outside_decision, budget_exhausted, lifetime_too_long, token_too_long,
-invalid_request, revoked.
-
-Codes of KeyFileError: unreadable, not_regular, foreign_owner, open_permissions, too_large, exists, malformed_key,
-malformed_key_set, unsupported_key, private_member, duplicate_kid, weak_key.
-
-Codes of NoteError: malformed_note, unsigned_note, bad_note_signature, malformed_note_key.
-
-No message repeats what came in: no token text, no claim value, no path content. `field` is a name out of our own
-vocabulary, never one an attacker wrote. Codes follow RFC 6750 §3.1 (401 invalid_token, 403 insufficient_scope).
+Messages never repeat token text, claim values or file content. `field` is always a name defined by Remit.
 """
 
 from __future__ import annotations

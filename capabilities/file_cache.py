@@ -1,6 +1,6 @@
-"""Files that are read again only when they changed, so that asking for what they say costs next to nothing.
+"""Caches parsed files until they change.
 
-Configuration and keys count as they are now, without a restart, however often somebody asks who has proven nothing yet.
+Edits to configuration and keys apply without a restart, and unauthenticated requests cannot force repeated parsing.
 """
 
 from __future__ import annotations

@@ -1,7 +1,7 @@
-"""The alphabet of names: segments, principals and prefixed lower-case ULIDs.
+"""Validates names: segments, principals and prefixed lower-case ULIDs.
 
-Everything a token names is ASCII out of these three shapes, so that it can be compared byte by byte, shown to a
-person without surprises, and used in a resource pattern. Checks are linear and use no regular expression.
+Every name in a token has one of these ASCII forms, so it can be compared bytewise, displayed safely and used in a
+resource pattern. The checks run in linear time.
 """
 
 from __future__ import annotations

@@ -1,8 +1,8 @@
-"""From a decision to a token.
+"""Issues short-lived tokens under a decision.
 
-A person (or a policy acting for one) decides; the decision says who may propose what, how many tokens that is worth,
-and until when. The issuer turns an open decision into one short-lived token, never beyond it. It alone holds the
-private key. Recording the issued jti, in the same step that counts it against the decision, is the caller's part.
+A decision states who may propose what, with how many tokens, and until when. A token never exceeds its decision. Only
+the issuer holds the private key. The caller must record the token's jti in the transaction that counts it against the
+decision.
 """
 
 from __future__ import annotations

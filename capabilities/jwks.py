@@ -1,7 +1,7 @@
-"""The public key set a gateway verifies with (JWK Set, RFC 7517 §5), from a local file.
+"""Loads the public keys that verify tokens from a local JWK set (RFC 7517 §5).
 
-Nothing in a token leads to a key: no URL is fetched, no embedded key is believed. A set is taken whole or not at all;
-while the file is being replaced by something invalid, the set read before stays in force (`KeySource`).
+Key URLs and keys embedded in tokens are never used. A set with any invalid key is rejected as a whole, and `KeySource`
+then keeps the previous set.
 """
 
 from __future__ import annotations
@@ -63,7 +63,7 @@ class KeySet:
         listed = tuple(keys)
         by_kid = {key.kid: key for key in listed}
         if len(by_kid) != len(listed):
-            raise ValueError("a kid occurs twice")
+            raise ValueError("two keys have the same kid")
         return cls(MappingProxyType(by_kid), "sha256:" + hashlib.sha256(_encoded(by_kid)).hexdigest())
 
     def current(self) -> KeySet:
@@ -110,7 +110,7 @@ class KeySource:
                 self._current, self.problem = load_key_set(self._path), None
             except KeyFileError as error:
                 self.problem = error
-                log.error("the key set cannot be used, the one before stays in force: %s", error)
+                log.error("the key set file is invalid, so the previous key set stays in use: %s", error)
         return self._current
 
 

@@ -1,9 +1,8 @@
-"""Compact JWS (RFC 7515 §7.1), as narrow as a capability token needs it.
+"""The subset of compact JWS (RFC 7515 §7.1) that capability tokens need.
 
-`authenticate` turns text into payload bytes that one of our keys has signed, and does nothing that costs before it is
-cheap to refuse: length and shape first, then the header as strict JSON, then the key its kid names, then canonical
-form of the signature, then the signature. PyJWT's two algorithm objects compute it, chosen by the key and never by the
-header; its registry of defaults (`none` and HMAC among them) is not in reach (RFC 8725 §3.1).
+`authenticate` runs the cheapest checks first: length and shape, the header, the key ID, the signature's canonical form,
+and then the signature. The key selects the algorithm, never the header. PyJWT's default registry, which includes `none`
+and HMAC, is not used (RFC 8725 §3.1).
 """
 
 from __future__ import annotations

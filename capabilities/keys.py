@@ -1,11 +1,10 @@
-"""Key pairs: the issuer's, which sign tokens, and the operators', which sign what they do.
+"""Issuer keys, which sign tokens, and operator keys, which sign operator actions.
 
-Private keys are Ed25519 (RFC 8032) in PKCS #8 PEM files of mode 0600 (`keyfile`). A verifier never sees one: it holds
-`VerificationKey`s, each pinned to one algorithm by its kid, from the public key set (`jwks`). ES256 exists on the
-verifying side, for issuers whose key management service has no Ed25519 (such a `Signer` normalises S, RFC 8725 §3.2).
+Private keys are Ed25519 (RFC 8032) in PKCS #8 PEM files. Verifiers hold only `VerificationKey`s, each bound to one
+algorithm. ES256 can be verified too, for issuers whose key service lacks Ed25519; such a `Signer` must normalize S.
 
-The kinds of signature can never be taken for each other: approvals, other acts and logins are signed under a prefix
-each, with which no compact JWS can start.
+Approvals, other actions and logins each have their own signing prefix, which no JWS starts with. A signature therefore
+cannot be reused for another purpose.
 """
 
 from __future__ import annotations
@@ -138,7 +137,7 @@ class OperatorKey:
 def generate_signing_key(kid: str) -> SigningKey:
     """A new key pair, not yet in any file. Raises ValueError when the kid is not a segment."""
     if not is_segment(kid):
-        raise ValueError("a kid is one lower-case segment")
+        raise ValueError("a kid must be one lower-case name segment")
     return SigningKey(kid=kid, private=Ed25519PrivateKey.generate())
 
 
@@ -208,7 +207,7 @@ def decode_operator_key(name: str, text: str) -> OperatorPublicKey:
     scheme, _, encoded = text.partition(":")
     raw = base64url.decode(encoded)
     if scheme != "ed25519" or raw is None or not is_strong_ed25519(raw):
-        raise ValueError("not ed25519: and a usable public key in base64url")
+        raise ValueError("expected ed25519: followed by a valid public key in base64url")
     return OperatorPublicKey(name=name, public=Ed25519PublicKey.from_public_bytes(raw))
 
 
@@ -258,7 +257,7 @@ def next_kid(tenant: str, now_s: int, taken: Collection[str]) -> str:
         kid = f"{tenant}-cap-{month}-{letter}"
         if kid not in taken and is_segment(kid):
             return kid
-    raise ValueError("no kid is free for this tenant and month")
+    raise ValueError("all key IDs for this tenant and month are taken")
 
 
 def is_strong_ed25519(raw: bytes) -> bool:

@@ -1,4 +1,4 @@
-"""Asking for less than one may have (RFC 9396 §5): what a client names can only take away."""
+"""Narrows a client's permissions to those it requests (RFC 9396 §5). A request can never add any."""
 
 from __future__ import annotations
 

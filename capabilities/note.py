@@ -1,8 +1,7 @@
-"""Signed notes: a few lines of text and a signature that names its key (C2SP signed-note v1).
+"""Signed notes (C2SP signed-note v1), the format of journal checkpoints, which third-party tools can verify.
 
-Checkpoints of the journal are such notes, so that tools of other people can check them. The key is one of its own: a
-note's text begins with its origin and an approval's statement with another prefix, so that neither signature is ever
-taken for the other; a token is signed with the issuer's key.
+Notes have their own key, and their text starts with their origin, so a note's signature cannot pass as that of an
+approval or a token.
 """
 
 from __future__ import annotations
@@ -60,7 +59,7 @@ class NoteKey:
 def generate_note_key(name: str) -> NoteKey:
     """A new key, not yet in any file. Raises ValueError when no note could bear the name."""
     if not is_note_name(name):
-        raise ValueError("a note's key has a name without spaces and plus signs")
+        raise ValueError("the name of a note key must not contain spaces or plus signs")
     return NoteKey(name=name, private=Ed25519PrivateKey.generate())
 
 

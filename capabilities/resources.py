@@ -1,8 +1,7 @@
 """Resource names and the patterns that grant them.
 
-A resource is one to eight segments joined by `/` (`site/blog/article-0028`). A pattern is the same, and its last
-segment may be `*`, which stands for exactly one segment. There is no other wildcard, no decoding and no regular
-expression; matching compares segment by segment and is linear in the length of the resource.
+A resource has one to eight segments joined by `/`, as in `site/blog/article-0028`. In a pattern, the last segment may
+be `*`, which matches exactly one segment. There are no other wildcards and no decoding, and matching takes linear time.
 """
 
 from __future__ import annotations

@@ -1,7 +1,7 @@
-"""What can be revoked, and what that stops.
+"""The scopes in which authority can be revoked.
 
-A `RevocationScope` is a value; the store keeps those in force and asks, in the transaction of every fence, whether one
-of a grant's six is among them. Nothing is cached, so a revocation takes effect at the next fence.
+Every fence checks its grant's six scopes against the stored revocations in its own transaction. Nothing is cached, so a
+revocation stops the next write.
 """
 
 from __future__ import annotations

@@ -1,8 +1,6 @@
-"""What a token permits.
+"""Pure functions that decide whether a token's scope permits a proposal or a query.
 
-`permits` and `may_query` are the whole of authorization by scope: pure functions over details, comparing segment by
-segment, without regular expressions. What a command keeps of it (its grant) is recorded when it is accepted, and judged
-at every fence, by the store; which revocations end it is in `revocation`.
+When a command is accepted, its permissions are stored as its grant. The store checks the grant at every fence.
 """
 
 from __future__ import annotations

@@ -1,10 +1,9 @@
-"""JSON (RFC 8259) without the generosity of `json.loads`.
+"""A strict JSON parser (RFC 8259) for untrusted input such as token headers, payloads and key sets.
 
-Used on everything that was signed elsewhere or read from a file: token headers, payloads, key sets. Refused are what
-two parsers could read differently or what costs more than it carries: encodings other than UTF-8, byte order marks,
-duplicate members, NaN, Infinity, fractions and exponents (unless asked for), integers beyond ±(2^53−1) (RFC 7493
-§2.2), lone surrogates, nesting deeper than a limit, and input beyond a size. Work is linear in the input. Each value
-costs far more than its bytes: whoever reads much at once limits their number, too, and none is made beyond it.
+It rejects anything that two parsers could read differently: encodings other than UTF-8, byte order marks, duplicate
+members, NaN, Infinity, fractions and exponents (unless allowed), integers beyond ±(2^53−1) (RFC 7493 §2.2) and lone
+surrogates. It runs in linear time and limits size and depth. Callers with large inputs also limit the number of values,
+because each one takes far more memory than its text.
 """
 
 from __future__ import annotations

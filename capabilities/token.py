@@ -1,10 +1,10 @@
-"""The capability token: a JWT access token (RFC 7519, RFC 9068) held to RFC 8725, with details per RFC 9396.
+"""Verifies capability tokens: JWT access tokens (RFC 7519, 9068 and 8725) with authorization details (RFC 9396).
 
-A token is authority to *propose*, for at most 15 minutes. Below: `jws` (is it signed by a key of ours?) and `details`
-(what may be proposed?). Above: the gateway, which keeps the `Capability` and forgets the text.
+A token allows its bearer to propose for at most 15 minutes. `jws` checks the signature and `details` parses the
+permissions. The gateway keeps the resulting `Capability` and discards the token text.
 
-All times are NumericDates: whole epoch seconds, taken by rounding the clock *down*. Clocks may differ by SKEW_S. The
-claims form a closed world: each is required, none may be added, and every one has a grammar.
+Times are whole epoch seconds, rounded down, and clocks may differ by SKEW_S. Every claim is required and validated, and
+unknown claims are rejected.
 """
 
 from __future__ import annotations

@@ -124,22 +124,22 @@ async def _erase_again(config: Config, store: Store, clock: SystemClock) -> None
         rest = "" if emptied else "; a copy stays in the write-ahead log while another process reads it"
         for sha256 in again:
             await erase_in_archives(config, sha256, clock.now_ms())
-        log.warning(
-            "%d contents that had been erased came back with this journal: they are erased again%s", len(again), rest
-        )
+        log.warning("the restored journal contained %d erased artifacts, which were erased again%s", len(again), rest)
 
 
 async def _identity_as_stored(config: Config, store: Store, clock: SystemClock, ids: Ulids) -> Identity:
     known = await store.hot(stored_identity)
     if known is None:
-        raise StoreUnusable("the journal was never started", "run any other command on this home first")
+        raise StoreUnusable("the journal has not been initialized", "run `remit ls` once to initialize it")
     return known
 
 
 def _check_identity(config: Config, identity: Identity) -> None:
     if identity.installation != config.settings.installation.id:
-        fix = f'The journal here is of installation "{identity.installation}": put that id back, or name another home.'
-        raise ConfigError(f"{config.home / CONFIG_NAME}, installation.id", "not the id of this journal", fix)
+        fix = f'Set id = "{identity.installation}" under [installation], or choose another home with --home.'
+        raise ConfigError(
+            f"{config.home / CONFIG_NAME}, installation.id", "does not match the journal in this home", fix
+        )
 
 
 def engine_settings(settings: Settings) -> EngineSettings:

@@ -1,4 +1,4 @@
-"""How often, and how much at once, somebody may do something: counted in this process alone, and forgotten with it."""
+"""In-memory rate and concurrency limits, counted per process."""
 
 from __future__ import annotations
 

@@ -1,7 +1,6 @@
-"""The sandbox as a process of its own: started when the configuration says so, ended with whoever started it, also when
-that is killed: it reads a pipe that nobody else holds.
+"""Starts and stops the sandbox as a child process, or reuses one that is already on the configured port.
 
-Its state lies in the home and outlives it. When somebody else already runs it on the configured port, that one is used.
+The child exits when its stdin pipe closes, so it stops even if the parent is killed. Its state is kept in the home.
 """
 
 from __future__ import annotations
@@ -84,12 +83,12 @@ async def start(config: Config, stop: asyncio.Event) -> asyncio.subprocess.Proce
         async with asyncio.timeout(START_MAX_S):
             while not ready.exists() and not stop.is_set():
                 if process.returncode is not None:
-                    raise _not_started(config, f"it ended with {process.returncode}")
+                    raise _not_started(config, f"it exited with status {process.returncode}")
                 await asyncio.sleep(POLL_S)
     except TimeoutError:
         await end(process)
         raise _not_started(config, f"it was not ready within {START_MAX_S:.0f} s") from None
-    log.info("sandbox %d is %s", process.pid, "to end before it was ready" if stop.is_set() else "ready")
+    log.info("sandbox %d is %s", process.pid, "stopping before it became ready" if stop.is_set() else "ready")
     return process
 
 
@@ -107,5 +106,5 @@ async def end(process: asyncio.subprocess.Process) -> None:
 
 
 def _not_started(config: Config, why: str) -> ConfigError:
-    fix = "Choose free ports in [sandbox] (and in the addresses that point at it), or see its lines above."
+    fix = "See its error above. If a port is in use, change it in [sandbox] and in the URLs that use it."
     return ConfigError(f"{config.home}, [sandbox]", f"the sandbox did not start: {why}", fix)

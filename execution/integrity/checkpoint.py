@@ -1,11 +1,10 @@
-"""What is said about the whole journal: how many events it has and the root of the tree over them, signed.
+"""Checkpoints: signed statements of the journal's event count and Merkle root.
 
-A chain shows that its own events follow each other. That a chain and its registry were rewritten together, that the end
-was cut off, that events changed places or that an older copy of the journal was put back shows only against a statement
-that lies elsewhere: a checkpoint. It is a note in the form of C2SP tlog-checkpoint, with the time as an extension.
+Hash chains alone cannot reveal a journal that was consistently rewritten, truncated, reordered or restored. A
+checkpoint stored elsewhere can. The format is C2SP tlog-checkpoint, with the time as an extension.
 
-`restart`: an operator said that the history went back on purpose (a restored backup); what earlier checkpoints say is
-not held against the journal any more, and everybody can see that.
+A `restart` checkpoint records that an operator rolled the history back on purpose. Earlier checkpoints then no longer
+apply.
 """
 
 from __future__ import annotations

@@ -1,8 +1,7 @@
-"""Proof that events stand in a journal, for somebody who has neither the journal nor reason to trust its keeper.
+"""Inclusion proofs, with which a third party verifies events without access to the journal.
 
-The document holds a signed checkpoint and, for each event, all its fields, its place, and the hashes that lead from it
-to the checkpoint's root. Whoever checks it needs this document and the public key: the event's own hash is computed
-from its fields again, so that no field can differ from what was journaled.
+A proof contains a signed checkpoint and each event's fields, position and Merkle path. Verification needs only the
+public key. Each event's hash is recomputed from its fields, so no field can be altered.
 """
 
 from __future__ import annotations

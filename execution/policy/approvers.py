@@ -1,11 +1,13 @@
-"""Whose yes counts, judged where the effect is permitted.
+"""Verifies approvals in the worker, just before the pivot's fence.
 
-An approval in the journal is a row, and whoever can write the database can write a row. So the worker checks it again
-just before the pivot's fence, with what only its own configuration says: that whoever said yes is an operator who may
-approve; that this operator's key signed this very request, its hash, its bytes and its end; that the hash is of what
-was shown; that it is nobody who proposed it; and that so many different people said yes as it takes, which stands in
-the text that each of them signed; and that nobody took it back since, by the journal. What fails is no approval: it is
-voided, and people are asked anew.
+Anyone who can write to the database can insert an approval, so the worker checks against its own configuration that:
+
+* each approver has the approve role and did not propose the command;
+* each signature covers this request's hash, bytes and expiry, and the hash matches what was shown;
+* as many different people approved as the signed text requires;
+* the journal records no withdrawal.
+
+An approval that fails a check is voided and requested again.
 """
 
 from __future__ import annotations
@@ -166,10 +168,10 @@ def check_approval(
             raise FenceRefused(Refusal.POLICY_CHANGED)  # people are asked anew once it is authorized anew
         why = why or lax
         if why is not None:
-            _LOG.warning("the approval %s of %s does not count: %s", approval.approval_id, approval.root_id, why)
+            _LOG.warning("approval %s of %s is invalid: %s", approval.approval_id, approval.root_id, why)
             raise FenceRefused(Refusal.APPROVAL_INVALID, (why,))
     elif fence.approval_id is None and not _was_seen(saga, definition, row, fence.request_digest, approvers):
-        _LOG.warning("no approver has seen what %s of %s would send", row.command_type, row.root_id)
+        _LOG.warning("the request of step %s of %s was not shown to any approver", row.command_type, row.root_id)
         raise FenceRefused(Refusal.OUT_OF_SCOPE, ("not_approved",))
 
 

@@ -1,7 +1,7 @@
-"""What must hold at a fence: the restrictions that could stop an effect, the approval that it needs.
+"""Builds the conditions of a fence: the restrictions that stop a write and the approval it needs.
 
-Only sends need authority. Reading, adopting and waiting never do, and compensations run under operator authority: a
-lapsed or revoked grant does not stop them, a freeze does. The same holds for mending: it finishes what was permitted.
+Only writes need authority; reading, adopting and waiting do not. Compensations and repairs of a permitted write are
+stopped by a freeze, but not by an expired or revoked grant.
 """
 
 from __future__ import annotations

@@ -1,8 +1,8 @@
-"""Freezes, holds and revocations: a worker goes on holding what no operator signed the end of.
+"""Keeps freezes, holds and revocations in force until an operator signs their removal.
 
-What is in force is a row, and whoever can write the database can delete one. So a worker remembers the acts behind such
-rows, holds each fence against its memory too, and puts back what is gone before an operator has signed for its end.
-Where Remit stops everything by itself, nobody signs for that, and somebody for its end all the same.
+Anyone who can write to the database can delete a restriction. A worker therefore remembers the signed actions behind
+them, checks each fence against that memory, and restores rows that disappear. An automatic freeze has no signature, but
+lifting it needs one.
 """
 
 from __future__ import annotations
@@ -31,7 +31,7 @@ ITSELF: Final = "remit"
 """Who stops everything without anybody's word."""
 COPIED_OR_RESTORED: Final = "the journal is a copy or was restored"
 """The stored reason of the freeze that follows a change of incarnation."""
-PUT_BACK: Final = "put back: it was gone, and no operator signed for its end"
+PUT_BACK: Final = "restored automatically: it was removed without an operator's signature"
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)

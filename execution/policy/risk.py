@@ -1,4 +1,4 @@
-"""What is asked for by how much harm a wrong decision could do: who may say yes, and how many people must."""
+"""The approval requirements of each risk class: who may approve, and how many people must."""
 
 from __future__ import annotations
 

@@ -1,7 +1,7 @@
-"""What an operator does is signed with the operator's key: who does what, to what, when.
+"""Signs and verifies operator actions.
 
-A name at a command line says nothing about who typed it, and a row in the database nothing about who wrote it. So each
-act is signed where it is typed, kept with its signature, and judged again by the worker that carries a ruling out.
+Neither a name on the command line nor a database row proves who acted. Each action is therefore signed with the
+operator's key, stored with its signature, and verified again by the worker that carries it out.
 """
 
 from __future__ import annotations

@@ -1,6 +1,5 @@
-"""Journal, registry and outbox: the only SQL of the execution.
+"""Storage for the journal, the command registry and the outbox, on SQLite or PostgreSQL.
 
-Above it: intake, orchestrator, recovery, relay, approvals, review and status. Below it: SQLite or PostgreSQL. `opening`
-makes a `Store` (`writer`); `units` says what a commit writes; `registry`, `journal`, `outbox`, `authority`, `refusals`,
-`artifacts` and `meta` are functions of a connection, for `Store.transact`, `Store.hot` and `Store.read`.
+All SQL of the `execution` package is here. `opening` creates a `writer.Store`, and `units` writes a commit. Most other
+modules provide functions of a connection, to pass to `Store.transact`, `Store.hot` or `Store.read`.
 """

@@ -1,4 +1,4 @@
-"""What operators did, each with the signature of whoever did it. What is signed never changes."""
+"""Stores operator actions with their signatures. Signed fields never change."""
 
 from __future__ import annotations
 

@@ -1,11 +1,10 @@
-"""Moving what ended long ago out of the journal, and back.
+"""Moves old commands from the journal to an archive, and back.
 
-An archive is a journal of its own, made of whole sagas: their rows, their events, and the contents that they name. Out
-of the journal go the events and the contents. The registry's rows stay: they answer an old proposal that comes again,
-say what became of it, and know its markers. So does the hash of each event, at its position.
+An archive is itself a journal that holds complete sagas. Events and content leave the main journal. Registry rows stay,
+for deduplication, status and markers, and so does each event's hash.
 
-A saga is written to the archive first, and leaves only as it was written. Whoever dies in between has it twice and
-loses nothing; the next one who archives writes it once more, over the same rows.
+A saga is copied first and removed only if it has not changed since. A crash in between leaves it in both places, and
+the next run overwrites the copy.
 """
 
 from __future__ import annotations
@@ -98,7 +97,7 @@ def move(conn: Connection, whole: Whole, file: str, alone: Collection[str], befo
     _insert(conn, schema.ARCHIVED, begun)
     gone = conn.execute(delete(schema.EVENTS).where(E.command_id.in_(sorted(last)))).rowcount
     if gone != len(whole.events):
-        raise damaged("the journal", f"{whole.root_id} has other events than its registry says")
+        raise damaged("the journal", f"the events of {whole.root_id} do not match its registry row")
     artifacts.hand_over(conn, alone, before_ms)
     return True
 
@@ -114,7 +113,7 @@ def bring_back(conn: Connection, whole: Whole, now_ms: int) -> bool:
     kept = leaves.at(conn, [event["position"] for event in events])
     same = all(event["position"] in kept and kept[event["position"]].hash == event["hash"] for event in events)
     if not same or len(events) != sum(moved.values()):
-        raise damaged("the archive", f"{whole.root_id} is not what was moved there")
+        raise damaged("the archive", f"{whole.root_id} has changed since it was archived")
     leaves.drop(conn, kept)
     conn.execute(delete(schema.ARCHIVED).where(A.command_id.in_(sorted(moved))))
     _insert(conn, schema.EVENTS, events)

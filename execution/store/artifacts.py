@@ -1,7 +1,7 @@
-"""Content by its SHA-256, and names that are bound to one content for good.
+"""Stores content by its SHA-256, and names that are permanently bound to one content.
 
-Erasing removes bytes and keeps the row: the journal only ever names hashes, so its chains stay whole. What an archive
-took over leaves a row without bytes, too, and no time at which it was erased.
+Erasing removes the bytes and keeps the row. The journal refers only to hashes, so its chains stay valid. Archived
+content also leaves a row without bytes, but has no erasure time.
 """
 
 from __future__ import annotations
@@ -38,7 +38,7 @@ class Artifact:
 def put(conn: Connection, content: bytes, *, media_type: str, now_ms: int, bytes_max: int) -> str:
     """Store content, once; its SHA-256. Content that was erased is stored again. Raises ArtifactTooLarge."""
     if len(content) > bytes_max:
-        raise ArtifactTooLarge(f"{len(content)} bytes exceed {bytes_max}")
+        raise ArtifactTooLarge(f"the content has {len(content)} bytes, and the limit is {bytes_max}")
     digest = hashlib.sha256(content).hexdigest()
     row = {"sha256": digest, "content": content, "size": len(content), "media_type": media_type}
     values = tuple((row | {"created_at_ms": now_ms}).get(name) for name in _COLUMNS)
@@ -62,7 +62,7 @@ def get(conn: Connection, sha256: str) -> Artifact | None:
         return None
     artifact = Artifact(**dict(zip(_SHOWN, row, strict=True)))
     if artifact.content is not None and hashlib.sha256(artifact.content).hexdigest() != sha256:
-        raise ValueError(f"artifact {sha256} holds other bytes")
+        raise ValueError(f"the content of artifact {sha256} does not match its hash")
     return artifact
 
 
@@ -79,7 +79,7 @@ def bind(conn: Connection, name: str, sha256: str, now_ms: int) -> None:
     if not insert_new(conn, schema.ARTIFACT_NAMES, {"name": name, "sha256": sha256, "created_at_ms": now_ms}):
         bound = resolve(conn, name)
         if bound != sha256:
-            raise NameTaken(f"{name} is bound to {bound}")
+            raise NameTaken(f"the name {name} already refers to artifact {bound}")
 
 
 def resolve(conn: Connection, name: str) -> str | None:

@@ -1,11 +1,11 @@
-"""What a fence is judged by: grants, token uses, restrictions, decisions.
+"""Stores the data that fences check: grants, token uses, restrictions and decisions.
 
-Every freeze, unfreeze and revocation first raises `authority.revision`, which takes the one row that fences share: what
-permits an effect cannot change between a fence's judgement and its commit.
+Every freeze, unfreeze and revocation first increments `authority.revision`. That locks the row which all fences share,
+so permissions cannot change between a fence's check and its commit.
 
-Scopes of restrictions: `freeze:all`, `freeze:tenant:T`, `freeze:system:S`, `freeze:site:X`, `freeze:command:C` (one
-saga, by its root), `revoked:token:ISS JTI`, `revoked:decision:D`, `revoked:agent:A`, `revoked:client:C`,
-`revoked:key:K`, `revoked:tenant:T`.
+Restriction scopes: `freeze:all`, `freeze:tenant:T`, `freeze:system:S`, `freeze:site:X`, `freeze:command:C` (a saga's
+root), `revoked:token:ISS JTI`, `revoked:decision:D`, `revoked:agent:A`, `revoked:client:C`, `revoked:key:K` and
+`revoked:tenant:T`.
 """
 
 from __future__ import annotations
@@ -172,7 +172,7 @@ class Restriction:
 def scope_kind(scope: str) -> RestrictionKind:
     """The kind of a scope; ValueError for a scope that no fence would ever ask for."""
     if scope != FROZEN_ALL and not any(scope.startswith(p) and len(scope) > len(p) for p in _SCOPES):
-        raise ValueError(f"not a scope of restrictions: {scope!r}")
+        raise ValueError(f"invalid restriction scope: {scope!r}")
     return RestrictionKind.FREEZE if scope.startswith("freeze:") else RestrictionKind.REVOCATION
 
 

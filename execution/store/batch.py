@@ -1,10 +1,8 @@
-"""One batch of work in one transaction: group commit.
+"""Group commit: writes a batch of jobs in one transaction, in submission order, on the writer's connection.
 
-Everything here runs on the writer's thread (or, in a simulation, on the event loop) and on one connection. The order of
-submission is the order of writing. Consecutive units form a *run* that is written with grouped statements; when a run
-fails it is undone and its members are applied one by one, each in a savepoint, so that only the loser fails. A function
-ends a run, has a savepoint of its own and fails alone. Nobody learns anything before the one COMMIT of all; when its
-answer is lost, every member fails with `UnknownCommit`.
+Consecutive units are written with grouped statements. If that fails, each is retried in its own savepoint, so only the
+conflicting one fails. A function always has its own savepoint. No result is delivered before the commit. If the commit
+is not confirmed, every job fails with `UnknownCommit`.
 """
 
 from __future__ import annotations
@@ -245,7 +243,7 @@ def _own(error: Exception) -> Exception:
 
 def _failure(error: Exception) -> Exception:
     if isinstance(error, UnicodeDecodeError):
-        return damaged("the database", "text that is none")
+        return damaged("the database", "it contains invalid UTF-8")
     if not isinstance(error, DBAPIError):
         return error
     failed = failure(error)

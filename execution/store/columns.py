@@ -1,4 +1,4 @@
-"""Columns as `execution.store.schema` spells them: texts, numbers, and times in Unix milliseconds."""
+"""Column constructors for `execution.store.schema`: text, integers, and times in Unix milliseconds."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""The connection that functions of the store take: the engine names its type without importing SQLAlchemy."""
+"""Re-exports the connection type, so that callers can annotate it without importing SQLAlchemy."""
 
 from __future__ import annotations
 

@@ -1,7 +1,6 @@
-"""What was journaled since a position, counted, and what stands now: for metrics. A call costs what has happened since
-the last one, and what is unfinished.
+"""Counts new events and unfinished commands for metrics, without scanning older history.
 
-On PostgreSQL positions may become visible out of order, and one that does is not counted: metrics are no evidence.
+On PostgreSQL, an event that becomes visible out of order is not counted, so the figures are approximate.
 """
 
 from __future__ import annotations

@@ -1,8 +1,7 @@
-"""In what condition the journal's database is, for `remit doctor`: its file, its settings, and what waits in it.
+"""Inspects the journal's file, settings and backlog for `remit doctor`.
 
-`examine_file` looks at a SQLite file through a connection of its own, so that a journal that cannot be opened for work
-can still be looked at. It changes nothing but what any reader does: it moves finished pages out of the write-ahead log
-where nobody holds them back.
+`examine_file` uses its own connection, so it works on a journal that cannot be opened normally. Its only side effect is
+a passive WAL checkpoint.
 """
 
 from __future__ import annotations
@@ -64,7 +63,7 @@ def examine_file(path: Path) -> FileCondition:
             kept = _frames_kept(conn)
             sound = str(_one(conn, "PRAGMA quick_check(1)")[0]) if size <= CHECKED_BYTES_MAX else "ok"
     except UnicodeDecodeError:
-        raise damaged(path.name, "its schema is no text") from None
+        raise damaged(path.name, "its schema is not valid UTF-8") from None
     except sqlite3.Error as error:
         raise judged(error, path.name) from None
     if sound != "ok":

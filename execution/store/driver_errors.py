@@ -1,4 +1,4 @@
-"""What the database said went wrong, in the store's words: come back later, or something is to be done first."""
+"""Translates database driver errors into store errors that are either temporary or need an operator."""
 
 from __future__ import annotations
 
@@ -13,13 +13,10 @@ from execution.store.errors import StoreUnavailable, StoreUnusable, UnknownCommi
 
 _DAMAGED: Final = ("malformed", "not a database", "corrupt", "could not decode", "no such table", "no such column")
 _SHUT: Final = ("readonly", "unable to open")
-_WRITABLE: Final = "let this user write to the file and its folder (owner, mode, mount); even reading needs it"
-_RESTORE: Final = (
-    "stop everything that uses it, keep the file for whoever looks into it, and put back the newest backup; nothing "
-    "was changed"
-)
-_ROOM: Final = "free some space where the database lies; what runs goes on by itself then"
-_DISK: Final = "look for free space there, and in the system's log for a failing disk"
+_WRITABLE: Final = "give this user write access to the file and its directory; SQLite needs it even for reading"
+_RESTORE: Final = "stop Remit, keep a copy of the damaged file, and restore the newest backup; nothing was changed"
+_ROOM: Final = "free some space on the disk that holds the database; running processes then resume automatically"
+_DISK: Final = "check the free disk space, and check the system log for disk failures"
 
 
 def failure(error: DBAPIError, target: str = "the database") -> StoreUnusable | StoreUnavailable:
@@ -38,7 +35,7 @@ def judged(error: BaseException | None, target: str) -> StoreUnusable | StoreUna
     if _is_full(error):
         return StoreUnavailable("the disk is full, and nothing was written", _ROOM)
     if "disk i/o error" in said:
-        return StoreUnavailable(f"the disk does not read or write ({_name(error)})", _DISK)
+        return StoreUnavailable(f"the disk reported an I/O error ({_name(error)})", _DISK)
     return StoreUnavailable(reason)
 
 
@@ -60,7 +57,7 @@ def unanswered(error: Exception) -> StoreUnavailable | UnknownCommit:
         return UnknownCommit(str(error))
     if _is_full(error.orig):
         return StoreUnavailable("the disk is full, and nothing was written", _ROOM)
-    return UnknownCommit(f"the answer to a commit was lost ({' '.join(str(error.orig).split())})")
+    return UnknownCommit(f"the database did not confirm a commit ({' '.join(str(error.orig).split())})")
 
 
 def _is_full(error: BaseException | None) -> bool:

@@ -1,9 +1,11 @@
-"""Opening a database: a synchronous engine for the writer thread, an asynchronous one for readers.
+"""Creates the database engines: a synchronous one for the writer thread and an asynchronous one for readers.
 
-SQLite: transactions are begun by us and always IMMEDIATE for writing, because a deferred one that turns into a writer
-fails at once when somebody else wrote; `busy_timeout` comes before `journal_mode`, because switching to WAL itself may
-have to wait; WAL with `synchronous=FULL`, because NORMAL loses acknowledged rows when the power goes.
-Switching to WAL writes to the file, so somebody else's database is refused before.
+On SQLite:
+
+* Write transactions begin IMMEDIATE, because a deferred one fails at once if another writer got there first.
+* `busy_timeout` is set before `journal_mode`, because switching to WAL may have to wait.
+* `synchronous` is FULL, because NORMAL loses acknowledged commits in a power cut.
+* Another application's database is rejected before the switch to WAL, which would modify it.
 """
 
 from __future__ import annotations
@@ -38,7 +40,7 @@ READING: Final = "remit_reading"
 FILE_MODE: Final = 0o600
 OURS: Final = frozenset({"alembic_version", "store_meta"})
 """Tables by which a database of ours is known."""
-ANOTHER: Final = "name another database; nothing was changed"
+ANOTHER: Final = "use a different database; nothing was changed"
 
 
 def database_url(target: str | Path) -> URL:
@@ -51,7 +53,7 @@ def database_url(target: str | Path) -> URL:
     try:
         url = make_url(text)
     except ArgumentError as error:
-        raise StoreUnusable("the database URL cannot be read", "use postgresql://… or a file's path") from error
+        raise StoreUnusable("the database URL is invalid", "use a postgresql:// URL or a file path") from error
     match url.get_backend_name():
         case "sqlite":
             return url.set(drivername="sqlite+pysqlite")
@@ -108,7 +110,9 @@ def _create_file(path: Path) -> None:
     except FileExistsError:
         return
     except OSError as error:
-        raise StoreUnusable(f"{path} cannot be created ({error.strerror})", "check the folder and its mode") from error
+        raise StoreUnusable(
+            f"{path} cannot be created ({error.strerror})", "check that the directory exists and is writable"
+        ) from error
 
 
 def _writer_pragmas(dbapi: sqlite3.Connection, _: Any) -> None:
@@ -118,9 +122,9 @@ def _writer_pragmas(dbapi: sqlite3.Connection, _: Any) -> None:
     try:
         tables = {name for (name,) in dbapi.execute("SELECT name FROM sqlite_master WHERE type = 'table'")}
     except UnicodeDecodeError:  # even SQLite's complaint about it holds what it read
-        raise damaged("the database", "its schema is no text") from None
+        raise damaged("the database", "its schema is not valid UTF-8") from None
     if tables and not tables >= OURS:
-        raise StoreUnusable("the database holds tables of something else", ANOTHER)
+        raise StoreUnusable("the database contains another application's tables", ANOTHER)
     _switch_to_wal(dbapi)
     for pragma in ("PRAGMA synchronous=FULL", "PRAGMA foreign_keys=ON", "PRAGMA trusted_schema=OFF"):
         dbapi.execute(pragma).close()
@@ -141,7 +145,7 @@ def _switch_to_wal(dbapi: sqlite3.Connection) -> None:
             dbapi.execute("ROLLBACK").close()
         else:
             return
-    raise StoreUnavailable("the database stays locked by others")
+    raise StoreUnavailable("the database is locked by another process")
 
 
 def _reader_pragmas(dbapi: Any, _: Any) -> None:

@@ -1,7 +1,7 @@
-"""What was erased: a list beside the journal, so that it is erased again when an older journal is put in its place.
+"""Lists erased content outside the journal, so that it can be erased again after a restore.
 
-`<database>.erased` names hashes and reasons, no content, and only grows, a line for each. It is no part of a backup of
-the journal: whoever puts that back leaves the list as it is. PostgreSQL has none.
+`<database>.erased` is append-only and holds one hash and reason per line. Keep the current file when restoring a
+backup. PostgreSQL journals have no such file.
 """
 
 from __future__ import annotations

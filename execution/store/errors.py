@@ -1,18 +1,12 @@
-"""What the store raises, classed by what the caller may do next.
+"""Store errors, classed by what the caller can do next.
 
-StoreError
-├── Stale             somebody else committed first: load again and decide again
-├── FenceRefused      the effect is not permitted now; `reason` says why; nothing may be sent
-├── LocksHeld         another root owns a resource; `owner` names it
-├── Duplicate         a row of that identity exists: look it up
-├── UnknownCommit     the commit's answer was lost: it may be on disk or not; nothing may be sent; load and look
-├── StoreUnavailable  nothing was written; try again later
-├── StoreClosed       nothing was written; the store is shutting down
-├── StoreTooNew       the database was written by a later release: upgrade this one
-├── StoreTooOld       the database waits for `remit migrate`
-├── StoreUnusable     the file is not a journal of ours, or is damaged; `fix` says what to do
-├── ArtifactTooLarge  the content exceeds its limit
-└── NameTaken         the artifact's name is bound to other bytes
+* `Stale`: another writer committed first. Reload and decide again.
+* `FenceRefused`: the write is not permitted now. Send nothing.
+* `LocksHeld`, `Duplicate`: another command holds the resource, or the row already exists.
+* `UnknownCommit`: the commit may or may not be on disk. Send nothing, and reload.
+* `StoreUnavailable`, `StoreClosed`: nothing was written. Retry later.
+* `StoreTooNew`, `StoreTooOld`, `StoreUnusable`: an operator must upgrade, migrate or restore.
+* `ArtifactTooLarge`, `NameTaken`: the content or its name was rejected.
 """
 
 from __future__ import annotations
@@ -81,7 +75,7 @@ class LocksHeld(StoreError):
     code = "locks_held"
 
     def __init__(self, owner: str, resource: str) -> None:
-        super().__init__(f"{resource} is locked by {owner or 'somebody else'}")
+        super().__init__(f"{resource} is locked by {owner or 'another command'}")
         self.owner = owner
         self.resource = resource
 
@@ -96,14 +90,14 @@ class UnknownCommit(StoreError):
     """The commit was asked for and its answer was lost."""
 
     code = "unknown_commit"
-    fix = "look what came of it before you do it again: it may have been written or not"
+    fix = "the change may have been saved; check `remit ls` and `remit acts` before you retry"
 
 
 class StoreUnavailable(StoreError):
     """The database cannot be used now; nothing was written."""
 
     code = "store_unavailable"
-    fix = "try again later; if it lasts, see `remit doctor`"
+    fix = "try again later; if the error persists, run `remit doctor`"
 
 
 class StoreClosed(StoreError):

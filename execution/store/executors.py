@@ -1,7 +1,7 @@
-"""Where batches run: on a thread of their own in production, on the event loop in a simulation.
+"""Runs batches on a writer thread in production, or on the event loop in a simulation.
 
-Both collect what is submitted within one turn of the loop before they begin, so that tasks which become ready together
-share a commit. The loop is told once per batch.
+Both executors collect the jobs submitted in one loop iteration, so tasks that become ready together share a commit. The
+loop is notified once per batch.
 """
 
 from __future__ import annotations
@@ -59,7 +59,7 @@ class ThreadExecutor:
         if self._closing:
             raise StoreClosed("the store is closed")
         if self._waiting >= WAITING_MAX:
-            raise StoreUnavailable("too much work waits for the disk")
+            raise StoreUnavailable("too many writes are waiting for the disk")
         if self._thread is None:
             self._start()
         self._waiting += 1

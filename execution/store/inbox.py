@@ -1,4 +1,4 @@
-"""What reached us from outside: each delivery once, for good. `execution.admin.inbox` judges it."""
+"""Stores each external report once, permanently. `execution.admin.inbox` evaluates the reports."""
 
 from __future__ import annotations
 

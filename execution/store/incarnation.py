@@ -266,7 +266,9 @@ def _note(conn: Connection, incarnation: str) -> None:
     try:
         _write_side(path, _side_now(conn, path, incarnation))
     except OSError as error:
-        raise StoreUnavailable(f"the file beside the journal: {errno.errorcode.get(error.errno or 0, 'EIO')}") from None
+        raise StoreUnavailable(
+            f"cannot write {_side_path(path).name} ({errno.errorcode.get(error.errno or 0, 'EIO')})"
+        ) from None
 
 
 def _read_side(database: Path) -> tuple[_Side, bool] | None:

@@ -1,9 +1,8 @@
-"""Reading the journal, and checking that it is what was written and that the registry is its projection.
+"""Reads the journal, and verifies its hash chains and that the registry matches it.
 
-Each command has a chain. A chain shows edits, gaps and reordering; that its end was cut off shows in the registry's
-`chain_seq` and `chain_head`; that chain *and* registry were rewritten together shows only in a checkpoint that was
-exported (`hashes` gives the leaves, in order of position). A chain whose beginning lies in an archive goes on from the
-hash that the last event there has left.
+Each command has a chain, which reveals edits, gaps and reordering. The registry's `chain_seq` and `chain_head` reveal
+truncation. Only an exported checkpoint reveals that both were rewritten; `hashes` returns its leaves. A partly archived
+chain continues from the hash of its last archived event.
 """
 
 from __future__ import annotations
@@ -214,7 +213,9 @@ def verify_batch(conn: Connection, after: str = "", limit: int = BATCH_COMMANDS_
     for standing in standings:
         findings += _check(standing, chains.pop(standing.command_id, []), begun.get(standing.command_id))
     for command_id, chain in chains.items():
-        findings.append(_finding(command_id, FindingKind.COMMAND_MISSING, None, f"{len(chain)} events of no command"))
+        findings.append(
+            _finding(command_id, FindingKind.COMMAND_MISSING, None, f"{len(chain)} events belong to no command")
+        )
     return Verified(
         findings=tuple(findings),
         commands=len(standings),
@@ -274,7 +275,7 @@ def _state(stored: str) -> State:
     try:
         return State(stored)
     except ValueError:
-        raise damaged("a row of archived", "its state is none that there is") from None
+        raise damaged("a row of the table `archived`", "its state is invalid") from None
 
 
 def _position(leaf: Leaf) -> int:
@@ -297,9 +298,9 @@ def _check(standing: _Standing, stored: Sequence[Sequence[Any]], begun: _Beginni
     for place, row in enumerate(stored, start=begun.seq + 1):
         _, seq, type_, actor, at_ms, body, prev_hash, digest = tuple(row)
         if seq != place:
-            yield _finding(cid, FindingKind.SEQUENCE_BROKEN, seq, f"stands at place {place}")
+            yield _finding(cid, FindingKind.SEQUENCE_BROKEN, seq, f"is out of order, at position {place}")
         if prev_hash != expected_prev:
-            yield _finding(cid, FindingKind.LINK_BROKEN, seq, "does not follow the event before")
+            yield _finding(cid, FindingKind.LINK_BROKEN, seq, "does not link to the previous event")
         if chain_hash(prev_hash, cid, seq, type_, actor, at_ms, body) != digest:
             yield _finding(cid, FindingKind.HASH_DIFFERS, seq, "its stored fields were changed")
         expected_prev = digest
@@ -334,5 +335,5 @@ def _check_plan(standing: _Standing, stored: Sequence[Sequence[Any]]) -> Iterato
     said = json.loads(stored[0][5])
     for name, value in standing.accepted.items():
         if said.get(name, value) != value:
-            detail = f"{name}: the registry has something else than was accepted"
+            detail = f"{name}: the registry differs from the accepted proposal"
             yield _finding(standing.command_id, FindingKind.PLAN_DIFFERS, None, detail)

@@ -1,7 +1,6 @@
-"""The leaves of the journal's tree whose events lie in an archive.
+"""Keeps the Merkle leaves of archived events, so that every signed root can still be recomputed.
 
-An event that moves away leaves its hash at its position, so that every root that was ever signed can be computed again.
-They are packed in blocks of 256 positions: 33 bytes for each, the place within the block first.
+Leaves are packed in blocks of 256 positions. Each takes 33 bytes: its offset in the block, then its hash.
 """
 
 from __future__ import annotations
@@ -48,7 +47,7 @@ class Leaf:
         try:
             return bytes.fromhex(self.hash)
         except ValueError:
-            raise damaged("an event", "its hash is none") from None
+            raise damaged("an event", "its hash is invalid") from None
 
 
 def keep(conn: Connection, leaves: Iterable[Leaf]) -> None:

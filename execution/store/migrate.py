@@ -1,6 +1,6 @@
-"""Bringing an older database to this release's schema. The only module that imports Alembic.
+"""Upgrades a database to the current schema with Alembic.
 
-Everything happens in one transaction: a migration that fails leaves the database as it was. Going back is a restore.
+All migrations run in one transaction, so a failure changes nothing. To downgrade, restore a backup.
 """
 
 from __future__ import annotations
@@ -56,7 +56,7 @@ def _before(conn: Connection) -> str | None:
     if not tables:
         return None
     if not tables >= OURS:
-        raise StoreUnusable("the database holds tables of something else", ANOTHER)
+        raise StoreUnusable("the database contains another application's tables", ANOTHER)
     version = stored_version(conn)
     if version not in REVISIONS:
         raise StoreTooNew(f"the database has schema {version}, which this release does not know", NEWER)

@@ -1,4 +1,4 @@
-"""The business objects that the registry's commands are about."""
+"""Queries the business objects, such as articles, that commands refer to."""
 
 from __future__ import annotations
 

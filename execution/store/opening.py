@@ -1,8 +1,7 @@
-"""Opening a store: refuse what is not ours, create what is not there, and never change anything else.
+"""Opens a store: creates a missing database, and rejects a foreign or incompatible one without changing it.
 
-The schema's version is Alembic's: the table `alembic_version` names the newest migration that was applied. A fresh
-database is made in one transaction from the tables as they are declared, and stamped; a test proves that the migrations
-lead to the same schema. An older database waits for `migrate`.
+The table `alembic_version` holds the schema version. A new database is created from the declared tables in one
+transaction; a test checks that the migrations produce the same schema. An older database needs `remit migrate`.
 """
 
 from __future__ import annotations
@@ -42,10 +41,10 @@ VERSION_TABLE: Final = Table(
 )
 _CREATION_LOCK: Final = 0x52454D49
 """Key of PostgreSQL's advisory lock that first starts take; SQLite's own write lock serves there."""
-NEWER: Final = "upgrade remit here; nothing was changed"
+NEWER: Final = "upgrade Remit on this machine; nothing was changed"
 _LOST: Final = (
-    "mount what is not mounted, or restore it from a backup together with the file `….incarnation` beside it; whoever "
-    "really begins anew removes that file; nothing was changed"
+    "check that its volume is mounted, or restore it from a backup together with its .incarnation file;"
+    " to start an empty journal instead, delete the .incarnation file; nothing was changed"
 )
 
 
@@ -78,7 +77,7 @@ def checked(url: URL) -> Path | None:
     if path is None:
         return None
     if is_lost(path):
-        raise StoreUnusable(f"{path} is missing, and a journal was kept in it", _LOST)
+        raise StoreUnusable(f"the journal {path} is missing or empty", _LOST)
     if (file := shut(path)) is not None:
         raise not_writable(str(file))
     return path
@@ -96,7 +95,7 @@ def prepare(conn: Connection) -> None:
         conn.execute(schema.AUTHORITY.insert().values(id=1, revision=0))
         return
     if not tables >= OURS:
-        raise StoreUnusable("the database holds tables of something else", ANOTHER)
+        raise StoreUnusable("the database contains another application's tables", ANOTHER)
     _check_version(conn)
 
 
@@ -109,7 +108,7 @@ async def read_as_it_is(target: str | Path, work: Callable[[Connection], T]) -> 
     path = database_path(url)
     if path is not None and not path.exists():
         if is_lost(path):
-            raise StoreUnusable(f"{target} is missing, and a journal was kept in it", _LOST)
+            raise StoreUnusable(f"the journal {target} is missing or empty", _LOST)
         return None
     engine = reader_engine(url)
     try:

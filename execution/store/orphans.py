@@ -1,4 +1,4 @@
-"""What people are asked about objects that belong to no command: one row for each question, open or answered."""
+"""Stores reviews of external objects that belong to no command."""
 
 from __future__ import annotations
 

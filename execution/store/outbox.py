@@ -1,6 +1,7 @@
-"""The outbox: what the relay must still say on the bus. Unsent is `sent_at_ms IS NULL`, never "later than the last id":
+"""The outbox: messages that the relay has yet to publish on the bus.
 
-transactions commit out of the order of their ids, and a row that was skipped would never be said.
+Unsent rows are selected by `sent_at_ms IS NULL`. A cursor on the ID would skip rows, because transactions can commit
+out of order.
 """
 
 from __future__ import annotations

@@ -1,7 +1,6 @@
-"""What waits for people, and how much of it is alike: a flood of proposals is one line and one message, not a thousand.
+"""Queries pending approvals and reviews, grouped so that a flood of proposals produces one line and one alert.
 
-Alike is what the same agent asks under the same decision for the same site with the same intent, and what people are
-asked about it: to approve it, or one kind of review.
+A group shares its agent, decision, site, intent, and the kind of approval or review.
 """
 
 from __future__ import annotations

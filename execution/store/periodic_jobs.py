@@ -1,4 +1,4 @@
-"""What is done from time to time, by one of all workers: when it was begun last, and what came of it."""
+"""Records when each periodic job last ran and its result, so that only one worker runs it."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""What the gateway refused: who, which intent and target, which code. Never any content."""
+"""Records the gateway's refusals: caller, intent, target and code, but never content."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""Reading the registry. Every function takes a connection and reads in its transaction."""
+"""Queries the command registry. Every function reads in the transaction of the connection it is given."""
 
 from __future__ import annotations
 

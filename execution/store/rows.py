@@ -1,7 +1,4 @@
-"""Rows and dataclasses: the one place where a column meets a field.
-
-Each mapping is worked out once, at import; a call costs one C-level attribute fetch per column and no reflection.
-"""
+"""Maps database rows to dataclasses and back. Mappings are built at import, so calls use no reflection."""
 
 from __future__ import annotations
 
@@ -108,7 +105,7 @@ class Mapped(Generic[T]):
                 if stored is not None:
                     values[name] = members[stored]
         except KeyError:
-            raise damaged(f"a row of {self.table.name}", f"{name} is none that there is") from None
+            raise damaged(f"a row of {self.table.name}", f"{name} has an invalid value") from None
         loaded = object.__new__(self._cls)  # every column was checked when the mapping was made
         vars(loaded).update(values)
         return loaded
@@ -187,7 +184,7 @@ def load_event(row: Row[Any] | Sequence[Any]) -> Event:
     """The event of a row that holds `EVENT_COLUMNS`; StoreUnusable for a type outside the closed list."""
     command_id, seq, type_, actor, at_ms, body, prev_hash, digest = tuple(row)
     if type_ not in _BY_NAME:
-        raise damaged("an event", "its type is none that there is")
+        raise damaged("an event", "its type is invalid")
     return Event(
         command_id=command_id,
         seq=seq,

@@ -1,10 +1,11 @@
-"""The tables, for SQLite and PostgreSQL alike.
+"""The table definitions, for both SQLite and PostgreSQL.
 
-Theory of operation. `events` is the journal: it never changes, and what ended long ago moves to an archive whole
-(`archived`, `leaves`). `commands` is the registry, a projection of the journal written in the same transaction. Beside
-them stand the rows that a fence reads (`authority`, `restrictions`, `grants`, `approvals`), the watch list
-(`attempts`), what people are asked (`reviews`), and the outbox. Times are integer Unix milliseconds, enums their stored
-names, JSON is text. Columns of a table that maps a dataclass are in the order of its fields (`rows` asserts it).
+`events` is the append-only journal; `archived` and `leaves` track what was moved to archives. `commands` is the
+registry, a projection of the journal written in the same transaction. Fences read `authority`, `restrictions`, `grants`
+and `approvals`. `attempts` records every write, and `reviews` holds the cases for operators.
+
+Times are Unix milliseconds, enums are stored by name, and JSON is text. A table that maps a dataclass has its columns
+in field order, which `rows` asserts.
 """
 
 from __future__ import annotations

@@ -1,4 +1,4 @@
-"""When each site last had a scheduled publication released: a backlog is let go one by one, by however many workers."""
+"""Records each site's last scheduled publication, so that all workers together release a backlog one at a time."""
 
 from __future__ import annotations
 

@@ -1,9 +1,8 @@
-"""The statements of the hot path: SQLAlchemy constructs, compiled once per dialect, executed by the driver with tuples.
+"""Precompiled SQL for the hot path, executed directly on the driver's cursor.
 
-Executing a construct costs a cache-key computation, a dictionary per row and a result object; measured: 40 µs a
-statement against 5 µs for the driver's own cursor, and the commit of every command pays it ten times. So the few fixed
-statements are compiled to text here, once, and handed to the driver's cursor with positional values; what the driver
-raises leaves as SQLAlchemy's errors all the same. `IN` lists are compiled for a few sizes and padded.
+Executing a SQLAlchemy construct was measured at 40 µs against 5 µs on the cursor, and each commit runs about ten. Fixed
+statements are therefore compiled once per dialect, with `IN` lists padded to a few sizes. Driver errors are still
+raised as SQLAlchemy errors. The cursor does not begin a transaction, so the caller must.
 """
 
 from __future__ import annotations

@@ -1,7 +1,6 @@
-"""Tokens that were shown again when they were worth nothing any more: spent, or revoked.
+"""Records spent or revoked tokens that were presented again, one row per token.
 
-Either its agent wants more than it was given, or somebody else used the token first. A row for each token, however
-often it comes back.
+A replay means that an agent wants more than it was granted, or that someone else used its token first.
 """
 
 from __future__ import annotations

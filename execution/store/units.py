@@ -1,12 +1,11 @@
-"""Applying units: what one transaction writes for a saga, all or none.
+"""Writes units of work: all changes to a saga in one transaction.
 
-A run of units is written with a handful of grouped statements. Each guarded update addresses one row by its primary key
-and expected version, so it changes at most one row, and a sum that equals the number of members proves every one of
-them. When the sum differs nobody knows whose guard failed: `Stale` is raised for the run, the caller rolls back and
-applies the members one by one (`apply_unit`), so that only the loser fails.
+Several units are written with grouped statements. Each guarded update matches at most one row, by primary key and
+expected version, so the total row count shows whether all succeeded. If not, `Stale` is raised, and the caller rolls
+back and retries each unit with `apply_unit`.
 
-A fence is judged in the same transaction, under a shared lock on the one `authority` row, which every freeze, unfreeze,
-revocation and policy change takes exclusively: none of them can commit between the judgement and our commit.
+Fences are checked in the same transaction, under a shared lock on the `authority` row. Freezes, revocations and policy
+changes lock that row exclusively, so they cannot commit between the check and the write.
 """
 
 from __future__ import annotations
@@ -215,7 +214,7 @@ def _update_guarded(conn: Connection, sql: Statements, units: Sequence[Unit]) ->
         values = [(*update.values(row), row.command_id, expected) for row, expected in members]
         values.sort(key=_guard_key)
         if many(conn, update.text, values) != len(values):
-            raise Stale("a row has another version than expected")
+            raise Stale("a row was changed by another process")
 
 
 def _guard_key(values: rows.Values) -> Any:
@@ -234,7 +233,7 @@ def _beside(conn: Connection, sql: Statements, units: Sequence[Unit]) -> None:
 
 def _exactly(conn: Connection, statement: str, values: Sequence[rows.Values]) -> None:
     if many(conn, statement, values) != len(values):
-        raise Stale("a row that was to change is not there")
+        raise Stale("a row to be updated does not exist")
 
 
 def _write_locks(conn: Connection, sql: Statements, units: Sequence[Unit]) -> None:

@@ -1,8 +1,7 @@
-"""How much of a tenant's quota is taken: commands that have not ended, and what its proposals brought today (UTC).
+"""Tracks a tenant's quota usage: unfinished commands, and proposals and bytes per UTC day.
 
-All of it is one row, which acceptance counts up in its own transaction, so that asking costs the same however long the
-journal is. Nobody counts that row down when a command ends: `open_most` says how many can be open at most, and only
-once that reaches the quota they are counted again.
+Admission increments one row, so a check takes constant time. `open_most` is an upper bound that is not decremented when
+a command ends; commands are recounted only when it reaches the quota.
 """
 
 from __future__ import annotations

@@ -1,8 +1,8 @@
-"""The store as the rest of the program sees it: four ways to a database, none of which blocks the event loop.
+"""`Store`, the asynchronous interface to the journal.
 
-`commit` writes a unit. `transact` runs a function in the writer's transaction (acceptance, operators). `hot` reads on
-the writer's thread, for what the orchestrator needs at once. `read` uses the asynchronous reader, for people and tools.
-Nothing here takes time, ids or chance.
+`commit` writes a unit of work, and `transact` runs a function in the writer's transaction. `hot` reads on the writer's
+thread, for the orchestrator. `read` uses a separate connection, for status and tools. Each read sees one snapshot. The
+store uses no clock, IDs or randomness of its own.
 """
 
 from __future__ import annotations
@@ -71,7 +71,7 @@ class Store:
         except DBAPIError as error:
             raise failure(error) from error
         except UnicodeDecodeError as error:
-            raise damaged("the database", "text that is none") from error
+            raise damaged("the database", "it contains invalid UTF-8") from error
 
     async def close(self) -> None:
         """Finish what was submitted, then let the database go."""

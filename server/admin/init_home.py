@@ -1,7 +1,7 @@
-"""Making a home: configuration, keys, an operator, an empty journal; ready against the sandbox.
+"""Creates a home with its configuration, keys, first operator and empty journal, set up for the sandbox.
 
-Everything is made in a folder beside the home and renamed into place, so that a home is whole or not there, also
-after a power cut. Nothing is ever overwritten. Files are for this user alone.
+The home is built in a temporary directory and renamed into place, so a crash or power cut cannot leave half of one.
+Nothing is overwritten, and the files are private to the current user.
 """
 
 from __future__ import annotations

@@ -144,11 +144,13 @@ def _findings(report: AuditReport) -> list[RenderableType]:
 
 def _rendered(report: Report) -> list[RenderableType]:
     """List problems first, then summarize the checks that passed."""
+    from server.doctor.report import title_of
+
     fine = [checked.subject for checked in report.checked if checked.symptom.severity == _FINE]
     shown: list[RenderableType] = []
     for checked in report.worst_first[: len(report.checked) - len(fine)]:
         symptom = checked.symptom
-        told = f"{symptom.severity:8} {checked.subject}: {symptom.code.replace('_', ' ')}"
+        told = f"{symptom.severity:8} {checked.subject}: {title_of(symptom.code)}"
         shown.append(line(told + (f": {symptom.detail}" if symptom.detail else ""), _STYLES[symptom.severity]))
         shown += [line(f"         → {symptom.fix}")] if symptom.fix else []
     shown.append(line(f"{_FINE:8} {len(fine)} checks: {', '.join(dict.fromkeys(fine))}", _STYLES[_FINE]))

@@ -1,4 +1,4 @@
-"""What the configuration asks for at least, however little a decision or token asks for. Pure."""
+"""Computes the minimum risk class and approvals that the configuration requires, whatever a token asks for."""
 
 from __future__ import annotations
 

@@ -1,7 +1,7 @@
-"""Who may do what: each verb of the command line that changes something needs one role of the operator who acts.
+"""Operator roles, and the role that each action requires.
 
-issue: give authority. approve: say yes or no to what would be done. repair: stop it, mend it, answer its questions.
-audit: hold the journal against reality. Taking authority away stops things, so it is repair; giving it back is issue.
+`issue` grants or reinstates authority. `approve` approves and rejects. `repair` stops commands, revokes authority and
+rules on reviews. `audit` compares the journal with the external systems.
 """
 
 from __future__ import annotations

@@ -1,8 +1,7 @@
-"""What a well-formed configuration can still have wrong: rules between its parts. Pure; `server.configuration.loader`
-tells people.
+"""Checks rules that span several configuration keys, without any I/O.
 
-Only what concerns every process is checked here. What an adapter alone knows (a secret's form, a reachable address) is
-refused where the adapter is made.
+Only rules that concern every process are here. The format of a secret, for example, is checked when its adapter is
+built.
 """
 
 from __future__ import annotations
@@ -41,13 +40,13 @@ def problems(settings: Settings) -> Iterator[Problem]:
             yield from _zone(site.timezone, f"site.{name}.timezone")
     if settings.engine.time_scale != 1.0 and not settings.sandbox.start:
         fix = "Remove time_scale, or set [sandbox] start = true: it is for demonstrations only."
-        yield Problem("engine.time_scale", "real systems cannot be hurried", fix)
+        yield Problem("engine.time_scale", "allowed only with the sandbox", fix)
     if settings.engine.renew_s >= settings.engine.lease_s:
-        yield Problem("engine.renew_s", "a lease must outlast its renewal", "Set it to a third of lease_s.")
+        yield Problem("engine.renew_s", "must be less than lease_s", "Set it to a third of lease_s.")
     for name, site in settings.site.items():
         if site.public_url and "{slug}" not in site.public_url:
-            fix = "Write {slug} where an article's own part stands, or leave public_url out."
-            yield Problem(f"site.{name}.public_url", "every article would have the same address", fix)
+            fix = "Put {slug} where the article's slug goes, or remove public_url."
+            yield Problem(f"site.{name}.public_url", "the URL has no {slug} placeholder", fix)
     yield from _http(settings.http)
     yield from _listener(settings.metrics, "metrics")
     yield from _console(settings.console)
@@ -74,22 +73,24 @@ def _names(settings: Settings) -> Iterator[Problem]:
     named += [(f"notify.{name}", name) for name in settings.notify]
     named += [(f"operator.{name}", name) for name in settings.operator]
     named += [(f"client.{name}", name) for name in settings.client]
-    fix = "Use 1 to 64 characters out of a-z, 0-9, '.', '_' and '-', the first a letter or digit."
-    yield from (Problem(where, "not a usable name", fix) for where, name in named if not is_segment(name))
+    fix = "Use 1 to 64 characters from a-z, 0-9, '.', '_' and '-', starting with a letter or digit."
+    yield from (Problem(where, "invalid name", fix) for where, name in named if not is_segment(name))
 
 
 def _services(settings: Settings) -> Iterator[Problem]:
     for name, section in settings.service.items():
         if name in settings.site:
-            fix = "Give it a name of its own: freezes, limits and keys go by it."
-            yield Problem(f"service.{name}", "a site has that name already", fix)
+            fix = "Rename the service. Freezes, limits and keys refer to sites and services by name."
+            yield Problem(f"service.{name}", "a site already has this name", fix)
         where = (section.url, section.url_file, section.url_env)
         others = (o for o, found in settings.service.items() if (found.url, found.url_file, found.url_env) == where)
         if next(others) != name:
-            fix = "Give each a database of its own, or a schema: one token must not reach what another is for."
+            fix = "Give each service its own database or schema, so that a token for one cannot reach the other."
             yield Problem(f"service.{name}", "another service has the same tables", fix)
         if section.welcome is not None and settings.mail is None:
-            yield Problem(f"service.{name}.welcome", "nothing sends it", "Add [mail], or leave the welcome out.")
+            yield Problem(
+                f"service.{name}.welcome", "no mail relay is configured", "Add [mail], or remove the welcome section."
+            )
 
 
 def _told(settings: Settings) -> Iterator[Problem]:
@@ -97,17 +98,19 @@ def _told(settings: Settings) -> Iterator[Problem]:
     for where, told in (("audit", settings.audit.notify), ("alerts", settings.alerts.notify)):
         for name in sorted(set(told) - set(settings.notify)):
             fix = f"Add [notify.{name}], or use one of: {lists}."
-            yield Problem(f"{where}.notify", f"there is no list {name}", fix)
+            yield Problem(f"{where}.notify", f"notification list {name} does not exist", fix)
 
 
 def _policy(settings: Settings) -> Iterator[Problem]:
     for name in beyond_approval(settings):
-        fix = "Add another [operator.NAME] with the role approve: at high risk whoever issues tokens does not approve."
-        yield Problem("policy", f"nobody could approve what is proposed for {name}", fix)
+        fix = "Add another [operator.NAME] with the approve role. At high risk, the token's issuer cannot approve."
+        yield Problem("policy", f"too few operators can approve proposals for {name}", fix)
     found = tuple(_unusable(settings))
     yield from found
     for name in never_open(settings) if not found else ():
-        yield Problem("window", f"nothing would ever go live on {name}", "Leave some time between the windows.")
+        yield Problem(
+            "window", f"the freeze windows for {name} cover the whole week", "Leave some time between the windows."
+        )
 
 
 def _unusable(settings: Settings) -> Iterator[Problem]:
@@ -115,7 +118,7 @@ def _unusable(settings: Settings) -> Iterator[Problem]:
     known = ", ".join(sorted(places)) or "(none is configured)"
     for number, section in enumerate(settings.window):
         if section.site is not None and section.site not in places:
-            yield Problem(f"window.{number}.site", f"there is no site {section.site}", f"Use one of: {known}.")
+            yield Problem(f"window.{number}.site", f"site {section.site} does not exist", f"Use one of: {known}.")
         try:
             window_of(section)
         except UnusableWindow as error:
@@ -123,43 +126,43 @@ def _unusable(settings: Settings) -> Iterator[Problem]:
 
 
 def _passwords(settings: Settings) -> Iterator[Problem]:
-    fix = "Put the whole URL into a file of mode 0600 and name it: url_file."
+    fix = "Save the URL in a file with mode 0600, and replace url with url_file."
     urls = {f"service.{name}": section.url for name, section in settings.service.items()}
     urls |= {"publications": settings.publications.url} if settings.publications else {}
     urls |= {"monitoring": settings.monitoring.url} if settings.monitoring else {}
     for where, url in urls.items():
         if _PASSWORD_IN_URL.search(url or ""):
-            yield Problem(f"{where}.url", "a password has no place in the configuration", fix)
+            yield Problem(f"{where}.url", "the URL contains a password", fix)
 
 
 def _zone(name: str, where: str) -> Iterator[Problem]:
     try:
         zone_named(name)
     except NotAMoment as error:
-        yield Problem(where, str(error), "Use a name of the IANA time zone database.")
+        yield Problem(where, str(error), "Use an IANA time zone name, such as Europe/Berlin.")
 
 
 def _console(section: ConsoleSection) -> Iterator[Problem]:
     yield from _listener(section, "console")
     if not section.local and section.public_url is None:
-        fix = "Put a front with TLS before it and name its address here, or listen on 127.0.0.1."
-        yield Problem("console.public_url", "browsers keep a session and sign only over TLS", fix)
+        fix = "Set it to the URL of a TLS reverse proxy, or listen on 127.0.0.1."
+        yield Problem("console.public_url", "required, because browsers can log in and sign only over TLS", fix)
 
 
 def _listener(section: ListenerSection, where: str) -> Iterator[Problem]:
     if not section.local and not section.hosts():
-        fix = 'List under which names clients reach it, for example allowed_hosts = ["remit.example.org"].'
-        yield Problem(f"{where}.allowed_hosts", "missing for an address that others can reach", fix)
+        fix = 'List the host names that clients use, for example allowed_hosts = ["remit.example.org"].'
+        yield Problem(f"{where}.allowed_hosts", "required when host is not a loopback address", fix)
     if any("*" in entry.removesuffix(":*") for entry in (*section.allowed_hosts, *section.allowed_origins)):
-        fix = "Spell every host and origin out; only a port may be any (:*)."
-        yield Problem(f"{where}.allowed_hosts", "a wildcard", fix)
+        fix = "List each host and origin in full. Only the port may be a wildcard (:*)."
+        yield Problem(f"{where}.allowed_hosts", "wildcards are not allowed", fix)
 
 
 def _http(section: HttpSection) -> Iterator[Problem]:
     yield from _listener(section, "http")
     if section.public_url is not None and not is_safe_url(section.public_url):
-        fix = "Use https://…; http:// only for a loopback address."
-        yield Problem("http.public_url", "not an address to send a token to", fix)
+        fix = "Use an https:// URL without a password or query. http:// is allowed only for loopback addresses."
+        yield Problem("http.public_url", "tokens cannot be sent safely to this URL", fix)
 
 
 def _token_endpoint(settings: Settings) -> Iterator[Problem]:
@@ -168,13 +171,13 @@ def _token_endpoint(settings: Settings) -> Iterator[Problem]:
     yield from _listener(section, "token_endpoint")
     if not is_safe_url(section.url()) or urlsplit(section.url()).path:
         fix = "Use https://host or https://host:port; http:// only for a loopback address."
-        yield Problem("token_endpoint.public_url", "not an address to fetch tokens from", fix)
+        yield Problem("token_endpoint.public_url", "invalid token endpoint URL", fix)
     if gateway.issuer != section.url():
-        fix = f'Set [gateway] issuer = "{section.url()}"; tokens of the old name are refused from then on.'
-        yield Problem("gateway.issuer", "not the address of the token endpoint", fix)
+        fix = f'Set [gateway] issuer = "{section.url()}". Tokens with the old issuer will be refused.'
+        yield Problem("gateway.issuer", "must equal the URL of the token endpoint", fix)
     if gateway.audience != settings.http.url():
         fix = f'Set [gateway] audience = "{settings.http.url() or "https://… (as in [http] public_url)"}".'
-        yield Problem("gateway.audience", "not the address under which clients reach this gateway", fix)
+        yield Problem("gateway.audience", "must equal the URL that clients use for this gateway", fix)
 
 
 def is_safe_url(url: str) -> bool:
@@ -193,21 +196,21 @@ def _purge(section: CloudflareSection, where: str) -> Iterator[Problem]:
     """What could only fail once an article is out is refused here."""
     for entry in section.purge:
         if not is_entry(entry):
-            fix = f"Write whole http(s) addresses, or {LIVE} with what may follow it."
-            yield Problem(f"{where}.purge", "not an address", fix)
+            fix = f"Use a full http(s) URL, or {LIVE} with an optional suffix."
+            yield Problem(f"{where}.purge", "an entry is not a URL", fix)
     if section.batch > section.plan_limit:
-        fix = "Lower batch, or raise plan_limit to what one request may name on your plan."
-        yield Problem(f"{where}.batch", f"the plan allows {section.plan_limit} addresses in one request", fix)
+        fix = "Lower batch, or raise plan_limit if your Cloudflare plan allows more."
+        yield Problem(f"{where}.batch", f"the plan allows {section.plan_limit} URLs per request", fix)
     wanted = batches_at_most(section.purge, section.batch)
     if wanted > BATCHES_MAX:
-        fix = f"Name fewer addresses, or raise batch: an entry with {LIVE} counts twice, for the version before."
-        yield Problem(f"{where}.purge", f"{wanted} requests, and a publication makes at most {BATCHES_MAX}", fix)
+        fix = f"List fewer URLs, or raise batch. An entry with {LIVE} counts twice, for the old and the new URL."
+        yield Problem(f"{where}.purge", f"needs {wanted} requests, and the limit is {BATCHES_MAX}", fix)
 
 
 def _list(found: NotifyList, where: str) -> Iterator[Problem]:
     if bool(found.recipients) == found.is_webhook:
-        fix = "Give it recipients (addresses of people), or a url with a secret_file (a receiver of webhooks)."
-        yield Problem(where, "not one kind of list", fix)
+        fix = "Set recipients for an email list, or url and secret_file for a webhook."
+        yield Problem(where, "needs either recipients or a URL, but not both", fix)
     if sum(source is not None for source in (found.url, found.url_file, found.url_env)) > 1:
         yield Problem(where, "the URL is set more than once", "Keep only one of url, url_file and url_env.")
     if found.recipients and (found.format != "standard" or found.health_path):
@@ -225,8 +228,8 @@ def _mail_login(settings: Settings) -> Iterator[Problem]:
 def _limits(timed: Timed, where: str) -> Iterator[Problem]:
     for key in ("max_run", "incomplete"):
         if getattr(timed, f"{key}_s") is not None and not getattr(timed, f"{key}_source"):
-            fix = f'Say in {key}_source who enforces that limit, for example "php-fpm request_terminate_timeout".'
-            yield Problem(f"{where}.{key}_s", "a limit without a source", fix)
+            fix = f'Set {key}_source to what enforces the limit, for example "php-fpm request_terminate_timeout".'
+            yield Problem(f"{where}.{key}_s", f"{key}_source is missing", fix)
 
 
 def _timed(settings: Settings) -> Iterator[tuple[str, Timed]]:

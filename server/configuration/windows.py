@@ -1,4 +1,4 @@
-"""Freeze windows as `remit.toml` writes them: once, every week or every day, on the clock of a named time zone."""
+"""Parses the freeze windows in `remit.toml`: one-off, weekly or daily, in a named time zone."""
 
 from __future__ import annotations
 
@@ -45,14 +45,16 @@ def window_of(section: WindowSection) -> Window:
     try:
         zone = zone_named(section.zone)
     except NotAMoment as error:
-        raise UnusableWindow("zone", str(error), "Use a name of the IANA time zone database.") from None
+        raise UnusableWindow("zone", str(error), "Use an IANA time zone name, such as Europe/Berlin.") from None
     first, last = _recurring(section.begins, "from"), _recurring(section.until, "until")
     if first is None or last is None:
         when: Dated | Recurring = _dated(section, first or last)
     elif (first.day is None) != (last.day is None):
-        raise UnusableWindow("until", "only one of both names a day", "Name the day in `from` and `until`, or in none.")
+        raise UnusableWindow(
+            "until", "only one of `from` and `until` has a weekday", "Give a weekday in both or in neither."
+        )
     elif first == last:
-        raise UnusableWindow("until", "it would never end", "Let it end at another time than it begins.")
+        raise UnusableWindow("until", "the window would never end", "Use different times for `from` and `until`.")
     else:
         when = Recurring(begins=first.at, ends=last.at, first_day=first.day, last_day=last.day)
     return Window(when=when, zone=zone, site=section.site or "", system=section.system or "")
@@ -73,20 +75,20 @@ def _recurring(text: str, key: str) -> _Point | None:
     found = _RECURRING.fullmatch(text)
     if found is None:
         if not text[:4].isdigit() or ":" not in text:
-            raise UnusableWindow(key, f'"{text}" is no time', _FORMS)
+            raise UnusableWindow(key, f'"{text}" is not a valid time', _FORMS)
         return None
     day = found["day"]
     if day is not None and day.lower() not in _DAYS:
-        raise UnusableWindow(key, f'"{day}" is no day', f"Use one of: {', '.join(map(str.title, _DAYS))}.")
+        raise UnusableWindow(key, f'"{day}" is not a weekday', f"Use one of: {', '.join(map(str.title, _DAYS))}.")
     return _Point(None if day is None else _DAYS.index(day.lower()), time.fromisoformat(found["time"]))
 
 
 def _dated(section: WindowSection, recurring: _Point | None) -> Dated:
     if recurring is not None:
-        raise UnusableWindow("until", "only one of both is a date", "Write `from` and `until` in the same way.")
+        raise UnusableWindow("until", "only one of `from` and `until` is a date", "Use the same format for both.")
     begins, ends = _instant(section, section.begins, "from"), _instant(section, section.until, "until")
     if ends <= begins:
-        raise UnusableWindow("until", "it ends before it begins", "Let `until` be later than `from`.")
+        raise UnusableWindow("until", "the window ends before it begins", "Set `until` later than `from`.")
     return Dated(begins=begins, ends=ends)
 
 

@@ -1,15 +1,8 @@
-"""`remit doctor`: is this installation fit to be trusted with production, and if not, what is to be done?
+"""`remit doctor`: checks whether an installation is ready for production, and says what to fix.
 
-Each module looks at one thing and answers with symptoms (`execution.ports.probes`), the good ones too, so that a
-report says what was looked at. Nothing is mended, nothing is written that outlives the look, and no secret is shown.
-What cannot be looked at because something else is broken is left out; the broken thing is in the report.
-
-    clock      does time go as it should?            packages   does our own code run, and can others change it?
-    disk       does fsync reach it, is there room?   files      who can read or write what the home holds?
-    journal    can it be written, what waits?        keys       do keys and tokens work, who can approve?
-    exported   is it told elsewhere what the journal says?
-    issuance   did our issuer sign each used token?  decisions  does each say what was signed?
-    systems    could each adapter do its work, and how late can a request still land?
+Each module checks one subject and returns symptoms (`execution.ports.probes`), including those of passed checks. Checks
+repair nothing, leave no files and show no secrets. A check is skipped if something it depends on is already reported as
+broken.
 """
 
 from __future__ import annotations
@@ -46,8 +39,8 @@ __all__ = ["Report", "at_start", "examine"]
 _NOT_RUNNING: Final = Symptom(
     code="sandbox_not_running",
     severity=Severity.NOTE,
-    detail="nothing was asked of the stand-ins",
-    fix="`remit serve`, `remit worker` and `remit sandbox` start it.",
+    detail="the fake servers were not checked",
+    fix="Start the sandbox with `remit serve --http`, `remit worker` or `remit sandbox`.",
 )
 
 
@@ -133,8 +126,8 @@ def _configuration(config: Config) -> Iterator[Symptom]:
         )
         yield Symptom(code="console_configured", detail=detail)
     if settings.sandbox.start:
-        fix = "For real systems fill in the lines marked `real:` and set [sandbox] start = false."
-        detail = "stand-ins on this machine take the place of the outside world"
+        fix = "For production, edit the settings marked `real:` in remit.toml and set [sandbox] start = false."
+        detail = "Remit starts fake servers on this machine"
         yield Symptom(code="sandbox_in_use", severity=Severity.NOTE, detail=detail, fix=fix)
     if settings.engine.time_scale != 1.0:
         detail = f"every wait is multiplied by {settings.engine.time_scale:g}"

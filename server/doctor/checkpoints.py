@@ -1,4 +1,4 @@
-"""Is somebody told what the journal says, at a place where whoever changes the journal cannot change that too?"""
+"""Checks that checkpoints are written, and that they cannot be altered together with the journal."""
 
 from __future__ import annotations
 
@@ -37,7 +37,7 @@ def _place(database: Path, file: Path) -> Iterator[Symptom]:
         yield Symptom(
             code="checkpoints_rewritable",
             severity=Severity.WARNING,
-            detail=f"{file.name} lies beside the journal: whoever writes the one can write the other anew",
+            detail=f"{file.name} is stored with the journal, so both could be altered together",
             fix=f"Put [checkpoints] file on another machine, or run `{_platform.append_only_command()} {file}`.",
         )
 
@@ -45,27 +45,27 @@ def _place(database: Path, file: Path) -> Iterator[Symptom]:
 async def _newest(at: Installation) -> Symptom:
     section = at.config.settings.checkpoints
     if section.file is None:
-        fix = "Set [checkpoints] file: without it nobody can tell a journal that was cut off or put back."
-        return Symptom(code="checkpoints_off", severity=Severity.NOTE, detail="nothing is exported", fix=fix)
+        fix = "Set [checkpoints] file, so that a truncated or restored journal can be detected."
+        return Symptom(code="checkpoints_off", severity=Severity.NOTE, detail="no checkpoints are written", fix=fix)
     path = export_file(at.config)
     if not path.exists():
-        fix = "Run `remit checkpoint`, or a worker: it exports by itself."
-        return Symptom(code="checkpoints_none", severity=Severity.NOTE, detail=f"{path.name} is not there", fix=fix)
+        fix = "Run `remit checkpoint`, or start a worker, which writes checkpoints automatically."
+        return Symptom(code="checkpoints_none", severity=Severity.NOTE, detail=f"{path.name} does not exist", fix=fix)
     try:
         exported = read_exported(path, checking_key(at.config))
     except KeyFileError as error:
-        fix = "Put the public key back from where it is kept elsewhere."
+        fix = "Restore the checkpoint public key from a backup."
         return Symptom(code="checkpoints_unusable", severity=Severity.PROBLEM, detail=told(error)[0], fix=fix)
     except (CapabilityError, ConfigError) as error:
-        fix = "Put the public key back from where it is kept elsewhere."
+        fix = "Restore the checkpoint public key from a backup."
         return Symptom(code="checkpoints_unusable", severity=Severity.PROBLEM, detail=str(error), fix=fix)
     events = await at.store.read(count)
     if events == 0 and exported == Exported():
-        fix = "Run `remit checkpoint`, or a worker: it exports by itself."
+        fix = "Run `remit checkpoint`, or start a worker, which writes checkpoints automatically."
         return Symptom(code="checkpoints_none", severity=Severity.NOTE, detail=f"{path.name} is empty", fix=fix)
     if exported.unreadable or not exported.checkpoints or exported.checkpoints[-1].size > events:
         detail = f"{len(exported.checkpoints)} checkpoints, {exported.unreadable} unreadable, {events} events"
-        fix = "`remit verify` tells what differs. Do not trust the journal until it is explained."
+        fix = "Run `remit verify` for details. Do not trust the journal until the difference is explained."
         return Symptom(code="checkpoints_contradict", severity=Severity.PROBLEM, detail=detail, fix=fix)
     newest = exported.checkpoints[-1]
     old = age((at.clock.now_ms() - newest.at_ms) / 1000)

@@ -1,7 +1,7 @@
-"""Does time go as it should? Leases, deadlines and quiescence are measured with this machine's clocks.
+"""Checks the system clock, on which leases, deadlines and safe retries depend.
 
-A worker notes at its start how wall clock and boot clock stood (`clock.json` in the home). As long as the machine has
-not been booted anew, both must have gone on alike since then; what they differ by is how far the wall clock was set.
+A starting worker records the wall clock and the boot clock in `clock.json`. Until the next reboot, any drift between
+the two shows how far the wall clock has jumped.
 """
 
 from __future__ import annotations
@@ -24,7 +24,7 @@ STEP_S: Final = 2.0
 SLEW: Final = 0.0005
 """What an NTP daemon may speed a clock up or slow it down by (500 ppm, adjtimex(2))."""
 NTP_ERROR_S: Final = 1.0
-_MENDED: Final = "Let an NTP daemon keep the clock; restart workers after it was set."
+_MENDED: Final = "Synchronize the clock with NTP, and restart the workers after any clock change."
 
 log = logging.getLogger("remit.doctor")
 
@@ -44,7 +44,7 @@ def note(home: Path, clock: Clock) -> None:
     try:
         replace_file(home / NOTE_NAME, json.dumps(asdict(noted)).encode(), mode=PRIVATE_MODE)
     except KeyFileError as error:
-        log.warning("the clocks could not be noted: %s", error.code)
+        log.warning("could not write clock.json: %s", error.code)
 
 
 def symptoms(home: Path, clock: Clock) -> tuple[Symptom, ...]:
@@ -59,31 +59,29 @@ def _since_noted(home: Path, clock: Clock) -> Symptom:
     if not noted.boot_id:
         return Symptom(code="clock_not_comparable", detail="this system has no boot ID to compare clocks by")
     if noted.boot_id != _platform.boot_id():
-        return Symptom(
-            code="clock_not_comparable", detail="the machine was started anew since a worker noted its clocks"
-        )
+        return Symptom(code="clock_not_comparable", detail="the machine has rebooted since a worker last started")
     awake_s = clock.boot_s() - noted.boot_s
     stepped_s = (clock.now_ms() - noted.wall_ms) / 1000 - awake_s
     if abs(stepped_s) <= STEP_S + SLEW * awake_s:
         return Symptom(code="clock_steady", detail=f"{stepped_s:+.3f} s in {awake_s:.0f} s since a worker started")
-    detail = f"the wall clock was set by {stepped_s:+.1f} s since a worker started"
+    detail = f"the system clock jumped by {stepped_s:+.1f} s since a worker started"
     return Symptom(code="clock_was_set", severity=Severity.WARNING, detail=detail, fix=_MENDED)
 
 
 def _synchronised() -> Symptom:
     status = _platform.ntp_status()
     if status is None:
-        return Symptom(code="ntp_unreadable", severity=Severity.NOTE, detail="the kernel does not say whether NTP runs")
+        return Symptom(code="ntp_unreadable", severity=Severity.NOTE, detail="the NTP status is not available")
     synchronised, error_s = status
     if not synchronised:
         return Symptom(
             code="ntp_not_synchronised",
             severity=Severity.NOTE,
-            detail="the kernel's clock is not kept by NTP as far as this machine (or container) knows",
+            detail="the kernel reports that the clock is not synchronized",
             fix=_MENDED,
         )
     severity = Severity.FINE if error_s <= NTP_ERROR_S else Severity.WARNING
-    return Symptom(code="ntp_synchronised", severity=severity, detail=f"largest error {error_s:.3f} s")
+    return Symptom(code="ntp_synchronised", severity=severity, detail=f"maximum error {error_s:.3f} s")
 
 
 def _read(home: Path) -> Noted | None:

@@ -1,4 +1,4 @@
-"""Does each open decision say what its opener signed? It is a row, and tokens are issued for whatever it says."""
+"""Checks that each open decision matches what an operator signed."""
 
 from __future__ import annotations
 
@@ -33,6 +33,6 @@ async def symptoms(at: Installation) -> tuple[Symptom, ...]:
     strange = [d.decision_id for d in opened if not is_signed(d, signed.get(d.decision_id), believed)]
     if not strange:
         return (Symptom(code="decisions_signed", detail=f"{len(opened)} open"),)
-    detail = f"{len(strange)} say what no operator of today signed: {', '.join(strange[:NAMED_MAX])}"
-    fix = "See `remit decision show` and `remit acts`; close them (`remit decision close`) and open them anew."
+    detail = f"{len(strange)} open decisions have no valid operator signature: {', '.join(strange[:NAMED_MAX])}"
+    fix = "Check them with `remit decision show`, then run `remit decision close` and `remit decision open`."
     return (Symptom(code="decision_not_signed", severity=Severity.WARNING, detail=detail, fix=fix),)

@@ -1,4 +1,4 @@
-"""Does what we force to the disk reach it, and is there room? "Acknowledged" means "on disk" (law 14)."""
+"""Checks that the home's disk is local, has free space and honours fsync."""
 
 from __future__ import annotations
 
@@ -34,8 +34,10 @@ def _forcing(home: Path, clock: Clock) -> Symptom:
     try:
         median_s = statistics.median(_timed_syncs(home, clock))
     except OSError as error:
-        shut = "The user that runs remit must be able to write to the home: look at its owner, mode and mount."
-        fix = "Make room where the home lies." if error.errno in (errno.ENOSPC, errno.EDQUOT) else shut
+        shut = "Give the user that runs Remit write access to the home. Check its owner, mode and mount options."
+        fix = (
+            "Free some space on the disk that holds the home." if error.errno in (errno.ENOSPC, errno.EDQUOT) else shut
+        )
         detail = error.strerror or "failed"
         return Symptom(code="home_not_writable", severity=Severity.PROBLEM, detail=detail, fix=fix)
     return judged(median_s)
@@ -45,10 +47,10 @@ def judged(median_s: float) -> Symptom:
     """What the time of one fsync says."""
     detail = f"fsync of {SYNC_BYTES} bytes: {median_s * 1000:.3f} ms (median of {SYNCS})"
     if median_s < TOO_FAST_S:
-        fix = "Is the home in memory, or is a library loaded that swallows fsync? A power cut would lose commands."
+        fix = "A power cut could lose commands. Check that the home is on a real disk and that fsync is not disabled."
         return Symptom(code="fsync_too_fast", severity=Severity.WARNING, detail=detail, fix=fix)
     if median_s > SLOW_S:
-        fix = "Everything works, slowly: each commit waits for it. Put the home on a local disk."
+        fix = "Every commit waits this long. Move the home to a faster local disk."
         return Symptom(code="fsync_slow", severity=Severity.WARNING, detail=detail, fix=fix)
     return Symptom(code="fsync_reaches_the_disk", detail=detail)
 
@@ -68,10 +70,10 @@ def _timed_syncs(home: Path, clock: Clock) -> list[float]:
 def _filesystem(home: Path) -> Symptom:
     kind = _platform.filesystem_type(home)
     if kind in _IN_MEMORY:
-        fix = "Put the home on a disk: everything in it is lost with the next start of the machine."
+        fix = "Move the home to a disk. In memory, it is lost at the next reboot."
         return Symptom(code="home_in_memory", severity=Severity.WARNING, detail=kind, fix=fix)
     if kind.startswith(_OVER_A_NETWORK):
-        fix = "SQLite's write-ahead log needs a local file system: processes on several machines would damage it."
+        fix = "Move the home to a local disk. SQLite's write-ahead log is not safe on a network file system."
         return Symptom(code="home_on_a_network", severity=Severity.WARNING, detail=kind, fix=fix)
     return Symptom(code="filesystem_local", detail=kind or "unknown")
 
@@ -81,5 +83,7 @@ def _room(home: Path) -> Symptom:
     detail = f"{free // (1024 * 1024)} MiB free"
     if free < ROOM_LOW_BYTES:
         severity = Severity.PROBLEM if free < ROOM_OUT_BYTES else Severity.WARNING
-        return Symptom(code="little_room", severity=severity, detail=detail, fix="Make room where the home lies.")
+        return Symptom(
+            code="little_room", severity=severity, detail=detail, fix="Free some space on the disk that holds the home."
+        )
     return Symptom(code="room_enough", detail=detail)

@@ -1,4 +1,4 @@
-"""Who can read or write what the home holds? Keys, tokens and credentials belong to one user alone."""
+"""Checks the owners and permissions of the journal, configuration, keys, tokens and secrets."""
 
 from __future__ import annotations
 
@@ -31,7 +31,9 @@ def refuse_open(config: Config) -> None:
     """A process that stays does not start on what others can write: whoever can change journal, keys or configuration
     decides what is sent. Raises ConfigError with the command that mends it."""
     if opened := _writable(config):
-        raise ConfigError(_listed(opened, config), "others can write there, and so decide what is sent", _shut(opened))
+        raise ConfigError(
+            _listed(opened, config), "writable by other users, who could control what Remit sends", _shut(opened)
+        )
 
 
 def _writable(config: Config) -> list[Path]:
@@ -61,8 +63,8 @@ def _owner(home: Path) -> Symptom:
     owner, me = home.stat().st_uid, os.geteuid()
     if owner == me:
         return Symptom(code="home_is_ours", detail=f"user {_name(me)}")
-    detail = f"the home belongs to {_name(owner)}, this is {_name(me)}"
-    fix = f"Run remit as {_name(owner)}: files that another user writes there could not be read by it."
+    detail = f"the home belongs to {_name(owner)}, but Remit is running as {_name(me)}"
+    fix = f"Run Remit as {_name(owner)}, who cannot read files that another user creates."
     return Symptom(code="home_of_another_user", severity=Severity.WARNING, detail=detail, fix=fix)
 
 
@@ -76,13 +78,13 @@ def _modes(config: Config) -> Iterator[Symptom]:
         fix = f"chmod go= {' '.join(map(str, opened[:LISTED_MAX]))}"
         yield Symptom(code="open_permissions", severity=Severity.PROBLEM, detail=_listed(opened, config), fix=fix)
     if foreign:
-        fix = "Give them to the user who owns the home (chown)."
+        fix = "Use `chown` to give these files to the owner of the home."
         yield Symptom(code="foreign_owner", severity=Severity.PROBLEM, detail=_listed(foreign, config), fix=fix)
     if linked:
         fix = "The symbolic link is broken or belongs to another user. Create it again as this user."
         yield Symptom(code="secret_is_a_link", severity=Severity.PROBLEM, detail=_listed(linked, config), fix=fix)
     if writable:
-        fix = f"{_shut(writable)}: whoever can write there decides what is sent."
+        fix = f"Run `{_shut(writable)}`. Anyone who can write to these paths controls what Remit sends."
         detail = _listed(writable, config)
         yield Symptom(code="configuration_writable", severity=Severity.PROBLEM, detail=detail, fix=fix)
     if not (opened or foreign or linked or writable):
@@ -104,13 +106,13 @@ def _readable(config: Config) -> Symptom:
     """What the agent's own user could read, the agent could read. Those of the sandbox open nothing."""
     readable = [path for path in config.credential_files() if os.access(path, os.R_OK)]
     if not readable:
-        return Symptom(code="credentials_kept_away", detail="this user can read no credential and no key")
+        return Symptom(code="credentials_kept_away", detail="this user cannot read any credential or private key")
     return Symptom(
         code="credentials_readable",
         severity=Severity.NOTE if config.settings.sandbox.start else Severity.WARNING,
         detail=f"{_listed(readable, config)}: an agent with a shell under this user could use them",
-        fix="Run `remit serve --no-worker` and `remit worker` under different users, and keep the keys of issuer and "
-        "operators from both.",
+        fix="Run `remit serve --no-worker` and `remit worker` as different users, and keep the issuer and "
+        "operator keys unreadable to both.",
     )
 
 

@@ -1,4 +1,4 @@
-"""Did our issuer sign every token that our gateway took? One that it never noted was signed by a stolen key."""
+"""Checks that every accepted token is in the issuer's log. A missing one suggests a stolen key."""
 
 from __future__ import annotations
 
@@ -28,8 +28,9 @@ async def symptoms(at: Installation) -> tuple[Symptom, ...]:
     strange = [jti for jti in used if jti not in known]
     if not strange:
         return (Symptom(code="tokens_all_issued_here", detail=f"{len(used)} used, {len(issued)} issued"),)
-    detail = f"{len(strange)} used that this issuer never noted: {', '.join(strange[:NAMED_MAX])}"
+    detail = f"{len(strange)} accepted tokens are not in the issuer's log: {', '.join(strange[:NAMED_MAX])}"
     fix = (
-        "Somebody else signs with its key: `remit revoke key KID`, `remit keys rotate`, `remit keys retire KID --now`."
+        "The signing key may be stolen. Run `remit revoke key KID`, `remit keys rotate` and `remit keys "
+        "retire KID --now`."
     )
     return (Symptom(code="token_never_issued", severity=Severity.PROBLEM, detail=detail, fix=fix),)

@@ -1,4 +1,4 @@
-"""Can the journal be written, by us alone, and what waits in it?"""
+"""Checks the journal's file, durability settings and backlog."""
 
 from __future__ import annotations
 
@@ -44,7 +44,7 @@ def file_symptoms(database: Path) -> Iterator[Symptom]:
     try:
         found = diagnostics.examine_file(database)
     except FileNotFoundError:
-        fix = "Restore it from a backup together with its side file, or make another home: a new journal knows nothing."
+        fix = "Restore remit.db and remit.db.incarnation from a backup, or create a new home with `remit init`."
         yield Symptom(code="database_missing", severity=Severity.PROBLEM, detail=database.name, fix=fix)
         return
     except StoreError as error:
@@ -61,21 +61,21 @@ def file_symptoms(database: Path) -> Iterator[Symptom]:
 
 
 def _mode(found: FileCondition) -> Symptom:
-    size = f"{found.bytes // 1024} KiB, {found.free_bytes // 1024} of them free for what comes"
+    size = f"{found.bytes // 1024} KiB ({found.free_bytes // 1024} KiB reusable)"
     detail = f"SQLite {found.sqlite_version}, {size}, journal_mode {found.journal_mode}"
     if found.journal_mode == "wal":
         return Symptom(code="database_readable", detail=detail)
-    fix = "Some program switched the mode: any `remit` command that writes switches it back."
+    fix = "Another program changed the journal mode. Run `remit ls` to switch it back to WAL."
     return Symptom(code="journal_mode_differs", severity=Severity.WARNING, detail=detail, fix=fix)
 
 
 def _log(found: FileCondition) -> Symptom:
     detail = f"{found.wal_bytes // 1024} KiB, {found.frames_kept} pages held back by a reader"
     if found.frames_kept > FRAMES_KEPT_MAX:
-        fix = "End the program that keeps a long read open (see who holds the database): the log grows meanwhile."
+        fix = "Stop the program that has a long read open. The write-ahead log grows until then."
         return Symptom(code="log_held_back", severity=Severity.WARNING, detail=detail, fix=fix)
     if found.wal_bytes > WAL_BYTES_MAX:
-        fix = "Something held it back once; it is emptied when the last process closes the journal."
+        fix = "No action is needed. The write-ahead log is emptied when the last process closes the journal."
         return Symptom(code="log_large", severity=Severity.NOTE, detail=detail, fix=fix)
     return Symptom(code="log_moves_on", detail=detail)
 
@@ -85,10 +85,10 @@ def _held(found: FileCondition, others: tuple[Holder, ...]) -> Iterator[Symptom]
     strangers = ", ".join(f"{holder.name} ({holder.pid})" for holder in others if not holder.ours)
     yield Symptom(code="database_in_use" if named else "database_free", detail=named)
     if strangers:
-        fix = "Only remit may hold the journal open: end that program, or let it read a copy."
+        fix = "Stop that program, or point it at a copy. Only Remit should open the journal."
         yield Symptom(code="database_held_by_others", severity=Severity.WARNING, detail=strangers, fix=fix)
     if found.write_locked:
-        fix = "Somebody keeps a write transaction open; nothing can be accepted or carried out meanwhile."
+        fix = "Stop the process that has a write transaction open. No command is accepted or run until then."
         detail = f"for {diagnostics.LOCK_WAIT_S} s"
         yield Symptom(code="write_lock_held", severity=Severity.PROBLEM, detail=detail, fix=fix)
 
@@ -126,18 +126,24 @@ def _durable(synchronous: str, at: Installation) -> Symptom:
     if synchronous == _FULL:
         return Symptom(code="commits_are_durable", detail=detail)
     return Symptom(
-        code="commits_not_durable", severity=Severity.PROBLEM, detail=detail, fix="Use this release's store."
+        code="commits_not_durable",
+        severity=Severity.PROBLEM,
+        detail=detail,
+        fix="Reinstall Remit. It must open the journal with synchronous=FULL.",
     )
 
 
 def _history(changed: bool, at: Installation) -> Symptom:
     if at.identity.installation != at.config.settings.installation.id:
-        fix = f'The journal is of installation "{at.identity.installation}": put that id back, or name another home.'
+        fix = f'Set id = "{at.identity.installation}" under [installation], or choose another home with --home.'
         return Symptom(code="installation_differs", severity=Severity.PROBLEM, detail="installation.id", fix=fix)
     detail = f"{at.identity.installation}, incarnation {at.identity.incarnation}"
     if not changed:
         return Symptom(code="history_unbroken", detail=detail)
-    fix = "The journal was copied or restored: the next start freezes everything and puts what is unfinished in doubt."
+    fix = (
+        "The journal was copied or restored, so the next start freezes all writes. If you only moved the "
+        "home, run `remit confirm-move`."
+    )
     return Symptom(code="history_changed", severity=Severity.WARNING, detail=detail, fix=fix)
 
 
@@ -145,7 +151,7 @@ def _archives(at: Installation, kept: Mapping[str, int]) -> Iterator[Symptom]:
     """Whether what was moved out of the journal is where it is looked for."""
     absent = [file for file in kept if not (folder(at.config) / file).exists()]
     if absent:
-        fix = f"Put them back into {folder(at.config)}: the details of old commands stand there alone."
+        fix = f"Copy these archives back to {folder(at.config)}. They hold the only details of old commands."
         yield Symptom(code="archives_absent", severity=Severity.NOTE, detail=", ".join(absent), fix=fix)
     elif kept:
         yield Symptom(code="archives_there", detail=f"{len(kept)}, with {sum(kept.values())} events")
@@ -154,42 +160,45 @@ def _archives(at: Installation, kept: Mapping[str, int]) -> Iterator[Symptom]:
 def _erased(listed: int, back: int) -> Iterator[Symptom]:
     """Whether what was erased is gone, after a restore too."""
     if back:
-        fix = "It came with an older journal: the next command that starts on this home erases it again."
+        fix = "A restored backup contains erased content. Run `remit ls` to erase it again."
         yield Symptom(code="erased_came_back", severity=Severity.WARNING, detail=f"{back} of {listed}", fix=fix)
     elif listed:
-        yield Symptom(code="erased_is_gone", detail=f"{listed} contents; keep the list out of backups of the journal")
+        yield Symptom(
+            code="erased_is_gone",
+            detail=f"{listed} artifacts; keep the current remit.db.erased when you restore a backup",
+        )
 
 
 def _clock(high_ms: int, now_ms: int) -> Symptom:
     behind_s = (high_ms - now_ms) / 1000
     if behind_s <= CLOCK_BACK_S:
-        return Symptom(code="clock_after_journal", detail="now is later than everything that was journaled")
+        return Symptom(code="clock_after_journal", detail="the clock is not behind the journal")
     fix = (
-        "Set the clock right: what was over by then stays over, new tokens are refused, and waits are longer than they "
-        "should be. If it is right now and was wrong then: `remit clock --trust`."
+        "Correct the system clock. Until then, new tokens are refused and waits take longer. If the clock "
+        "is right now and was wrong before, run `remit clock --trust`."
     )
-    detail = f"the journal has seen a time {behind_s:.0f} s later than now"
+    detail = f"the clock is {behind_s:.0f} s behind the latest time in the journal"
     return Symptom(code="clock_went_back", severity=Severity.PROBLEM, detail=detail, fix=fix)
 
 
 def _backlog(waits: Backlog, unknown: ByDefinition, now_ms: int) -> Iterator[Symptom]:
     seen_s = (now_ms - waits.seen_ms) / 1000
     total = sum(waits.states.values())
-    detail = f"{total} commands; {waits.unsent} announcements unsent, {waits.watched} attempts on the watch list"
+    detail = f"{total} commands, {waits.unsent} unsent outbox entries, {waits.watched} unconfirmed attempts"
     yield Symptom(code="backlog", detail=detail)
     if waits.overdue:
         late_s = (now_ms - (waits.overdue_since_ms or now_ms)) / 1000
-        worker = "no worker has shown a sign of life" if seen_s > WORKER_SEEN_S else "a worker runs"
-        detail = f"{waits.overdue} commands should have been looked at, the oldest {age(late_s)} ago; {worker}"
-        fix = "Start `remit worker` (or `remit serve`), or look at its log."
+        worker = "no worker is running" if seen_s > WORKER_SEEN_S else "a worker is running"
+        detail = f"{waits.overdue} commands are overdue, the oldest by {age(late_s)}; {worker}"
+        fix = "Start `remit worker` (or `remit serve`), or check its log."
         yield Symptom(code="work_overdue", severity=Severity.WARNING, detail=detail, fix=fix)
     elif waits.seen_ms and seen_s > WORKER_SEEN_S:
-        detail = f"no worker has shown a sign of life for {age(seen_s)}: nothing is carried out"
+        detail = f"no worker heartbeat for {age(seen_s)}, so commands are not being run"
         yield Symptom(
             code="no_worker", severity=Severity.WARNING, detail=detail, fix="Start `remit worker` (or `serve`)."
         )
     if unknown:
-        fix = "Run a release that has them: commands finish on the version they started with."
+        fix = "Run a worker of the release that accepted these commands until they finish."
         detail = f"{told(unknown)}: this release cannot finish them"
         yield Symptom(code="definition_missing", severity=Severity.PROBLEM, detail=detail, fix=fix)
 
@@ -197,8 +206,10 @@ def _backlog(waits: Backlog, unknown: ByDefinition, now_ms: int) -> Iterator[Sym
 def _standing(found: tuple[Restriction, ...]) -> Iterator[Symptom]:
     wide = widest_first(found)
     for each in wide:
-        detail = f"{in_words(each.scope)}, {since(each)}: nothing of it is sent"
-        yield Symptom(code=FROZEN, severity=Severity.WARNING, detail=detail, fix=f"`{ending(each.scope)}` ends that.")
+        detail = f"{in_words(each.scope)}, {since(each)}: writes are stopped"
+        yield Symptom(
+            code=FROZEN, severity=Severity.WARNING, detail=detail, fix=f"To resume, run `{ending(each.scope)}`."
+        )
     if len(found) > len(wide):
         detail = f"{len(found) - len(wide)} holds and revocations are in force"
         yield Symptom(code="restricted", severity=Severity.NOTE, detail=detail, fix="See `remit freeze ls`.")
@@ -206,11 +217,9 @@ def _standing(found: tuple[Restriction, ...]) -> Iterator[Symptom]:
 
 def _ends(gone: tuple[str, ...]) -> Symptom:
     if not gone:
-        return Symptom(code="ends_are_signed", detail="every freeze and revocation that ended was ended by an operator")
-    fix = (
-        "See `remit acts`. Who ended it is no operator any more, has another key, or was nobody: put it in force again."
-    )
-    detail = f"no longer in force, and no operator of today signed for that: {', '.join(gone)}"
+        return Symptom(code="ends_are_signed", detail="every lifted freeze and revocation has an operator's signature")
+    fix = "Check `remit acts`. Unless a former operator or key lifted them, apply these restrictions again."
+    detail = f"lifted without a current operator's signature: {', '.join(gone)}"
     return Symptom(code="ended_by_nobody", severity=Severity.WARNING, detail=detail, fix=fix)
 
 
@@ -223,24 +232,24 @@ def _people(waits: Backlog, now_ms: int) -> Iterator[Symptom]:
     if waits.next_expiry_ms is not None and waits.oldest_approval_ms is not None:
         left_s, old_s = (waits.next_expiry_ms - now_ms) / 1000, (now_ms - waits.oldest_approval_ms) / 1000
         severity = Severity.WARNING if left_s < APPROVAL_SOON_S else Severity.NOTE
-        detail = f"{waits.approvals} wait, the oldest for {age(old_s)}; the next expires in {age(max(0.0, left_s))}"
+        detail = f"{waits.approvals} pending, the oldest for {age(old_s)}; the next expires in {age(max(0.0, left_s))}"
         yield Symptom(code="approvals_wait", severity=severity, detail=detail, fix="See `remit ls`.")
 
 
 def _audit(every_h: float | None, last: Round | None, now_ms: int) -> Symptom:
     """Whether anybody compares what the journal calls done with what is really there."""
     if every_h is None:
-        fix = "Set [audit] every_h where a worker runs, or run `remit audit` from time to time."
-        return Symptom(code="audit_off", severity=Severity.NOTE, detail="no worker audits by itself", fix=fix)
+        fix = "Set [audit] every_h, or run `remit audit` regularly."
+        return Symptom(code="audit_off", severity=Severity.NOTE, detail="automatic audits are off", fix=fix)
     if last is None:
-        return Symptom(code="audit_to_come", detail="a worker begins the first one as soon as it runs")
+        return Symptom(code="audit_to_come", detail="the first audit runs when a worker starts")
     ended_ms, every_ms = last.ended_ms, every_h * 3_600_000
     since_s = (now_ms - (last.began_ms if ended_ms is None else ended_ms)) / 1000
     if ended_ms is None and since_s * 1000 <= every_ms / 2:
         return Symptom(code="audit_under_way", detail=f"for {age(since_s)}")
     if ended_ms is None or since_s * 1000 > 2 * every_ms:
-        detail = f"the last one {'began' if ended_ms is None else 'ended'} {age(since_s)} ago"
-        fix = "Look at the worker's log: an audit should have ended."
+        detail = f"the last audit {'began' if ended_ms is None else 'ended'} {age(since_s)} ago"
+        fix = "An audit is overdue. Check the worker's log."
         return Symptom(code="audit_late", severity=Severity.WARNING, detail=detail, fix=fix)
     found = json.loads(last.result).get("findings", 0)
     detail = f"{age(since_s)} ago: {found} findings"

@@ -1,6 +1,4 @@
-"""Whose public keys were believed? Each acceptance journals the digest of the key set that its token was verified with,
-so that a set which somebody swapped, and perhaps put back, shows afterwards.
-"""
+"""Detects a swapped key set, even if it was swapped back, from the digest journaled with each accepted proposal."""
 
 from __future__ import annotations
 
@@ -55,10 +53,11 @@ async def symptoms(at: Installation) -> tuple[Symptom, ...]:
         f"{before.digest} until {moment(before.at_ms)}, then {after.digest}" for before, after in unordered[:NAMED_MAX]
     )
     fix = (
-        "Where nobody put another set there, tokens of a stranger may have been accepted since: `remit keys ls`, "
-        "`remit revoke key KID`, and restore the issuer's set. Compare with the digest on the issuer's machine."
+        "If you did not replace the key set, forged tokens may have been accepted. Compare `remit keys ls` "
+        "with the issuer's machine, run `remit revoke key KID` for each unknown key, and restore the "
+        "issuer's key set."
     )
-    detail = f"{len(unordered)} changes that no `remit keys` made: {named}"
+    detail = f"{len(unordered)} changes to the key set were not made by `remit keys`: {named}"
     return (Symptom(code="key_set_swapped", severity=Severity.WARNING, detail=detail, fix=fix),)
 
 

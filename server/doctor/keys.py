@@ -1,4 +1,4 @@
-"""Do keys and tokens work, and is there somebody who can approve?"""
+"""Checks the issuer, client and operator keys, and the token files."""
 
 from __future__ import annotations
 
@@ -6,7 +6,7 @@ from collections.abc import Iterator
 from pathlib import Path
 from typing import Final
 
-from capabilities.errors import CapabilityError, CredentialCode, CredentialError, KeyFileError
+from capabilities.errors import CredentialCode, CredentialError, KeyFileError
 from capabilities.jwks import KeySet, load_key_set
 from capabilities.keyfile import read_token_file
 from capabilities.keys import SigningKey, decode_operator_key, load_client_key, load_operator_key, load_signing_key
@@ -39,7 +39,7 @@ def operator_symptoms(config: Config) -> Iterator[Symptom]:
     """Of those who approve."""
     known = config.settings.operator
     if not known:
-        fix = "Add [operator.NAME] with the public half of a key: until then nothing can be approved."
+        fix = "Run `remit keys operator NAME` and add the section it prints. Nothing can be approved until then."
         yield Symptom(code="no_operator", severity=Severity.WARNING, fix=fix)
         return
     broken = [problem for name, section in known.items() for problem in _operator(config, name, section)]
@@ -61,12 +61,12 @@ def _issuer(config: Config, keys: KeySet, clock: Clock) -> Iterator[Symptom]:
         yield _problem("issuer_key_unusable", told(error)[0], fix)
         return
     if not _in_set(key, keys):
-        fix = "Put the key's public half into the key set: tokens signed with it are refused now."
+        fix = "Add the issuer's public key to the key set. Until then, its tokens are refused."
         yield _problem("issuer_key_not_in_set", key.kid, fix)
         return
     old_s = clock.now_ms() / 1000 - path.stat().st_mtime
     severity = Severity.NOTE if old_s > KEY_OLD_S else Severity.FINE
-    fix = "`remit keys rotate` now and then, so that one that leaked ends." if old_s > KEY_OLD_S else ""
+    fix = "Run `remit keys rotate` to limit the life of a leaked key." if old_s > KEY_OLD_S else ""
     yield Symptom(code="issuer_key_usable", severity=severity, detail=f"{key.kid}, {age(old_s)} old", fix=fix)
 
 
@@ -76,9 +76,7 @@ def _clients(config: Config) -> Iterator[Symptom]:
         try:
             load_client_key(config.path(section.public_key_file), name)
         except KeyFileError as error:
-            fix = (
-                "Put its public key there (PEM, Ed25519 or P-256; only its owner may write it), or remove the section."
-            )
+            fix = "Save the client's public key there (PEM, Ed25519 or P-256, mode 0644), or remove its section."
             yield _problem("client_key_unusable", f"client {name}: {told(error)[0]}", fix)
 
 
@@ -108,11 +106,11 @@ def _token(verifier: Verifier, path: Path, now_s: int, *, served: bool) -> Sympt
         capability = verifier.verify(read_token_file(path), now_s)
     except CredentialError as error:
         expired = error.code is CredentialCode.EXPIRED
-        fix = f"`remit token issue --agent NAME --out {path}` (with --watch it is renewed)."
+        fix = f"Run `remit token issue --agent NAME --out {path}`. Add --watch to renew it automatically."
         code = "token_expired" if expired else "token_refused"
         return Symptom(code=code, severity=severity, detail=f"{path.name}: {error.code}", fix=fix)
-    except CapabilityError as error:
-        fix = "The file must exist, be regular, belong to this user and have mode 0600."
+    except KeyFileError as error:
+        fix = ". ".join(told(error))
         return Symptom(code="token_unreadable", severity=severity, detail=f"{path.name}: {error.code}", fix=fix)
     claims = capability.claims
     left_s = claims.exp + SKEW_S - now_s
@@ -126,7 +124,7 @@ def _operator(config: Config, name: str, section: OperatorSection) -> Iterator[S
         yield _problem(
             "operator_key_malformed",
             f"[operator.{name}] key",
-            "`remit keys operator NAME` makes one, and prints that line.",
+            "Run `remit keys operator NAME` to create a key and print its configuration.",
         )
         return
     path = config.home / "operators" / f"{name}.pem"
@@ -136,7 +134,9 @@ def _operator(config: Config, name: str, section: OperatorSection) -> Iterator[S
         held = load_operator_key(path).public_key()
     except KeyFileError as error:
         yield _problem(
-            "operator_key_unusable", told(error)[0], "Restore the key file (mode 0600), or make another key."
+            "operator_key_unusable",
+            told(error)[0],
+            "Restore the key file (mode 0600), or run `remit keys operator NAME`.",
         )
         return
     if held.encode() != public.encode():

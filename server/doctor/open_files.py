@@ -1,4 +1,4 @@
-"""Which processes hold a file open, as far as this user may see (proc(5))."""
+"""Finds the processes that have the journal open. It needs /proc, and sees only what this user may see."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""Does our own code run, and can others change it? The packages have plain names, which something else may shadow."""
+"""Checks that Remit's packages are not shadowed by others of the same name or writable by other users."""
 
 from __future__ import annotations
 
@@ -33,14 +33,14 @@ def _origin(places: dict[str, Path]) -> Symptom:
     parents = {place.parent for place in places.values()}
     if len(places) != len(PACKAGES) or len(parents) != 1:
         detail = ", ".join(f"{name} from {place.parent}" for name, place in places.items())
-        fix = "Something of the same name stands in the way: start `remit` elsewhere and clear PYTHONPATH."
+        fix = "Another package has the same name. Install Remit in its own environment, and unset PYTHONPATH."
         return Symptom(code=MIXED, severity=Severity.PROBLEM, detail=detail, fix=fix)
     (parent,) = parents
     if parent in _installed_places():
         return Symptom(code="packages_as_installed", detail=str(parent))
-    how = "the folder where you are" if parent == Path.cwd() else "PYTHONPATH"
-    fix = "Run the installed command `remit` from a folder without packages of these names, with PYTHONPATH empty."
-    detail = f"{parent}, by way of {how}; the installed release lies elsewhere"
+    how = "the working directory" if parent == Path.cwd() else "PYTHONPATH"
+    fix = "Run the installed `remit` command with PYTHONPATH unset."
+    detail = f"loaded from {parent} through {how}, not from the installed release"
     return Symptom(code="packages_shadowed", severity=Severity.WARNING, detail=detail, fix=fix)
 
 
@@ -67,7 +67,7 @@ def _writers(places: dict[str, Path]) -> Symptom:
         return Symptom(code="packages_protected", detail="only their owner and root can change them")
     more = f" and {len(open_) - LISTED_MAX} more" if len(open_) > LISTED_MAX else ""
     detail = ", ".join(open_[:LISTED_MAX]) + more
-    fix = "Take the right to write from group and others (chmod -R go-w): who changes this code has every credential."
+    fix = "Run `chmod -R go-w` on these paths. Anyone who can change this code can read every credential."
     return Symptom(code="packages_writable", severity=Severity.WARNING, detail=detail, fix=fix)
 
 

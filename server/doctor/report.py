@@ -1,4 +1,4 @@
-"""What a doctor's look at an installation found."""
+"""The result of `remit doctor`."""
 
 from __future__ import annotations
 
@@ -30,7 +30,7 @@ def about(subject: str, symptoms: Iterable[Symptom]) -> tuple[Checked, ...]:
     try:
         found += [Checked(subject, symptom) for symptom in symptoms]
     except OSError as error:
-        detail, fix = f"{error.filename or subject}: {error.strerror or 'failed'}", "Let this user read it."
+        detail, fix = f"{error.filename or subject}: {error.strerror or 'failed'}", "Give this user read access."
         shut = Symptom(code="cannot_be_looked_at", severity=Severity.PROBLEM, detail=detail, fix=fix)
         found.append(Checked(subject, shut))
     return tuple(found)
@@ -89,10 +89,10 @@ class Report:
     def verdict(self) -> str:
         """All of it in a sentence."""
         if not self.ok:
-            return "Something is broken."
+            return "Problems were found."
         if any(checked.symptom.code == FROZEN for checked in self.checked):
-            return "It works, and a freeze holds it."
-        return "It works." if self.count(Severity.FINE) else "Nothing was looked at."
+            return "No problems found, but a freeze is stopping writes."
+        return "No problems found." if self.count(Severity.FINE) else "No checks were run."
 
     @property
     def worst_first(self) -> tuple[Checked, ...]:
@@ -108,3 +108,34 @@ class Report:
             "lookups": [asdict(lookup) for lookup in self.lookups],
             "bounds": [asdict(bound) for bound in self.bounds],
         }
+
+
+_TITLES: Final = {
+    "approvals_wait": "approvals pending",
+    "archives_there": "archives present",
+    "audit_to_come": "no audit yet",
+    "cannot_be_looked_at": "check failed",
+    "clock_after_journal": "clock consistent",
+    "clock_not_noted": "no clock reference",
+    "clock_was_set": "clock jumped",
+    "configuration_understood": "valid",
+    "credentials_kept_away": "credentials isolated",
+    "database_free": "database not in use",
+    "ended_by_nobody": "restriction lifted without signature",
+    "ends_are_signed": "restrictions verified",
+    "erased_came_back": "erased content restored",
+    "erased_is_gone": "erasures verified",
+    "home_is_ours": "owner correct",
+    "little_room": "low disk space",
+    "log_moves_on": "write-ahead log healthy",
+    "log_held_back": "write-ahead log blocked",
+    "log_large": "write-ahead log large",
+    "room_enough": "enough disk space",
+    "secret_is_a_link": "unusable link to a secret",
+    "time_is_hurried": "time scale in use",
+}
+
+
+def title_of(code: str) -> str:
+    """Return the heading for a symptom. Codes are stable, so those that are unclear as text have a separate title."""
+    return _TITLES.get(code, code.replace("_", " "))

@@ -1,9 +1,7 @@
-"""A support bundle: everything about one command that helps somebody else to understand it, and nothing that is secret.
+"""Builds a support bundle: the data needed to diagnose one command, without secrets.
 
-What goes in is chosen, not filtered: credentials are never read into it, configuration is told by reference, content
-and what people wrote into the proposal stay out unless they are asked for. As a second line every text passes a filter
-for tokens and for every secret that the configuration names, because a secret may have been pasted where nobody meant
-it to be (a reason, an address).
+Only selected data is included. Credentials appear as references, and proposal content is left out unless requested. All
+text is also filtered for tokens and configured secrets, in case one was pasted into a reason or a URL.
 """
 
 from __future__ import annotations

@@ -1,7 +1,4 @@
-"""Could each adapter do its work now, how far can its read-backs be trusted, and how late can a request still land?
-
-Adapters are found in the fields of `Ports`: none is named here, and one that cannot be asked is told as such.
-"""
+"""Probes each adapter found in `Ports`, and reports its lookup guarantees and timing bounds."""
 
 from __future__ import annotations
 
@@ -18,7 +15,7 @@ from execution.ports import Ports, Probed, Severity, Symptom
 from server.doctor.report import Bound, Checked, Lookup
 
 PROBE_S: Final = 20.0
-_PERSON: Final = "a person will be asked"
+_PERSON: Final = "an operator decides"
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -64,7 +61,7 @@ async def probes(ports: Ports) -> tuple[Checked, ...]:
     return tuple(checked)
 
 
-_CANNOT_BE_ASKED: Final = Symptom(code="not_probed", severity=Severity.NOTE, detail="this adapter cannot be asked")
+_CANNOT_BE_ASKED: Final = Symptom(code="not_probed", severity=Severity.NOTE, detail="this adapter has no health check")
 
 
 def bounds_of(ports: Ports) -> tuple[Bound, ...]:
@@ -76,11 +73,11 @@ def bound_symptoms(bounds: tuple[Bound, ...]) -> Iterator[Checked]:
     """What is not known of them."""
     for bound in bounds:
         if bound.quiescent_after_s is None:
-            fix = "Fill in max_run_s and max_run_source: who ends a request there, and after how long?"
-            detail = f"how long a request may run is not known: whenever an answer is lost {_PERSON}"
+            fix = "Set max_run_s and max_run_source to the server's request time limit and what enforces it."
+            detail = f"the request time limit is unknown, so {_PERSON} whether to resend after a lost response"
             yield Checked(bound.name, Symptom(code="run_time_unknown", severity=Severity.NOTE, detail=detail, fix=fix))
         else:
-            detail = f"nothing lands later than {bound.quiescent_after_s:g} s after its fence"
+            detail = f"a request cannot take effect more than {bound.quiescent_after_s:g} s after it starts"
             yield Checked(bound.name, Symptom(code="run_time_bounded", detail=detail))
 
 
@@ -95,7 +92,7 @@ def _bound(external: External, declared: Bounds) -> Bound:
         incomplete_source=declared.incomplete_source,
         transit_s=declared.transit_s,
         quiescent_after_s=after_s,
-        in_doubt=_PERSON if after_s is None else f"absent counts after {after_s:g} s",
+        in_doubt=_PERSON if after_s is None else f"safe to retry if not found after {after_s:g} s",
     )
 
 
@@ -113,7 +110,7 @@ def lookups_of(catalog: Catalog) -> tuple[Lookup, ...]:
 def _lookup(step: str, action: Action[Ports]) -> Lookup:
     contract = action.lookup
     if contract is None:
-        nothing = "nothing: the system cannot be asked"
+        nothing = "nothing: the system has no lookup"
         return Lookup(
             step=step,
             system=action.system,
@@ -137,7 +134,7 @@ def _lookup(step: str, action: Action[Ports]) -> Lookup:
 
 
 _REPEATS: Final = {
-    Repeat.NEVER: "sent again only after a conclusive ABSENT",
-    Repeat.BY_KEY: "sent again under the same key",
-    Repeat.NATURAL: "sent again: twice is the same as once",
+    Repeat.NEVER: "resent only when proven absent",
+    Repeat.BY_KEY: "resent with the same idempotency key",
+    Repeat.NATURAL: "resent, because repeating it is harmless",
 }

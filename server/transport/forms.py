@@ -1,4 +1,4 @@
-"""Forms as programs and browsers send them: small, whole, in time, each field once."""
+"""Parses form bodies, with limits on size and time. Repeated fields are rejected."""
 
 from __future__ import annotations
 

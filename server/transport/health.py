@@ -1,8 +1,8 @@
-"""Is this process alive, and can it do its work? For whoever restarts processes and spreads load.
+"""Liveness and readiness checks for process supervisors and load balancers.
 
-Alive: the event loop answers. Ready: the journal can be read and written, its disk has room, nothing is ending, and a
-worker that belongs to this process has shown a sign of life. What a worker elsewhere does is told and changes nothing:
-proposals are accepted and kept while none runs.
+A process is live if its event loop responds. It is ready if the journal is readable and writable, the disk has space,
+it is not shutting down, and its own worker has a recent heartbeat. Other workers are reported but do not affect
+readiness, because proposals can be accepted without them.
 """
 
 from __future__ import annotations

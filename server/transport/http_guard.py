@@ -1,8 +1,7 @@
-"""What every HTTP address of ours has in common: who may name it, how long a request may take, how it is refused.
+"""Host and Origin checks, request time limits and error responses for all HTTP listeners.
 
-Host and Origin are checked on every path of every listener: a page that a person happens to visit must not reach a
-server on their machine by a name of its own (DNS rebinding). A refusal is a JSON-RPC error whose `data` is the same
-problem that tools answer with; nothing of the request is repeated.
+Host and Origin are checked on every path to prevent DNS rebinding. A refusal is a JSON-RPC error whose `data` has the
+same form as a tool error. It never echoes the request.
 """
 
 from __future__ import annotations
@@ -118,9 +117,9 @@ async def bounded(
         found = refusal("unavailable", retry_after_s=RETRY_AFTER_S)
         await document(503, body(found), {"Retry-After": f"{RETRY_AFTER_S:.0f}"})(scope, receive, send)
     except ClientDisconnect:
-        log.debug("a client left before its request was whole")
+        log.debug("a client disconnected before sending its whole request")
     except TimeoutError:
-        log.warning("a request was given up after %.0f s", REQUEST_S_MAX)
+        log.warning("a request timed out after %.0f s", REQUEST_S_MAX)
 
 
 def answering(

@@ -1,7 +1,6 @@
-"""An HTTP server whose every wait has an end. TLS is a front's business.
+"""Runs uvicorn with limits on connections, idle time and the time to send request headers.
 
-uvicorn bounds the wait for a next request on a kept connection; here also the time in which the head of a request must
-arrive, and the number of connections. What a request does after its head is bounded by the application (`mcp_http`).
+The application (`mcp_http`) limits the request body. TLS is left to a reverse proxy.
 """
 
 from __future__ import annotations

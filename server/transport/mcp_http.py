@@ -1,14 +1,11 @@
-"""MCP over Streamable HTTP, for both protocol eras: every request by itself, one JSON answer each, no session.
+"""Stateless MCP over Streamable HTTP, with one JSON response per request.
 
-What stands here is the door; what is behind it is the same server as over stdin and stdout. In this order: Host and
-Origin (on every address), the path, the method, headers that two readers could read differently, a token where none
-belongs, **the bearer token** (401: hosts fetch another one), the body (bounded in size and time), one strict JSON-RPC
-message, and whether that token allows such a call at all (403). Only then the SDK sees the request; what depends on the
-arguments is the tool's answer. Whatever is refused here is a JSON-RPC error whose `data` is the same
-problem that tools answer with; nothing of the request is repeated.
+Before the SDK sees a request, these are checked in order: Host and Origin, path, method, ambiguous headers, misplaced
+tokens, the bearer token (401), body size and time, strict JSON-RPC, and the token's permission for the tool (403).
+Refusals use the format of `http_guard`. The tool itself checks its arguments.
 
-OAuth metadata (RFC 9728) is published only where a token endpoint is configured: some hosts drop the header that they
-were configured with once they find it.
+OAuth metadata (RFC 9728) is published only if a token endpoint is configured, because some hosts drop their configured
+Authorization header once they find it.
 """
 
 from __future__ import annotations

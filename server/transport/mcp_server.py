@@ -1,11 +1,8 @@
-"""The protocol server: the one place that says what is offered and how messages are read, over every transport.
+"""Exposes the tools as an MCP server, and parses messages for every transport.
 
-Below: the tools, which know nothing of MCP. Above: `mcp_stdio` and `mcp_http`, which carry messages, and `connect`,
-which offers the same tools of a gateway elsewhere. Both protocol eras (initialize, and 2026-07-28) are the SDK's.
-
-A message is read strictly before the SDK sees it: what two parsers could understand differently (duplicate members,
-NaN, huge numbers, lone surrogates) is no message, nor is a batch. What a handler fails with stays here: the peer is
-told a fixed sentence.
+The SDK handles both the `initialize` handshake and protocol version 2026-07-28. Messages are parsed strictly first:
+batches, duplicate members, NaN, huge numbers and lone surrogates are rejected. Internal errors are logged, and the
+client gets a fixed message.
 """
 
 from __future__ import annotations
@@ -83,7 +80,9 @@ def server_of(version: str, listing: Listing, calling: Calling, instructions: st
             raise
         except Exception as error:  # the edge of the program: what went wrong is ours to know alone
             log.error("a call of %s failed", params.name[:ID_CHARS_MAX], exc_info=error)
-            raise MCPError(code=mcp_types.INTERNAL_ERROR, message="The server failed; its log says where.") from None
+            raise MCPError(
+                code=mcp_types.INTERNAL_ERROR, message="Internal server error. See the gateway's log."
+            ) from None
 
     return Server(
         "remit",

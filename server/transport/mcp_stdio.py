@@ -1,9 +1,8 @@
-"""MCP over stdin and stdout, for both protocol eras.
+"""MCP over stdin and stdout.
 
-stdout carries JSON-RPC and nothing else: the wire is moved to descriptors of its own before anything is served, and
-descriptor 1 becomes stderr, so that a stray print of any library misses it. A line that is no message is answered with
-an error; one of more than 32 MiB ends the connection. EOF and the caller's `stop` (a signal) end it within a second or
-two: acceptances under way are awaited, nothing else is.
+The protocol is moved to private descriptors and descriptor 1 is redirected to stderr, so a stray print cannot corrupt
+it. An invalid line gets an error response, and a line over 32 MiB closes the connection. On EOF or `stop`, the server
+waits briefly for proposals that are being accepted and then exits.
 """
 
 from __future__ import annotations
@@ -77,7 +76,7 @@ async def serve(
             async with asyncio.timeout(DRAIN_S):
                 await drained()
     except TimeoutError:
-        log.warning("an acceptance was still under way at the end; its outcome is in the journal")
+        log.warning("shutting down while a proposal was being accepted; run `remit ls` to see its outcome")
     finally:
         stop.set()
         await _end(session, stopped, silent)
@@ -102,7 +101,7 @@ async def _session(server: Server[Any], wire: Wire, no_more: asyncio.Event) -> N
             await server.run(incoming, outgoing, server.create_initialization_options())
             group.cancel_scope.cancel()
     except* BrokenPipeError:
-        log.info("the client closed its end")
+        log.info("the client closed the connection")
 
 
 async def _read(
@@ -118,7 +117,7 @@ async def _read(
                 else:
                     await to_server.send(SessionMessage(message))
         except LineTooLong:
-            log.error("a line of more than %d bytes ended the connection", MESSAGE_BYTES_MAX)
+            log.error("closed the connection because a line exceeded %d bytes", MESSAGE_BYTES_MAX)
         except anyio.BrokenResourceError:
             log.debug("the session ended while a message was being read")
         finally:

@@ -1,9 +1,8 @@
-"""A gateway elsewhere, offered over stdin and stdout: what runs on an agent's machine, which holds a token file only.
+"""`remit connect`: forwards MCP from stdio to a remote gateway. The agent's machine needs only a token file.
 
-Every call opens the token file anew and is one POST of its own. Nothing is repeated here: a proposal whose answer did
-not come is *not known*, is told as that, and the agent asks for its status or proposes the same again, which is safe.
-Proven unsent (no connection) and refused (an answer of the gateway itself) are told apart from it. What goes wrong
-with the file, the connection or the gateway is the answer of the call; this process goes on.
+Each call rereads the token file and makes one POST, which is never retried. A lost response is reported as an unknown
+outcome, distinct from a failed connection or a refusal. The agent can then query the status or safely propose again.
+Errors are returned as tool results, and the process keeps running.
 """
 
 from __future__ import annotations
@@ -78,9 +77,9 @@ class Remote:
             told = await self._exchange(LIST_TOOLS, {}, LIST_S_MAX)
             return _answer(told, mcp_types.ListToolsResult).tools
         except GatewayRefused as error:
-            log.warning("the tools are listed from memory: %s. %s", error.refusal.code, error.refusal.fix)
+            log.warning("using the built-in tool list: %s. %s", error.refusal.code, error.refusal.fix)
         except Unanswered as error:
-            log.warning("the tools are listed from memory: no answer (%s)", error)
+            log.warning("using the built-in tool list: no response from the gateway (%s)", error)
         return [listed(PROPOSE), listed(QUERY)]
 
     async def calling(self, context: Context, params: mcp_types.CallToolRequestParams) -> mcp_types.CallToolResult:
@@ -95,7 +94,7 @@ class Remote:
         except GatewayRefused as error:
             return refused_result(error.refusal)
         except Unanswered as error:
-            log.warning("no answer to a call of %s: %s", params.name[:64], error)
+            log.warning("no response to a call of %s: %s", params.name[:64], error)
             return refused_result(refusal("no_answer" if params.name in READS else "outcome_unknown"))
 
     async def _exchange(self, method: str, params: Mapping[str, Any], seconds: float) -> Told:
@@ -112,7 +111,7 @@ class Remote:
             code = "gateway_untrusted" if isinstance(_root(error), ssl.SSLError) else "gateway_unreachable"
             raise GatewayRefused(refusal(code)) from None
         except TimeoutError:
-            raise Unanswered(f"none within {seconds:.0f} s") from None
+            raise Unanswered(f"timed out after {seconds:.0f} s") from None
         except httpx2.HTTPError as error:
             raise Unanswered(type(error).__name__) from None
 
@@ -175,7 +174,7 @@ async def _read(response: httpx2.Response) -> bytes:
     async for chunk in response.aiter_bytes():
         body += chunk
         if len(body) > ANSWER_BYTES_MAX:
-            raise Unanswered("an answer beyond its limit")
+            raise Unanswered("the response is too large")
     return bytes(body)
 
 
@@ -190,7 +189,7 @@ def _document(response: httpx2.Response, body: bytes) -> Mapping[str, Any]:
         return found
     if 300 <= status < 500:
         raise GatewayRefused(refusal("gateway_elsewhere"))
-    raise Unanswered(f"status {status} and nothing that can be understood")
+    raise Unanswered(f"HTTP {status} with an unreadable body")
 
 
 def _answer(told: Told, form: type[Answer]) -> Answer:
@@ -202,7 +201,7 @@ def _answer(told: Told, form: type[Answer]) -> Answer:
         try:
             return form.model_validate(told.document["result"], by_name=False)
         except ValidationError:
-            raise Unanswered("a result that can not be understood") from None
+            raise Unanswered("the result is invalid") from None
     if _code(told.document) == mcp_types.INTERNAL_ERROR or told.status == 200:
         raise Unanswered("the gateway failed")
     raise GatewayRefused(refusal("gateway_elsewhere"))

@@ -1,11 +1,10 @@
-"""The OAuth 2.1 token endpoint for unattended agents: client credentials, proven with `private_key_jwt`.
+"""The OAuth 2.1 token endpoint for unattended agents: client credentials with `private_key_jwt`.
 
-A registered client signs an assertion with its own key, names this gateway as `resource` (RFC 8707), may ask for less
-than it may have (`authorization_details`, RFC 9396), and gets one capability token under the decision that its operator
-opened: the same tokens, budget and records as `remit token issue`. It runs as a process of its own, because the key
-that signs tokens has no place in the gateway, which only verifies.
+A registered client names the gateway as `resource` (RFC 8707) and may narrow its permissions with
+`authorization_details` (RFC 9396). It gets the same kind of token, under the same budget, as from `remit token issue`.
+This runs in its own process so that the gateway never holds the signing key.
 
-Errors are those of RFC 6749 §5.2, with our own stable code as their description; nothing of the request is repeated.
+Errors follow RFC 6749 §5.2, with a stable code as the description, and never echo the request.
 """
 
 from __future__ import annotations
@@ -146,10 +145,10 @@ class Endpoint:
             form = await _form(request)
             return document(200, await self._issued(load_config(self._at.config.home), form), {"Pragma": "no-cache"})
         except Refused as error:
-            log.info("no token: %s, %s", error.error, error.code)
+            log.info("token request refused: %s, %s", error.error, error.code)
             return _refusal(error)
         except (StoreError, KeyFileError, ConfigError) as error:
-            log.error("no token can be issued: %s", error)
+            log.error("cannot issue tokens: %s", error)
             return _refusal(Refused(error="temporarily_unavailable", code="unavailable", status=503))
 
     async def _issued(self, config: Config, form: Mapping[str, str]) -> Mapping[str, Any]:

@@ -351,7 +351,7 @@ async def test_every_change_of_authority_raises_its_revision(store: Store) -> No
 
 
 async def test_a_scope_that_no_fence_asks_for_is_refused(store: Store) -> None:
-    with pytest.raises(ValueError, match="not a scope"):
+    with pytest.raises(ValueError, match="invalid restriction scope"):
         await store.transact(lambda conn: authority.restrict(conn, "freeze:al", reason="", by="ann", now_ms=NOW))
 
 

@@ -74,7 +74,7 @@ def test_a_line_of_33_mebibytes_ends_the_connection(home: Home) -> None:
             server.send(b'{"jsonrpc":"2.0","id":1,"method":"' + b"x" * (33 * MIB) + b'"}')
         code, log = server.ended(END_MAX_S)
         assert code == 0
-        assert "ended the connection" in log
+        assert "closed the connection" in log
         assert "Traceback" not in log
 
 

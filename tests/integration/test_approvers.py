@@ -104,7 +104,7 @@ async def test_a_yes_that_was_written_into_the_database_publishes_nothing(
         _, approval = await world.operations.pending(command_id)
         plant(world, approval, **forge(approval))
         await refused(world, approval)
-        assert f"{approval.approval_id} of {command_id} does not count: {why}" in caplog.text, forged
+        assert f"{approval.approval_id} of {command_id} is invalid: {why}" in caplog.text, forged
         world.clock.move_on(1)
     assert await sent_after_a_real_yes(world, command_id) == [CREATE, STAGE, PUBLISH, RECORD]
 

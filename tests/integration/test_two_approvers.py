@@ -147,7 +147,7 @@ async def test_whoever_writes_the_database_makes_no_second_yes_and_needs_one_no_
         _, asked = await world.operations.pending(command_id)
         plant(world, asked, **forge(asked))
         await refused(world, asked)
-        assert f"{asked.approval_id} of {command_id} does not count: {why}" in caplog.text, forged
+        assert f"{asked.approval_id} of {command_id} is invalid: {why}" in caplog.text, forged
         world.clock.move_on(1)
     _, asked = await world.operations.pending(command_id)
     with sqlite3.connect(world.database, isolation_level=None) as raw:
@@ -156,7 +156,7 @@ async def test_whoever_writes_the_database_makes_no_second_yes_and_needs_one_no_
     raw.close()
     plant(world, asked, signature=signed(asked, OLIVIA))
     await refused(world, asked)
-    assert f"{asked.approval_id} of {command_id} does not count: too_few" in caplog.text
+    assert f"{asked.approval_id} of {command_id} is invalid: too_few" in caplog.text
 
 
 @pytest.mark.behaviour("policy.risk")

@@ -72,7 +72,7 @@ async def test_what_is_frozen_is_said_wherever_it_holds_something_up(world: Worl
         assert "Everything is frozen since" in told, asked
         assert "run `remit freeze off --scope site:blog`" in told, asked
         assert ("site:shop" in told) == (asked == ("ls",)), "only what stops it"
-    assert "a freeze holds it" in (await office.asks("doctor", "--offline", as_json=False)).stdout
+    assert "a freeze is stopping writes" in (await office.asks("doctor", "--offline", as_json=False)).stdout
     still = await office.asks("freeze", "off", as_json=False)
     assert still.stdout.startswith("Lifted the freeze on everything.\nSite blog is frozen since")
     assert (await office.asks("freeze", "off")).document["still"] == ["freeze:site:blog", "freeze:site:shop"]

@@ -76,7 +76,7 @@ def test_people_are_told_what_is_not_as_it_should_be_and_of_the_rest_that_it_was
     (fine,) = [line for line in lines if line.startswith("fine ")]
     assert fine.startswith(f"fine     {len(symptoms) - len(others)} checks: ")
     assert len([line for line in lines if line[:1] not in (" ", "")]) < len(symptoms)
-    assert lines[-1].startswith("It works. ")
+    assert lines[-1].startswith("No problems found. ")
 
 
 def test_whoever_shares_a_user_with_the_agent_is_warned_where_credentials_open_something(desk: Desk) -> None:
@@ -93,10 +93,10 @@ def test_every_read_back_shows_its_contract_and_every_system_its_bounds(desk: De
     report = desk.remit("doctor", "--offline").document
     lookups = {item["step"]: item for item in report["lookups"]}
     assert lookups["CREATE_WORDPRESS_DRAFT"]["authority"]
-    assert lookups["SEND_NOTIFICATION"]["repeat"] == "a person will be asked"
+    assert lookups["SEND_NOTIFICATION"]["repeat"] == "an operator decides"
     bounds = {item["name"]: item for item in report["bounds"]}
     assert bounds["wordpress blog"]["quiescent_after_s"] is None
-    assert bounds["wordpress blog"]["in_doubt"] == "a person will be asked"
+    assert bounds["wordpress blog"]["in_doubt"] == "an operator decides"
     assert (bounds["mail"]["max_run_s"], bounds["mail"]["max_run_source"]) == (
         5,
         "the sandbox ends conversations after this",

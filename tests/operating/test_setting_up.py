@@ -66,7 +66,7 @@ def test_a_home_that_cannot_be_written_says_so(desk: Desk) -> None:
             path.chmod(0o700 if path.is_dir() else 0o600)
     assert (refused.code, refused.error) == (1, "store_unusable")
     assert "cannot be written by this user" in refused.document["error"]["message"]
-    assert "owner, mode, mount" in refused.document["error"]["fix"]
+    assert "write access" in refused.document["error"]["fix"]
     codes = {symptom["code"] for symptom in examined.document["symptoms"]}
     assert (examined.code, "home_not_writable" in codes) == (1, True)
 
@@ -117,7 +117,7 @@ def test_a_file_that_cannot_be_used_is_named_with_what_is_wrong(desk: Desk, word
 
 
 def test_a_key_file_that_is_open_or_empty_says_which(desk: Desk, tmp_path: Path) -> None:
-    for mode, text, said in ((0o644, "x", "is open to others"), (0o600, "x", "holds no private key")):
+    for mode, text, said in ((0o644, "x", "is open to others"), (0o600, "x", "does not contain a valid key")):
         key = tmp_path / f"{mode:o}.pem"
         key.write_text(text)
         key.chmod(mode)

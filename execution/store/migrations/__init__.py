@@ -1,1 +1,1 @@
-"""Alembic's environment, shipped in the package. Used by `migrate` and by nothing else."""
+"""The Alembic environment used by `execution.store.migrate`."""

@@ -1,4 +1,4 @@
-"""Runs migrations on the connection that `migrate` hands over; there is no other way in."""
+"""Runs migrations on the connection that `execution.store.migrate` provides."""
 
 from __future__ import annotations
 

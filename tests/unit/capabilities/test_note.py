@@ -92,5 +92,5 @@ def test_no_note_can_be_taken_for_an_approval_or_a_token() -> None:
     assert not TEXT.startswith("eyJ")
     assert not is_note_name("a b")
     assert not is_note_name("a+b")
-    with pytest.raises(ValueError, match="without spaces"):
+    with pytest.raises(ValueError, match="must not contain spaces"):
         generate_note_key("")

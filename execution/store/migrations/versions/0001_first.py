@@ -1,7 +1,4 @@
-"""The first schema.
-
-Written out, not taken from the declared tables: those move on, and this must not.
-"""
+"""Create the initial schema. It is written out because the declared tables change and this must not."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""Systems that take no requests for a while, told from one worker to the others."""
+"""Add pauses, which tell all workers that a system is temporarily not taking requests."""
 
 from __future__ import annotations
 

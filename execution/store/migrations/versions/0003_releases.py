@@ -1,4 +1,4 @@
-"""When each site last had a scheduled publication released."""
+"""Record the time of each site's last scheduled publication."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""What is done from time to time by one of all workers, such as the audit."""
+"""Record the runs of periodic jobs, such as the audit."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""Facts from outside, each delivery once."""
+"""Add the inbox for external reports."""
 
 from __future__ import annotations
 

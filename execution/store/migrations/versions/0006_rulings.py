@@ -1,4 +1,4 @@
-"""When a person answered a question: what cannot be read back is judged by when they looked."""
+"""Record when a ruling was given, which matters for writes that cannot be read back."""
 
 from __future__ import annotations
 

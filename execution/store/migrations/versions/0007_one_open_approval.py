@@ -1,4 +1,4 @@
-"""A gate asks one question at a time: of two askers at the same moment the second is refused by the database."""
+"""Allow only one open approval request per gate."""
 
 from __future__ import annotations
 

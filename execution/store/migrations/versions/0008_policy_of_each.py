@@ -1,4 +1,4 @@
-"""What a command was judged by is kept with its grant; there is no policy of the whole journal."""
+"""Keep the policy hash with each grant instead of once per journal."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""What operators do is kept with their signatures; a ruling that was asked for without one is asked for again."""
+"""Store operator actions with signatures. Pending unsigned rulings must be given again."""
 
 from __future__ import annotations
 

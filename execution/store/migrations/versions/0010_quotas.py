@@ -1,4 +1,4 @@
-"""What a tenant's proposals have taken of today's quota, and tokens that were shown after they were worth nothing."""
+"""Record daily quota usage, and the reuse of spent or revoked tokens."""
 
 from __future__ import annotations
 

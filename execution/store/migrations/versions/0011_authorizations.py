@@ -1,4 +1,4 @@
-"""What an operator authorizes anew is a signed act for each step, and knows the request that it let through."""
+"""Record the request that each signed reauthorization permitted."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""What ended long ago moves to an archive: which chains, and the hashes that their events leave behind."""
+"""Record archived chains and the hashes of their events."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""People are asked about what belongs to no command, too: once for each object, however often it is found."""
+"""Add reviews of objects that belong to no command, one per object."""
 
 from __future__ import annotations
 

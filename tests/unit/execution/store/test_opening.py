@@ -94,7 +94,7 @@ def test_the_database_of_something_else_is_refused_and_left_alone(database: Path
     conn.close()
     before = database.read_bytes()
     for action in (open_store, migrate.migrate):
-        with pytest.raises(StoreUnusable, match="another database"):
+        with pytest.raises(StoreUnusable, match="a different database"):
             action(database)
     assert database.read_bytes() == before
 
@@ -118,7 +118,7 @@ def test_where_a_journal_was_lost_nobody_begins_another(database: Path) -> None:
     asyncio.run(begun())
     database.unlink()
     for action in (open_store, migrate.migrate, migrate.check):
-        with pytest.raises(StoreUnusable, match="a journal was kept in it"):
+        with pytest.raises(StoreUnusable, match="is missing or empty"):
             action(database)
     assert not database.exists()
 
@@ -166,11 +166,11 @@ def test_a_history_whose_file_is_gone_is_missed_and_not_begun_anew(tmp_path: Pat
     database = tmp_path / "remit.db"
     side = tmp_path / "remit.db.incarnation"
     side.write_text('{"incarnation": "inc_1", "inode": 2, "position": 7, "written_ms": 0}')
-    with pytest.raises(StoreUnusable, match="a journal was kept in it"):
+    with pytest.raises(StoreUnusable, match="is missing or empty"):
         open_store(database)
     assert not database.exists()
     database.touch()  # what a mount that failed halfway leaves
-    with pytest.raises(StoreUnusable, match="a journal was kept in it"):
+    with pytest.raises(StoreUnusable, match="is missing or empty"):
         open_store(database)
     side.unlink()
     open_store(database)

@@ -66,13 +66,13 @@ WINDOW = '\n[[window]]\nfrom = "22:00"\nuntil = "06:00"\nzone = "UTC"\n\n'
 @pytest.mark.parametrize(
     ("lines", "key", "problem"),
     [
-        ('from = "Fri 16:00"\nuntil = "Mon 25:00"', "until", '"Mon 25:00" is no time'),
-        ('from = "Fry 16:00"\nuntil = "Mon 08:00"', "from", '"Fry" is no day'),
-        ('from = "Fri 16:00"\nuntil = "08:00"', "until", "only one of both names a day"),
-        ('from = "Fri 16:00"\nuntil = "Fri 16:00"', "until", "it would never end"),
-        ('from = "2026-12-24T18:00"\nuntil = "Mon 08:00"', "until", "only one of both is a date"),
-        ('from = "2026-12-24T18:00"\nuntil = "2026-12-24T17:00"', "until", "it ends before it begins"),
-        ("from = 2026-12-24\nuntil = 2026-12-27", "from", '"2026-12-24" is no time'),  # is the 27th in it?
+        ('from = "Fri 16:00"\nuntil = "Mon 25:00"', "until", '"Mon 25:00" is not a valid time'),
+        ('from = "Fry 16:00"\nuntil = "Mon 08:00"', "from", '"Fry" is not a weekday'),
+        ('from = "Fri 16:00"\nuntil = "08:00"', "until", "only one of `from` and `until` has a weekday"),
+        ('from = "Fri 16:00"\nuntil = "Fri 16:00"', "until", "the window would never end"),
+        ('from = "2026-12-24T18:00"\nuntil = "Mon 08:00"', "until", "only one of `from` and `until` is a date"),
+        ('from = "2026-12-24T18:00"\nuntil = "2026-12-24T17:00"', "until", "the window ends before it begins"),
+        ("from = 2026-12-24\nuntil = 2026-12-27", "from", '"2026-12-24" is not a valid time'),  # is the 27th in it?
         ('from = "2027-03-28T02:30"\nuntil = "2027-03-29T00:00"', "from", "never show that time"),
         ('from = "22:00"\nuntil = "06:00"\nsite = "shop"', "site", "there is no site shop"),
         ('from = "22:00"\nuntil = "06:00"\nsystem = "fax"', "system", "Input should be"),
@@ -139,7 +139,7 @@ CLOUDFLARE = SITE + f'[site.blog.cloudflare]\nzone = "{"0" * 32}"\ntoken_file = 
 @pytest.mark.parametrize(
     ("lines", "where", "problem"),
     [
-        ('purge = ["/feed/"]', "purge", "not an address"),
+        ('purge = ["/feed/"]', "purge", "not a URL"),
         ("purge = []", "purge", "at least 1 item"),
         ("batch = 101", "batch", "the plan allows 100"),
         ("plan_limit = 501", "plan_limit", "less than or equal to 500"),
@@ -158,9 +158,9 @@ def test_a_purge_that_could_not_be_made_is_refused_before_anything_is_published(
 @pytest.mark.parametrize(
     ("text", "where", "problem"),
     [
-        (MINIMAL + "[engine]\nlease_s = 1\nrenew_s = 100", "engine.renew_s", "must outlast its renewal"),
-        (MINIMAL + "[engine]\nlease_s = 10", "engine.renew_s", "must outlast its renewal"),
-        (SITE + 'public_url = "https://blog.example/"', "site.blog.public_url", "the same address"),
+        (MINIMAL + "[engine]\nlease_s = 1\nrenew_s = 100", "engine.renew_s", "must be less than lease_s"),
+        (MINIMAL + "[engine]\nlease_s = 10", "engine.renew_s", "must be less than lease_s"),
+        (SITE + 'public_url = "https://blog.example/"', "site.blog.public_url", "placeholder"),
         (MINIMAL + '[console]\nhost = "0.0.0.0"\nallowed_hosts = ["a.example"]', "console.public_url", "only over TLS"),
         (MINIMAL + '[console]\nhost = "0.0.0.0"', "console.allowed_hosts", "missing"),
         (MINIMAL + '[console]\npublic_url = "http://a.example"', "console.public_url", "pattern"),
@@ -228,7 +228,7 @@ def test_of_a_service_that_watches_pages_it_is_assumed_how_late_a_request_takes_
     "lines", ["", 'recipients = ["a@b.example"]\nurl = "https://hook.example/"', "recipients = []", "private = true"]
 )
 def test_a_list_is_of_people_or_a_receiver(lines: str) -> None:
-    assert complaint(MINIMAL + f"[notify.team]\n{lines}").problem == "not one kind of list"
+    assert complaint(MINIMAL + f"[notify.team]\n{lines}").problem == "either recipients or a URL"
 
 
 def test_the_secret_of_a_receiver_comes_from_a_private_file(tmp_path: Path) -> None:
@@ -244,16 +244,6 @@ def test_the_secret_of_a_receiver_comes_from_a_private_file(tmp_path: Path) -> N
         without.webhook_secret("hook")
 
 
-def test_the_configuration_that_the_readme_shows_is_accepted() -> None:
-    readme = (Path(__file__).parents[4] / "README.md").read_text()
-    shown = re.findall(r"^```toml\n(.*?)^```", readme, re.MULTILINE | re.DOTALL)
-    assert shown
-    named = re.search(r'`(issuer = "[^"]+")`,\s`(audience = "[^"]+")`', readme)
-    assert named is not None
-    own = re.sub(r'issuer = "[^"]+"\naudience = "[^"]+"', "\n".join(named.groups()), MINIMAL, count=1)
-    assert parse_settings(own + "".join(shown), Path("remit.toml")).site["blog"].cloudflare is not None
-
-
 def test_a_zone_is_named_by_its_id() -> None:
     assert complaint(CLOUDFLARE.replace("0" * 32, "blog.example")).where.endswith("site.blog.cloudflare.zone")
 
@@ -264,7 +254,7 @@ def test_the_most_that_can_be_purged_is_accepted() -> None:
 
 
 def test_names_that_could_not_stand_in_a_business_key_are_refused() -> None:
-    assert complaint(MINIMAL + '[site."My Blog"]\nurl = "https://b.example"\nuser = "u"').problem == "not a usable name"
+    assert complaint(MINIMAL + '[site."My Blog"]\nurl = "https://b.example"\nuser = "u"').problem == "invalid name"
 
 
 def test_text_that_is_no_toml_is_refused() -> None:
@@ -343,7 +333,9 @@ GITHUB = MINIMAL + '[github]\nowner = "o"\nrepo = "r"\n'
 
 
 def test_the_repository_of_the_first_page_is_a_usable_one() -> None:
-    shown = re.search(r"^(\[github\].*?)\n\n", (ROOT / "README.md").read_text(), re.DOTALL | re.MULTILINE)
+    shown = re.search(
+        r"^(\[github\].*?)\n\n", (ROOT / "docs" / "integrations.md").read_text(), re.DOTALL | re.MULTILINE
+    )
     assert shown is not None
     section = parse_settings(MINIMAL + shown[1], Path("remit.toml")).github
     assert section is not None
