@@ -8,7 +8,6 @@ output of embeds, shortcodes and dynamic blocks. Stylesheets and scripts are not
 from __future__ import annotations
 
 import re
-import unicodedata
 from bisect import bisect_right
 from collections import Counter, defaultdict
 from collections.abc import Iterator
@@ -32,10 +31,11 @@ _IGNORED: Final = re.compile(
 )
 _EQUIVALENT: Final = str.maketrans({"…": "...", "×": "x", "™": "(tm)"})
 _DASHES: Final = re.compile(r"[-\u2010-\u2015]+")
-_SMILEY: Final = re.compile(
+_SMILIES: Final = (
     r":(?:mrgreen|neutral|twisted|arrow|shock|smile|cool|evil|grin|idea|oops|razz|roll|wink|cry|eek|lol|mad|sad"
-    r"|\?\?\?|[!?]):|(?::-?[()?DPox|]|;-?\)|8-\)|8-?O)(?!\w)"
+    r"|\?\?\?|[!?]):|:-?[()?DPox|]|;-?\)|8-\)|8-?O"
 )
+_SMILEY: Final = re.compile(rf"(?:{_SMILIES})(?!\w)")
 _GENERATED: Final = re.compile(
     r"\[embed\b[^\[\]]*+\](?P<embed>[^\[]*+)\[/embed\]|^[^\S\n]*+(?P<url>https?://\S++)[^\S\n]*+$"
     r"|\[(?P<escaped>\[[^\[\]]++\])\]|\[/?(?P<name>[a-zA-Z][\w-]*+)(?:[\s/][^\[\]]*+)?\]",
@@ -133,7 +133,7 @@ def _pattern(plain: str) -> re.Pattern[str]:
 
 
 def _normalized(text: str) -> str:
-    text = _DASHES.sub("-", unicodedata.normalize("NFC", text).translate(_EQUIVALENT))
+    text = _DASHES.sub("-", text.translate(_EQUIVALENT))
     return _IGNORED.sub("", text).replace("Wordpress", "WordPress")
 
 
@@ -181,9 +181,10 @@ def _align(expected: list[_Expected], text: str) -> dict[int, int]:
     cursor = missing = 0
     skipped: tuple[int, int, int] | None = None
     for index, part in enumerate(expected):
-        if part.kind != "text" or missing >= DIFFERENCES_MAX:
-            continue
         key = _normalized(part.text)
+        if part.kind != "text" or missing >= DIFFERENCES_MAX:
+            cursor += len(key) if text.startswith(key, cursor) else 0
+            continue
         at = text.find(key, cursor)
         missing += at < 0
         if at < 0 and skipped and (at := text.find(key, skipped[1], skipped[2])) >= 0:
@@ -211,17 +212,14 @@ def _gaps(expected: list[_Expected], positions: dict[int, int], page: _Page, *, 
             continue
         end = positions.get(index, len(page.text))
         gap = page.text[start:end]
-        if not generated and not dynamic and re.search(r"\w", re.sub(_SMILEY.pattern.removesuffix(r"(?!\w)"), "", gap)):
+        if not generated and not dynamic and re.search(r"\w", re.sub(_SMILIES, "", gap)):
             yield _difference("text_added", f"The site adds text: {_shown(page.around(start, end))}.")
         for one in (one for one in generated[:DIFFERENCES_MAX] if one.kind != "wrapper"):
+            name, at = f"{one.kind} {_shown(one.text)}", page.text.find(_normalized(one.text), start, end)
             if not gap and start not in page.objects:
-                yield _difference(
-                    "text_missing", f"The site shows nothing in place of the {one.kind} {_shown(one.text)}."
-                )
-            elif (
-                (one.kind == "embed" or "=" in one.text) and _normalized(one.text) in gap and start not in page.objects
-            ):
-                yield _difference("not_expanded", f"The site shows the {one.kind} {_shown(one.text)} as plain text.")
+                yield _difference("text_missing", f"The site shows nothing in place of the {name}.")
+            elif (one.kind == "embed" or "=" in one.text) and at >= 0 and at not in page.objects:
+                yield _difference("not_expanded", f"The site shows the {name} as plain text.")
         start, generated = end + len(_normalized(part.text)), []
 
 

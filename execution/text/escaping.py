@@ -18,12 +18,12 @@ _EMBEDDABLE: Final = re.compile(r"((?:^[^\S\n]*+|<p(?: [^>]*+)?>\s*+)https?:)/(?
 
 def escape_text(text: str) -> str:
     """Escape a title, excerpt or other prose. The site may curl quotes, but `--option` keeps its hyphens."""
-    return _OPTION.sub("-&#045;", text.translate(_MARKUP))
+    return _OPTION.sub("-&#045;", _escape_markup(text))
 
 
 def escape_code(text: str) -> str:
     """Escape the content of a code element, where WordPress would still capitalize its own name."""
-    return text.translate(_MARKUP).replace("Wordpress", "Word&#112;ress")
+    return _escape_markup(text).replace("Wordpress", "Word&#112;ress")
 
 
 def escape_verbatim(text: str) -> str:
@@ -33,9 +33,14 @@ def escape_verbatim(text: str) -> str:
 
 def escape_attribute(value: str) -> str:
     """Escape a double-quoted attribute value. WordPress runs shortcodes there too."""
-    return value.translate(_MARKUP).replace('"', "&quot;")
+    return _escape_markup(value).replace('"', "&quot;")
 
 
 def prevent_embeds(html: str) -> str:
     """Stop WordPress from replacing a URL that starts a line or paragraph, which it does even in code."""
     return _EMBEDDABLE.sub(r"\1&#047;", html)
+
+
+def _escape_markup(text: str) -> str:
+    """The `#` after an ampersand is escaped too, because kses would decode `&amp;#91;` to `&#091;`."""
+    return text.translate(_MARKUP).replace("&amp;#", "&amp;&#035;")

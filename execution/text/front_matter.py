@@ -8,15 +8,15 @@ from __future__ import annotations
 import re
 from typing import Final
 
-_START: Final = r"\s*+(?:<!--(?>.*?-->)\s*+)?+"
+_START: Final = r"\s*+(?:<!--(?>.*?-->)\s*+)?"
 _YAML: Final = re.compile(_START + r"-{3,}+(?:yaml|toml)?[ \t]*+\n(.*?)^(?:-{3,}+|\.\.\.)[ \t]*+$", re.S | re.M)
 _TOML: Final = re.compile(_START + r"\+\+\+[ \t]*+\n(.*?)^\+\+\+[ \t]*+$", re.S | re.M)
 _JSON: Final = re.compile(r'\s*+\{[ \t]*+\n(\s*+".*?)^\}[ \t]*+$', re.S | re.M)
 _KEY: Final = r"""["']?([\w$][\w. -]{0,60}?)["']?[ \t]*+[:=](?!//)"""
 _KEYS: Final = re.compile(rf"^[ \t]*+{_KEY}", re.M)
-_STARTS_WITH_KEY: Final = re.compile(rf"(?:\s++|#.*+)*+{_KEY}")
+_STARTS_WITH_KEY: Final = re.compile(rf"(?:\s++|#.*+)*{_KEY}")
 _PARAGRAPH: Final = re.compile(rf"\n\n(?!{_KEY})[^\s#\[\]{{}}\"'-]")
-_HEADER: Final = re.compile(rf"\s*+(?:(?:---|\+\+\+)\n)?((?:(?:{_KEY}|[ \t]++\S|- ).*+\n)++)(?:-{{3,}}+\n)?")
+_HEADER: Final = re.compile(rf"\s*+(?:(?:---|\+\+\+)\n)?((?:(?:{_KEY}|[ \t]++\S|- ).*+\n)+)(?:-{{3,}}+\n)?")
 """Without both delimiters, as Pelican, Hexo and MultiMarkdown allow."""
 _USUAL_KEYS: Final = frozenset({"categories", "category", "date", "draft", "layout", "slug", "tags"})
 

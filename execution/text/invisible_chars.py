@@ -1,9 +1,9 @@
-"""Characters that hide from a reader, or make them read something else than is there. Pure.
+"""Find characters that are invisible or that make text read differently from what is stored.
 
-Found are control characters, direction controls, invisible letters and fillers, tag characters, stray joiners and
-selectors, private use, unassigned code points and surrogates. Not found is what honest text needs: line breaks and
-tabs, the joiners inside emoji and inside words of scripts that use them, the selector after an emoji, the three flags
-of England, Scotland and Wales.
+Reported: control characters, direction controls, invisible letters and fillers, tag characters, stray joiners and
+selectors, private-use and unassigned code points, and surrogates. Not reported, because ordinary text needs them: line
+breaks, tabs, joiners inside emoji and in scripts that use them, the selector after an emoji, and the flags of England,
+Scotland and Wales.
 """
 
 from __future__ import annotations
@@ -33,12 +33,12 @@ _KINDS: Final = {"Cc": "control", "Cs": "surrogate", "Co": "private", "Cn": "una
     "Cf": "invisible",
 }
 _BREAKS: Final = frozenset("\n\r\t")
-"""Honest in a text, and no part of one line."""
+"""Normal in an article, but not in a single-line field."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Suspicious:
-    """One character that hides. kind: bidi, control, invisible, joiner, private, selector, separator, surrogate, tag or
+    """One invisible character. kind: bidi, control, invisible, joiner, private, selector, separator, surrogate, tag or
     unassigned. position: index of the character in the text, from 0."""
 
     position: int
@@ -52,7 +52,7 @@ class Suspicious:
 
 
 def suspicious_characters(text: str) -> tuple[Suspicious, ...]:
-    """Every character that hides, in order."""
+    """Return the invisible and misleading characters in order."""
     if text.isascii() and text.isprintable():
         return ()
     flags = {i for match in _FLAGS.finditer(text) for i in range(*match.span())}

@@ -32,6 +32,7 @@ _UNRENDERED: Final = re.compile(
     r"|(?<![\w\]])\[[^\d\[\]\n][^\[\]\n]*+\]\[\d++\]"
     r"|\{ ?(?:[:.#]|\w++=)[^{}\n]++\}|^(?::::|!!! \w|=== \"|/// \w).{0,40}"  # attribute lists, directives
     r"|(?<![\w:]):[a-z][a-z0-9_+-]++:(?![\w:])|</[a-z][\w-]*+>"  # emoji names, custom elements
+    r"|\\\([^()\n]++\)"  # TeX with doubled backslashes
     r"|\*\*[^*\n]++\*\*|^#{2,6}+.{1,40}|```\w*+|\| ?:?-{3,}+:? ?\||\\n\\n",  # malformed Markdown
     re.MULTILINE,
 )

@@ -36,7 +36,7 @@ _PLAYER: Final = re.compile(
     r"""(?P<youtube>[\w-]++)|player\.vimeo\.com/video/(?P<vimeo>\d++)(?!\?h=))[^<>]*+>\s*+</iframe>"""
 )
 _SELF_CLOSED: Final = re.compile(r"<(a|audio|div|iframe|script|span|video)(\s[^<>]*)/>")
-_CELL: Final = re.compile(r"((?:\\.|``[^`]++``|`[^`]++`|[^|])*+)(?:\||\Z)")
+_CELL: Final = re.compile(r"((?:\\.|``[^`]++``|`[^`]++`|[^|])*)(?:\||\Z)")
 _DIAGRAMS: Final = frozenset({"mermaid", "plantuml", "math"})
 
 
@@ -101,6 +101,9 @@ def _prepare(state: StateCore) -> None:
         elif token.type == "blockquote_open" and first.type == "inline" and (alert := _ALERT.match(first.content)):
             title = f"**{alert[1].capitalize()}{':' if alert[2] else ''}** {alert[2]}".rstrip()
             first.content = title + (alert[3] and "  \n") + first.content[alert.end() :]
+        elif token.type == "admonition_open" and tokens[at + 1].type == "admonition_title_open":
+            kind = token.meta["tag"].title()
+            first.content = kind if first.content == kind else f"{kind}: {first.content}"
         elif token.type == "heading_open" and (custom := _HEADING_ID.search(tokens[at + 1].content)):
             token.attrs["id"] = custom[1]
             tokens[at + 1].content = tokens[at + 1].content[: custom.start()].rstrip()

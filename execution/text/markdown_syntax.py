@@ -17,6 +17,7 @@ from markdown_it.rules_inline import StateInline
 from mdit_py_plugins.admon.index import admonition
 from mdit_py_plugins.container import container_plugin
 from mdit_py_plugins.footnote import footnote_plugin
+from mdit_py_plugins.footnote.index import footnote_ref
 
 from execution.text.html_tokens import ELEMENTS, VOID
 from execution.text.notices import ContentRefused
@@ -24,14 +25,15 @@ from execution.text.sanitizer import ALLOWED_TAGS
 
 NESTING_MAX: Final = 32
 TOKENS_MAX: Final = 400_000
+SCANS_PER_LINE_MAX: Final = 64
 URL_CHARS_MAX: Final = 4_096
 
 _TAG: Final = re.compile(r"<(?P<end>/?)(?P<name>[a-zA-Z][\w-]*+)(?P<bare>>)?")
 _END_TAG_OPTIONAL: Final = frozenset({"br", "hr", "wbr", "li"})
 _MATH: Final = re.compile(
     r"\$\$[^$`]++\$\$"
-    r"|(?<![0-9A-Za-z$])\$(?![\s),])(?:(?!\*\*|\]\([h/#]|</|://)[^$`])++(?<![\s\\])\$(?![0-9A-Za-z_{(])"
-    r"|\\\((?:(?!\\[()])[^`])++\\\)|\\\[(?:(?!\\[\[\]])[^`])++\\\]"
+    r"|(?<![0-9A-Za-z$])\$(?![\s),])(?:(?!\*\*|\]\([h/#]|</|://)[^$`])+(?<![\s\\])\$(?![0-9A-Za-z_{(])"
+    r"|\\\((?:(?!\\[()])[^`])+\\\)|\\\[(?:(?!\\[\[\]])[^`])+\\\]"
 )
 _TEX: Final = re.compile(r"^\$|^\\.\s|\\[a-zA-Z]{2}|\w[\^_][\w{]| [=+<>] |^\\\([a-z]\\\)$")
 """Tells a formula from brackets that were merely escaped."""
@@ -41,6 +43,7 @@ _HIGHLIGHT: Final = re.compile(r"\{(?:%-?|\{[<%]) *+highlight ++\"?([\w+#-]++)[^
 _HIGHLIGHT_END: Final = re.compile(r"\{(?:%-? *+end|\{[<%] *+/ *+)highlight[^{}]*+\}\}?")
 _MATH_ENDS: Final = {"$$": re.compile(r"\$\$"), "\\[": re.compile(r"\\\]")}
 _ADMONITION: Final = re.compile(r'(?:!!!|\?\?\?\+?) [a-zA-Z-]+(?: ".*")?')
+_FOOTNOTE: Final = re.compile(r"\[\^[^\[\]]++\]")
 _LINK_STARTS: Final = {
     ":": re.compile(r"https?\Z", re.IGNORECASE),
     ".": re.compile(r"www\Z"),
@@ -48,7 +51,7 @@ _LINK_STARTS: Final = {
 }
 _URL_END: Final = r"\s<>`\"\u2014\u2018-\u201f\u2026\u3000-\u3004\u3008-\u301f\uff01-\uff65"
 _LINK_REST: Final = re.compile(
-    rf"(?:://|[.@])[^{_URL_END}/?#*\u2e80-\ud7af]{{1,300}}+(?:[/?#](?:(?!\*\*)[^{_URL_END}])*+)?"
+    rf"(?:://|[.@])[^{_URL_END}/?#*\u2e80-\ud7af]{{1,300}}+(?:[/?#](?:(?!\*\*)[^{_URL_END}])*)?"
 )
 
 
@@ -60,13 +63,14 @@ def new_parser() -> MarkdownIt:
     parser.use(container_plugin, "callout", validate=lambda info, _: info.strip()[:1].isalpha())
     blocks, inlines = parser.block.ruler, parser.inline.ruler
     interrupts = ["paragraph", "reference", "blockquote"]
-    blocks.before("table", "limits", _limits)
+    blocks.before("table", "limits", _limits, {"alt": interrupts})
     blocks.before("fence", "verbatim", _verbatim_block, {"alt": interrupts})
     blocks.before("fence", "admonition", _admonition, {"alt": interrupts})
     blocks.at("html_block", _html_block, {"alt": interrupts})
     inlines.before("escape", "verbatim", _verbatim_inline)
     inlines.before("escape", "bare_link", _bare_link)
     parser.inline.add_terminator_char(".")
+    inlines.at("footnote_ref", _footnote_reference)
     inlines.at("html_inline", _html_inline)
     inlines.at("emphasis", _cjk_friendly(rules_inline.emphasis.tokenize))
     inlines.at("strikethrough", _cjk_friendly(rules_inline.strikethrough.tokenize))
@@ -83,8 +87,10 @@ def _line(state: StateBlock, number: int) -> str:
 
 
 def _limits(state: StateBlock, start: int, end: int, silent: bool) -> bool:
-    """Refuse before the parser reaches its nesting limit, where it would drop text."""
-    if state.level >= NESTING_MAX - 2 or len(state.tokens) > TOKENS_MAX:
+    """Refuse before the parser reaches its nesting limit, where it would drop text, or rescans lines too often."""
+    scans = state.env["scans"] = state.env.get("scans", 0) + 1
+    rescanning = scans > min(TOKENS_MAX, SCANS_PER_LINE_MAX * len(state.bMarks))
+    if rescanning or state.level >= NESTING_MAX - 2 or len(state.tokens) > TOKENS_MAX:
         raise ContentRefused("too_complex")
     return False
 
@@ -132,6 +138,11 @@ def _verbatim_inline(state: StateInline, silent: bool) -> bool:
         state.push("text" if char == "{" else "math_inline", "", 0).content = found[0]
     state.pos = found.end()
     return True
+
+
+def _footnote_reference(state: StateInline, silent: bool) -> bool:
+    """The plugin alone would scan to the end of the paragraph for each unclosed reference."""
+    return bool(_FOOTNOTE.match(state.src, state.pos)) and footnote_ref(state, silent)
 
 
 def _is_element(name: str) -> bool:

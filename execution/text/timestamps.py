@@ -1,9 +1,8 @@
-"""Times that people write, as instants. Pure, but for the rules of time zones.
+"""Parse and format the times that people write. The only I/O is loading time zone rules.
 
-A naive time would mean another instant on every site, so a time needs its offset from UTC or its zone, in the form of
-RFC 9557: `2027-03-28T09:00:00+02:00`, `2027-03-28T09:00:00[Europe/Berlin]`, or both. What a zone's clock never shows is
-refused and the nearest times that it does show are named; what it shows twice is refused unless the offset says which
-of the two is meant; an offset that the zone does not have then is refused. Nothing is ever guessed.
+A time needs a UTC offset, a zone or both, as in RFC 9557: `2027-03-28T09:00:00+02:00` or
+`2027-03-28T09:00:00[Europe/Berlin]`. Without one it would mean a different instant on every site. Nothing is guessed: a
+time skipped by a clock change, a repeated time without an offset, and an offset that contradicts the zone are errors.
 """
 
 from __future__ import annotations
@@ -20,7 +19,7 @@ _SECOND: Final = timedelta(seconds=1)
 
 
 class NotAMoment(ValueError):
-    """The text names no instant, or more than one. `code` is stable; the message says what would be one.
+    """The text does not identify exactly one instant. `code` is stable; the message says how to correct it.
 
     Codes: not_a_time, unknown_zone, time_does_not_exist, time_is_ambiguous, offset_differs.
     """
@@ -42,7 +41,7 @@ def zone_named(name: str) -> ZoneInfo:
             raise ValueError(name)
         return ZoneInfo(name)
     except (KeyError, ValueError, OSError):
-        raise NotAMoment("unknown_zone", "there is no such time zone; use a name like Europe/Berlin") from None
+        raise NotAMoment("unknown_zone", "unknown time zone; use an IANA name such as Europe/Berlin") from None
 
 
 def instant(text: str) -> datetime:
@@ -53,20 +52,20 @@ def instant(text: str) -> datetime:
     except ValueError:
         moment = None
     if form is None or moment is None:
-        raise NotAMoment("not_a_time", "not an ISO 8601 time")
+        raise NotAMoment("not_a_time", "not an ISO 8601 time such as 2026-12-01T09:00:00Z")
     try:
         if form["zone"]:
             return _in_zone(moment, zone_named(form["zone"]), is_utc=form["moment"].endswith(("Z", "z")))
         if moment.tzinfo is not None:
             return moment.astimezone(UTC)
     except OverflowError:
-        raise NotAMoment("not_a_time", "not a time of this calendar") from None
+        raise NotAMoment("not_a_time", "the date is out of range") from None
     example = "2026-12-01T09:00:00Z or 2026-12-01T09:00:00[Europe/Berlin]"
     raise NotAMoment("not_a_time", f"a time needs its offset from UTC or its zone, for example {example}")
 
 
 def on_the_clock(clock: datetime, zone: ZoneInfo) -> tuple[datetime, datetime]:
-    """The first and the last instant at which that zone's clock shows that time; where it jumps over it, the jump."""
+    """Return the first and last instant with this local time, or the clock change if the time is skipped."""
     real = _instants(clock, zone) or {_jump(clock, zone)}
     return min(real), max(real)
 
@@ -77,7 +76,7 @@ def shown_in(moment: datetime, zone: ZoneInfo) -> str:
 
 
 def age(seconds: float) -> str:
-    """How long, in the largest unit that says something."""
+    """Format a duration in the largest unit that fits."""
     for size, unit in ((86_400, "d"), (3_600, "h"), (60, "min")):
         if seconds >= size:
             return f"{seconds / size:.1f} {unit}"
@@ -92,16 +91,16 @@ def _in_zone(moment: datetime, zone: ZoneInfo, *, is_utc: bool) -> datetime:
     if not real:
         jump = _jump(clock, zone)
         last, first = shown_in(jump - _SECOND, zone), shown_in(jump, zone)
-        message = f"the clocks there never show that time; nearest are {last} and {first}"
+        message = f"a clock change in {zone.key} skips that time; the nearest times are {last} and {first}"
         raise NotAMoment("time_does_not_exist", message)
     if moment.tzinfo is not None:
         meant = moment.astimezone(UTC)
         if meant not in real:
-            raise NotAMoment("offset_differs", "the zone has another offset from UTC at that time")
+            raise NotAMoment("offset_differs", f"{zone.key} has a different UTC offset at that time; omit the offset")
         return meant
     if len(real) > 1:
         first, second = (shown_in(one, zone) for one in sorted(real))
-        message = f"the clocks there show that time twice; write {first} or {second}"
+        message = f"that time occurs twice in {zone.key}; write {first} or {second}"
         raise NotAMoment("time_is_ambiguous", message)
     return real.pop()
 

@@ -9,7 +9,7 @@ import tempfile
 from pathlib import Path
 from typing import Any, Final
 
-from tests.benchmarks import bound, engine, serving, store
+from tests.benchmarks import bound, engine, rendering, serving, store
 from tests.benchmarks.measure import COMMITS, STEPS, Measured, Run, fsync_ms, median
 
 ROUNDS: Final = 3
@@ -27,6 +27,7 @@ def main() -> None:
         for concurrency, sagas in SAGAS.items():
             _compare(Path(scratch), concurrency, sagas)
         serving.report(Path(scratch))
+    rendering.report()
 
 
 def _compare(folder: Path, concurrency: int, sagas: int) -> None:

@@ -19,6 +19,7 @@ from execution.text.html_tokens import BLOCK_LEVEL, Tag, meant, pieces
 from execution.text.lint import lint
 from execution.text.markdown_cost import COST_MAX, DELIMITER_COST, LINE_COST, RAW_TAGS_MAX, cost
 from execution.text.notices import ContentRefused, Notice, notice_about
+from execution.text.outline import outline
 from execution.text.sanitizer import DEPTH_MAX, REFERENCES_MAX, clean, inert, removed_by_clean
 
 if TYPE_CHECKING:
@@ -33,7 +34,7 @@ __all__ = [
 FORMATS: Final = ("markdown", "html", "blocks", "text")
 _END: Final = '<wbr class="remit-end">'
 """Appended before sanitizing. If it does not come out again, unclosed HTML has swallowed the end of the article."""
-_JSON_STRING: Final = re.compile(r'"(?:[^"\\]|\\.)*+"')
+_JSON_STRING: Final = re.compile(r'"(?:[^"\\]|\\.)*"')
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -80,8 +81,9 @@ def _omissions(keys: tuple[str, ...], removed: tuple[str, ...], html: str) -> It
         "The front matter ({}) is neither published nor applied. Pass the title, tags and other fields as arguments.",
     )
     needed = "blocks" if "<!-- wp:" in html else "html"
+    media = outline(html).media if removed else ()
     yield from notice_about(
-        removed,
+        (*(f"{one.element} {one.urls[0]}" for one in media if one.urls and one.element in removed), *removed),
         "html_removed",
         f'HTML that is not allowed in Markdown was removed: {{}}. To keep it, use content_format "{needed}".',
     )

@@ -105,3 +105,15 @@ def test_other_pages_are_asked_after_once_and_the_article_itself_is_not() -> Non
     )
     params = replace(PARAMS, sources=("https://x.example/a?b=1&c=2", "http://y.example"))
     assert addresses(params, html) == {"https://x.example/a?b=1&c=2": "content", "http://y.example": "sources"}
+
+
+def test_a_dynamic_block_or_a_stored_image_alone_is_content():
+    assert found("<!-- wp:latest-posts /-->") == []
+    assert found(f'<img src="artifact://sha256/{"a" * 64}">') == []
+    assert found("<!-- wp:paragraph --><p></p><!-- /wp:paragraph -->") == [("content_empty", "content")]
+
+
+def test_only_blocking_warnings_are_findings():
+    (finding,) = findings(PARAMS, '<img src="images/beds.png"><a href="#nowhere">x</a>')
+    assert finding.code == "relative_image"
+    assert "images/beds.png" in finding.detail
