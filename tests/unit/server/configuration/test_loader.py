@@ -73,7 +73,7 @@ WINDOW = '\n[[window]]\nfrom = "22:00"\nuntil = "06:00"\nzone = "UTC"\n\n'
         ('from = "2026-12-24T18:00"\nuntil = "Mon 08:00"', "until", "only one of `from` and `until` is a date"),
         ('from = "2026-12-24T18:00"\nuntil = "2026-12-24T17:00"', "until", "the window ends before it begins"),
         ("from = 2026-12-24\nuntil = 2026-12-27", "from", '"2026-12-24" is not a valid time'),  # is the 27th in it?
-        ('from = "2027-03-28T02:30"\nuntil = "2027-03-29T00:00"', "from", "never show that time"),
+        ('from = "2027-03-28T02:30"\nuntil = "2027-03-29T00:00"', "from", "skips that time"),
         ('from = "22:00"\nuntil = "06:00"\nsite = "shop"', "site", "there is no site shop"),
         ('from = "22:00"\nuntil = "06:00"\nsystem = "fax"', "system", "Input should be"),
         ('from = "22:00"\nuntill = "06:00"', "untill", "there is no such key"),
