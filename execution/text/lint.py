@@ -19,6 +19,7 @@ from execution.text.outline import OBJECT, Outline, outline
 ARTIFACT: Final = re.compile(r"artifact://sha256/(?P<sha256>[0-9a-f]{64})")
 
 _ABSOLUTE: Final = re.compile(r"[a-zA-Z][a-zA-Z0-9+.-]++:|//")
+_SITE_FILE: Final = re.compile(r"(?:/[^/]++)*?/wp-(?:content|includes)/")
 _TEMPLATE: Final = re.compile(
     r"\{\{[^{}]*+\}\}|\{%[^{}]*%\}|\{\{[<%][^{}\n]{0,60}|<%[^<>]*%>"  # Hugo, Liquid, Jinja, ERB
     r"|</[A-Z][\w.]*+>|<[A-Z][\w.]*+(?:\s*+/>|\s++(?:[\w:]++\s++)?[\w:-]++=[^<>\n]{0,60}>?)"  # MDX components
@@ -55,7 +56,7 @@ def lint(html: str, content_format: str) -> tuple[Notice, ...]:
 
 def _media(found: Outline, *, markdown: bool) -> Iterator[Notice]:
     urls = [media.urls[0] for media in found.media if media.urls]
-    relative = [url for url in urls if not _ABSOLUTE.match(url) and not (url[:1] == "/" and "/wp-content/" in url)]
+    relative = [url for url in urls if not _ABSOLUTE.match(url) and not _SITE_FILE.match(url)]
     advice = "Use a full URL, or store the image with `remit artifact put FILE` and use its artifact:// reference."
     yield from notice_about(
         map(unquote, relative),
