@@ -24,6 +24,7 @@ from typing import Final
 
 from adapters.transport.addresses import below
 from adapters.transport.http import CONNECT_S, READ_S, HttpSystem
+from adapters.transport.network import DIRECT, Network
 from adapters.transport.responses import NoReply, Reply, http_date
 from execution.core.outcomes import Absent, CannotTell, Present, Receipt, Sighting
 from execution.core.quiescence import Bounds
@@ -57,6 +58,7 @@ class PublicPages:
         connect_s: float = CONNECT_S,
         read_s: float = READ_S,
         ca_file: str | None = None,
+        network: Network = DIRECT,
     ) -> None:
         self._systems = {
             named: HttpSystem(
@@ -67,6 +69,7 @@ class PublicPages:
                 read_s=read_s,
                 plain_http=True,
                 ca_file=ca_file,
+                network=network,
             )
             for named in map(origin, addresses)
         }

@@ -16,6 +16,7 @@ from functools import partial
 from pathlib import Path
 from typing import TYPE_CHECKING, Any, Final
 
+from adapters.transport.network import Proxy
 from execution.bus.memory import MemoryBus
 from execution.ports import Severity
 from remit import _platform
@@ -107,14 +108,16 @@ async def run_gateway(config: Config, front: Front, formatter: JsonFormatter, *,
         await _until_one_ends(tasks, stop)
 
 
-async def run_connect(url: str, token_file: Path, wire: Wire, version: str, ca: Path | None) -> None:
+async def run_connect(
+    url: str, token_file: Path, wire: Wire, version: str, ca: Path | None, proxy: Proxy | None = None
+) -> None:
     """Offer a gateway elsewhere to one agent over stdio, until EOF or a signal."""
     from server.transport.mcp_server import server_of
     from server.transport.mcp_stdio import serve
     from server.transport.stdio_proxy import remote
 
     stop = stop_on_signals()
-    async with remote(url, token_file, version, ca) as gateway:
+    async with remote(url, token_file, version, ca, proxy) as gateway:
         await serve(server_of(version, gateway.listing, gateway.calling), wire, stop)
 
 

@@ -25,7 +25,7 @@ from adapters.transport.http import CONNECT_S, READ_S
 from adapters.transport.network import DIRECT, Network
 from adapters.transport.responses import Reply, Unreadable
 from adapters.wordpress import responses as answers
-from adapters.wordpress.diagnostics import symptoms
+from adapters.wordpress.diagnostics import diagnose
 from adapters.wordpress.media import WordPressMedia
 from adapters.wordpress.posts import (
     DESCRIPTION,
@@ -42,6 +42,7 @@ from adapters.wordpress.posts import (
 )
 from adapters.wordpress.public_site import PublicSite
 from adapters.wordpress.rest import API, Gone, UnknownTerm, WordPressReader
+from adapters.wordpress.seo import all_match, description_fields
 from adapters.wordpress.terms import WordPressTerms
 from adapters.wordpress.transport import WordPressHttp
 from execution.core.outcomes import (
@@ -193,7 +194,9 @@ class WordPressSite:
             if isinstance(missing, CannotTell):
                 return missing
             untouched = post.kept_beside(expected_version)  # what is missing was not written, and nobody wrote there
-            seen = answers.live(post, article, missing, self._unkept(article), mendable=bool(missing) and untouched)
+            seen = answers.live(
+                post, article, missing, self._unkept(post, article), mendable=bool(missing) and untouched
+            )
             if seen.complete or not post.is_at(expected_version):
                 return seen
         if not post.is_at(expected_version):
@@ -290,7 +293,7 @@ class WordPressSite:
             content=post.content,
             slug=post.slug,
             excerpt=post.excerpt,
-            meta_description=post.description,
+            meta_description=post.description or max(post.seo_descriptions, default=""),
             categories=categories,
             tags=tags,
             featured_media=str(post.featured_media or ""),
@@ -325,7 +328,7 @@ class WordPressSite:
         return Listing(marked=(*posts.marked, *pages.marked), whole=posts.whole and pages.whole)
 
     async def probe(self) -> tuple[Symptom, ...]:
-        return symptoms(await self.check(), self.key_strategy)
+        return await diagnose(self._system, await self.check(), self.key_strategy)
 
     async def _put_live(self, post_id: str, expected_version: str, article: Article) -> Prepared:
         _checked(post_id)
@@ -339,9 +342,11 @@ class WordPressSite:
         return self._write(f"/{self._kind}/{post_id}", fields, judge, headers)
 
     def _meta(self, article: Article, marker: str = "") -> dict[str, object]:
-        """What the plugin keeps for us."""
-        key = {KEY: marker} if marker else {}
-        return {"meta": {**key, DESCRIPTION: article.meta_description}} if self._plugin else {}
+        """Return the meta fields for Remit's plugin and for SEO plugins. A new draft has no description to clear."""
+        meta = {**({KEY: marker} if marker else {}), DESCRIPTION: article.meta_description} if self._plugin else {}
+        if article.exact and (article.meta_description or not marker):
+            meta |= description_fields(article.meta_description)
+        return {"meta": meta} if meta else {}
 
     def _if(self, expected_version: str) -> dict[str, str]:
         expected = expected_part(expected_version) if self._plugin else ""
@@ -404,7 +409,7 @@ class WordPressSite:
         if isinstance(parts, CannotTell):
             return parts
         missing = parts if post.status == "draft" else ("status", *parts)
-        named = (*differing(post, article), *self._unkept(article), *missing)
+        named = (*differing(post, article), *self._unkept(post, article), *missing)
         return Present(
             receipt=post.receipt(named),
             rows=rows,
@@ -437,13 +442,15 @@ class WordPressSite:
                 missing.append(taxonomy)
         if (article.featured_media or leftovers) and post.featured_media != int(article.featured_media or 0):
             missing.append("featured_image")
-        if self._plugin and post.description != article.meta_description:
+        seo_differs = article.exact and not all_match(post.seo_descriptions, article.meta_description)
+        if seo_differs or (self._plugin and post.description != article.meta_description):
             missing.append("meta_description")
         return tuple(missing)
 
-    def _unkept(self, article: Article) -> tuple[str, ...]:
-        """What this site has no place for: core WordPress knows no meta description."""
-        return ("meta_description",) if article.meta_description and not self._plugin else ()
+    def _unkept(self, post: Post, article: Article) -> tuple[str, ...]:
+        """Name the fields that this site cannot store: a meta description needs a plugin."""
+        kept = self._plugin or (article.exact and post.seo_descriptions)
+        return ("meta_description",) if article.meta_description and not kept else ()
 
     async def _absent(self) -> Sighting:
         """Absence is worth what the account may see."""

@@ -16,6 +16,7 @@ from typing import Final
 from urllib.parse import unquote
 
 from adapters.transport.responses import JsonObject, Unreadable, integer, parse, text
+from adapters.wordpress.seo import stored_descriptions
 from capabilities.strict_json import JsonValue
 from execution.core.outcomes import Receipt
 from execution.ports import Article, Marked
@@ -56,6 +57,7 @@ class Post:
     keyed: bool = False
     key: str = ""
     description: str = ""
+    seo_descriptions: tuple[str, ...] = ()
     parent: int = 0
 
     @property
@@ -199,6 +201,7 @@ def parse_post(value: JsonValue) -> Post:
         keyed=isinstance(meta, dict) and KEY in meta,
         key=_text_or_empty(meta, KEY),
         description=_text_or_empty(meta, DESCRIPTION),
+        seo_descriptions=stored_descriptions(value),
         parent=integer(value, "parent") if "parent" in value else 0,
     )
 

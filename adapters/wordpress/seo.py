@@ -20,18 +20,18 @@ DESCRIPTION_KEYS: Final = (
 )
 
 
-def fields(description: str) -> dict[str, str]:
+def description_fields(description: str) -> dict[str, str]:
     """Return the `meta` entries that set the description, or clear it if it is empty."""
     return dict.fromkeys(DESCRIPTION_KEYS, sanitizer_safe(description))
 
 
-def stored(row: JsonValue) -> tuple[str, ...]:
+def stored_descriptions(row: JsonValue) -> tuple[str, ...]:
     """Return the text in each SEO field of a post. The result is empty if the site exposes no such field."""
     meta = row.get("meta") if isinstance(row, dict) else None
     values = [meta.get(key) for key in DESCRIPTION_KEYS] if isinstance(meta, dict) else []
     return tuple(html.unescape(value) for value in values if isinstance(value, str))
 
 
-def matches(values: tuple[str, ...], description: str) -> bool:
+def all_match(values: tuple[str, ...], description: str) -> bool:
     """Return whether every stored value is this description. Plugins collapse whitespace when they save it."""
     return all(plain_text(value) == plain_text(description) for value in values)

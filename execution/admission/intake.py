@@ -12,6 +12,7 @@ from __future__ import annotations
 import asyncio
 import hashlib
 import json
+import re
 from collections.abc import AsyncIterator, Awaitable, Callable, Mapping
 from contextlib import asynccontextmanager
 from dataclasses import replace
@@ -53,6 +54,8 @@ from execution.store.writer import Store
 from execution.text.timestamps import spelt
 
 CONTENT_BYTES_MAX: Final = 8 * 1024 * 1024
+CONTENT_REFS_MAX: Final = 200
+_REF: Final = re.compile(rb"artifact://sha256/([0-9a-f]{64})")
 PLAN_TRIES: Final = 5
 HEAD_BYTES: Final = 64
 """How much of a referenced artifact the planner sees, to detect its type."""
@@ -196,7 +199,11 @@ class Intake:
         return replace(proposal, content=found.content), sha256
 
     async def _with_stored(self, proposal: Proposal, names: tuple[str, ...]) -> Proposal:
-        """Add the size and first bytes of the other artifacts that the proposal refers to."""
+        """Add the size and first bytes of the other artifacts that the proposal refers to.
+
+        They are keyed by argument name, or by reference if they appear in the content. A reference in the content may
+        be plain text, so the plan decides whether a missing one is an error.
+        """
         found: dict[str, Stored] = {}
         for name in names:
             ref = proposal.arguments.get(name)
@@ -207,6 +214,10 @@ class Intake:
             if known is None or not str(ref).startswith(ARTIFACT):
                 raise IntakeRefused("payload_missing", field=name)
             found[name] = Stored(sha256=sha256, size=known[0], head=known[1])
+        for digest in list(dict.fromkeys(_REF.findall(proposal.content or b"")))[:CONTENT_REFS_MAX]:
+            sha256 = digest.decode()
+            if known := await self._store.hot(partial(artifacts.head, sha256=sha256, length=HEAD_BYTES)):
+                found[ARTIFACT + sha256] = Stored(sha256=sha256, size=known[0], head=known[1])
         return replace(proposal, stored=found) if found else proposal
 
     def _history(self, conn: Connection, intent: Intent, tenant: str, proposal: Proposal) -> History:

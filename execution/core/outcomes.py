@@ -18,6 +18,9 @@ from enum import StrEnum
 from typing import Final, TypeVar
 
 T = TypeVar("T")
+REPLACES_VERSION: Final = "replaces_version"
+"""A key in the `Receipt.data` of a step that writes to the pivot's object again. Its value is the pivot's version, and
+the receipt's own version becomes the one that later commands expect."""
 
 
 class FailureClass(StrEnum):

@@ -9,6 +9,7 @@ from typing import Protocol
 from execution.core.outcomes import CannotTell, Sighting
 from execution.core.quiescence import Bounds
 from execution.core.request import Prepared
+from execution.ports.terms import Terms
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -79,6 +80,9 @@ class WordPress(Protocol):
 
     @property
     def bounds(self) -> Bounds: ...
+
+    @property
+    def terms(self) -> Terms: ...
 
     @property
     def key_strategy(self) -> str:

@@ -4,6 +4,9 @@ from __future__ import annotations
 
 from typing import Final
 
+from execution.core.command import Saga
+from execution.core.states import State
+
 _REDIRECT: Final = (
     "The server redirected the request, and Remit does not follow redirects. "
     "Set url in remit.toml to the final URL (check https and www)."
@@ -13,8 +16,8 @@ _FIREWALL: Final = (
     "Check its log and allow API requests from this machine."
 )
 _UNREACHABLE: Final = (
-    "The connection failed. Check url in remit.toml and that the server is running. "
-    "If this network requires a proxy, set proxy under [network]."
+    "The connection failed. Check the server's address in remit.toml and that it is running. "
+    "If HTTP on this network requires a proxy, set proxy under [network]."
 )
 _CAUSES: Final = {
     **{f"http_{status}": _REDIRECT for status in (301, 302, 303, 307, 308)},
@@ -51,3 +54,19 @@ _CAUSES: Final = {
 def explain(code: str | None) -> str:
     """Return the cause and the fix as full sentences, or an empty string if this is not a transport error code."""
     return _CAUSES.get(code or "", "")
+
+
+def causes_of(saga: Saga) -> tuple[str, ...]:
+    """Explain the transport errors of the steps that have not succeeded.
+
+    The last attempt is included because reconciliation replaces a step's own code, for example `http_403` with
+    `quiescence_unknown`.
+    """
+    found = (
+        f"{row.command_type} got {code}. {explain(code)}".rstrip()
+        for row in saga.members
+        if row.state is not State.SUCCESS
+        for code in (*(attempt.code for attempt in saga.attempts_of(row.command_id)[-1:]), row.error_code)
+        if code and (code in _CAUSES or code.startswith("http_"))
+    )
+    return tuple(dict.fromkeys(found))

@@ -120,8 +120,13 @@ def connect(
         Path | None, typer.Option("--ca", help="Certificates to trust instead of the system's (PEM).")
     ] = None,
     as_json: JsonOption = False,
+    proxy: Annotated[
+        str | None,
+        typer.Option("--proxy", envvar="REMIT_PROXY", help="HTTP proxy, e.g. http://user:password@proxy:3128."),
+    ] = None,
 ) -> None:
     """Connect a stdio MCP client to an HTTP gateway."""
+    from adapters.transport.network import Proxy
     from server.configuration.validation import is_safe_url
     from server.observability.logs import start_logging
     from server.processes import run_connect
@@ -130,6 +135,12 @@ def connect(
     if not is_safe_url(url):
         fix = "Use an https:// URL without a query or password. http:// is allowed only for 127.0.0.1 and localhost."
         raise CommandFailed("usage", "The gateway URL is not safe for sending a token.", fix, Exit.USAGE)
+    try:
+        via = Proxy.parse(proxy) if proxy else None
+    except ValueError:
+        raise CommandFailed("usage", "The proxy URL is invalid.", "Use --proxy http://HOST:PORT.", Exit.USAGE) from None
+    if not url.lower().startswith("https:"):
+        via = None  # the gateway is on this machine, and a proxy could read the token
     wire = take_wire()
     start_logging("info")
     file = token_file.expanduser().absolute()
@@ -137,7 +148,7 @@ def connect(
         getLogger("remit.server").warning(
             "token file %s does not exist; calls will fail until `remit token issue` creates it", file
         )
-    asyncio.run(run_connect(url, file, wire, installed(), ca))
+    asyncio.run(run_connect(url, file, wire, installed(), ca, via))
 
 
 def worker(home: HomeOption = None, as_json: JsonOption = False) -> None:

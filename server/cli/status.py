@@ -83,10 +83,12 @@ def why(
     as_json: JsonOption = False,
 ) -> None:
     """Explain a command's state and what to do next. Uses the same exit codes as `status`."""
+    from execution.views.causes import causes_of
 
     async def work(at: Installation) -> int:
         view = await find(at, command)
-        text, stops = paragraph(view), await _stops(at, view)
+        text = " ".join((paragraph(view), *causes_of(await saga_of(at, view.command_id))))
+        stops = await _stops(at, view)
         following = next_for(view, stops)
         data: dict[str, Any] = {
             "command_id": view.command_id,

@@ -20,6 +20,7 @@ from typing import Any, Final, get_args
 
 from pydantic import BaseModel, ValidationError
 
+from adapters.transport.network import Network, Proxy, tls_context
 from capabilities.errors import KeyFileError
 from capabilities.file_cache import when_changed
 from capabilities.keyfile import read_secret
@@ -147,6 +148,27 @@ class Config:
             return None
         return self._required("mail", "password", section.password_file, section.password_env)
 
+    def proxy_password(self) -> Secret | None:
+        """Return the password for the outbound proxy, if it needs one."""
+        section = self.settings.network
+        if section.proxy_user is None:
+            return None
+        return self._required("network", "proxy_password", section.proxy_password_file, section.proxy_password_env)
+
+    def network(self) -> Network:
+        """Return the outbound HTTP settings. Raises ConfigError if the password or the CA file cannot be read."""
+        section, password = self.settings.network, self.proxy_password()
+        ca_file = str(self.path(section.ca_file)) if section.ca_file else None
+        if ca_file is not None:
+            try:
+                tls_context(also=ca_file)
+            except OSError:
+                where, fix = f"{self.home / CONFIG_NAME}, [network].ca_file", "Use a readable PEM certificate file."
+                raise ConfigError(where, f"cannot load certificates from {ca_file}", fix) from None
+        login = None if password is None else (section.proxy_user or "", password.value)
+        proxy = Proxy(url=Proxy.parse(section.proxy).url, login=login) if section.proxy else None
+        return Network(proxy=proxy, no_proxy=section.no_proxy, ca_file=ca_file)
+
     def secret_readers(self) -> Iterator[Callable[[], Secret | None]]:
         """What reads each secret that the configuration refers to. Each raises ConfigError when this user cannot."""
         settings = self.settings
@@ -155,7 +177,7 @@ class Config:
         for name in (name for name, found in settings.notify.items() if found.is_webhook):
             yield from (partial(self.webhook_secret, name), partial(self.webhook_url, name))
         yield from (partial(self.service_url, name) for name, found in settings.service.items() if found.url is None)
-        yield from (self.mail_password, self.monitoring_key)
+        yield from (self.proxy_password, self.mail_password, self.monitoring_key)
         if settings.github is not None:
             yield self.github_token
         if settings.publications is not None and settings.publications.url is None:
@@ -174,6 +196,7 @@ class Config:
         named += [settings.monitoring.url_file, settings.monitoring.api_key_file] if settings.monitoring else []
         named += [file for found in settings.notify.values() for file in (found.secret_file, found.url_file)]
         named += [found.url_file for found in settings.service.values()]
+        named += [settings.network.proxy_password_file]
         named += [settings.issuer.key_file] if settings.issuer else []
         keys = sorted((self.home / "operators").glob("*.pem")) if (self.home / "operators").is_dir() else []
         return (*(self.path(name) for name in named if name is not None), *keys)

@@ -7,8 +7,9 @@ from __future__ import annotations
 
 from typing import Annotated, Final, Literal
 
-from pydantic import Field
+from pydantic import Field, field_validator
 
+from adapters.transport.network import LOOPBACK, Proxy
 from capabilities.details import APPROVERS_MAX
 from capabilities.issuer import RiskClass
 from server.configuration.listeners import ConsoleSection, HttpSection, MetricsSection, Section, TokenEndpointSection
@@ -175,6 +176,8 @@ class Site(Timed):
     """IANA time zone in which times are shown next to UTC, such as Europe/Berlin."""
     spacing_s: Seconds = Field(default=60.0, ge=0, le=86_400)
     """Minimum interval between two scheduled publications."""
+    create_tags: bool = True
+    """Create missing tags when an approved article is published. If false, a proposal with a missing tag fails."""
     require: Require = Require()
     """Requirements that articles on this site must meet."""
     risk: RiskClass = RiskClass.LOW
@@ -360,6 +363,30 @@ class NotifyList(Timed):
         return (self.url, self.url_file, self.url_env) != (None, None, None)
 
 
+class NetworkSection(Section):
+    """Outbound HTTP connections to external systems."""
+
+    proxy: str | None = None
+    """URL of an HTTP proxy that allows CONNECT, such as http://proxy.example.org:3128."""
+    proxy_user: str | None = None
+    """User for Basic authentication at the proxy."""
+    proxy_password_file: str | None = None
+    """File that contains the proxy password."""
+    proxy_password_env: str | None = None
+    """Environment variable that contains the proxy password."""
+    no_proxy: tuple[str, ...] = LOOPBACK
+    """Domains (with their subdomains), IP addresses and CIDR ranges to connect to directly."""
+    ca_file: str | None = None
+    """PEM certificates to trust in addition to the system's."""
+
+    @field_validator("proxy")
+    @classmethod
+    def _without_login(cls, url: str | None) -> str | None:
+        if url is not None and Proxy.parse(url).login is not None:
+            raise ValueError("the URL must not contain a login; use proxy_user and proxy_password_file")
+        return url
+
+
 class LinksSection(Section):
     """Checking of links in articles."""
 
@@ -516,6 +543,8 @@ class Settings(Section):
     """The SMTP relay."""
     notify: dict[str, NotifyList] = Field(default_factory=dict)
     """Notification lists, by name."""
+    network: NetworkSection = NetworkSection()
+    """Outbound proxy and certificate authorities."""
     links: LinksSection = LinksSection()
     """Checking of links in articles."""
     policy: PolicySection = PolicySection()

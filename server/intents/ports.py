@@ -98,7 +98,7 @@ def adapters_of(at: Installation) -> Outside:
         mail=_mail(config),
         recipients=MappingProxyType({name: found.recipients for name, found in notify.items() if found.recipients}),
         webhooks=MappingProxyType(webhooks),
-        links=PublicLinks() if config.settings.links.check else None,
+        links=PublicLinks(network=config.network()) if config.settings.links.check else None,
         services=MappingProxyType(services),
     )
     single = [system for system in (repository, publications, monitoring) if system is not None]
@@ -130,7 +130,9 @@ def _site(config: Config, name: str) -> WordPressSite:
     plugin = site.key_strategy == "plugin"
     bounds = bounds_of(site, config.settings.engine.time_scale)
     try:
-        return WordPressSite(site.url, site.user, password, bounds, plugin=plugin, public_url=site.public_url)
+        return WordPressSite(
+            site.url, site.user, password, bounds, plugin=plugin, public_url=site.public_url, network=config.network()
+        )
     except ValueError as error:
         where = f"{config.home / CONFIG_NAME}, [site.{name}]"
         raise ConfigError(where, str(error), "Correct the address.") from None
@@ -153,7 +155,9 @@ def repository_of(config: Config) -> GitHubRepository | None:
             author_email=section.author_email,
         )
         within_s = section.within_s * scale
-        return GitHubRepository(section.url, token, archive, bounds_of(section, scale), within_s=within_s)
+        return GitHubRepository(
+            section.url, token, archive, bounds_of(section, scale), within_s=within_s, network=config.network()
+        )
     except ValueError as error:
         raise ConfigError(f"{config.home / CONFIG_NAME}, [github]", str(error), "Correct the value.") from None
 
@@ -167,8 +171,9 @@ def _cache(config: Config, name: str, section: CloudflareSection) -> CloudflareC
             section.zone,
             token,
             bounds_of(section, config.settings.engine.time_scale),
-            pages=PublicPages(tuple(filter(None, known))) if section.verify else None,
+            pages=PublicPages(tuple(filter(None, known)), network=config.network()) if section.verify else None,
             url=section.url,
+            network=config.network(),
         )
     except ValueError as error:
         where = f"{config.home / CONFIG_NAME}, [site.{name}.cloudflare]"
@@ -228,7 +233,7 @@ def _monitoring(config: Config) -> SqlMonitoring | Healthchecks | None:
         own = None if section.max_run_s is None else bounds
         return _sql(config, "monitoring", config.monitoring_url(), SqlMonitoring, own)
     try:
-        return Healthchecks(config.monitoring_url().value, key.value, bounds)
+        return Healthchecks(config.monitoring_url().value, key.value, bounds, network=config.network())
     except ValueError as error:
         raise ConfigError(f"{config.home / CONFIG_NAME}, [monitoring]", str(error), "Correct the address.") from None
 
@@ -237,7 +242,9 @@ def _webhook(at: Installation, name: str, url: str) -> WebhookEndpoint:
     config, section = at.config, at.config.settings.notify[name]
     bounds, secret = bounds_of(section, config.settings.engine.time_scale), config.webhook_secret(name).value
     try:
-        return WebhookEndpoint(url, secret, bounds, lambda: at.clock.now_ms() / 1000, private=section.private)
+        return WebhookEndpoint(
+            url, secret, bounds, lambda: at.clock.now_ms() / 1000, private=section.private, network=config.network()
+        )
     except ValueError as error:
         raise ConfigError(f"{config.home / CONFIG_NAME}, [notify.{name}]", str(error), "Correct the value.") from None
 

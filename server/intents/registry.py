@@ -89,4 +89,5 @@ def _rules(site: Site, least: Least) -> SiteRules:
         purge_batch=cache.batch if cache else 30,
         keeps_description=site.key_strategy == "plugin",
         least=least,
+        create_tags=site.create_tags,
     )

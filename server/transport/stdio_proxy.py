@@ -24,6 +24,7 @@ from mcp.shared.inbound import MCP_METHOD_HEADER, MCP_NAME_HEADER, MCP_PROTOCOL_
 from mcp_types.version import LATEST_MODERN_VERSION
 from pydantic import ValidationError
 
+from adapters.transport.network import Proxy, tls_context
 from capabilities.errors import CredentialCode, CredentialError, KeyFileError
 from server.agent_api.arguments import WAIT_S_MAX
 from server.agent_api.callers import read_token
@@ -107,6 +108,11 @@ class Remote:
                     return Told(response.status_code, _document(response, await _read(response)))
                 finally:
                     await response.aclose()
+        except httpx2.ProxyError:
+            fix = (
+                "The proxy refused the connection, so nothing was sent. Ask the user to check `remit connect --proxy`."
+            )
+            raise GatewayRefused(refusal("gateway_unreachable", fix=fix)) from None
         except _UNSENT as error:
             code = "gateway_untrusted" if isinstance(_root(error), ssl.SSLError) else "gateway_unreachable"
             raise GatewayRefused(refusal(code)) from None
@@ -137,7 +143,9 @@ class Remote:
 
 
 @asynccontextmanager
-async def remote(url: str, token_file: Path, version: str, ca: Path | None = None) -> AsyncIterator[Remote]:
+async def remote(
+    url: str, token_file: Path, version: str, ca: Path | None = None, proxy: Proxy | None = None
+) -> AsyncIterator[Remote]:
     """A way to the gateway at `url`. No redirect is followed, no proxy of the environment used, nothing sent twice.
 
     `ca`: certificates to trust instead of the system's. Raises OSError (ssl.SSLError) when they cannot be read.
@@ -145,8 +153,10 @@ async def remote(url: str, token_file: Path, version: str, ca: Path | None = Non
     trusted = ssl.create_default_context(cafile=None if ca is None else str(ca))
     limits = httpx2.Limits(max_connections=16, max_keepalive_connections=4, keepalive_expiry=IDLE_S_MAX)
     timeout = httpx2.Timeout(WAIT_S_MAX + ANSWER_S_MAX, connect=CONNECT_S_MAX, pool=CONNECT_S_MAX)
+    proxy_tls = tls_context(also=None if ca is None else str(ca)) if proxy and proxy.url.startswith("https:") else None
+    via = proxy and httpx2.Proxy(proxy.url, auth=proxy.login, ssl_context=proxy_tls)
     async with httpx2.AsyncClient(
-        verify=trusted, trust_env=False, follow_redirects=False, limits=limits, timeout=timeout
+        proxy=via, verify=trusted, trust_env=False, follow_redirects=False, limits=limits, timeout=timeout
     ) as client:
         yield Remote(url, token_file, client, version)
 

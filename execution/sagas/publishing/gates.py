@@ -17,7 +17,7 @@ from execution.ports.wordpress import Rendering
 from execution.sagas.publishing.checks import LISTED_MAX, addresses, findings
 from execution.sagas.publishing.deleted_posts import nowhere
 from execution.sagas.publishing.featured_image import look_at_image
-from execution.sagas.publishing.params import IMAGE, Mode, PublishParams, article_of, artifact_ref, content_of
+from execution.sagas.publishing.params import IMAGE, Mode, PublishParams, article_of, artifact_ref, content_of, new_tags
 from execution.sagas.publishing.purge_urls import live_address
 from execution.sagas.publishing.target import rebased_version, resolved
 from execution.sagas.publishing.verification import rendering_changes
@@ -173,6 +173,7 @@ async def subject(ports: Ports, context: Context) -> Mapping[str, Any] | CannotT
             "expected_version": target.expected_version,
         },
         "difference": list(seen.difference),
+        **({"new_tags": list(new_tags(context))} if new_tags(context) else {}),
     }
     return await _as_rendered(ports, context, shown) if params.exact else shown
 

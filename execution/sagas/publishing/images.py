@@ -13,6 +13,7 @@ from types import MappingProxyType
 from typing import Final
 from zlib import crc32
 
+INLINE_IMAGES_MAX: Final = 30
 IMAGE_BYTES_MAX: Final = 25 * 1024 * 1024
 EXTENSIONS: Final[Mapping[str, str]] = MappingProxyType(
     {"image/png": "png", "image/jpeg": "jpg", "image/gif": "gif", "image/webp": "webp"}

@@ -15,14 +15,18 @@ from typing import Any, Final
 
 from execution.core.command import Context
 from execution.core.identity import BusinessKey, marker
-from execution.core.outcomes import FailureClass, Unprepared
+from execution.core.outcomes import REPLACES_VERSION, FailureClass, Unprepared
 from execution.ports import Article, Artifacts, Ports
 from execution.sagas.frozen_params import digest_of, frozen_fields, frozen_json
+from execution.sagas.publishing.inline_images import UploadedImage, with_uploaded_images
 from execution.text.escaping import escape_text
 
 REF: Final = "artifact://sha256/"
 DRAFT: Final = "CREATE_WORDPRESS_DRAFT"
 IMAGE: Final = "UPLOAD_FEATURED_IMAGE"
+INLINE_IMAGE: Final = "UPLOAD_INLINE_IMAGE"
+TERMS: Final = "CHECK_TERMS"
+ATTACH_TAGS: Final = "ATTACH_NEW_TAGS"
 _GENERATION: Final = re.compile(r"#[a-z2-7]{16}")
 
 
@@ -59,6 +63,7 @@ class PublishParams:
     require: optional fields that this site requires.
     exact: escape plain-text fields, clear omitted fields, and verify the rendered draft and the public page. False for
     commands of saga version 1, whose requests must keep the bytes that were approved.
+    create_tags: missing tags may be created. inline_images: the `Image` fields of each artifact in the content.
     only_if_deleted: this version is already published, so the command proceeds only if its post was deleted.
     """
 
@@ -108,6 +113,8 @@ class PublishParams:
     only_if_deleted: bool = False
     base_edited: bool = False
     warnings: tuple[str, ...] = ()
+    create_tags: bool = False
+    inline_images: tuple[Mapping[str, str], ...] = ()
 
     @property
     def proposal_hash(self) -> str:
@@ -144,6 +151,7 @@ _TUPLES: Final = frozenset(
         "monitoring_tags",
         "require",
         "warnings",
+        "inline_images",
     }
 )
 
@@ -176,18 +184,36 @@ async def article_of(ports: Ports, context: Context) -> Article:
     """Return the article as the site should store it, with its uploaded images."""
     params = PublishParams.of(context.params)
     image = context.receipts.get(IMAGE)
+    attached = context.receipts.get(ATTACH_TAGS)
+    pending = () if attached is not None and REPLACES_VERSION in attached.data else new_tags(context)
     return Article(
         title=escape_text(params.title) if params.exact else params.title,
-        content=await content_of(ports.artifacts, params),
+        content=with_uploaded_images(await content_of(ports.artifacts, params), _uploads(context, params)),
         slug=params.slug,
         excerpt=escape_text(params.excerpt) if params.exact else params.excerpt,
         meta_description=params.meta_description,
         categories=params.categories,
-        tags=params.tags,
+        tags=tuple(tag for tag in params.tags if tag not in pending),
+        pending_tags=pending,
         featured_media=image.resource_id if image is not None else "",
         exact=params.exact,
         default_categories=None if params.categories else _draft_categories(context),
     )
+
+
+def new_tags(context: Context) -> tuple[str, ...]:
+    """Return the tags that the site did not have when the command started."""
+    checked = context.receipts.get(TERMS)
+    positions = "" if checked is None else str(checked.data["new_tags"])
+    return tuple(context.params["tags"][int(position)] for position in positions.split(",") if position)
+
+
+def _uploads(context: Context, params: PublishParams) -> dict[str, UploadedImage]:
+    return {
+        image["sha256"]: UploadedImage(receipt.reference, receipt.resource_id)
+        for number, image in enumerate(params.inline_images, start=1)
+        if (receipt := context.receipts.get(f"{INLINE_IMAGE}_{number}")) is not None
+    }
 
 
 def _draft_categories(context: Context) -> tuple[int, ...] | None:

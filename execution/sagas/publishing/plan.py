@@ -22,7 +22,8 @@ from execution.core.events import canonical
 from execution.policy.risk import NOTHING, Least
 from execution.proposal import IntakeRefused, Proposal, Stored
 from execution.sagas.publishing.content import FORMATS, ContentRefused, Rendered, render, with_structured_data
-from execution.sagas.publishing.images import IMAGE_BYTES_MAX, image_type
+from execution.sagas.publishing.images import IMAGE_BYTES_MAX, INLINE_IMAGES_MAX, image_type
+from execution.sagas.publishing.inline_images import inline_images
 from execution.sagas.publishing.params import Mode, PublishParams, artifact_ref
 from execution.sagas.publishing.purge_urls import BATCHES_MAX, batches_at_most, planned
 from execution.sagas.publishing.slugs import is_slug, slugify
@@ -34,9 +35,11 @@ STORED_BYTES_MAX: Final = 8_388_608
 """Of what a site is to store: Markdown grows when it is rendered."""
 TITLE_CHARS_MAX: Final = 200
 STRUCTURED_BYTES_MAX: Final = 65_536
+ALT_CHARS_MAX: Final = 200
+"""For the media library, whose copy of the alt text is sent in a URL. The content keeps the full text."""
 HIDDEN_LISTED_MAX: Final = 50
 _DESCRIPTION_LOST: Final = (
-    "This site has no place for meta_description: the approver sees it, readers and search engines do not.",
+    "This site does not use the Remit plugin, so meta_description is published only if an SEO plugin accepts it.",
 )
 LIMITS: Final[Mapping[str, int]] = {"excerpt": 1_000, "meta_description": 320}
 """Characters of the optional texts."""
@@ -67,6 +70,7 @@ class SiteRules:
     purge_batch: int = 30
     keeps_description: bool = False
     least: Least = NOTHING
+    create_tags: bool = True
 
     def __post_init__(self) -> None:
         if self.require - REQUIRABLE:
@@ -177,6 +181,8 @@ def plan(settings: PublishSettings, proposal: Proposal, content_sha256: str, pre
         require=tuple(sorted(rules.require)),
         policy_version=settings.policy_version,
         exact=True,
+        create_tags=rules.create_tags,
+        inline_images=_inline_images(proposal, content.decode()),
         post_type=_post_type(arguments, previous),
         only_if_deleted=previous.live and proposal.version == previous.version,
         base_edited=base_version not in (None, previous.external_version),
@@ -254,6 +260,25 @@ def _image(proposal: Proposal) -> Stored | None:
     if image_type(image.head) is None:
         raise IntakeRefused("not_an_image", field="featured_image")
     return image
+
+
+def _inline_images(proposal: Proposal, html: str) -> tuple[dict[str, str], ...]:
+    """Describe the stored images that the content shows."""
+    images, described = inline_images(html), []
+    if len(images) > INLINE_IMAGES_MAX:
+        detail = f"The content shows {len(images)} stored images. Use at most {INLINE_IMAGES_MAX}."
+        raise IntakeRefused("too_long", field="content", limit=INLINE_IMAGES_MAX, actual=len(images), detail=detail)
+    for image in images:
+        stored = proposal.stored.get(image.ref)
+        if stored is None:
+            detail = f"Image {image.ref} is not stored. Remove it, or ask the user to run `remit artifact put FILE`."
+            raise IntakeRefused("payload_missing", field="content", detail=detail)
+        media_type = image_type(stored.head)
+        if media_type is None or stored.size > IMAGE_BYTES_MAX:
+            detail = f"{image.ref} is not a supported image file. Replace it or remove it from the content."
+            raise IntakeRefused("not_an_image", field="content", detail=detail)
+        described.append({"sha256": image.sha256, "media_type": media_type, "alt": image.alt[:ALT_CHARS_MAX]})
+    return tuple(described)
 
 
 def _title(arguments: Mapping[str, Any]) -> str:

@@ -23,11 +23,13 @@ from execution.sagas.publishing.cache_purge import PURGE_STEPS
 from execution.sagas.publishing.featured_image import UPLOAD_FEATURED_IMAGE
 from execution.sagas.publishing.gates import HUMAN_APPROVAL, VALIDATE_PUBLICATION
 from execution.sagas.publishing.git_archive import ARCHIVE_CONTENT_VERSION, OPEN_ARCHIVE_PULL_REQUEST
+from execution.sagas.publishing.image_uploads import INLINE_IMAGE_STEPS
 from execution.sagas.publishing.mail import SEND_NOTIFICATION
 from execution.sagas.publishing.monitoring import REGISTER_MONITORING
 from execution.sagas.publishing.plan import PublishSettings, least, plan, policy
 from execution.sagas.publishing.records import RECORD_PUBLICATION, STAGE_PUBLICATION_RECORD
 from execution.sagas.publishing.target import FIND_EXISTING_POST
+from execution.sagas.publishing.terms import CHECK_TERMS, TAG_STEPS
 from execution.sagas.publishing.webhook import SEND_WEBHOOK
 from execution.sagas.publishing.wordpress import CREATE_WORDPRESS_DRAFT, PUBLISH_WORDPRESS_POST, TRASH_STAGED_DRAFT
 
@@ -63,14 +65,17 @@ SEO_ARTICLE_PUBLISH_V2: Final[SagaDefinition[Ports]] = replace(
     version=2,
     parts=(
         FIND_EXISTING_POST,
+        CHECK_TERMS,
         ARCHIVE_CONTENT_VERSION,
         OPEN_ARCHIVE_PULL_REQUEST,
         UPLOAD_FEATURED_IMAGE,
+        *INLINE_IMAGE_STEPS,
         CREATE_WORDPRESS_DRAFT,
         STAGE_PUBLICATION_RECORD,
         VALIDATE_PUBLICATION,
         HUMAN_APPROVAL,
         PUBLISH_WORDPRESS_POST,
+        *TAG_STEPS,
         *PURGE_STEPS,
         REGISTER_MONITORING,
         RECORD_PUBLICATION,

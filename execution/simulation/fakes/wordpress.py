@@ -31,6 +31,7 @@ from execution.ports import Article
 from execution.ports.wordpress import PublicPage, Rendering
 from execution.simulation.fakes.history import Past
 from execution.simulation.fakes.network import Effect, Request, Wire
+from execution.simulation.fakes.terms import Taxonomies
 from execution.simulation.scenario import Act
 
 SYSTEM: Final = "wordpress"
@@ -52,6 +53,7 @@ class Post:
     owner: str = "remit"
     whole: bool = True
     image: str = ""
+    tags: tuple[str, ...] = ()
 
     @property
     def raw_hash(self) -> str:
@@ -81,6 +83,7 @@ class Site:
 
     def __init__(self, wire: Wire, *, plugin: bool, alters: bool, first_id: int = 1) -> None:
         self.wire = wire
+        self.terms = Taxonomies(wire)
         self._last_id = first_id - 1
         self.plugin = plugin
         self.alters = alters
@@ -131,7 +134,7 @@ class Site:
             alive = [post for post in ours if post.status != "trash"]
             if alive:
                 first = known if known is not None and known.status != "trash" else alive[0]
-                lacking = (*(() if first.status == "draft" else ("status",)), *_lacking(first))
+                lacking = (*(() if first.status == "draft" else ("status",)), *_lacking(first, article))
                 made = {self.stored_hash(article), *((first.raw_hash,) if first is known else ())}
                 return Present(
                     receipt=first.receipt(),
@@ -158,7 +161,7 @@ class Site:
                 return Foreign(code="gone", receipt=None if post is None else post.receipt())
             approved = {raw_hash(article.title, article.content, article.excerpt), baseline_hash}
             if post.status == "publish" and post.raw_hash in approved:
-                lacking = (*(() if post.slug == article.slug else ("slug",)), *_lacking(post))
+                lacking = (*(() if post.slug == article.slug else ("slug",)), *_lacking(post, article))
                 if not lacking or post.version != expected_version:
                     return Present(
                         receipt=post.receipt(),
@@ -315,6 +318,7 @@ class Site:
             excerpt=article.excerpt,
             key=marker if self.plugin else "",
             whole=not request.half,
+            tags=() if request.half else article.tags,
             image="" if request.half else article.featured_media,
         )
         self._set(post)
@@ -337,6 +341,7 @@ class Site:
             revision=post.revision + 1,
             owner="remit",
             whole=not request.half,
+            tags=post.tags if request.half else article.tags,
             image=_image(request, post, article),
         )
         self._set(new)
@@ -348,7 +353,8 @@ class Site:
         if post is None or post.status == "trash":
             return Refused(failure=FailureClass.CONFLICT, code="gone")
         image = _image(request, post, article)
-        new = replace(post, whole=not request.half, image=image, revision=post.revision + 1)
+        tags = post.tags if request.half else article.tags
+        new = replace(post, whole=not request.half, tags=tags, image=image, revision=post.revision + 1)
         self._set(new)
         self._note(request, "complete", str(number), post.version, new.version)
         return Landed(receipt=new.receipt())
@@ -409,8 +415,8 @@ def _image(request: Request, post: Post, article: Article) -> str:
     return post.image if request.half or not (article.featured_media or article.exact) else article.featured_media
 
 
-def _lacking(post: Post) -> tuple[str, ...]:
-    return () if post.whole else ("tags",)
+def _lacking(post: Post, article: Article) -> tuple[str, ...]:
+    return () if post.whole and set(article.tags) <= set(post.tags) else ("tags",)
 
 
 def _trashed(post: Post) -> Post:

@@ -1,0 +1,142 @@
+"""Steps that upload an image before the draft that uses it, and delete it if the saga is compensated.
+
+Anyone who knows the URL can read a media library file before the article is approved. Each version uploads its own
+files, so deleting them affects no other post. Each image has its own step and marker, and is reconciled separately.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Mapping
+from dataclasses import dataclass
+from typing import Any, Final
+
+from execution.core.command import Context
+from execution.core.definition import Action, LookupContract, Step
+from execution.core.outcomes import CannotTell, Foreign, Receipt, Sighting, needed
+from execution.core.request import Prepared
+from execution.core.retry import RetryPolicy
+from execution.core.states import EffectClass, Repeat
+from execution.ports import Image, MediaLibrary, Ports
+from execution.sagas.publishing.deleted_posts import once_told
+from execution.sagas.publishing.images import INLINE_IMAGES_MAX
+from execution.sagas.publishing.params import INLINE_IMAGE, artifact_ref, resource, step_marker
+from execution.sagas.publishing.wordpress import DRAFT, SYSTEM, TRASH_DRAFT
+
+UPLOAD_S: Final = 150.0
+"""The time limit for uploading and processing a file of the largest size."""
+
+_BY_NAME: Final = LookupContract(
+    strength="strong",
+    covers="all media files, including the trash, by stored id or slug",
+    authority="users/me must show that the account can see other users' files",
+    cache_bypass="authenticated, context=edit",
+)
+
+
+def library_of(ports: Ports, context: Context) -> MediaLibrary:
+    """Return the site's media library. Raises Unprepared if the site is not configured."""
+    return needed(ports.media.get(context.site), "site_not_configured")
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class ImageUpload:
+    """The upload of one image. `image` picks it from the frozen parameters, or returns None if there is none."""
+
+    name: str
+    compensation_name: str
+    operation: str
+    summary: str
+    image: Callable[[Mapping[str, Any]], Image | None]
+
+    def step(self) -> Step[Ports]:
+        """Return the saga step with its compensation."""
+        return Step(
+            name=self.name,
+            effect=EffectClass.COMPENSABLE,
+            action=Action(
+                system=SYSTEM,
+                per_site=True,
+                operation=self.operation,
+                forward=self._upload,
+                observe=self.find,
+                adopts=False,
+                repeat=Repeat.NEVER,
+                retry=RetryPolicy(attempts_max=5),
+                deadline_s=UPLOAD_S,
+                lookup=_BY_NAME,
+                mend=self._complete,
+            ),
+            compensation=Action(
+                system=SYSTEM,
+                per_site=True,
+                operation=f"delete_{self.operation}",
+                expects=True,
+                forward=self._delete,
+                observe=self._find_deleted,
+                repeat=Repeat.NEVER,
+                retry=RetryPolicy(attempts_max=5, base_s=2.0),
+                lookup=_BY_NAME,
+            ),
+            compensation_type=self.compensation_name,
+            compensable_while="the file is unchanged and no post outside the trash uses it",
+            resource=resource,
+            when=lambda params: self.image(params) is not None,
+            receipt_columns=("status", "slug", "media_type"),
+            summary=self.summary,
+            manual="look for remit-… in the site's media library; delete it when no post uses it",
+        )
+
+    async def find(self, ports: Ports, context: Context) -> Sighting:
+        """Look up the image. Any step or gate of the saga may call this."""
+        known = context.receipts.get(self.name)
+        return await library_of(ports, context).observe_image(
+            marker=step_marker(context, SYSTEM, self.operation),
+            image=self._image(context),
+            known_id=known.resource_id if known else None,
+        )
+
+    def _image(self, context: Context) -> Image:
+        return needed(self.image(context.params), "image_missing")
+
+    def _receipt(self, context: Context) -> Receipt:
+        return needed(context.receipts.get(self.name), "image_missing")
+
+    async def _upload(self, ports: Ports, context: Context) -> Prepared:
+        image = self._image(context)
+        content = await ports.artifacts.get(artifact_ref(image.sha256))
+        return library_of(ports, context).upload(marker=context.marker, image=image, content=content)
+
+    async def _complete(self, ports: Ports, context: Context) -> Prepared:
+        media_id = self._receipt(context).resource_id
+        return await library_of(ports, context).complete(media_id=media_id, image=self._image(context))
+
+    async def _delete(self, ports: Ports, context: Context) -> Prepared:
+        image = self._receipt(context)
+        expected = context.expected_version or image.version
+        return library_of(ports, context).delete(media_id=image.resource_id, expected_version=expected)
+
+    async def _find_deleted(self, ports: Ports, context: Context) -> Sighting:
+        image = self._receipt(context)
+        expected = context.expected_version or image.version
+        seen = await library_of(ports, context).observe_deleted(media_id=image.resource_id, expected_version=expected)
+        own_draft_remains = DRAFT in context.receipts and TRASH_DRAFT not in context.receipts
+        if isinstance(seen, Foreign) and seen.code == "in_use" and own_draft_remains:
+            return CannotTell(code="in_use")
+        return once_told(seen, context, self.compensation_name)
+
+
+def _inline(number: int) -> ImageUpload:
+    def image(params: Mapping[str, Any]) -> Image | None:
+        images = params.get("inline_images", ())
+        return Image(**images[number - 1]) if number <= len(images) else None
+
+    return ImageUpload(
+        name=f"{INLINE_IMAGE}_{number}",
+        compensation_name=f"DELETE_INLINE_IMAGE_{number}",
+        operation=f"inline_image_{number}",
+        summary="upload an image from the content to the media library, where its URL is public",
+        image=image,
+    )
+
+
+INLINE_IMAGE_STEPS: Final = tuple(_inline(number).step() for number in range(1, INLINE_IMAGES_MAX + 1))

@@ -1,0 +1,201 @@
+"""Check an article's categories and tags, and create the tags that the site does not have yet.
+
+CHECK_TERMS runs before anything is written and records which tags are new, for the approval to show. The draft and the
+pivot omit those tags. After the pivot, one step per tag makes sure that it exists, and ATTACH_NEW_TAGS adds the new
+ones to the post. Steps with nothing to do write nothing.
+
+Tags are created this late because they are public and shared between posts. No unapproved name becomes visible, a
+rejected proposal leaves nothing to delete, and the approved request contains no ID that is unknown at approval.
+"""
+
+from __future__ import annotations
+
+import html
+from dataclasses import replace
+from typing import Final
+
+from execution.core.command import Context
+from execution.core.definition import Action, CheckGate, Finding, LookupContract, OnRefused, Step
+from execution.core.outcomes import REPLACES_VERSION, Absent, CannotTell, Foreign, Present, Receipt, Sighting
+from execution.core.request import Prepared
+from execution.core.retry import RetryPolicy
+from execution.core.states import EffectClass, Repeat
+from execution.ports import Article, Ports
+from execution.ports.terms import TermMatch, tag_receipt
+from execution.sagas.publishing.params import ATTACH_TAGS, TERMS, PublishParams, article_of, new_tags, resource
+from execution.sagas.publishing.plan import COUNTS
+from execution.sagas.publishing.wordpress import BY_ID, DRAFT, PUBLISH, SYSTEM, publication_of, site_of
+
+NAME_CHARS_MAX: Final = 200
+"""The size of WordPress's column for term names, which holds HTML."""
+CANDIDATES_SHOWN_MAX: Final = 5
+_NOT_NEEDED: Final = Present(receipt=Receipt(resource_id="none", data={"status": "not_needed"}))
+_BY_NAME: Final = LookupContract(
+    strength="strong",
+    covers="every tag on the site, by name, whoever created it",
+    authority="none is needed, because tags are public",
+    cache_bypass="authenticated, with a unique query parameter",
+)
+
+
+async def _check(ports: Ports, context: Context) -> tuple[Finding, ...] | Receipt | CannotTell:
+    params = PublishParams.of(context.params)
+    categories = await site_of(ports, context).terms.find("categories", params.categories)
+    if isinstance(categories, CannotTell):
+        return categories
+    tags = await site_of(ports, context).terms.find("tags", params.tags)
+    if isinstance(tags, CannotTell):
+        return tags
+    new = [position for position, tag in enumerate(tags) if tag.term_id is None]
+    findings = [_category_finding(match, params.site) for match in categories if match.term_id is None]
+    findings += filter(None, (_tag_finding(params.tags[position], params) for position in new))
+    return tuple(findings) or Receipt(resource_id="terms", data={"new_tags": ",".join(map(str, new))})
+
+
+def _category_finding(match: TermMatch, site: str) -> Finding:
+    if match.candidates:
+        paths = " or ".join(f'"{path}"' for path in match.candidates[:CANDIDATES_SHOWN_MAX])
+        detail = f'Site "{site}" has several categories named "{match.name}". Use {paths}.'
+        return Finding(code="ambiguous_category", where="categories", detail=detail)
+    fix = "Create it in WordPress or remove it from categories."
+    detail = f'Category "{match.name}" does not exist on site "{site}". {fix}'
+    return Finding(code="unknown_category", where="categories", detail=detail)
+
+
+def _tag_finding(name: str, params: PublishParams) -> Finding | None:
+    """Return why a missing tag cannot be created, or None if it can."""
+    if not params.create_tags:
+        fix = "Create it in WordPress or remove it from tags."
+    elif not 0 < len(html.escape(html.unescape(name).strip(), quote=False)) <= NAME_CHARS_MAX:
+        fix = "Its name is blank or too long for WordPress. Change it or remove it from tags."
+    else:
+        return None
+    return Finding(
+        code="unknown_tag", where="tags", detail=f'Tag "{name}" does not exist on site "{params.site}". {fix}'
+    )
+
+
+def _may_be_new(context: Context) -> tuple[str, ...]:
+    """A journal restored from before CHECK_TERMS does not know which tags were new."""
+    return new_tags(context) if TERMS in context.receipts else tuple(context.params["tags"])
+
+
+def _ensure_step(number: int) -> Step[Ports]:
+    name = f"ENSURE_TAG_{number}"
+
+    async def create(ports: Ports, context: Context) -> Prepared:
+        return site_of(ports, context).terms.create_tag(context.params["tags"][number - 1])
+
+    async def find(ports: Ports, context: Context) -> Sighting:
+        tag = context.params["tags"][number - 1]
+        if tag not in _may_be_new(context):
+            return _NOT_NEEDED
+        if name in context.receipts and ATTACH_TAGS in context.receipts:
+            return Present(receipt=context.receipts[name])  # audits check the post's tags through the pivot
+        found = await site_of(ports, context).terms.find("tags", (tag,))
+        if isinstance(found, CannotTell):
+            return found
+        return Absent() if found[0].term_id is None else Present(receipt=tag_receipt(found[0].term_id))
+
+    return Step(
+        name=name,
+        effect=EffectClass.RETRYABLE,
+        action=Action(
+            system=SYSTEM,
+            per_site=True,
+            operation=f"tag_{number}",
+            forward=create,
+            observe=find,
+            repeat=Repeat.BY_KEY,
+            retry=RetryPolicy(attempts_max=5),
+            lookup=_BY_NAME,
+        ),
+        resource=resource,
+        requires=(PUBLISH,),
+        when=lambda params: bool(params.get("create_tags")) and len(params["tags"]) >= number,
+        on_refused=OnRefused.REVIEW,
+        on_exhausted=OnRefused.REVIEW,
+        finish_only=True,
+        receipt_columns=("status",),
+        summary="create an approved tag if the site does not have it",
+        manual="create the tag in WordPress under Posts > Tags",
+    )
+
+
+async def _with_all_tags(ports: Ports, context: Context) -> Article:
+    return replace(await article_of(ports, context), tags=tuple(context.params["tags"]), pending_tags=())
+
+
+async def _find_post(ports: Ports, context: Context) -> Sighting:
+    published = publication_of(context)
+    return await site_of(ports, context).observe_publication(
+        post_id=published.resource_id,
+        expected_version=published.version,
+        article=await _with_all_tags(ports, context),
+        baseline_hash=str(published.data.get("raw_hash") or ""),
+    )
+
+
+async def _attach(ports: Ports, context: Context) -> Prepared:
+    """Write the terms but not the text or status, so this request can never publish anything."""
+    post = publication_of(context)
+    seen = await _find_post(ports, context) if _may_be_new(context) else None
+    if isinstance(seen, Present) and seen.mendable:  # saved again without changes, for example by a plugin
+        post = seen.receipt
+    return await site_of(ports, context).complete_draft(
+        post_id=post.resource_id, expected_version=post.version, article=await _with_all_tags(ports, context)
+    )
+
+
+async def _find_attached(ports: Ports, context: Context) -> Sighting:
+    known = context.receipts.get(ATTACH_TAGS)
+    if not _may_be_new(context):
+        return _NOT_NEEDED
+    if known is not None and REPLACES_VERSION in known.data:
+        return Present(receipt=known)  # audits check the post's tags through the pivot
+    if PUBLISH not in context.receipts:
+        return Absent()
+    seen = await _find_post(ports, context)
+    if not isinstance(seen, Present):
+        return seen
+    if not seen.complete:
+        return Absent() if seen.mendable else Foreign(code="changed", receipt=seen.receipt, difference=seen.difference)
+    data = {"status": "attached", REPLACES_VERSION: publication_of(context).version}
+    return Present(
+        receipt=Receipt(resource_id=f"tags/{seen.receipt.resource_id}", version=seen.receipt.version, data=data)
+    )
+
+
+CHECK_TERMS: Final[CheckGate[Ports]] = CheckGate(
+    name=TERMS,
+    check=_check,
+    reads=DRAFT,
+    when=lambda params: bool(params["tags"] or params["categories"]),
+    ends=frozenset({"unknown_category", "ambiguous_category", "unknown_tag"}),
+    summary="check that the categories exist, and find out which tags are new",
+)
+_ENSURE_STEPS: Final = tuple(_ensure_step(number) for number in range(1, COUNTS["tags"] + 1))
+ATTACH_NEW_TAGS: Final[Step[Ports]] = Step(
+    name=ATTACH_TAGS,
+    effect=EffectClass.RETRYABLE,
+    action=Action(
+        system=SYSTEM,
+        per_site=True,
+        operation="attach_tags",
+        forward=_attach,
+        observe=_find_attached,
+        repeat=Repeat.NEVER,
+        retry=RetryPolicy(attempts_max=5),
+        lookup=BY_ID,
+    ),
+    resource=resource,
+    requires=(PUBLISH, *(step.name for step in _ENSURE_STEPS)),
+    when=_ENSURE_STEPS[0].when,
+    on_refused=OnRefused.REVIEW,
+    on_exhausted=OnRefused.REVIEW,
+    finish_only=True,
+    receipt_columns=("status",),
+    summary="add the new tags to the published post",
+    manual="add the missing tags to the post in the WordPress editor",
+)
+TAG_STEPS: Final = (*_ENSURE_STEPS, ATTACH_NEW_TAGS)
