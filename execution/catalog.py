@@ -1,8 +1,8 @@
-"""Which intents this installation offers and how each becomes a saga.
+"""The catalog of intents and saga definitions that this installation supports.
 
-An `Intent` joins a saga definition with a planner: the pure function that turns a proposal into the frozen parameters
-that every forward function reads. A saga that changes gets another version; the one before stays with its intent as
-long as commands may be running on it, because a command finishes on the version that it began with.
+An `Intent` pairs a saga definition with a planner: a pure function from a proposal to the frozen parameters that the
+steps read. A changed saga gets a new version. Older versions stay in the catalog, because a command finishes on the
+version that it started with.
 """
 
 from __future__ import annotations
@@ -21,11 +21,10 @@ from execution.proposal import Proposal
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Previous:
-    """What our own journal knows about the object: the newest version that was published.
+    """The object's newest published version, according to the journal. `version` is 0 if there is none.
 
-    `version` 0 means none; `generation` is the one of that publication. post_id and external_version are of our last
-    verified write, url, slug and plan (what was frozen) of the publication; `live` is False after a withdrawal. steps:
-    names of those of its steps that succeeded, when they were asked for.
+    `post_id` and `external_version` come from the last verified write. `generation`, `url`, `slug` and `plan` come from
+    the publication. `live` is False after a withdrawal. `steps` lists its successful steps, if they were requested.
     """
 
     version: int = 0
@@ -57,23 +56,25 @@ class Plan:
 
 
 def _nothing(params: Mapping[str, Any]) -> Least:
-    """The decision says it all."""
+    """Require nothing beyond the decision."""
     return NOTHING
 
 
 def _indifferent(params: Mapping[str, Any]) -> str:
-    """Nothing that is configured concerns it."""
+    """Return the policy hash of an intent that no configuration affects."""
     return ""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Intent:
-    """One intent: its definition in force, and `plan`, which raises `IntakeRefused` for what our database alone can
-    tell is wrong. `plan(proposal, content_sha256, previous)` is pure; configuration is bound when the catalog is
-    composed. stored: arguments that name stored bytes, which the plan must know something of. policy: the hash of what
-    the configuration says about such a plan; where it changes, effects wait for an operator. least: what it asks for
-    such a plan, however little was decided. older: definitions that were in force before: what began on one finishes on
-    it, and no proposal begins on one."""
+    """Something that can be proposed, with its current saga definition.
+
+    plan: the pure planner, `plan(proposal, content_sha256, previous)`. It raises IntakeRefused for invalid input.
+    stored: the arguments that refer to stored artifacts.
+    policy: hashes the configuration that affects a plan. If the hash changes, effects wait for reauthorization.
+    least: the minimum risk class and number of approvals for a plan.
+    older: earlier definitions, kept so that their commands can finish.
+    """
 
     name: str
     operation: str
@@ -97,9 +98,9 @@ class Catalog:
         if len(self._definitions) < len(every):
             raise UnsafeDefinition("a definition that changes needs a version of its own")
         if any(intent.name != intent.definition.intent for intent in self.intents.values()):
-            raise UnsafeDefinition("an intent and its definition go by one name")
+            raise UnsafeDefinition("an intent and its definition must use one name")
         if any(intent.definition.takes_down and intent.object_kind != ARTICLE for intent in self.intents.values()):
-            raise UnsafeDefinition("what stands there is read off the receipts of articles only: see execution.history")
+            raise UnsafeDefinition("withdrawal is supported for articles only (see execution.admission.history)")
 
     @property
     def known(self) -> frozenset[tuple[str, int]]:
@@ -111,7 +112,7 @@ class Catalog:
         return self._definitions.get((name, version))
 
     def like(self, name: str, version: int) -> SagaDefinition[Ports] | None:
-        """The definition, or else the newest other version of it: enough to say what a command is for, not to go on."""
+        """Return the definition, or its newest version. That is enough to describe a command, but not to run it."""
         others = [known for known in self._definitions.values() if known.name == name]
         return self.find(name, version) or max(others, key=lambda known: known.version, default=None)
 
@@ -122,12 +123,12 @@ class Catalog:
         return frozenset(action.system for definition in definitions for action in definition.actions)
 
     def policy_hash(self, root: Command) -> str:
-        """Of the configuration of this process, as far as it concerns that command."""
+        """Hash the part of this process's configuration that affects the command."""
         intent = self._intent(root)
         return "" if intent is None else intent.policy(params_of(root.params)["plan"])
 
     def least(self, root: Command) -> Least:
-        """What the configuration of this process asks of that command at least."""
+        """Return the minimum risk class and approvals that the configuration requires for the command."""
         intent = self._intent(root)
         return NOTHING if intent is None else intent.least(params_of(root.params)["plan"])
 

@@ -1,11 +1,9 @@
-"""Traces: the context that came with a proposal is kept with its command, and the work on it later is linked to it.
+"""OpenTelemetry tracing. A proposal's trace context is stored with its command, and later work links to it.
 
-A saga goes on for days and over restarts, so its spans are not children of the call that proposed it: each piece of
-work is a trace of its own with a *link* (OpenTelemetry's way for exactly this). Without an SDK nothing is recorded and
-spans cost next to nothing. Attributes are ids and names out of our own vocabulary; no text of anybody.
+A saga can run for days and across restarts, so each piece of work is its own trace with a span link to the proposing
+call. Without an SDK nothing is recorded and spans are nearly free. Attributes hold only IDs and names, never user text.
 
-The context is W3C's (w3.org/TR/trace-context): `traceparent`, and `tracestate` beside it. What is malformed is ignored,
-as that document demands, and never refused.
+The context is W3C Trace Context (`traceparent` and `tracestate`). Malformed values are ignored, as it requires.
 """
 
 from __future__ import annotations
@@ -39,7 +37,7 @@ _TRACER: Final = get_tracer("remit")
 
 
 def stored(meta: Mapping[str, Any]) -> str | None:
-    """What is kept of a call's `_meta`: `traceparent`, then a space and `tracestate` if there is one."""
+    """Return the context to store from a call's `_meta`: `traceparent`, then a space and any `tracestate`."""
     parent = _parent(meta.get("traceparent"))
     if parent is None:
         return None
@@ -48,7 +46,7 @@ def stored(meta: Mapping[str, Any]) -> str | None:
 
 
 def trace_id(kept: str | None) -> str | None:
-    """The 32 hex digits under which somebody's tools know the call."""
+    """Return the 32-digit trace ID of a stored context."""
     return None if kept is None else kept[3:35]
 
 

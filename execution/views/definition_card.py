@@ -1,7 +1,7 @@
-"""A definition as the ten blocks of its card: what it promises before anything runs, and whom it asks when.
+"""The ten-block summary of a saga definition that `remit card` prints: its steps, guarantees and recovery rules.
 
-Everything here is read off the definition; construction refuses one that has nothing to say to some block
-(`execution.core.definition`), so that no block of a card is ever empty.
+Every line is derived from the definition. `execution.core.definition` rejects incomplete definitions, so no block is
+empty.
 """
 
 from __future__ import annotations
@@ -16,25 +16,25 @@ from execution.core.states import EffectClass, Repeat
 Definition = SagaDefinition[Any]
 
 _IN_DOUBT: Final = {
-    Repeat.NEVER: "in doubt sent again only once its absence is proven",
-    Repeat.BY_KEY: "in doubt sent again under the same key, which the system honours",
-    Repeat.NATURAL: "in doubt sent again: twice is the same as once",
+    Repeat.NEVER: "after an unknown outcome, resent only once its absence is proven",
+    Repeat.BY_KEY: "after an unknown outcome, resent under the same key, which the system honours",
+    Repeat.NATURAL: "after an unknown outcome, resent (sending twice is harmless)",
 }
 _FOLLOWS: Final = {
-    OnRefused.UNWIND: "what was done is undone",
-    OnRefused.REVIEW: "a person is asked",
-    OnRefused.WAIT_FOR_FIX: "it waits until somebody has mended the cause",
+    OnRefused.UNWIND: "earlier steps are compensated",
+    OnRefused.REVIEW: "a review opens",
+    OnRefused.WAIT_FOR_FIX: "it waits until the cause is fixed",
 }
 _ENDINGS: Final = {
-    After.DONE: "when it is done",
-    After.GAPS: "when some of it was given up",
-    After.REMAINS: "when something of it was not undone",
-    After.NOTHING: "when nothing came of it",
+    After.DONE: "after success",
+    After.GAPS: "if steps were skipped",
+    After.REMAINS: "if a step was not compensated",
+    After.NOTHING: "if it ended without effect",
 }
 _NOT_UNDONE: Final = {
-    EffectClass.PIVOT: "nothing undoes it automatically: from its fence on the saga goes forward only",
-    EffectClass.RETRYABLE: "is not undone: it is repeated until it is done",
-    EffectClass.IRREVERSIBLE: "nobody can take it back: it comes when nothing else can fail",
+    EffectClass.PIVOT: "not compensated; once it starts, the saga only moves forward",
+    EffectClass.RETRYABLE: "not compensated; retried until it succeeds",
+    EffectClass.IRREVERSIBLE: "irreversible, so it runs last",
 }
 
 
@@ -65,13 +65,13 @@ def _kind(part: Part[Any]) -> str:
 
 
 def _decision(definition: Definition) -> Iterator[str]:
-    yield "a grant for this target, asked for again at every write: not lapsed, not revoked, not frozen"
+    yield "needs a grant for this target; expiry, revocations and freezes are checked before every write"
     if definition.decision:
         yield definition.decision
     for part in definition.parts:
         if isinstance(part, ApprovalGate):
-            yield f"{part.name}: a signed yes to the exact request of {part.guards}, by another where there is one"
-            yield f"{part.name}: unanswered for {_long(definition.approval_ttl_s)} it lapses"
+            yield f"{part.name}: signed approval of the exact request of {part.guards}, by a second person if possible"
+            yield f"{part.name}: expires after {_long(definition.approval_ttl_s)}"
 
 
 def _target(definition: Definition) -> Iterator[str]:
@@ -102,7 +102,7 @@ def _execution(definition: Definition) -> Iterator[str]:
 
 
 def _look(action: Action[Any]) -> str:
-    return "looks right before each" if action.looks_first else "sends without looking first"
+    return "checks for the effect before each attempt" if action.looks_first else "sends without a prior lookup"
 
 
 def _verify(definition: Definition) -> Iterator[str]:
@@ -113,7 +113,7 @@ def _verify(definition: Definition) -> Iterator[str]:
 
 def _lookup(lookup: LookupContract | None) -> str:
     if lookup is None:
-        return "the system cannot be asked: an answer that is lost is a question for a person"
+        return "no lookup is possible, so a lost response opens a review"
     lag = f" within {_long(lookup.lag_s)}" if lookup.lag_s else ""
     return f"{lookup.strength}{lag}; covers {lookup.covers}; {lookup.authority}; {lookup.cache_bypass}"
 
@@ -136,8 +136,8 @@ def _transaction(definition: Definition) -> Iterator[str]:
         yield f"before the pivot, undone in reverse order when it stops: {', '.join(names[:at]) or 'nothing'}"
         yield f"pivot: {pivot.name}"
         yield f"after it, forward only: {', '.join(names[at + 1 :]) or 'nothing'}"
-    yield f"within {_long(definition.deadline_s)}, then a person is asked"
-    yield f"a scheduled pivot begins at most {_long(definition.max_lateness_s)} late, then a person is asked"
+    yield f"must finish within {_long(definition.deadline_s)}, or a review opens"
+    yield f"a scheduled pivot begins at most {_long(definition.max_lateness_s)} late, or a review opens"
 
 
 def _observability(definition: Definition) -> Iterator[str]:
@@ -150,12 +150,12 @@ def _observability(definition: Definition) -> Iterator[str]:
 def _recovery(definition: Definition) -> Iterator[str]:
     for step in definition.steps:
         on = f"refused: {_FOLLOWS[step.on_refused]}; attempts used up: {_FOLLOWS[step.on_exhausted]}"
-        finishes = "; finishes without new authority" if step.finish_only else ""
+        finishes = "; finishes without reauthorization" if step.finish_only else ""
         yield f"{step.name}: {on}{finishes}"
         yield f"{step.name}, by hand: {step.manual}"
     for duty in definition.follow_ups:
         endings = " or ".join(_ENDINGS[after] for after in After if after in duty.after)
-        yield f"left to {duty.owner} {endings}: {duty.what}"
+        yield f"manual task for {duty.owner} {endings}: {duty.what}"
 
 
 def _actions(definition: Definition) -> Iterator[tuple[str, Action[Any]]]:
@@ -167,7 +167,7 @@ def _actions(definition: Definition) -> Iterator[tuple[str, Action[Any]]]:
 
 
 def _long(seconds: float) -> str:
-    """In the largest unit that comes out even."""
+    """Format a duration in the largest unit that divides it evenly."""
     for size, unit in ((86_400, "days"), (3_600, "hours"), (60, "minutes")):
         if seconds >= size and seconds % size == 0:
             count = int(seconds // size)

@@ -1,9 +1,8 @@
-"""Following the journal by position: what was written since, in order, without missing what was committed late.
+"""Tails the journal by position, without missing events that commit late.
 
-Positions are given out before a transaction commits, so that on a database with several writers a smaller one may
-become visible after a larger one. Whoever follows everything asks again for a position that was passed over, until it
-is there or long overdue (a transaction that was rolled back leaves its positions empty for good). Within one saga this
-cannot happen: its commits are guarded by the root's version and write their events after that guard.
+Positions are assigned before commit, so with several writers a lower position can appear after a higher one. A follower
+therefore rereads skipped positions until they appear or time out (a rollback leaves a permanent gap). Within one saga
+this cannot happen, because its commits are serialized by the root's version.
 """
 
 from __future__ import annotations
@@ -24,7 +23,7 @@ MISSING_MAX: Final = 1_000
 
 
 class Follower:
-    """Follows everything, or one saga. `after`: the position from which on; 0 is the beginning."""
+    """Follows the whole journal, or one saga, from the position `after` (0 is the beginning)."""
 
     def __init__(self, store: Store, clock: Clock, *, root_id: str | None = None, after: int = 0) -> None:
         self._store = store
@@ -34,7 +33,7 @@ class Follower:
         self._missing: dict[int, float] = {}
 
     async def take(self) -> tuple[Entry, ...]:
-        """What is new; nothing when nothing is."""
+        """Return the next batch of entries, which may be empty."""
         after, also = self._after, tuple(self._missing)
         found = await self._store.read(
             lambda conn: journal.entries(conn, after, BATCH, root_id=self._root_id, also=also)

@@ -1,4 +1,4 @@
-"""What is left to people once a saga has ended: read off its definition, by how it ended."""
+"""The manual tasks that remain after a saga ends, selected from its definition by how it ended."""
 
 from __future__ import annotations
 
@@ -11,7 +11,7 @@ from execution.ports import Ports
 
 
 def follow_ups(saga: Saga, definition: SagaDefinition[Ports] | None) -> tuple[FollowUp, ...]:
-    """The duties that its ending leaves; none before it has ended."""
+    """Return the manual tasks of a finished saga."""
     if definition is None or not saga.root.is_terminal:
         return ()
     ending = _ending(saga)
@@ -19,7 +19,7 @@ def follow_ups(saga: Saga, definition: SagaDefinition[Ports] | None) -> tuple[Fo
 
 
 def left_behind(saga: Saga) -> tuple[str, ...]:
-    """Steps whose effect was not undone, of a saga that did not come to its end."""
+    """Return the uncompensated steps of a saga that did not succeed."""
     if saga.root.state is State.SUCCESS:
         return ()
     return tuple(

@@ -1,7 +1,7 @@
-"""What has become of an article, whatever command did it: derived from the journal, kept nowhere.
+"""The state of each article across all its commands, derived from the journal and never stored.
 
-What stands there is what the newest landed pivot left (`execution.admission.history`). Only while nothing ever stood
-there is an article called by what is being prepared for it.
+The newest successful pivot determines the state (see `execution.admission.history`). An article that was never
+published takes its state from its newest unfinished command.
 """
 
 from __future__ import annotations
@@ -22,8 +22,7 @@ from execution.views.summary import fold
 
 
 class Content(StrEnum):
-    """The state of an article. STALE: published, and readers may be served something else than what was approved: what
-    stands there was seen to differ, or an old copy may still be in the cache."""
+    """The state of an article. STALE: the live post differs from the approved one, or a cache may hold an old copy."""
 
     DRAFTED = "DRAFTED"
     AWAITING_APPROVAL = "AWAITING_APPROVAL"
@@ -44,8 +43,10 @@ class UnderWay:
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Article:
-    """One article. content None: nothing came of it, and nothing is under way. version, command_id, since_ms: of what
-    stands there, or of its withdrawal."""
+    """One article. `version`, `command_id` and `since_ms` describe its latest publication or withdrawal.
+
+    `content` is None if it was never published and has no unfinished command.
+    """
 
     site: str
     object_id: str
@@ -58,7 +59,7 @@ class Article:
 
 
 def articles(conn: Connection, catalog: Catalog, tenant: str, *, site: str | None, limit: int) -> tuple[Article, ...]:
-    """Those that were worked on last, the newest first."""
+    """Return the most recently changed articles, newest first."""
     return tuple(
         _article(conn, catalog, tenant, found.site, found.object_id)
         for found in objects.newest(conn, tenant, ARTICLE, site=site, limit=limit)
@@ -107,7 +108,7 @@ def _standing(standing: Standing, saga: Saga) -> Content:
 
 
 def _prepared(roots: Iterable[Command]) -> Content | None:
-    """By what is under way for the first time, the highest version of it."""
+    """Return the state of an unpublished article, from its highest unfinished version."""
     under_way = [root for root in roots if root.state not in TERMINAL]
     if not under_way:
         return None

@@ -1,8 +1,7 @@
-"""A review's case: everything that a person needs in order to rule, from the journal and, when asked, from reality.
+"""Collects what an operator needs to rule on a review, from the journal and optionally from fresh lookups.
 
-A person who rules must not have to puzzle the facts together from events: which object under which key, which versions
-were expected, approved, recorded and seen, what each system was last seen to hold and when it was asked, what was tried
-and undone, what a machine may still repeat, and what each verdict would do.
+A case lists the object and its key; the expected, approved, recorded and observed versions; each system's last lookup
+result; the attempts and compensations; what can safely be retried; and the effect of each verdict.
 """
 
 from __future__ import annotations
@@ -31,7 +30,7 @@ SIGHTINGS: Final = frozenset({Fact.OBSERVED, Fact.VERIFIED, Fact.RULED})
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Record:
-    """What one step's system holds, as it was last seen. `asked_at_ms` None: it was never looked at."""
+    """The last lookup result for one step. `asked_at_ms` is None if there was no lookup."""
 
     step: str
     system: str
@@ -49,7 +48,7 @@ class Record:
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Tried:
-    """What was done for one step: its attempts, oldest first. undoes: the step that this one offsets."""
+    """One step's attempts, oldest first. `undoes` names the step that it compensates."""
 
     step: str
     state: State
@@ -69,8 +68,7 @@ class Option:
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Case:
-    """See the module. `asks`: the question in a sentence; `versions`: by name (expected, approved, recorded, seen);
-    `agreeing`: names with one value."""
+    """A review with its evidence. `asks` is the question, and `agreeing` groups the `versions` that are equal."""
 
     review: Review
     saga: Saga
@@ -86,7 +84,7 @@ class Case:
 
 
 async def open_case(store: Store, catalog: Catalog, clock: Clock, review: Review, looker: Looker | None = None) -> Case:
-    """Read it, with the review as it stands now. With a `looker` every system is asked now."""
+    """Load the current case. With a `looker`, query each external system as well."""
 
     def read(conn: Connection) -> tuple[Saga, tuple[Event, ...]]:
         return registry.load_saga(conn, review.root_id), journal.saga_chain(conn, review.root_id)
@@ -100,7 +98,7 @@ async def open_case(store: Store, catalog: Catalog, clock: Clock, review: Review
 
 
 async def _look(looker: Looker, saga: Saga, definition: SagaDefinition[Ports]) -> list[Look]:
-    """At everything that was begun: what was never started has left nothing."""
+    """Look up every step that has started."""
     plan = json.loads(saga.root.params)["plan"]
     begun = [row for row in saga.members if row.started_at_ms is not None]
     looks = [await looker.look(saga, definition, row.command_id, plan) for row in begun]
@@ -115,10 +113,7 @@ def case_of(
     now_ms: int,
     looks: Iterable[Look] = (),
 ) -> Case:
-    """Put together. `looks` are fresh ones; without them a record is as the journal last saw it.
-
-    `definition` None: this release lacks it.
-    """
+    """Build a case. `looks` override the journal's lookups. `definition` is None if this release lacks it."""
     row = _concerned(saga, review)
     records = _records(saga, events, looks)
     versions = _versions(saga, row, records)
@@ -141,7 +136,7 @@ def case_of(
 
 
 def _concerned(saga: Saga, review: Review) -> Command:
-    """The row that it is about; for a question about the whole saga its pivot, which is what people ask about."""
+    """Return the reviewed step, or the pivot if the review is about the whole saga."""
     row = saga.member(review.command_id)
     pivot = next((member for member in saga.members if member.effect_class is EffectClass.PIVOT), None)
     return pivot if row.is_root and pivot is not None else row
@@ -223,24 +218,24 @@ def _tried(saga: Saga, row: Command, definition: SagaDefinition[Ports] | None) -
         undoes=undoes,
         compensation=row.compensation_state,
         attempts=saga.attempts_of(row.command_id),
-        again="no: this release lacks its definition"
+        again="no: this release of Remit does not have the saga's definition"
         if definition is None
         else _again(saga, row, action_of(definition, saga, row).repeat),
     )
 
 
 def _again(saga: Saga, row: Command, repeat: Repeat) -> str:
-    """May a machine send it again?"""
+    """Say whether the step can safely be retried."""
     open_attempts = saga.open_attempts(row.command_id)
     if row.is_terminal:
-        return "no: it has ended"
+        return "no: the step has finished"
     if row.effect_class is EffectClass.IRREVERSIBLE and open_attempts:
-        return "no: it cannot be taken back, and an attempt may have landed"
+        return "no: it is irreversible, and an earlier attempt may have succeeded"
     if not open_attempts:
-        return "yes: no attempt is unproven"
+        return "yes: the outcome of every earlier attempt is known"
     if repeat is not Repeat.NEVER:
-        return f"yes, {repeat.replace('_', ' ')}: doing it twice is the same as once"
+        return f"yes, {repeat.replace('_', ' ')}: repeating it has no further effect"
     quiet = [attempt.fenced_at_ms + int((attempt.quiescent_after_s or 0.0) * 1000) for attempt in open_attempts]
     if any(attempt.quiescent_after_s is None for attempt in open_attempts):
-        return "no: nobody knows when its open attempts are over"
-    return f"not before its open attempts are over and it was seen to be absent ({spelt(max(quiet))})"
+        return "no: an earlier request may still complete"
+    return f"not before {spelt(max(quiet))}, and only if a lookup then finds no effect"

@@ -125,9 +125,25 @@ class StatusReader:
         if view.approval.state == ApprovalState.PENDING:
             deadline_ms = approve_by_ms(conn, saga, saga.approvals[-1])
             view = replace(view, approval=replace(view.approval, expires_at_ms=deadline_ms))
+        if view.state == Blocker.LOCKED and _lock_ends_soon(conn, root):
+            return replace(view, next_action="wait", next_poll_after_s=poll_after_s(State.QUEUED, False, False))
         if root.object_kind == ARTICLE and (view.done or view.problems):
             return replace(view, next_version=next_version(conn, root.tenant, root.workflow_id))
         return view
+
+
+def _lock_ends_soon(conn: Connection, root: Command) -> bool:
+    """Whether a revision waits only for the versions that it superseded to be compensated, which needs no person."""
+    if any(raised.address for raised in blocked(conn, root).values()):
+        return False
+    roots = registry.workflow_roots(conn, root.tenant, root.workflow_id)
+    return all(
+        other.ending is not None
+        and Blocker.HELD not in other.blocked_by
+        and (other.phase is Phase.PRE_PIVOT or not other.human_review_required)
+        for other in roots
+        if other.command_id != root.command_id and not other.is_terminal
+    )
 
 
 def view_of(

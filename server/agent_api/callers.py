@@ -1,6 +1,6 @@
-"""Where a token may come from: over stdio a private file, over HTTP the header of the very request. Nowhere else.
+"""Token sources: a private file for stdio, and the Authorization header for HTTP.
 
-A `Caller` proves itself anew for every call. The gateway asks it, keeps what the token says and never sees the text.
+A `Caller` verifies the token again on every call. The gateway receives its claims, never its text.
 """
 
 from __future__ import annotations
@@ -18,7 +18,7 @@ from server.agent_api.errors import refused
 from server.configuration.private_files import told
 
 Caller = Callable[[], Capability]
-"""Who calls. Raises CredentialError, KeyFileError, or GatewayRefused (`no_token`)."""
+"""Verifies and returns the caller's token. Raises CredentialError, KeyFileError, or GatewayRefused (`no_token`)."""
 
 AUTHORIZATION = b"authorization"
 SCHEME = "bearer"
@@ -28,7 +28,7 @@ log = logging.getLogger("remit.server")
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class TokenFile:
-    """The caller of a stdio process: whoever the file's token names, reopened on every call."""
+    """The caller of a stdio process. The file is reread on every call, so renewed tokens take effect."""
 
     path: Path | None
     verifier: Verifier

@@ -162,7 +162,7 @@ class Door:
         """No token anywhere but in the one header: not in the address, a cookie, or a header of its own."""
         elsewhere = [value for name, value in request.headers.items() if name != "authorization"]
         try:
-            await self._gateway.misplaced([request.url.query, *elsewhere])
+            await self._gateway.refuse_misplaced_tokens([request.url.query, *elsewhere])
         except GatewayRefused as error:
             raise HttpRefused(400, error.refusal) from None
         if request.url.query:
@@ -173,7 +173,7 @@ class Door:
             value = request.headers.get("authorization")
             return await self._gateway.authenticate(bearer(None if value is None else value.encode("latin-1")))
         except CredentialError as error:
-            found = (await self._gateway.stranger(from_credential(error))).refusal
+            found = (await self._gateway.refuse_anonymous(from_credential(error))).refusal
         except GatewayRefused as error:
             found = error.refusal
         raise self._asking(401, found, None if found.code == "no_token" else "invalid_token")
@@ -182,7 +182,7 @@ class Door:
         if isinstance(message, mcp_types.JSONRPCRequest) and message.method == CALL_TOOL:
             given = message.params or {}
             try:
-                await self._gateway.check_reach(capability, str(given.get("name")), given)
+                await self._gateway.check_tool(capability, str(given.get("name")), given)
             except GatewayRefused as error:
                 raise self._asking(403, error.refusal, "insufficient_scope") from None
 

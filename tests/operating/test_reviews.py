@@ -79,7 +79,7 @@ async def test_a_question_shows_all_that_is_needed_to_answer_it(world: World, of
     assert shown["object"] == {"kind": "article", "id": "article-0028", "version": 1, "site": "blog"}
     actions = {action["step"]: action for action in shown["actions"]}
     assert actions["SEND_NOTIFICATION"]["attempts"][0]["settlement"] == "OPEN"
-    assert actions["SEND_NOTIFICATION"]["again"].startswith("no: it cannot be taken back")
+    assert actions["SEND_NOTIFICATION"]["again"].startswith("no: it is irreversible")
     assert actions["PUBLISH_WORDPRESS_POST"]["direction"] == "forward"
     records = {record["step"]: record for record in shown["records"]}
     post = records["PUBLISH_WORDPRESS_POST"]

@@ -52,8 +52,8 @@ def test_the_pivot_divides_what_is_undone_from_what_is_finished() -> None:
     assert pivot == "pivot: PUBLISH_WORDPRESS_POST"
     assert "SEND_NOTIFICATION" in after
     assert times == [
-        "within 7 days, then a person is asked",
-        "a scheduled pivot begins at most 1 hour late, then a person is asked",
+        "must finish within 7 days, or a review opens",
+        "a scheduled pivot begins at most 1 hour late, or a review opens",
     ]
     assert card_of(ARTICLE_WITHDRAW_V1)["TRANSACTION"][0].endswith(": nothing")
 
@@ -64,10 +64,7 @@ def test_what_cannot_be_asked_says_so_and_what_to_look_for(definition: SagaDefin
     blind = [step for step in definition.steps if step.action.observe is None]
     assert blind
     for step in blind:
-        assert (
-            f"{step.name}: the system cannot be asked: an answer that is lost is a question for a person"
-            in (card["VERIFY"])
-        )
+        assert f"{step.name}: no lookup is possible, so a lost response opens a review" in (card["VERIFY"])
         assert f"{step.name}, by hand: {step.manual}" in card["RECOVERY"]
 
 

@@ -1,5 +1,6 @@
 """The one word, the sentence and the answers, for every standing that a saga can have."""
 
+import json
 from dataclasses import replace
 
 import pytest
@@ -270,3 +271,12 @@ def test_a_finding_that_holds_up_the_rest_is_a_persons_and_not_waited_for() -> N
 def test_a_pivot_past_its_fence_is_not_called_repeatable() -> None:
     view = view_of(saga(DONE, DONE, State.RUNNING, phase=Phase.POST_PIVOT))
     assert view.answers.retry_safe == "not_before_reconciled"
+
+
+@pytest.mark.parametrize("page", ["verified", "unreachable", "cached", "differs", None])
+def test_an_article_is_verified_only_if_its_public_page_matched(page):
+    receipt = json.dumps({"resource_id": "1", "version": "v1", "reference": "", "data": {"page": page} if page else {}})
+    ended = saga(DONE, DONE, DONE, DONE, state=DONE)
+    view = view_of(changed(ended, PUBLISH, command_type="PUBLISH_WORDPRESS_POST", receipt=receipt))
+    assert view.live
+    assert view.page_verified == ("verified" in view.say_to_user) == (page == "verified")
