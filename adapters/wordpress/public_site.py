@@ -66,6 +66,8 @@ class PublicSite:
             if reply.status // 100 != 3 or "location" not in reply.headers:
                 return CannotTell(code=f"http_{reply.status}")
             url = urljoin(url, reply.headers["location"])
+            if "/wp-login.php" in url:
+                return CannotTell(code="login_required")
         return CannotTell(code="too_many_redirects")
 
     def _system(self, at: tuple[str, str]) -> HttpSystem:

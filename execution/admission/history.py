@@ -1,20 +1,22 @@
-"""What our own journal knows about a business object across its versions: what stands there, and what is under way.
+"""What the journal knows about a business object across its versions: its current state and its unfinished sagas.
 
-What stands there is what the newest pivot that succeeded left: a publication, or its withdrawal, which is a pivot of
-its own and says so in its receipt. Nothing else is remembered about an object.
+The current state is whatever the newest successful pivot left: a publication, or a withdrawal, whose receipt says so.
+Nothing else is stored about an object.
 """
 
 from __future__ import annotations
 
 import json
-from collections.abc import Iterable
+from collections.abc import Iterable, Mapping
 from dataclasses import dataclass, replace
 from typing import Any, Final
+from urllib.parse import quote
 
 from execution.catalog import Previous
 from execution.core.command import Command
 from execution.core.identity import ARTICLE
 from execution.core.states import TERMINAL, State
+from execution.proposal import IntakeRefused
 from execution.store import registry
 from execution.store.connection import Connection
 
@@ -65,6 +67,18 @@ def standing_of(conn: Connection, tenant: str, workflow: str) -> Standing | None
         live=_is_live(newest),
         since_ms=newest.completed_at_ms or newest.created_at_ms,
     )
+
+
+def check_take_over(conn: Connection, tenant: str, plan: Mapping[str, Any]) -> None:
+    """Refuse to take over another article's post, which would bypass that article's token scope and versions."""
+    if not plan.get("take_over"):
+        return
+    slug = quote(plan["slug"].lower()).lower()  # as WordPress stores it
+    for workflow in registry.workflows_with_slug(conn, tenant, plan["site"], slug):
+        other = history_of(conn, tenant, workflow).previous
+        same_place = other.slug == slug and other.plan.get("post_type", "post") == plan["post_type"]
+        if same_place and other.post_id is not None and other.plan["article_id"] != plan["article_id"]:
+            raise IntakeRefused("post_already_managed", field="take_over")
 
 
 def _order(row: Command) -> tuple[int, int, str]:

@@ -21,7 +21,7 @@ from typing import Any, Final
 from weakref import WeakValueDictionary
 
 from execution.admission.compat import Judged
-from execution.admission.history import History, history_of
+from execution.admission.history import History, check_take_over, history_of
 from execution.admission.new_saga import (
     ARTIFACT,
     PlannedProposal,
@@ -271,6 +271,7 @@ class Intake:
         history = self._history(conn, incoming.intent, proposer.tenant, proposal)
         if history.previous != incoming.previous:
             return None
+        check_take_over(conn, proposer.tenant, incoming.plan.params)
         superseded = giving_way(history, incoming.intent, proposal.version, self._catalog)
         closed = self._check_schedule(incoming)
         self._check_open(conn, proposer, superseded)

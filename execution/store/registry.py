@@ -12,7 +12,7 @@ from sqlalchemy import ColumnElement, Connection, and_, bindparam, func, literal
 from execution.core.command import Approval, Attempt, Command, Due, Review, Saga
 from execution.core.identity import generation_suffix
 from execution.core.next_action import UNSTARTED
-from execution.core.states import IN_DOUBT, TERMINAL, ApprovalState, Blocker, Settlement, State
+from execution.core.states import IN_DOUBT, TERMINAL, ApprovalState, Blocker, EffectClass, Settlement, State
 from execution.store import schema, statements
 from execution.store.errors import NotFound
 from execution.store.rows import APPROVAL, ATTEMPT, COMMAND, REVIEW, Mapped
@@ -290,6 +290,13 @@ def roots_in_doubt(conn: Connection, tenant: str, limit: int = PAGE_MAX) -> tupl
 def find_review(conn: Connection, review_id: str) -> Review | None:
     """The review with that id."""
     return next(iter(_many(conn, REVIEW, schema.REVIEWS.c.review_id == review_id, schema.REVIEWS.c.review_id)), None)
+
+
+def workflows_with_slug(conn: Connection, tenant: str, site: str, slug: str) -> tuple[str, ...]:
+    """Return the workflows whose pivot ever recorded this slug on the site."""
+    landed = (C.effect_class == EffectClass.PIVOT.value, C.receipt.contains(f'"slug":"{slug}"', autoescape=True))
+    wanted = select(C.workflow_id).where(C.tenant == tenant, C.site == site, *landed).distinct()
+    return tuple(conn.execute(wanted).scalars())
 
 
 def mentioning(conn: Connection, sha256: str, limit: int = PAGE_MAX) -> tuple[Command, ...]:

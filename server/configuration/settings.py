@@ -176,6 +176,8 @@ class Site(Timed):
     """IANA time zone in which times are shown next to UTC, such as Europe/Berlin."""
     spacing_s: Seconds = Field(default=60.0, ge=0, le=86_400)
     """Minimum interval between two scheduled publications."""
+    verify_page: bool = True
+    """Compare the public page with the approved article. Turn it off if anonymous readers get only a teaser."""
     create_tags: bool = True
     """Create missing tags when an approved article is published. If false, a proposal with a missing tag fails."""
     require: Require = Require()

@@ -89,5 +89,6 @@ def _rules(site: Site, least: Least) -> SiteRules:
         purge_batch=cache.batch if cache else 30,
         keeps_description=site.key_strategy == "plugin",
         least=least,
+        verify_page=site.verify_page,
         create_tags=site.create_tags,
     )

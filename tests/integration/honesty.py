@@ -136,7 +136,10 @@ def _claims_hold(view: CommandView, saga: Saga, real: Reality) -> None:
 
 def _denials_hold(view: CommandView, saga: Saga, real: Reality) -> None:
     says = view.say_to_user
-    if re.search(r"\b(is|was) not published\b", says) or view.answers.executed == "no":
+    repeats_live = json.loads(saga.root.params)["plan"].get("only_if_deleted")
+    if view.answers.executed == "no" and repeats_live:  # the earlier command's post may still show the same text
+        assert real.status_of(saga.named("CREATE_WORDPRESS_DRAFT").external_resource_id) != "publish", view
+    if re.search(r"\b(is|was) not published\b", says) or (view.answers.executed == "no" and not repeats_live):
         assert not real.shows(saga), (says, view.answers, view.state, [(s.name, s.state) for s in view.steps])
     notice = next((step for step in view.steps if step.name == "SEND_NOTIFICATION"), None)
     if notice is not None and notice.attempts == 0 and not saga.root.generation:  # a repetition says the same again

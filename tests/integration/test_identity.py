@@ -3,6 +3,7 @@
 import asyncio
 import email
 import email.policy
+import html
 import json
 import re
 from dataclasses import replace
@@ -98,7 +99,7 @@ async def test_a_title_arrives_everywhere_as_it_was_written_under_an_address_tha
         outside: Any = world.sandbox.effects()
         (post,), (mail,) = outside["posts"], outside["messages"]
         plan = json.loads((await world.saga(command_id)).root.params)["plan"]
-        assert (post["title"], post["slug"]) == (title, plan["slug"])
+        assert (html.unescape(post["title"]), post["slug"]) == (title, plan["slug"])
         assert re.fullmatch("[a-z0-9-]{1,200}", post["slug"])
         read = email.message_from_string(mail["content"], policy=email.policy.default)
         assert title in " ".join(str(read["Subject"]).split())
@@ -257,8 +258,18 @@ async def repeat_refused(world: World, command_id: str) -> IntakeRefused:
 
 async def test_what_is_live_is_not_repeated_over_itself(world: World) -> None:
     first = await world.published()
-    refused = await refusal(world, proposal(repeat_of=first), replace(PROPOSER, may_repeat=True))
-    assert (refused.code, refused.limit) == ("stale_version", 2)
+    before = world.reality()
+    view = await world.settle(await world.accepted(proposal(repeat_of=first), replace(PROPOSER, may_repeat=True)))
+    assert (view.state, view.error_code, world.reality()) == ("FAILED", "still_published", before)
+
+
+async def test_another_articles_post_cannot_be_taken_over(world: World) -> None:
+    await world.published()
+    other = {"article": "article-0029", "content": "Something else."}
+    view = await world.settle(await world.accepted(proposal(**other)))
+    assert (view.error_code, view.next_action, view.reviews) == ("slug_taken", "fix_input", ())
+    assert (await refusal(world, proposal(**other, version=2, take_over=True))).code == "post_already_managed"
+    await world.published(proposal(version=2, content="Its own next version.", take_over=True))
 
 
 async def test_versions_that_are_not_above_what_is_live_or_pending_are_refused(world: World) -> None:

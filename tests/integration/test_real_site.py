@@ -27,7 +27,7 @@ class Blog:
         self.url = f"{wordpress.url}/{self.name}/"
         self.commands = []
 
-    async def connect(self, role="editor", *, plugin=False):
+    async def connect(self, role="editor", *, plugin=False, **rules):
         world, user = self.world, self.wordpress.users[role]
         if plugin:
             self.stack.enter_context(self.wordpress.key_plugin())
@@ -37,7 +37,7 @@ class Blog:
         )
         self.stack.push_async_callback(site.aclose)
         world.ports = replace(world.ports, wordpress={"blog": site}, media={"blog": site.media})
-        world.publish = replace(world.publish, sites={"blog": SiteRules(system=self.wordpress.url)})
+        world.publish = replace(world.publish, sites={"blog": SiteRules(system=self.wordpress.url, **rules)})
         world.first = await self.stack.enter_async_context(world.another())
         world.check = world.view  # the honesty check reads the sandbox
 
@@ -240,6 +240,21 @@ async def test_a_deleted_post_is_published_again(blog, force, repeat):
     assert await blog.audit(again) == await blog.audit(first) == []
     assert (await blog.published(version=3, content="Third."))[1] == new_id
     assert blog.wordpress.count_posts(blog.name, status="publish") == 1
+
+
+async def test_a_hand_made_replacement_for_a_deleted_post_can_be_taken_over(blog):
+    _, post_id = await blog.published()
+    blog.wordpress.rest("DELETE", f"/wp/v2/posts/{post_id}?force=true")
+    other = blog.create("posts", slug=blog.name, title="Old", content="Written by hand.")
+    assert (await blog.published(version=2, take_over=True))[1] == other["id"]
+
+
+async def test_a_paywalled_site_can_turn_the_page_check_off(blog):
+    await blog.connect(verify_page=False)
+    command_id, _ = await blog.waiting()
+    with blog.plugin("add_action('template_redirect', fn() => exit('<p>Members only</p>'));"):
+        await blog.approved(command_id, page=None)
+    assert "not checked" in (await blog.world.view(command_id)).say_to_user
 
 
 async def test_a_post_restored_from_the_trash_is_not_published_twice(blog):

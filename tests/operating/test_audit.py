@@ -46,6 +46,19 @@ async def test_what_stands_as_it_was_left_is_no_finding(world: World, office: De
     assert world.reality() == before
 
 
+async def test_an_archived_command_is_no_finding(world: World, office: Desk) -> None:
+    world.clock.move_on(-3600)
+    rejected = await world.until_approval(proposal(content="Rejected."))
+    await world.operations.reject(rejected, operator="operator:olivia", reason="no")
+    await world.settle(rejected)
+    world.clock.move_on(3600)
+    await world.until_approval(proposal(article="other", slug="other"))
+    assert (await office.asks("archive", "--older-than", "1s")).code == 0
+    assert await world.events(rejected) == ()
+    done = await office.asks(*AUDIT)
+    assert (done.code, findings(done)) == (0, [])
+
+
 async def vanished(world: World) -> str:
     command_id = await world.published()
     post = (await world.step(command_id, "PUBLISH_WORDPRESS_POST")).external_resource_id
@@ -159,7 +172,7 @@ async def test_a_site_that_does_not_answer_proves_nothing_and_is_told(world: Wor
         await world.published(proposal(article=article, slug=article))
     world.arm("GET /wp-json/wp/v2/", FaultKind.STATUS_BEFORE, left=0, status=403)
     done = await office.asks(*AUDIT, "--open-reviews")
-    assert {(kind, code) for kind, code, _ in findings(done)} == {("UNREADABLE", "not_authorised")}
+    assert {(kind, code) for kind, code, _ in findings(done)} == {("UNREADABLE", "http_403")}
     by_system = {finding["about"]: finding for finding in done.document["findings"]}
     assert by_system["wordpress"]["facts"]["times"] == 3  # after that it is left alone
     assert {"wordpress blog", "wordpress shop"} < by_system.keys()  # what they list is not known either
@@ -290,7 +303,7 @@ async def test_what_appears_after_an_undoing_is_found_and_a_person_has_it_remove
     shown = await office.asks("review", "show", review_id)
     offered = {option["verdict"]: option["would"] for option in shown.document["verdicts"]}
     assert offered.keys() == {"compensate", "continue"}
-    assert offered["compensate"].startswith("2 ")
+    assert offered["compensate"].startswith("Remove the duplicate 2 ")
     signed = await office.asks("review", "rule", review_id, "compensate", "--reason", "one too many")
     assert [one["id"] for one in signed.document["removes"]] == ["2"]
     view = await world.settle(command_id)

@@ -84,4 +84,4 @@ async def test_a_status_says_what_an_ending_leaves_to_people(world: World, offic
         ["ASK_SEARCH_ENGINES"],
     )
     for verb in ("status", "why"):
-        assert "Follow-up for whoever keeps the site" in (await office.asks(verb, down, as_json=False)).stdout
+        assert "Follow-up for the site owner" in (await office.asks(verb, down, as_json=False)).stdout

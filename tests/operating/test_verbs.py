@@ -183,7 +183,7 @@ async def test_what_cannot_be_done_says_why_and_changes_nothing(world: World, of
     late = await office.asks("cancel", waiting)
     assert (late.code, late.error, "PUBLISH_WORDPRESS_POST succeeded on 1" in late.stdout) == (1, "already_ended", True)
     retried = await office.asks("repeat", waiting)
-    assert (retried.error, "is published and verified" in retried.stdout) == ("stale_version", True)
+    assert (await world.settle(retried.document["command_id"])).error_code == "still_published"
     await office.asks("freeze", "on", "--scope", "site:blog")
     assert (await office.asks("withdraw", waiting)).error == "frozen"
     assert world.passage.sent.count(PUBLISH) == 1

@@ -38,13 +38,13 @@ _LOST_BEFORE_EDIT: Final = (
     "The site dropped part of this article when it first saved the draft. The previous approval request lists what."
 )
 SHOWN_DIFFERENTLY: Final = frozenset({"title", "content", "excerpt"})
-"""What a site may store its own way: the approver sees it, no code judges it."""
+"""Fields that a site may alter when it stores them. The approver judges the result."""
 NOWHERE_KEPT: Final = SHOWN_DIFFERENTLY | {"meta_description"}
-"""Core WordPress has no place for a meta description: the approver is told so, nobody can mend it."""
+"""Core WordPress cannot store a meta description either. The approver is told so."""
 
 
 async def validate(ports: Ports, context: Context) -> tuple[Finding, ...] | CannotTell:
-    """The article as frozen, the draft as it stands in the site now, and the place where it is to appear."""
+    """Check the frozen article, its stored draft and its URL."""
     params = resolved(context)
     html = await content_of(ports.artifacts, params)
     found = list(findings(params, html, with_lint=params.exact))
@@ -57,7 +57,7 @@ async def validate(ports: Ports, context: Context) -> tuple[Finding, ...] | Cann
 
 
 async def _links_gone(ports: Ports, params: PublishParams, html: str) -> tuple[Finding, ...]:
-    """Links that provably lead nowhere. What cannot be told is no finding."""
+    """Report links that are known to be broken. A link that cannot be checked is not a finding."""
     if ports.links is None:
         return ()
     named = addresses(params, html)
@@ -67,7 +67,7 @@ async def _links_gone(ports: Ports, params: PublishParams, html: str) -> tuple[F
 
 
 async def _draft_unchanged(ports: Ports, context: Context, params: PublishParams) -> tuple[Finding, ...] | CannotTell:
-    """Read back: what the site holds is what it stored when we created the draft, and it stored all of it."""
+    """Check that the draft is unchanged and that the site stored every field."""
     draft = draft_of(context)
     seen = await look_at_draft(ports, context, draft_marker(context), draft.resource_id)
     if isinstance(seen, CannotTell):
@@ -98,14 +98,15 @@ async def _image_unchanged(ports: Ports, context: Context, params: PublishParams
 
 
 async def _place_free(ports: Ports, context: Context, params: PublishParams) -> tuple[Finding, ...] | CannotTell:
-    """Nobody else holds the public slug, and what a later version writes over is still what was expected there."""
+    """Check that the slug is free and that the post to be replaced has the expected version."""
     site = site_of(ports, context)
     own = {draft_of(context).resource_id, params.post_id}
     holder = await site.find_public(slug=params.slug)
     if isinstance(holder, CannotTell):
         return holder
     if isinstance(holder, Present) and holder.receipt.resource_id not in own and "parent" not in holder.receipt.data:
-        detail = f'Another {params.post_type} already has the slug "{params.slug}". Choose another slug.'
+        option = "" if params.post_id else f", or set take_over=true to take over and replace that {params.post_type}"
+        detail = f'The slug "{params.slug}" belongs to another {params.post_type}. Use a different slug{option}.'
         return (Finding(code="slug_taken", where="slug", detail=detail),)
     if params.post_id is None:
         return ()
@@ -129,8 +130,8 @@ async def _url_free(ports: Ports, context: Context, params: PublishParams) -> tu
     taken = await site.shadowed(slug=params.slug, url=url)
     if taken is not True:
         return taken or ()
-    detail = f'A post or media file is already published at {url}. Choose a slug other than "{params.slug}".'
-    if params.post_type == "post":
+    detail = f'Other content is already published at {url}. Choose a slug other than "{params.slug}".'
+    if params.post_type == "post" and context.params["post_id"] is None:
         detail = (
             f'A page is already published at {url}. Choose a slug other than "{params.slug}", or take over that page '
             'with post_type "page" and take_over true.'
@@ -143,10 +144,10 @@ def _url(rendering: Rendering, params: PublishParams) -> str:
 
 
 async def subject(ports: Ports, context: Context) -> Mapping[str, Any] | CannotTell:
-    """What a person approves: what would be done, where, to whom, and how the site stored it.
+    """Return what the approver sees and signs.
 
-    CannotTell when the draft is neither what our receipt says nor what a ruling accepted: nobody shall approve
-    something else than what goes live.
+    Returns CannotTell if the draft has changed and no ruling accepted the change, so that the preview is never
+    misleading.
     """
     draft = draft_of(context)
     seen = await look_at_draft(ports, context, draft_marker(context), draft.resource_id)
@@ -239,7 +240,7 @@ async def _replaced(ports: Ports, context: Context, post_id: str) -> dict[str, A
 
 
 def _is_baseline(seen: Receipt, draft: Receipt, context: Context) -> bool:
-    """As we left it, or exactly the version that a person's ruling took as the new starting point."""
+    """Return whether the draft is unchanged, or at the version that a `rebase` ruling accepted."""
     return seen.data.get("raw_hash") == draft.data.get("raw_hash") or seen.version == context.expected_version
 
 
@@ -248,7 +249,7 @@ def _place(params: PublishParams) -> dict[str, str]:
 
 
 def planned(plan: Mapping[str, Any]) -> Mapping[str, Any]:
-    """What of that follows from the frozen plan."""
+    """Return the subject's fields that follow from the frozen plan alone."""
     params = PublishParams.of(plan)
     place = _place(params)
     if params.exact:

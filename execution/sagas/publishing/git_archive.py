@@ -1,8 +1,8 @@
-"""The steps in the repository: each version on a branch of its own, before anything else is made of it.
+"""Archive each version on its own Git branch before anything is written to the site.
 
-The branch holds what was proposed, what a site is to store, and the metadata that people approved, and stays when the
-publication goes through. When it does not, the branch is deleted again, unless somebody pushed to it. A pull request,
-where the configuration wants one, is a step of its own: it is opened after the branch and closed before it.
+The branch holds the source, the rendered content and the metadata. It stays if the publication succeeds; otherwise it
+is deleted, unless someone has pushed to it. The optional pull request is a separate step, opened after the branch is
+created and closed before it is deleted.
 """
 
 from __future__ import annotations
@@ -37,13 +37,11 @@ _METADATA: Final = (
 )
 """What is kept of the parameters. Nobody's address: a repository is read by more people than a list of recipients."""
 
-_MAY_WRITE: Final = (
-    "a token that may write to the repository and sees its base branch: what it does not see is not there"
-)
+_MAY_WRITE: Final = "the token must be able to write to the repository and read its base branch"
 _UNCACHED: Final = "authenticated, Cache-Control: no-cache; a replica's lag is declared as staleness"
 _BRANCH: Final = LookupContract(
     strength="strong",
-    covers="the one branch of that name, whoever made it, and whose commit stands at its head",
+    covers="the branch with that name and its head commit",
     authority=_MAY_WRITE,
     cache_bypass=_UNCACHED,
 )
@@ -204,7 +202,7 @@ ARCHIVE_CONTENT_VERSION: Final[Step[Ports]] = Step(
     resource=resource,
     when=lambda params: bool(params["archive"]),
     receipt_columns=("commit_sha", "branch", "artifact_hash"),
-    summary="keep the version in the repository, on a branch of its own",
+    summary="commit the version to its own branch",
     manual="look for the branch remit/SITE/ARTICLE/vN; delete it when nothing was published and nobody pushed to it",
 )
 
@@ -236,6 +234,6 @@ OPEN_ARCHIVE_PULL_REQUEST: Final[Step[Ports]] = Step(
     resource=resource,
     when=lambda params: bool(params["pull_request"]),
     receipt_columns=("state",),
-    summary="ask for the version's branch to be merged",
+    summary="open a pull request for the version's branch",
     manual="look at the pull requests of the branch remit/SITE/ARTICLE/vN; close it when nothing was published",
 )

@@ -61,8 +61,9 @@ class PublishParams:
     purge, purge_batch: URLs to purge from the cache, and how many fit in one request.
     archive, pull_request, publications, monitoring: whether the saga has those steps.
     require: optional fields that this site requires.
-    exact: escape plain-text fields, clear omitted fields, and verify the rendered draft and the public page. False for
-    commands of saga version 1, whose requests must keep the bytes that were approved.
+    exact: escape plain-text fields, clear omitted fields, and check the rendered draft. False for commands of saga
+    version 1, whose requests must keep the bytes that were approved.
+    verify_page: check the public page. take_over: if the article has no post, replace the one that has its slug.
     create_tags: missing tags may be created. inline_images: the `Image` fields of each artifact in the content.
     only_if_deleted: this version is already published, so the command proceeds only if its post was deleted.
     """
@@ -110,6 +111,8 @@ class PublishParams:
     policy_version: str
     exact: bool = False
     post_type: str = "post"
+    verify_page: bool = False
+    take_over: bool = False
     only_if_deleted: bool = False
     base_edited: bool = False
     warnings: tuple[str, ...] = ()

@@ -70,13 +70,14 @@ class SiteRules:
     purge_batch: int = 30
     keeps_description: bool = False
     least: Least = NOTHING
+    verify_page: bool = True
     create_tags: bool = True
 
     def __post_init__(self) -> None:
         if self.require - REQUIRABLE:
             raise ValueError(f"a site cannot require {sorted(self.require - REQUIRABLE)}")
         if batches_at_most(self.purge, self.purge_batch) > BATCHES_MAX:
-            raise ValueError("more addresses to purge than the steps of a publication can name")
+            raise ValueError(f"too many URLs to purge: they must fit in {BATCHES_MAX} requests")
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -181,6 +182,8 @@ def plan(settings: PublishSettings, proposal: Proposal, content_sha256: str, pre
         require=tuple(sorted(rules.require)),
         policy_version=settings.policy_version,
         exact=True,
+        verify_page=rules.verify_page,
+        take_over=bool(arguments.get("take_over")),
         create_tags=rules.create_tags,
         inline_images=_inline_images(proposal, content.decode()),
         post_type=_post_type(arguments, previous),

@@ -72,7 +72,7 @@ SEO_ARTICLE_PUBLISH_V2: Final[SagaDefinition[Ports]] = replace(
         *INLINE_IMAGE_STEPS,
         CREATE_WORDPRESS_DRAFT,
         STAGE_PUBLICATION_RECORD,
-        VALIDATE_PUBLICATION,
+        replace(VALIDATE_PUBLICATION, ends=frozenset({"slug_taken"})),
         HUMAN_APPROVAL,
         PUBLISH_WORDPRESS_POST,
         *TAG_STEPS,

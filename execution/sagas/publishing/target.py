@@ -35,7 +35,7 @@ def resolved(context: Context) -> PublishParams:
         return params
     if found.data.get("status") == "gone":
         return replace(params, mode=Mode.RECREATE, post_id=None, base_version=None)
-    return replace(params, post_id=found.resource_id, base_version=found.version)
+    return replace(params, mode=Mode.TAKE_OVER, base={}, post_id=found.resource_id, base_version=found.version)
 
 
 def rebased_version(context: Context) -> str | None:
@@ -67,7 +67,8 @@ async def _find(ports: Ports, context: Context) -> Receipt | tuple[Finding, ...]
     if deleted and stale_s and context.attempt_number == 1:  # a lagging replica does not have a new post yet
         return CannotTell(code="gone", retry_after_s=stale_s)
     if deleted:
-        return Receipt(resource_id=params.post_id, data={"status": "gone"})
+        other = await _find_by_slug(site, params) if params.take_over else ()
+        return Receipt(resource_id=params.post_id, data={"status": "gone"}) if isinstance(other, tuple) else other
     if params.only_if_deleted:
         detail = (
             f"Version {params.version} was already published and its {params.post_type} still exists in WordPress. "

@@ -5,7 +5,7 @@ publication, and in every audit, the public page is fetched and compared again. 
 `page`, with a sentence in `page_detail`:
 
     verified      the URL serves this post, with nothing missing but the losses that the approver saw
-    cached        a cache still serves another copy
+    cached        the site serves the right page, but a cache still serves an older copy
     unreachable   the page could not be fetched, so nothing is claimed about it
     differs       readers get something else, which opens a review
 """
@@ -30,7 +30,9 @@ from execution.text.html_tokens import Tag, pieces
 PROBLEMS_SHOWN_MAX: Final = 3
 _NEXT_PAGE: Final = "<!--nextpage-->"
 """WordPress serves only the content before this comment at the post's own URL."""
+_WORTH_RETRYING: Final = frozenset({"connection_lost", "http_500", "http_502", "http_503"})
 _CAUSES: Final = {
+    "only_cached": "a cache serves an older copy and cannot be bypassed",
     "other_host": "it is on, or redirects to, a host other than the site's url and public_url in remit.toml",
     "no_answer_in_time": "the request timed out",
     "connect_failed": "the connection failed",
@@ -111,22 +113,26 @@ def _has_description(page: PublicPage, description: str) -> bool:
 
 async def with_public_page(ports: Ports, context: Context, seen: Sighting) -> Sighting:
     """Check the public page of a post that is stored as approved, and add the result to its receipt."""
-    if not isinstance(seen, Present) or not seen.complete or not context.params.get("exact"):
+    if not isinstance(seen, Present) or not seen.complete or not context.params.get("verify_page"):
         return seen
     expected = await _expected(ports, context, seen)
     if isinstance(expected, CannotTell):
         return expected
     site, url = site_of(ports, context), live_address(seen.receipt.reference, context.params["url"])
     page = await site.public_page(url=url)
-    if isinstance(page, PublicPage) and not expected.problems(page):
-        return _noting(seen, page="verified")
-    fresh = await site.public_page(url=url, bypass_cache=True)
-    if isinstance(fresh, PublicPage) and (problems := expected.problems(fresh)) and not fresh.cached:
-        return _differs(seen, url, problems)
+    if isinstance(page, CannotTell) and page.code in _WORTH_RETRYING:
+        page = await site.public_page(url=url)
     if isinstance(page, CannotTell):
         return _unreachable(seen, url, page.code, context.receipts.get(PUBLISH))
+    if not expected.problems(page):
+        return _noting(seen, page="verified")
+    if page.post_id not in ("", expected.post_id, context.params["post_id"]) and not page.cached:
+        return _differs(seen, url, expected.problems(page))
+    fresh = await site.public_page(url=url, bypass_cache=True)
     if isinstance(fresh, CannotTell):
         return _unreachable(seen, url, fresh.code, None)
+    if problems := expected.problems(fresh):
+        return _unreachable(seen, url, "only_cached", None) if fresh.cached else _differs(seen, url, problems)
     return _noting(seen, page="cached", page_detail=f"A cache still serves an older copy of {url}.")
 
 

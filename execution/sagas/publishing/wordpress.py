@@ -29,6 +29,7 @@ from execution.core.request import Prepared
 from execution.core.retry import RetryPolicy
 from execution.core.states import EffectClass, Repeat
 from execution.ports import Ports
+from execution.sagas.publishing.content import plain_text
 from execution.sagas.publishing.deleted_posts import nowhere, once_told
 from execution.sagas.publishing.params import DRAFT as DRAFT
 from execution.sagas.publishing.params import Mode, PublishParams, article_of, artifact_ref, resource, step_marker
@@ -73,7 +74,7 @@ def draft_marker(context: Context) -> str:
 
 
 async def look_at_draft(ports: Ports, context: Context, marker_: str, known_id: str | None) -> Sighting:
-    """Our draft, or who stands in its place. The post that this version is to write over stands in nobody's way."""
+    """Look up the draft. The post that this version replaces does not count as a slug clash."""
     params = resolved(context)
     article = await article_of(ports, context)
     seen = await site_of(ports, context).observe_draft(marker=marker_, article=article, known_id=known_id)
@@ -100,6 +101,8 @@ async def _find_draft(ports: Ports, context: Context) -> Sighting:
     published = context.receipts.get(PUBLISH)
     if known is None and published is not None and isinstance(seen, Foreign) and seen.receipt is not None:
         return Present(receipt=published) if seen.receipt.resource_id == published.resource_id else seen
+    if isinstance(seen, Foreign) and seen.code == "slug_taken" and context.params.get("exact") and not context.unproven:
+        return await _slug_clash(ports, context, seen)
     if known is None and isinstance(seen, Foreign) and seen.code == "trashed" and seen.receipt is not None:
         return Present(receipt=seen.receipt) if await _is_out_without_it(ports, context) else seen
     if known is not None and TRASH_STAGED in context.receipts and resolved(context).mode not in NEW_POST:
@@ -107,8 +110,21 @@ async def _find_draft(ports: Ports, context: Context) -> Sighting:
     return await with_rendering(ports, context, seen)
 
 
+async def _slug_clash(ports: Ports, context: Context, seen: Foreign) -> Sighting:
+    """Leave a clash with an unrelated post to the validation gate, which tells the agent how to correct it.
+
+    A post with the same content stays a conflict for an operator: it may have been published under another article id
+    or by a journal that was lost, and choosing another slug would publish it twice.
+    """
+    holder = await site_of(ports, context).texts(post_id=seen.receipt.resource_id) if seen.receipt else {}
+    if isinstance(holder, CannotTell):
+        return holder
+    ours = await article_of(ports, context)
+    return Absent() if holder and plain_text(holder["content"]) != plain_text(ours.content) else seen
+
+
 async def _is_out_without_it(ports: Ports, context: Context) -> bool:
-    """Whether a later version is public, which throws its draft away: a journal that went back may not know either."""
+    """Return whether this update is already public and has trashed its draft, which a restored journal may not know."""
     if resolved(context).mode in NEW_POST:
         return False
     live = await _find_stored(ports, context)
@@ -116,7 +132,7 @@ async def _is_out_without_it(ports: Ports, context: Context) -> bool:
 
 
 def _thrown_away(seen: Sighting, draft: Receipt) -> Sighting:
-    """The draft lies in the trash where a later step of the same saga put it; another of ours is one too many."""
+    """Interpret a lookup made after this saga trashed its draft. Any other marked draft is a duplicate."""
     match seen:
         case Foreign(code="trashed" | "gone"):
             return Present(receipt=draft)
@@ -140,7 +156,7 @@ async def compare_target(ports: Ports, context: Context) -> ThreeWay | CannotTel
 
 
 async def _compare(ports: Ports, context: Context, post_id: str) -> ThreeWay | CannotTell:
-    """What stands there beside what is to be written, and what was approved for it last."""
+    """Return the last approved, the current and the proposed texts of a post."""
     params, article = resolved(context), await article_of(ports, context)
     ours = {"title": article.title, "content": article.content, "excerpt": article.excerpt}
     live = await site_of(ports, context).texts(post_id=post_id)
@@ -187,28 +203,25 @@ async def _find_staged_trashed(ports: Ports, context: Context) -> Sighting:
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Target:
-    """The post that the pivot writes to, and the version that must stand there until then."""
+    """The post that the pivot writes to, and the version it must still have."""
 
     post_id: str
     expected_version: str
 
 
 def target_of(context: Context, params: PublishParams) -> Target:
-    """Our draft's own post for a first version, else the one recorded. A ruling may have moved the expected version."""
+    """Return the draft itself for a new post, otherwise the existing post. A ruling may change the expected version."""
     if params.mode in NEW_POST:
         draft = draft_of(context)
         return Target(post_id=draft.resource_id, expected_version=rebased_version(context) or draft.version)
-    expected = context.expected_version or params.base_version
+    expected = rebased_version(context) or params.base_version
     if params.post_id is None or not expected:
         raise Unprepared(FailureClass.PERMANENT, "target_missing")
     return Target(post_id=params.post_id, expected_version=expected)
 
 
 async def staged_drift(ports: Ports, context: Context) -> str | CannotTell | None:
-    """How the draft of a later version differs from what was approved as it was stored; None when it does not.
-
-    A first version needs no such look: its draft is the very post that the pivot writes to.
-    """
+    """Return how an update's preview draft has changed, or None. A new post's draft is checked by the pivot itself."""
     if resolved(context).mode in NEW_POST:
         return None
     draft = draft_of(context)
@@ -233,7 +246,7 @@ async def _publish(ports: Ports, context: Context) -> Prepared:
 
 
 async def _publish_again(ports: Ports, context: Context) -> Prepared:
-    """The approved bytes once more, over the post as it was found with them: it lacks what the site writes last."""
+    """Send the approved request again, to repair a post that lacks the fields WordPress writes last."""
     found = context.receipts[PUBLISH]
     write = site_of(ports, context).update
     return await write(
@@ -252,7 +265,7 @@ async def _find_publication(ports: Ports, context: Context) -> Sighting:
 
 
 async def _find_stored(ports: Ports, context: Context) -> Sighting:
-    """Live with our content under the approved slug: a site that renamed it says so in `difference`."""
+    """Look up the stored post. If the site changed its slug, `difference` says so."""
     params = resolved(context)
     if params.post_id is None and (DRAFT not in context.receipts or params.mode is Mode.TAKE_OVER):
         return await _find_by_address(ports, context)
@@ -270,14 +283,12 @@ async def _find_stored(ports: Ports, context: Context) -> Sighting:
 
 
 def _before_it_was_public(draft: Receipt) -> str:
-    """Which version of a draft is not published yet. None, where a journal that went back found the draft public: it
-    is published, whatever else it lacks."""
+    """Return the draft's unpublished version; empty if a restored journal found it already public."""
     return "" if draft.data.get("status") == "publish" else draft.version
 
 
 async def _find_by_address(ports: Ports, context: Context) -> Sighting:
-    """A journal that went back may not know the draft that it made, nor that the draft went public: then the approved
-    bytes stand in the post that bears our marker, or under the public address."""
+    """Find the publication by marker or slug, for a restored journal that does not know the post's id."""
     site, article = site_of(ports, context), await article_of(ports, context)
     seen = await site.observe_draft(marker=draft_marker(context), article=article, known_id=None)
     match seen:

@@ -36,6 +36,7 @@ from tests.unit.execution.sagas.world import (
 )
 
 ARTICLE = Article(
+    exact=True,
     title="How to brew",
     content=(
         '<!-- wp:heading {"level":1} -->\n<h1 id="hello">Hello</h1>\n<!-- /wp:heading -->\n\n'
@@ -222,7 +223,9 @@ def test_every_step_and_gate_knows_the_marker_of_the_draft(generation: str) -> N
 
 async def test_a_known_draft_is_looked_at_by_its_id() -> None:
     world = first()
-    assert await look(world, CREATE_WORDPRESS_DRAFT) == SEEN
+    assert await look(world, CREATE_WORDPRESS_DRAFT) == replace(
+        SEEN, receipt=replace(DRAFT, data={**DRAFT.data, "losses": "", "categories": ""})
+    )
     assert world.site.calls[-1][1]["known_id"] == "7"
 
 
@@ -472,7 +475,7 @@ async def test_an_approver_sees_everything_that_would_be_done_and_where() -> Non
         "post_id": "7",
         "expected_version": "v-draft",
     }
-    assert shown["difference"] == ["content"]
+    assert shown["difference"] == []  # stored with other bytes, but rendered the same
     assert shown["proposal_hash"] == world.plan.params["proposal_hash"]
     assert shown["recipients"] == ["Ann@example.org", "bob@example.org"]
     assert shown["webhooks"] == []

@@ -74,7 +74,7 @@ def test_more_than_the_steps_can_name_is_refused_when_it_is_configured() -> None
     entries = tuple(f"https://blog.example/{number}/" for number in range(30 * BATCHES_MAX))
     assert batches_at_most(entries, 30) == BATCHES_MAX == len(PURGE_STEPS)
     SiteRules(purge=entries)
-    with pytest.raises(ValueError, match="more addresses"):
+    with pytest.raises(ValueError, match="too many URLs"):
         SiteRules(purge=("{url}", *entries[1:]))  # the version before makes it one more
 
 
