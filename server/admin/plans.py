@@ -18,8 +18,8 @@ from server.agent_api.errors import GatewayRefused
 from server.agent_api.preview import plan_of_command, plan_of_proposal, preview_of
 from server.agent_api.records import StoreRecords
 from server.agent_api.results import Preview
-from server.app import Installation
 from server.exits import CommandFailed, Exit
+from server.installation import Installation
 
 
 async def publication(at: Installation, given: Mapping[str, Any], operator: str) -> Preview:

@@ -1,8 +1,7 @@
-"""Configuration: `remit.toml` in the home folder, and the only place that reads the environment.
+"""Loads `remit.toml` and the secrets it refers to. This is the only module that reads the environment.
 
-Every section is a closed, strict model: a key that is not listed is refused, with the nearest one that is. Secrets are
-never in the file, only references to them (`…_file`, mode 0600, or `…_env`), and they are read when something needs
-them, so that a gateway can run on a machine that holds none. Errors name the file, the key and what to do.
+Secrets are read from `*_file` or `*_env` only when needed, so a gateway can run on a machine that has none. Errors name
+the file, the key and the fix.
 """
 
 from __future__ import annotations
@@ -204,21 +203,23 @@ class Config:
     def _database_url(self, name: str, section: PublicationsSection | MonitoringSection | ServiceSection) -> Secret:
         where = f"{self.home / CONFIG_NAME}, [{name}]"
         if section.url is not None and (section.url_file or section.url_env):
-            raise ConfigError(where, "it is said twice where the url is", "Keep one of url, url_file and url_env.")
+            raise ConfigError(where, "the URL is set more than once", "Keep one of url, url_file and url_env.")
         if section.url is None:
             found = self._required(name, "url", section.url_file, section.url_env)
         else:
             if "{home}" in section.url and set("?%#") & set(str(self.home)):
-                fix = "Move the home to a path without ?, % and #, or write the database's path out."
-                raise ConfigError(f"{where}.url", "in an address the home's path would mean another file", fix)
+                fix = "Move the home to a path without ?, % and #, or write the full database path."
+                raise ConfigError(
+                    f"{where}.url", "{home} cannot be used because the home's path contains ?, % or #", fix
+                )
             found = Secret(section.url.replace("{home}", str(self.home)))
         return found
 
     def _required(self, section: str, key: str, file: str | None, variable: str | None) -> Secret:
         where = f"{self.home / CONFIG_NAME}, [{section}]"
         if (file is None) == (variable is None):
-            fix = f"Set exactly one of {key}_file (a file of mode 0600) and {key}_env (the name of a variable)."
-            raise ConfigError(where, f"it is not said where the {key} is", fix)
+            fix = f"Set exactly one of {key}_file (a file with mode 0600) and {key}_env (an environment variable)."
+            raise ConfigError(where, f"the {key} is missing or set twice", fix)
         if variable is not None:
             return _from_environment(where, f"{key}_env", variable)
         return _from_file(where, f"{key}_file", self.path(file or ""))
@@ -283,7 +284,7 @@ def parse_settings(text: str, file: Path) -> Settings:
     try:
         document = tomllib.loads(text)
     except tomllib.TOMLDecodeError as error:
-        raise ConfigError(str(file), f"not valid TOML: {error}", "Correct the line that is named.") from None
+        raise ConfigError(str(file), f"not valid TOML: {error}", "Correct that line.") from None
     except (RecursionError, ValueError):
         raise ConfigError(str(file), "a value is too long or nested too deeply", "Correct that value.") from None
     try:
@@ -313,8 +314,8 @@ def _read(file: Path) -> str:
     try:
         return _files.read_text(file, bytes_max=CONFIG_BYTES_MAX)
     except FileNotFoundError:
-        fix = f"Run `remit init --home {file.parent}`, or name another home with --home or {HOME_VARIABLE}."
-        raise ConfigError(str(file), "there is no such file", fix) from None
+        fix = f"Run `remit init --home {file.parent}`, or choose another home with --home or {HOME_VARIABLE}."
+        raise ConfigError(str(file), "the file does not exist", fix) from None
     except _files.FileError as error:
         raise ConfigError(str(file), f"the file {error.problem}", error.fix) from None
     except OSError as error:
@@ -328,7 +329,7 @@ def _log_level(settings: Settings) -> LogLevel:
     level = next((level for level in get_args(LogLevel) if level == named.lower()), None)
     if level is None:
         fix = f"Use one of {', '.join(get_args(LogLevel))}."
-        raise ConfigError(f"environment, {LOG_LEVEL_VARIABLE}", "no such log level", fix)
+        raise ConfigError(f"environment, {LOG_LEVEL_VARIABLE}", "unknown log level", fix)
     found: LogLevel = level
     return found
 
@@ -363,8 +364,8 @@ def _explain(error: ValidationError, file: Path, text: str) -> ConfigError:
     if first["type"] == "extra_forbidden":
         known = _keys_at(location[:-1])
         near = difflib.get_close_matches(location[-1], known, n=1, cutoff=0.5)
-        fix = f"Did you mean `{near[0]}`?" if near else f"Known here: {', '.join(known)}."
-        return ConfigError(where, "there is no such key", fix)
+        fix = f"Did you mean `{near[0]}`?" if near else f"Valid keys: {', '.join(known)}."
+        return ConfigError(where, "unknown key", fix)
     if first["type"] == "missing":
         return ConfigError(where, "this key is missing", f"Add `{location[-1]}` to the section.")
     return ConfigError(where, first["msg"], "Correct the value.")

@@ -450,5 +450,5 @@ async def test_a_token_that_the_issuer_never_noted_is_an_alarm(world: World, off
     report = await office.asks("doctor", "--offline")
     alarm = found(report)["token_never_issued"]
     assert (report.code, alarm["severity"]) == (1, "problem")
-    assert "1 used that this issuer never noted: tok_of_a_thief" in alarm["detail"]
+    assert "1 accepted tokens are not in the issuer's log: tok_of_a_thief" in alarm["detail"]
     assert "revoke key" in alarm["fix"]

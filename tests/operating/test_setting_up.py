@@ -105,8 +105,8 @@ def test_a_home_whose_making_is_interrupted_leaves_nothing_and_is_made_the_next_
 @pytest.mark.parametrize(
     ("words", "said"),
     [
-        (("token", "inspect", "nowhere/token"), "nowhere/token is not there"),
-        (("token", "inspect", "."), ". is no regular file"),
+        (("token", "inspect", "nowhere/token"), "nowhere/token does not exist"),
+        (("token", "inspect", "."), ". is not a regular file"),
     ],
 )
 def test_a_file_that_cannot_be_used_is_named_with_what_is_wrong(desk: Desk, words: tuple[str, ...], said: str) -> None:

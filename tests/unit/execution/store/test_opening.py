@@ -69,7 +69,7 @@ def test_a_database_of_a_later_release_is_refused_and_left_alone(database: Path)
     _create(database, "PRAGMA journal_mode=WAL", "UPDATE alembic_version SET version_num = '9999'")
     before = database.read_bytes()
     for action in (open_store, migrate.migrate):
-        with pytest.raises(StoreTooNew, match="upgrade remit"):
+        with pytest.raises(StoreTooNew, match="upgrade Remit"):
             action(database)
     assert database.read_bytes() == before
 

@@ -74,9 +74,9 @@ WINDOW = '\n[[window]]\nfrom = "22:00"\nuntil = "06:00"\nzone = "UTC"\n\n'
         ('from = "2026-12-24T18:00"\nuntil = "2026-12-24T17:00"', "until", "the window ends before it begins"),
         ("from = 2026-12-24\nuntil = 2026-12-27", "from", '"2026-12-24" is not a valid time'),  # is the 27th in it?
         ('from = "2027-03-28T02:30"\nuntil = "2027-03-29T00:00"', "from", "skips that time"),
-        ('from = "22:00"\nuntil = "06:00"\nsite = "shop"', "site", "there is no site shop"),
+        ('from = "22:00"\nuntil = "06:00"\nsite = "shop"', "site", "site shop does not exist"),
         ('from = "22:00"\nuntil = "06:00"\nsystem = "fax"', "system", "Input should be"),
-        ('from = "22:00"\nuntill = "06:00"', "untill", "there is no such key"),
+        ('from = "22:00"\nuntill = "06:00"', "untill", "unknown key"),
         ('from = "22:00"', "until", "this key is missing"),
     ],
 )
@@ -88,7 +88,7 @@ def test_an_unusable_freeze_window_is_refused_with_its_line(lines: str, key: str
 
 def test_windows_that_leave_no_time_at_all_are_refused() -> None:
     day = '[[window]]\nfrom = "06:00"\nuntil = "22:00"\nzone = "UTC"\n'
-    assert "nothing would ever go live on blog" in complaint(SITE + WINDOW + day).problem
+    assert "for blog cover the whole week" in complaint(SITE + WINDOW + day).problem
     assert parse_settings(SITE + WINDOW + day + 'system = "mail"\n', Path("remit.toml")).window
 
 
@@ -109,7 +109,7 @@ PAT = '[operator.pat]\nkey = "ed25519:y"\nroles = ["approve"]\n'
 @pytest.mark.parametrize("lines", [('risk = "high"\n', ""), ("", '[policy]\npublish = "high"\n')])
 def test_a_risk_at_which_nobody_could_approve_is_refused(lines: tuple[str, str]) -> None:
     text = "".join((SITE, *lines, OLIVIA))
-    assert "nobody could approve what is proposed for blog" in complaint(text).problem
+    assert "too few operators can approve proposals for blog" in complaint(text).problem
     settings = parse_settings(text + PAT, Path("remit.toml"))
     assert least_of(settings, "blog").risk is RiskClass.HIGH
 
@@ -162,7 +162,7 @@ def test_a_purge_that_could_not_be_made_is_refused_before_anything_is_published(
         (MINIMAL + "[engine]\nlease_s = 10", "engine.renew_s", "must be less than lease_s"),
         (SITE + 'public_url = "https://blog.example/"', "site.blog.public_url", "placeholder"),
         (MINIMAL + '[console]\nhost = "0.0.0.0"\nallowed_hosts = ["a.example"]', "console.public_url", "only over TLS"),
-        (MINIMAL + '[console]\nhost = "0.0.0.0"', "console.allowed_hosts", "missing"),
+        (MINIMAL + '[console]\nhost = "0.0.0.0"', "console.allowed_hosts", "required"),
         (MINIMAL + '[console]\npublic_url = "http://a.example"', "console.public_url", "pattern"),
     ],
 )
@@ -193,7 +193,7 @@ def test_a_home_whose_path_an_address_would_cut_is_refused(tmp_path: Path) -> No
     odd = tmp_path / "a?b"
     odd.mkdir()
     config = load_config(home_with(odd, MINIMAL + '[publications]\nurl = "sqlite:///{home}/x.db"'))
-    with pytest.raises(ConfigError, match="another file"):
+    with pytest.raises(ConfigError, match="cannot be used"):
         config.publications_url()
 
 
@@ -228,7 +228,7 @@ def test_of_a_service_that_watches_pages_it_is_assumed_how_late_a_request_takes_
     "lines", ["", 'recipients = ["a@b.example"]\nurl = "https://hook.example/"', "recipients = []", "private = true"]
 )
 def test_a_list_is_of_people_or_a_receiver(lines: str) -> None:
-    assert complaint(MINIMAL + f"[notify.team]\n{lines}").problem == "either recipients or a URL"
+    assert complaint(MINIMAL + f"[notify.team]\n{lines}").problem == "needs either recipients or a URL, but not both"
 
 
 def test_the_secret_of_a_receiver_comes_from_a_private_file(tmp_path: Path) -> None:
@@ -334,7 +334,7 @@ GITHUB = MINIMAL + '[github]\nowner = "o"\nrepo = "r"\n'
 
 def test_the_repository_of_the_first_page_is_a_usable_one() -> None:
     shown = re.search(
-        r"^(\[github\].*?)\n\n", (ROOT / "docs" / "integrations.md").read_text(), re.DOTALL | re.MULTILINE
+        r"^(\[github\].*?)^```", (ROOT / "docs" / "integrations.md").read_text(), re.DOTALL | re.MULTILINE
     )
     assert shown is not None
     section = parse_settings(MINIMAL + shown[1], Path("remit.toml")).github
