@@ -210,9 +210,10 @@ def _watching(at: Installation, ports: Ports, pace: Pace) -> dict[str, Duty]:
     from server.jobs.archive import archive_from_time_to_time
     from server.jobs.audit import audit_from_time_to_time
     from server.jobs.digest import tell_from_time_to_time
+    from server.jobs.page_checks import check_pages_periodically
 
     section = at.config.settings.audit
-    people = Alerts(ports=ports, ids=at.ids, config=at.config, names=at.config.settings.alerts.notify)
+    people = Alerts(ports=ports, ids=at.ids, config=at.config, names=at.config.settings.alerts.notify, clock=at.clock)
     auditors = replace(people, names=section.notify)
     everybody = replace(people, names=tuple(dict.fromkeys((*people.names, *auditors.names))))
     watching: dict[str, Duty] = {
@@ -224,6 +225,8 @@ def _watching(at: Installation, ports: Ports, pace: Pace) -> dict[str, Duty]:
         watching["archives"] = partial(archive_from_time_to_time, at, days)
     if section.every_h is not None:
         watching["audit"] = partial(audit_from_time_to_time, at, ports, pace, auditors)
+    if (monitoring := at.config.settings.monitoring) is not None and monitoring.check_pages:
+        watching["pages"] = partial(check_pages_periodically, at, ports, people, monitoring.every_min)
     return watching
 
 

@@ -10,7 +10,7 @@ from typing import Final
 
 from sqlalchemy.exc import IntegrityError, InterfaceError, NoSuchTableError, OperationalError, SQLAlchemyError
 
-from execution.core.outcomes import FailureClass, Refused
+from execution.core.outcomes import FailureClass, Refused, Unprepared
 
 _BY_SQLSTATE: Final = {  # a full SQLSTATE, or its two-character class
     "08": "database_unavailable",
@@ -78,6 +78,11 @@ def code_of(error: SQLAlchemyError) -> str:
     known = _CONNECT_WORDS if getattr(error, "statement", None) is None else _STATEMENT_WORDS
     default = "database_unavailable" if isinstance(error, OperationalError | InterfaceError) else "statement_rejected"
     return next((code for code, words in known.items() if any(word in text for word in words)), default)
+
+
+def cause_of(error: Unprepared) -> str:
+    """Return the code of the database error that made `create_table` fail."""
+    return code_of(error.__cause__) if isinstance(error.__cause__, SQLAlchemyError) else error.code
 
 
 def refusal(error: SQLAlchemyError) -> Refused:

@@ -1,9 +1,13 @@
-"""The ports as configured: the only place that joins adapters with credentials. Imported by workers alone."""
+"""Builds the adapters from the configuration. This is the only place that gives them credentials.
+
+A gateway without a worker never imports it.
+"""
 
 from __future__ import annotations
 
 from collections.abc import Callable
 from dataclasses import dataclass
+from functools import partial
 from types import MappingProxyType
 from typing import Final, Protocol, TypeVar
 
@@ -12,7 +16,10 @@ from adapters.github import Archive, GitHubRepository
 from adapters.healthchecks import Healthchecks
 from adapters.links import PublicLinks
 from adapters.mail import Login, Security, SmtpMail
+from adapters.oauth import AccessTokens
+from adapters.page_status import PageStatus
 from adapters.public_pages import PublicPages
+from adapters.sql.errors import cause_of, fix_for
 from adapters.sql.monitoring import SqlMonitoring
 from adapters.sql.provisioning import SqlServices
 from adapters.sql.publications import SqlPublications
@@ -21,13 +28,15 @@ from adapters.wordpress import WordPressSite
 from execution.core.outcomes import FailureClass, Unprepared
 from execution.core.quiescence import Bounds
 from execution.ports import Ports
-from execution.sagas.publishing.purge_urls import LIVE
+from execution.sagas.publishing.purge_urls import LIVE, is_entry
 from execution.store import artifacts
 from execution.store.writer import Store
-from server.app import Installation
 from server.configuration.loader import CONFIG_NAME, Config, ConfigError, Secret
-from server.configuration.settings import CloudflareSection, Timed
+from server.configuration.settings import CloudflareSection, MailSection, Timed
+from server.installation import Installation
+from server.intents.rotation import SecretReader, part_of, rotating
 
+A = TypeVar("A")
 Sql = TypeVar("Sql", SqlPublications, SqlMonitoring, SqlServices)
 
 BY_HASH: Final = "artifact://sha256/"
@@ -56,62 +65,85 @@ class Closing(Protocol):
 
 @dataclass(frozen=True, slots=True)
 class Outside:
-    """The ports, and what has to be closed with them."""
+    """The ports, and the adapters to close when they are no longer needed."""
 
     ports: Ports
     connected: tuple[Closing, ...]
 
     async def aclose(self) -> None:
-        """Let every connection go."""
+        """Close all connections."""
         for system in self.connected:
             await system.aclose()
 
 
 def outside_of(at: Installation) -> Outside:
-    """Connect the configuration to the world, and make the sandbox's own tables where they are missing.
-
-    Raises ConfigError, also for a missing or open password file.
-    """
+    """Build the adapters for a worker, and create the sandbox's tables if they are missing. Raises ConfigError."""
     if at.config.settings.sandbox.start:
         make_tables(at.config)
     return adapters_of(at)
 
 
 def adapters_of(at: Installation) -> Outside:
-    """The same for looking alone: nothing is made. Raises ConfigError."""
-    config, notify = at.config, at.config.settings.notify
-    sites = {name: _site(config, name) for name in config.settings.site}
+    """Build the adapters without creating anything. Each follows changes to its secrets. Raises ConfigError."""
+    config, settings, notify = at.config, at.config.settings, at.config.settings.notify
+
+    def current(build: Callable[[], A], *secrets: SecretReader) -> A:
+        return rotating(build, config.proxy_password, *secrets)
+
+    sites = {name: current(partial(_site, config, name), partial(config.site_password, name)) for name in settings.site}
     caches = {
-        name: _cache(config, name, site.cloudflare) for name, site in config.settings.site.items() if site.cloudflare
+        name: current(partial(_cache, config, name, site.cloudflare), partial(config.cloudflare_token, name))
+        for name, site in settings.site.items()
+        if site.cloudflare
     }
-    webhooks = {name: _webhook(at, name, found.url) for name, found in notify.items() if found.url}
-    services = {name: _service(config, name) for name in config.settings.service}
-    repository, publications, monitoring = repository_of(config), _publications(config), _monitoring(config)
+    webhooks = {
+        name: current(
+            partial(_webhook, at, name), partial(config.webhook_url, name), partial(config.webhook_secret, name)
+        )
+        for name in notify
+        if notify[name].is_webhook
+    }
+    services = {
+        name: current(partial(_service, config, name), partial(config.service_url, name)) for name in settings.service
+    }
+    repository = publications = monitoring = None
+    if settings.github:
+        repository = current(partial(repository_of, config), config.github_token)
+    if settings.publications:
+        publications = current(partial(_publications, config), config.publications_url)
+    if settings.monitoring:
+        monitoring = current(partial(_monitoring, config), config.monitoring_url, config.monitoring_key)
     ports = Ports(
         artifacts=StoredArtifacts(at.store),
         wordpress=MappingProxyType(sites),
         caches=MappingProxyType(caches),
-        media=MappingProxyType({name: site.media for name, site in sites.items()}),
+        media=MappingProxyType({name: part_of(site, "media") for name, site in sites.items()}),
         repository=repository,
         publications=publications,
         monitoring=monitoring,
-        mail=_mail(config),
+        mail=current(partial(_mail, at, settings.mail), config.mail_password) if settings.mail else None,
         recipients=MappingProxyType({name: found.recipients for name, found in notify.items() if found.recipients}),
         webhooks=MappingProxyType(webhooks),
-        links=PublicLinks(network=config.network()) if config.settings.links.check else None,
+        links=current(lambda: PublicLinks(network=config.network())) if config.settings.links.check else None,
         services=MappingProxyType(services),
     )
     single = [system for system in (repository, publications, monitoring) if system is not None]
     return Outside(ports, (*sites.values(), *caches.values(), *webhooks.values(), *services.values(), *single))
 
 
+def page_status_of(config: Config) -> PageStatus:
+    """Return a page checker for the configured sites. The caller closes it."""
+    urls = (url for site in config.settings.site.values() for url in (site.url, site.public_url))
+    return PageStatus((url for url in urls if is_entry(url)), network=config.network())
+
+
 def secrets_of(config: Config) -> tuple[Secret, ...]:
-    """Every secret that this process is about to hold: logs must never show one. Raises ConfigError."""
+    """Return all configured secrets, so that logs can redact them. Raises ConfigError."""
     return tuple(secret for read in config.secret_readers() if (secret := read()) is not None)
 
 
 def bounds_of(timed: Timed, scale: float = 1.0) -> Bounds:
-    """What is declared about how late a request can take effect. `scale` is 1 unless the sandbox stands in."""
+    """Return the configured time bounds. `scale` is 1 except in the sandbox."""
     return Bounds(
         max_run_s=None if timed.max_run_s is None else timed.max_run_s * scale,
         max_run_source=timed.max_run_source,
@@ -135,11 +167,11 @@ def _site(config: Config, name: str) -> WordPressSite:
         )
     except ValueError as error:
         where = f"{config.home / CONFIG_NAME}, [site.{name}]"
-        raise ConfigError(where, str(error), "Correct the address.") from None
+        raise ConfigError(where, str(error), "Correct the URL.") from None
 
 
 def repository_of(config: Config) -> GitHubRepository | None:
-    """The repository that keeps versions, where one is configured. Raises ConfigError."""
+    """Return the GitHub adapter, if one is configured. Raises ConfigError."""
     section = config.settings.github
     if section is None:
         return None
@@ -163,7 +195,7 @@ def repository_of(config: Config) -> GitHubRepository | None:
 
 
 def _cache(config: Config, name: str, section: CloudflareSection) -> CloudflareCache:
-    """Readers' pages are looked at where the configuration says that they are, and nowhere else."""
+    """Purges are verified only on hosts that the configuration names."""
     site, token = config.settings.site[name], config.cloudflare_token(name).value
     known = (site.url, site.public_url, *(entry for entry in section.purge if not entry.startswith(LIVE)))
     try:
@@ -173,15 +205,16 @@ def _cache(config: Config, name: str, section: CloudflareSection) -> CloudflareC
             bounds_of(section, config.settings.engine.time_scale),
             pages=PublicPages(tuple(filter(None, known)), network=config.network()) if section.verify else None,
             url=section.url,
+            account_id=section.account_id,
             network=config.network(),
         )
     except ValueError as error:
         where = f"{config.home / CONFIG_NAME}, [site.{name}.cloudflare]"
-        raise ConfigError(where, str(error), "Correct the address.") from None
+        raise ConfigError(where, str(error), "Correct the URL.") from None
 
 
 def make_tables(config: Config) -> None:
-    """Make the tables in the customer's databases where they are missing; for setting up."""
+    """Create missing tables in the business databases. Raises ConfigError."""
     settings = config.settings
     if settings.publications is not None:
         _make(config, "publications", _sql(config, "publications", config.publications_url(), SqlPublications, None))
@@ -194,14 +227,14 @@ def make_tables(config: Config) -> None:
 def _make(config: Config, section: str, table: SqlPublications | SqlMonitoring | SqlServices) -> None:
     try:
         table.create_table()
-    except Unprepared:
+    except Unprepared as error:
         where = f"{config.home / CONFIG_NAME}, [{section}]"
-        fix = "Check the address, and that its user may create tables; or create it with another user."
-        raise ConfigError(where, "the table could not be made", fix) from None
+        code = cause_of(error)
+        raise ConfigError(where, f"the tables could not be created: {code}", fix_for(code, section)) from None
 
 
 def _sql(config: Config, section: str, url: Secret, made: Callable[..., Sql], bounds: Bounds | None) -> Sql:
-    """Tables in a customer's database. Raises ConfigError when its address is none."""
+    """Build a SQL adapter. Raises ConfigError if the URL is invalid."""
     try:
         return made(url.value, bounds=bounds)
     except ValueError as error:
@@ -233,32 +266,63 @@ def _monitoring(config: Config) -> SqlMonitoring | Healthchecks | None:
         own = None if section.max_run_s is None else bounds
         return _sql(config, "monitoring", config.monitoring_url(), SqlMonitoring, own)
     try:
-        return Healthchecks(config.monitoring_url().value, key.value, bounds, network=config.network())
+        return Healthchecks(
+            config.monitoring_url().value,
+            key.value,
+            bounds,
+            network=config.network(),
+            channels=section.channels,
+            checks_max=section.checks_max,
+            share=section.check_pages,
+        )
     except ValueError as error:
-        raise ConfigError(f"{config.home / CONFIG_NAME}, [monitoring]", str(error), "Correct the address.") from None
+        raise ConfigError(f"{config.home / CONFIG_NAME}, [monitoring]", str(error), "Correct the URL.") from None
 
 
-def _webhook(at: Installation, name: str, url: str) -> WebhookEndpoint:
+def _webhook(at: Installation, name: str) -> WebhookEndpoint:
     config, section = at.config, at.config.settings.notify[name]
     bounds, secret = bounds_of(section, config.settings.engine.time_scale), config.webhook_secret(name).value
     try:
         return WebhookEndpoint(
-            url, secret, bounds, lambda: at.clock.now_ms() / 1000, private=section.private, network=config.network()
+            config.webhook_url(name).value,
+            secret,
+            bounds,
+            lambda: at.clock.now_ms() / 1000,
+            private=section.private,
+            body_format=section.format,
+            health_path=section.health_path,
+            network=config.network(),
         )
     except ValueError as error:
         raise ConfigError(f"{config.home / CONFIG_NAME}, [notify.{name}]", str(error), "Correct the value.") from None
 
 
-def _mail(config: Config) -> SmtpMail | None:
-    section = config.settings.mail
-    if section is None:
-        return None
-    password = config.mail_password()
-    login = Login(username=section.user, password=password.value) if section.user and password else None
-    bounds = bounds_of(section, config.settings.engine.time_scale)
+def _mail(at: Installation, section: MailSection) -> SmtpMail:
+    config, where = at.config, f"{at.config.home / CONFIG_NAME}, [mail]"
+    ca_file = str(config.path(section.ca_file)) if section.ca_file else None
     try:
         return SmtpMail(
-            section.host, section.port, section.sender, bounds=bounds, security=Security(section.tls), login=login
+            section.host,
+            section.port,
+            section.sender,
+            bounds=bounds_of(section, config.settings.engine.time_scale),
+            security=Security(section.tls),
+            login=_mail_login(at, section),
+            client_name=section.client_name or "",
+            ca_file=ca_file,
         )
+    except OSError:
+        raise ConfigError(where, f"no certificate can be read from {ca_file}", "Set ca_file to a PEM file.") from None
     except ValueError as error:
-        raise ConfigError(f"{config.home / CONFIG_NAME}, [mail]", str(error), "Correct the value.") from None
+        raise ConfigError(where, str(error), "Correct the value.") from None
+
+
+def _mail_login(at: Installation, section: MailSection) -> Login | None:
+    password, tokens = at.config.mail_password(), None
+    if not section.user or password is None:
+        return None
+    if oauth := section.oauth:
+        tokens = AccessTokens(
+            oauth.token_url, oauth.client_id, password.value, oauth.scope, at.clock.boot_s, network=at.config.network()
+        )
+    return Login(username=section.user, password=password.value, xoauth2=section.auth == "xoauth2", tokens=tokens)

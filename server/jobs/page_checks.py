@@ -1,0 +1,135 @@
+"""Checks on a schedule that published pages are served and withdrawn ones are not.
+
+Each run fetches the next `[monitoring] pages_max` articles in rotation, plus those that failed last time. Results go to
+Healthchecks if it is configured, and changes go to the `[alerts]` lists. The position and the failing pages are kept in
+the journal database, so that any worker can do the next run and a restart repeats no alert.
+"""
+
+from __future__ import annotations
+
+import asyncio
+import logging
+from contextlib import aclosing
+from dataclasses import asdict, dataclass, field
+from functools import partial
+from typing import Final
+
+from adapters.page_status import PageStatus
+from execution.admission.history import history_of
+from execution.core.identity import ARTICLE, workflow_id
+from execution.ports import Ports
+from execution.ports.alerts import Alert, Notifier
+from execution.ports.monitoring import PageReport, ReceivesReports
+from execution.sagas.publishing.monitoring import article_check_key
+from execution.sagas.publishing.purge_urls import live_address
+from execution.store import objects
+from execution.store.connection import Connection
+from execution.store.errors import StoreError
+from server.installation import Installation
+from server.intents.ports import page_status_of
+from server.jobs import schedule
+
+JOB: Final = "page_checks"
+STATE: Final = "page_checks_state"
+POLL_S: Final = 20.0
+CONCURRENT: Final = 4
+ARTICLES_MAX: Final = 100_000
+
+log = logging.getLogger("remit.monitoring")
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class _State:
+    """after: the check key at which the last run stopped. failing: a line of text by check key."""
+
+    after: str = ""
+    failing: dict[str, str] = field(default_factory=dict)
+    report_error: str | None = None
+
+
+async def check_pages_periodically(at: Installation, ports: Ports, notifier: Notifier, every_min: float) -> None:
+    """Run until cancelled. Only one worker does each run."""
+    every_ms = int(every_min * 60_000)
+    while True:
+        await asyncio.sleep(POLL_S)  # first, so that recovery after a restart goes ahead
+        try:
+            if await at.store.transact(partial(schedule.take, name=JOB, now_ms=at.clock.now_ms(), every_ms=every_ms)):
+                await check_pages(at, ports, notifier)
+        except StoreError as error:
+            log.warning("the page check was interrupted: %s", error.code)
+
+
+async def check_pages(at: Installation, ports: Ports, notifier: Notifier) -> None:
+    """Fetch the pages that are due, report the results and send alerts about changes."""
+    section = at.config.settings.monitoring
+    assert section is not None, "scheduled only when [monitoring] exists"
+    before, articles = await at.store.read(lambda conn: (_load(conn), _articles(conn, at)))
+    rotation = sorted(articles, key=lambda key: (key <= before.after, key))
+    batch = rotation[: section.pages_max]
+    due = sorted({*batch, *[key for key in rotation if key in before.failing][: section.pages_max]})
+    slots = asyncio.Semaphore(CONCURRENT)
+    async with aclosing(page_status_of(at.config)) as pages:
+        results = dict(
+            zip(due, await asyncio.gather(*(_check(at, pages, slots, articles[k]) for k in due)), strict=True)
+        )
+        # Check failures twice: one request can be dropped, or race with a withdrawal.
+        again = [key for key in due if results[key] and key not in before.failing]
+        results |= zip(
+            again, await asyncio.gather(*(_check(at, pages, slots, articles[k]) for k in again)), strict=True
+        )
+    failing = {key: line for key, line in (before.failing | results).items() if line and key in articles}
+    report = PageReport(
+        shared_key=f"remit-pages-{at.identity.installation}".lower(),
+        shared_name=f"Remit: published pages ({at.tenant})",
+        every_s=int(section.every_min * 60),
+        articles=frozenset(articles),
+        checked=frozenset(due),
+        failing=failing,
+    )
+    error = await ports.monitoring.report(report) if isinstance(ports.monitoring, ReceivesReports) else None
+    state = _State(after=batch[-1] if batch else "", failing=failing, report_error=error)
+    for alert in _alerts(before, state):
+        await notifier.alert(alert)
+    await at.store.transact(lambda conn: schedule.save_state(conn, STATE, asdict(state), at.clock.now_ms()))
+
+
+async def _check(at: Installation, pages: PageStatus, slots: asyncio.Semaphore, article: objects.Object) -> str:
+    """Return a line that describes the article's problem, or an empty string."""
+    async with slots:
+        workflow = workflow_id(at.tenant, ARTICLE, article.site, article.object_id)
+        published = (await at.store.read(lambda conn: history_of(conn, at.tenant, workflow))).previous
+        url = live_address(published.url or "", published.plan.get("url", ""))
+        problem = await pages.problem(url, live=published.live) if url else ""
+    return problem and f"{article.object_id} on {article.site}: {problem} at {url} ({published.command_id})"
+
+
+def _articles(conn: Connection, at: Installation) -> dict[str, objects.Object]:
+    return {
+        article_check_key(at.identity.installation, at.tenant, found.site, found.object_id): found
+        for found in objects.newest(conn, at.tenant, ARTICLE, limit=ARTICLES_MAX)
+        if found.site in at.config.settings.site
+    }
+
+
+def _load(conn: Connection) -> _State:
+    return _State(**schedule.load_state(conn, STATE))
+
+
+def _alerts(before: _State, now: _State) -> list[Alert]:
+    alerts = []
+    if failed := [line for key, line in now.failing.items() if key not in before.failing]:
+        advice = "Check the site. `remit audit --command COMMAND` compares a post with the approved version."
+        alerts.append(
+            Alert(kind="pages.failing", summary=f"{_pages(failed)} failed the check", lines=(*failed, advice))
+        )
+    if fixed := [f"Resolved: {line}" for key, line in before.failing.items() if key not in now.failing]:
+        alerts.append(Alert(kind="pages.recovered", summary=f"{_pages(fixed)} recovered", lines=tuple(fixed)))
+    if now.report_error and not before.report_error:
+        summary = f"Healthchecks may not alert on failing pages: {now.report_error}"
+        advice = "Run `remit doctor`, and check that the Healthchecks account has room for one more check."
+        alerts.append(Alert(kind="monitoring.not_reported", summary=summary, lines=(advice,)))
+    return alerts
+
+
+def _pages(lines: list[str]) -> str:
+    return f"{len(lines)} page{'s' * (len(lines) != 1)}"
