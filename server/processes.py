@@ -1,7 +1,7 @@
-"""The long-running processes: gateway, worker, a way to a gateway elsewhere. Each ends cleanly, with what it started.
+"""Runs and shuts down the long-lived processes: gateway, worker, issuer, console and stdio proxy.
 
-A gateway serves agents over stdin and stdout (one agent) or over HTTP (any number). It needs no production credential;
-with a worker in the same process (the embedded default) it has them all.
+A gateway serves one agent over stdio or many over HTTP. It needs production credentials only if it also runs a worker,
+which is the default.
 """
 
 from __future__ import annotations
@@ -53,7 +53,10 @@ def over_stdio(wire: Wire, version: str) -> Front:
         from server.transport.mcp_stdio import serve
 
         if at.config.token_file is None:
-            log.warning("no token file is named, so every call will be refused: set %s", TOKEN_FILE_VARIABLE)
+            log.warning(
+                "no token file is configured, so every call will be refused: pass --token-file or set %s",
+                TOKEN_FILE_VARIABLE,
+            )
         caller = at.token_file()
         await serve(build(tools, version, lambda _: caller), wire, stop, tools.drained)
 

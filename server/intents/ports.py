@@ -32,6 +32,7 @@ from execution.sagas.publishing.purge_urls import LIVE, is_entry
 from execution.store import artifacts
 from execution.store.writer import Store
 from server.configuration.loader import CONFIG_NAME, Config, ConfigError, Secret
+from server.configuration.sandbox_timings import time_scale_of
 from server.configuration.settings import CloudflareSection, MailSection, Timed
 from server.installation import Installation
 from server.intents.rotation import SecretReader, part_of, rotating
@@ -160,7 +161,7 @@ def _site(config: Config, name: str) -> WordPressSite:
     site = config.settings.site[name]
     password = config.site_password(name).value
     plugin = site.key_strategy == "plugin"
-    bounds = bounds_of(site, config.settings.engine.time_scale)
+    bounds = bounds_of(site, time_scale_of(config.settings, site))
     try:
         return WordPressSite(
             site.url, site.user, password, bounds, plugin=plugin, public_url=site.public_url, network=config.network()
@@ -175,7 +176,7 @@ def repository_of(config: Config) -> GitHubRepository | None:
     section = config.settings.github
     if section is None:
         return None
-    scale = config.settings.engine.time_scale
+    scale = time_scale_of(config.settings, section)
     token = config.github_token().value
     try:
         archive = Archive(
@@ -202,7 +203,7 @@ def _cache(config: Config, name: str, section: CloudflareSection) -> CloudflareC
         return CloudflareCache(
             section.zone,
             token,
-            bounds_of(section, config.settings.engine.time_scale),
+            bounds_of(section, time_scale_of(config.settings, section)),
             pages=PublicPages(tuple(filter(None, known)), network=config.network()) if section.verify else None,
             url=section.url,
             account_id=section.account_id,
@@ -246,13 +247,13 @@ def _publications(config: Config) -> SqlPublications | None:
     section = config.settings.publications
     if section is None:
         return None
-    bounds = None if section.max_run_s is None else bounds_of(section, config.settings.engine.time_scale)
+    bounds = None if section.max_run_s is None else bounds_of(section, time_scale_of(config.settings, section))
     return _sql(config, "publications", config.publications_url(), SqlPublications, bounds)
 
 
 def _service(config: Config, name: str) -> SqlServices:
     section = config.settings.service[name]
-    bounds = None if section.max_run_s is None else bounds_of(section, config.settings.engine.time_scale)
+    bounds = None if section.max_run_s is None else bounds_of(section, time_scale_of(config.settings, section))
     return _sql(config, f"service.{name}", config.service_url(name), SqlServices, bounds)
 
 
@@ -260,7 +261,7 @@ def _monitoring(config: Config) -> SqlMonitoring | Healthchecks | None:
     section = config.settings.monitoring
     if section is None:
         return None
-    bounds = bounds_of(section.assumed, config.settings.engine.time_scale)
+    bounds = bounds_of(section.assumed, time_scale_of(config.settings, section))
     key = config.monitoring_key()
     if key is None:
         own = None if section.max_run_s is None else bounds
@@ -281,7 +282,7 @@ def _monitoring(config: Config) -> SqlMonitoring | Healthchecks | None:
 
 def _webhook(at: Installation, name: str) -> WebhookEndpoint:
     config, section = at.config, at.config.settings.notify[name]
-    bounds, secret = bounds_of(section, config.settings.engine.time_scale), config.webhook_secret(name).value
+    bounds, secret = bounds_of(section, time_scale_of(config.settings, section)), config.webhook_secret(name).value
     try:
         return WebhookEndpoint(
             config.webhook_url(name).value,
@@ -305,7 +306,7 @@ def _mail(at: Installation, section: MailSection) -> SmtpMail:
             section.host,
             section.port,
             section.sender,
-            bounds=bounds_of(section, config.settings.engine.time_scale),
+            bounds=bounds_of(section, time_scale_of(config.settings, section)),
             security=Security(section.tls),
             login=_mail_login(at, section),
             client_name=section.client_name or "",

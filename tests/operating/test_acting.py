@@ -112,7 +112,11 @@ def test_a_decision_that_says_more_than_its_opener_signed_is_named(desk: Desk) -
         "UPDATE decisions SET opened_by = 'operator:pat'",
         "DELETE FROM acts WHERE verb = 'decision open'",
     )
-    named = (f"1 say what no operator of today signed: {decision_id}", "2 say what", "2 say what")
+    named = (
+        f"1 open decisions have no valid operator signature: {decision_id}",
+        "2 open decisions",
+        "2 open decisions",
+    )
     for statement, detail in zip(forged, named, strict=True):
         with sqlite3.connect(desk.home / "remit.db") as journal:
             journal.execute(statement)

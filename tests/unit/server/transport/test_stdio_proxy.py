@@ -134,7 +134,7 @@ async def test_why_the_tools_cannot_be_asked_for_is_said_with_what_to_do(
     answer, _ = REFUSED["expired"]
     async with serving(answering(answer, answer)) as server, connected(server.url, token_file) as client:
         assert len((await client.list_tools()).tools) == 2
-    assert f"the tools are listed from memory: expired. {refusal('expired').fix}" in caplog.text
+    assert f"using the built-in tool list: expired. {refusal('expired').fix}" in caplog.text
 
 
 async def test_what_could_not_be_sent_is_not_in_doubt(token_file: Path) -> None:
