@@ -1,8 +1,7 @@
-"""The operators of a home: who is meant, is it really them, may they do that, and whose yes a worker believes.
+"""Identifies operators by their keys, checks their roles, and tells workers whose signatures to accept.
 
-A name is no proof: whatever an operator does is done with their key. It is looked for where `--operator` or
-REMIT_OPERATOR_KEY says, else in the home's folder `operators`, where `init` puts it; where operators keep their keys
-elsewhere, nobody acts by a name alone.
+A name alone never authorizes an action. The key file comes from `--operator`, REMIT_OPERATOR_KEY, or the home's
+`operators` directory.
 """
 
 from __future__ import annotations
@@ -32,25 +31,24 @@ from server.exits import CommandFailed, Exit
 
 KEYS_FOLDER: Final = "operators"
 KEY_SUFFIX: Final = ".pem"
-_ANOTHER: Final = "Add another [operator.NAME] with the role approve (`remit keys operator NAME` makes it)"
+_ANOTHER: Final = "Add an operator with the approve role (`remit keys operator NAME`)"
 
 log = logging.getLogger("remit.operators")
 
 
 def named_operator(settings: Settings, named: str | None) -> str:
-    """The name that is meant, else the only one that this home knows. Raises CommandFailed."""
+    """Validate an operator name, defaulting to the only configured one. Raises CommandFailed."""
     known = sorted(settings.operator)
     name = (named or "").removeprefix("operator:") or (known[0] if len(known) == 1 else "")
     if name not in known:
         fix = f"Use one of: {', '.join(known) or '(none is configured: add [operator.NAME])'}."
-        said = f"There is no operator {name} here." if name else "It is not clear who acts: add --operator."
+        said = f'Unknown operator "{name}".' if name else "Choose an operator with --operator."
         raise CommandFailed("unknown_operator", said, fix, Exit.AUTH)
     return name
 
 
 def proven_operator(config: Config, wanted: str | None) -> OperatorKey:
-    """The key that is there, under the name of whoever the configuration says it is. `wanted`: a name, or the path of
-    a key file.
+    """Load a key by operator name or file path, and name it after its configured owner.
 
     Raises CommandFailed (unknown_operator, operator_key_needed, operator_key_differs), KeyFileError.
     """
@@ -62,31 +60,42 @@ def proven_operator(config: Config, wanted: str | None) -> OperatorKey:
         name = named_operator(settings, wanted or _only_one_here(config))
         path = config.home / KEYS_FOLDER / f"{name}{KEY_SUFFIX}"
         if not path.exists():
-            fix = f"Name it: --operator FILE, or {OPERATOR_KEY_VARIABLE}=FILE."
-            raise CommandFailed("operator_key_needed", f"The key of {name} is not here.", fix, Exit.AUTH)
+            fix = f"Pass the key file with --operator FILE, or set {OPERATOR_KEY_VARIABLE}."
+            raise CommandFailed(
+                "operator_key_needed", f"The key file of operator {name} was not found at {path}.", fix, Exit.AUTH
+            )
     key = load_operator_key(path)
     held = key.public_key().encode()
     candidates = sorted(settings.operator) if by_path or wanted is None else [named_operator(settings, wanted)]
     owners = [known for known in candidates if settings.operator[known].key == held]
     if not owners:
-        fix = "Use the key that belongs to the public half in [operator.NAME]."
-        raise CommandFailed("operator_key_differs", "That is not the key of that operator.", fix, Exit.AUTH)
+        fix = "Use the private key that matches your [operator.NAME] section in remit.toml."
+        raise CommandFailed(
+            "operator_key_differs",
+            f"The key in {path} does not match the operator's configured public key.",
+            fix,
+            Exit.AUTH,
+        )
     return replace(key, name=owners[0])
 
 
 def _only_one_here(config: Config) -> str | None:
-    """Whose key alone lies in this home: the others have theirs elsewhere, and cannot be meant."""
+    """Return the operator's name if the home contains exactly one key file."""
     here = [path.stem for path in (config.home / KEYS_FOLDER).glob(f"*{KEY_SUFFIX}")]
     return here[0] if len(here) == 1 and here[0] in config.settings.operator else None
 
 
 def check_role(settings: Settings, name: str, verb: Verb) -> None:
-    """Raises CommandFailed (role_missing) when that operator may not do that."""
+    """Raise CommandFailed (role_missing) unless the operator has the role that `verb` requires."""
     role = ROLES[verb]
     if role not in settings.operator[name].roles:
         others = ", ".join(who for who in sorted(settings.operator) if role in settings.operator[who].roles)
-        fix = f"Let one of these do it: {others}." if others else f'Give somebody the role: roles = ["{role}", …].'
-        raise CommandFailed("role_missing", f"{name} may not {verb}: that needs the role {role}.", fix, Exit.AUTH)
+        fix = (
+            f"Ask an operator who has that role: {others}."
+            if others
+            else f'Add "{role}" to an operator\'s roles in remit.toml.'
+        )
+        raise CommandFailed("role_missing", f'Operator {name} needs the {role} role for "{verb}".', fix, Exit.AUTH)
 
 
 def having(settings: Settings, role: Role) -> tuple[str, ...]:
@@ -95,37 +104,36 @@ def having(settings: Settings, role: Role) -> tuple[str, ...]:
 
 
 def approvers_of(settings: Settings) -> Approvers:
-    """Whose yes a worker believes. A key that cannot be read approves nothing; `remit doctor` names it."""
+    """Return the operators who may approve. Unreadable keys are skipped; `remit doctor` reports them."""
     return _believed(settings, having(settings, Role.APPROVE))
 
 
 def check_others_approve(settings: Settings, chain: Collection[str], people: int) -> None:
-    """What only those could approve whose proposal it is, or too few people, would wait for ever. Raises CommandFailed.
-
-    chain: who proposes. people: how many have to say yes.
-    """
+    """Raise CommandFailed unless at least `people` operators outside `chain`, the proposers, can approve."""
     could = others(chain, approvers_of(settings))
     if len(could) >= people:
         return
-    fix = f"{_ANOTHER}, or have somebody do this who may not approve it anyway."
+    fix = f"{_ANOTHER}, or have an operator without that role run this command."
     if people == 1:
         raise CommandFailed(
-            "nobody_else_approves", "Somebody else must approve this, and nobody could.", fix, Exit.AUTH
+            "nobody_else_approves",
+            "A different operator must approve this request, but no other operator has the approve role.",
+            fix,
+            Exit.AUTH,
         )
-    fix = f"{_ANOTHER}, or ask for fewer people's approval."
+    fix = f"{_ANOTHER}, or require fewer approvals."
     known = f" ({', '.join(name.rpartition(':')[2] for name in could)})" if could else ""
-    said = f"{people} people must approve this, and {len(could)} could{known}."
+    said = f"This request needs {people} approvers, but only {len(could)} can approve it{known}."
     raise CommandFailed("too_few_approvers", said, fix, Exit.AUTH)
 
 
 def known_operators(settings: Settings) -> Approvers:
-    """Everybody, and what they may do."""
+    """Return all operators and their permitted actions."""
     return _believed(settings, tuple(sorted(settings.operator)))
 
 
 class AsConfigured(Mapping[str, Approver]):
-    """Whom a running worker believes: who is added to the configuration counts at once, who is taken out no more. While
-    the file cannot be used everybody stays as they were."""
+    """The currently configured operators, reloaded when remit.toml changes. An invalid file is ignored."""
 
     def __init__(self, config: Config, of: Callable[[Settings], Approvers]) -> None:
         self._home = config.home
@@ -134,7 +142,7 @@ class AsConfigured(Mapping[str, Approver]):
         self._file = stamp(self._home / CONFIG_NAME)
 
     def get(self, named: str, default: Any = None) -> Any:
-        """The question that begins every judgement; what else is asked in it is answered from the same file."""
+        """Reload if needed and look up an operator. Indexing does not reload, so one check sees one configuration."""
         self._look()
         return self._known.get(named, default)
 
@@ -156,7 +164,7 @@ class AsConfigured(Mapping[str, Approver]):
         try:
             self._known = self._of(load_config(self._home).settings)
         except ConfigError as error:
-            log.error("the operators stay those of before: %s", error)
+            log.error("cannot reload remit.toml; keeping the previous operators: %s", error)
 
 
 def _believed(settings: Settings, names: Iterable[str]) -> Approvers:

@@ -22,6 +22,7 @@ from server.cli.options import (
     ReasonOption,
     acting,
     does,
+    with_home,
     with_installation,
 )
 from server.cli.output import Output, line, on_terminal
@@ -139,12 +140,16 @@ def _approve_one(
         key = _key(at.config, operator_key)
         given = content_hash or shown.approval.content_hash
         decided = await approvals.approve(at, shown, given, key.name, approvals.signed(shown, key))
-        _show_approved(output, command, f"operator:{key.name}", decided, await approvals.remaining_blockers(at, shown))
+        _show_approved(
+            output, command, f"operator:{key.name}", decided, await approvals.remaining_blockers(at, shown), home
+        )
 
     with_installation(home, work)
 
 
-def _show_approved(output: Output, command: str, by: str, decided: ApprovalView, blocked: list[str]) -> None:
+def _show_approved(
+    output: Output, command: str, by: str, decided: ApprovalView, blocked: list[str], home: Path | None
+) -> None:
     """Print the result. In JSON, `approved` means that no further approval is needed."""
     known = {
         "approved": decided.enough,
@@ -154,7 +159,7 @@ def _show_approved(output: Output, command: str, by: str, decided: ApprovalView,
     }
     told = [line(f"Approved by {by}: {decided.content_hash}", "bold green")]
     told += [] if decided.enough else [line(f"{decided.progress}: another operator must also approve.")]
-    told += [line(reason, "yellow") for reason in blocked]
+    told += [line(with_home(reason, home), "yellow") for reason in blocked]
     output.show({"command_id": command, "content_hash": decided.content_hash, "by": by, **known}, *told)
 
 

@@ -7,6 +7,7 @@ import json
 import re
 import sys
 from collections.abc import Sequence
+from pathlib import Path
 from typing import Final
 
 import typer
@@ -39,6 +40,7 @@ from server.cli import (
     watch,
 )
 from server.cli.help_text import Verbs, explained
+from server.cli.options import with_home
 from server.cli.output import Output
 from server.configuration.loader import ConfigError
 from server.configuration.private_files import told
@@ -112,6 +114,8 @@ def run(arguments: Sequence[str]) -> int:
         words = ["version"] if list(arguments) == ["--version"] else list(arguments)
         result = parser(args=words, prog_name="remit", standalone_mode=False)
     except CommandFailed as error:
+        if not output.as_json and "--home" in arguments[:-1]:
+            error.fix = with_home(error.fix, Path(arguments[arguments.index("--home") + 1]))
         return output.fail(error)
     except typer.TyperException as error:
         return _misused(output, error)

@@ -56,6 +56,7 @@ def with_installation(home: Path | None, work: Callable[[Installation], Awaitabl
     return asyncio.run(run())
 
 
+_TAKES_HOME: Final = re.compile(r"`(remit (?!connect|keys operator|token header|checkpoint check|[^`]*--home)[^`]+)`")
 _UNITS: Final = {"s": 1, "m": 60, "h": 3_600, "d": 86_400}
 
 
@@ -63,7 +64,7 @@ def with_home(advice: str, home: Path | None) -> str:
     """Add the user's --home to each `remit …` command in Remit's own advice, so that it works as printed."""
     if home is None:
         return advice
-    return re.sub(r"`(remit [^`]+)`", lambda found: f"`{found[1]} --home {shlex.quote(str(home))}`", advice)
+    return _TAKES_HOME.sub(lambda found: f"`{found[1]} --home {shlex.quote(str(home))}`", advice)
 
 
 def duration_s(text: str) -> int:

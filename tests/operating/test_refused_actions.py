@@ -1,5 +1,7 @@
 """The list of operator actions distinguishes refused actions from applied ones."""
 
+import shlex
+
 from tests.operating.visitor import forms, text
 
 
@@ -24,6 +26,12 @@ async def test_refused_actions_are_listed_with_their_error(world, office, olivia
     assert "cancel (refused: already ended)" in (await office.asks("acts", as_json=False)).stdout
     assert "cancel refused: already ended" in text(await olivia.get("/acts"))
     assert len(world.reality().live) == 1
+
+
+async def test_the_command_suggested_by_a_refusal_includes_the_home(world, office):
+    published = await world.published()
+    suggested = (await office.asks("cancel", published, as_json=False)).stderr.split("`")[1]
+    assert shlex.split(suggested) == ["remit", "why", published, "--home", str(office.home)]
 
 
 async def test_an_action_that_succeeds_when_resubmitted_is_no_longer_marked(world, office, olivia):
