@@ -114,8 +114,7 @@ def run(arguments: Sequence[str]) -> int:
         words = ["version"] if list(arguments) == ["--version"] else list(arguments)
         result = parser(args=words, prog_name="remit", standalone_mode=False)
     except CommandFailed as error:
-        if not output.as_json and "--home" in arguments[:-1]:
-            error.fix = with_home(error.fix, Path(arguments[arguments.index("--home") + 1]))
+        error.fix = with_home(error.fix, None if output.as_json else _home_in(arguments))
         return output.fail(error)
     except typer.TyperException as error:
         return _misused(output, error)
@@ -138,6 +137,10 @@ def run(arguments: Sequence[str]) -> int:
         said = f"{error.filename or 'system'}: {error.strerror or 'failed'}"
         return output.fail(CommandFailed("os_error", said, _OS_FIXES.get(error.errno or 0, "")))
     return result if isinstance(result, int) else Exit.OK
+
+
+def _home_in(arguments: Sequence[str]) -> Path | None:
+    return Path(arguments[arguments.index("--home") + 1]) if "--home" in arguments[:-1] else None
 
 
 def _misused(output: Output, error: typer.TyperException) -> int:

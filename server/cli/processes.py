@@ -74,7 +74,7 @@ def serve(
         metrics = _listening(figures.host, figures.port, "[metrics] port in remit.toml") if figures.enabled else None
         listener = _listening(section.host, section.port, "--port")
         front = over_http(listener, installed(), with_worker=not no_worker, metrics=metrics)
-        if not as_json:
+        if sys.stdout.isatty() and not as_json:
             _print_next_steps(config, listener.getsockname()[1])
     else:
         from server.transport.mcp_stdio import take_wire
@@ -87,7 +87,7 @@ def serve(
 
 
 def _print_next_steps(config: Config, port: int) -> None:
-    """Print the URLs and next commands on stdout, so that stderr contains only log records."""
+    """Print the URLs and next commands for a terminal. Log collectors expect only JSON, so they do not get this."""
     http, web = config.settings.http.model_copy(update={"port": port}), config.settings.console
     home = f"--home {shlex.quote(str(config.home))}"
     url = "" if http.url() == config.settings.http.url() else f" --url {http.url()}"

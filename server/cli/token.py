@@ -50,6 +50,16 @@ RENEW_BEFORE_S: Final = 120
 
 tokens = group("Issue, inspect and revoke agent tokens.")
 
+EffectsOption = Annotated[
+    str | None,
+    typer.Option(
+        "--effects",
+        help=(
+            "Time allowed to approve and publish (default: [engine] approval_ttl_s plus one day, normally 4d; "
+            "maximum 7d)."
+        ),
+    ),
+]
 OutOption = Annotated[Path | None, typer.Option("--out", help="Write the token to this file (0600) instead of stdout.")]
 TtlOption = Annotated[
     str | None, typer.Option("--ttl", help="Token lifetime, e.g. 90s (default: [issuer] token_ttl_s; maximum 15m).")
@@ -73,16 +83,7 @@ def issue(
     content_bytes: Annotated[
         int | None, typer.Option("--bytes", min=1, help="Maximum content size in bytes (default 262144).")
     ] = None,
-    effects: Annotated[
-        str | None,
-        typer.Option(
-            "--effects",
-            help=(
-                "Time allowed to approve and publish (default: [engine] approval_ttl_s plus one day, normally 4d; "
-                "maximum 7d)."
-            ),
-        ),
-    ] = None,
+    effects: EffectsOption = None,
     approvals: Annotated[int, typer.Option("--approvals", min=1, max=3, help="Number of approvers per proposal.")] = 1,
     decision: Annotated[
         str | None, typer.Option("--decision", help="Use this decision ID instead of opening a new decision.")

@@ -91,7 +91,7 @@ async def test_a_question_shows_all_that_is_needed_to_answer_it(world: World, of
     told = (await office.asks("review", "show", review.review_id, as_json=False)).stdout
     assert told.startswith(f"{shown['asks']}\n")
     assert shown["asks"].startswith("Remit cannot tell whether step SEND_NOTIFICATION took effect")
-    for word in (saga.root.command_id, "SEND_NOTIFICATION", "cannot be asked", "present", "absent", "abandon"):
+    for word in (saga.root.command_id, "SEND_NOTIFICATION", "cannot check this system", "present", "absent", "abandon"):
         assert word in told
     (may_rule,) = [line.split() for line in told.splitlines() if line.strip().startswith("who can rule")]
     assert may_rule == ["who", "can", "rule", "olivia"]
