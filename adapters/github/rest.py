@@ -8,7 +8,6 @@ the REST API" and the endpoint pages on docs.github.com.
 
 from __future__ import annotations
 
-import json
 from collections.abc import Mapping
 from dataclasses import dataclass
 from typing import Final
@@ -18,6 +17,7 @@ from adapters.github.git_objects import Entry
 from adapters.transport.http import HttpSystem
 from adapters.transport.responses import JsonObject, NoReply, Reply, Unreadable, limit_over_s, parse, parse_object, text
 from capabilities.strict_json import JsonValue
+from execution.core.events import canonical
 from execution.core.outcomes import CannotTell, FailureClass, Refused, Unprepared
 
 LIMITED_S: Final = 60.0
@@ -89,7 +89,7 @@ def problem_in(reply: Reply) -> Problem | None:
 
 def json_body(fields: Mapping[str, object]) -> bytes:
     """The bytes of a request, the same for the same fields."""
-    return json.dumps(fields, ensure_ascii=False, sort_keys=True, separators=(",", ":")).encode()
+    return canonical(fields).encode()
 
 
 def _detail(error: JsonValue) -> str:

@@ -12,7 +12,6 @@ from __future__ import annotations
 import asyncio
 import contextlib
 import hashlib
-import json
 import threading
 from collections.abc import Callable, Mapping
 from concurrent.futures import Future, ThreadPoolExecutor
@@ -30,6 +29,7 @@ from sqlalchemy.exc import (
 from adapters.sql import dialects
 from adapters.sql.dialects import CONNECT_S, SUPPORTED, begin_write, default_bounds, engine_for
 from adapters.sql.errors import code_of, fix_for, refusal
+from execution.core.events import canonical
 from execution.core.outcomes import (
     Answer,
     CannotTell,
@@ -97,7 +97,7 @@ class Database:
 
     def prepared(self, operation: str, fields: Mapping[str, object], work: Work) -> Prepared:
         """Prepare a write. The digest covers its arguments, because the statements depend on existing rows."""
-        text = json.dumps([operation, fields], sort_keys=True, ensure_ascii=False, separators=(",", ":"))
+        text = canonical([operation, fields])
         return SqlWrite(self.engine, self._threads, self.bounds, hashlib.sha256(text.encode()).hexdigest(), work)
 
     async def read(self, query: Callable[[sa.Connection], T]) -> T | CannotTell:

@@ -45,6 +45,7 @@ from adapters.wordpress.rest import API, Gone, UnknownTerm, WordPressReader
 from adapters.wordpress.seo import all_match, description_fields
 from adapters.wordpress.terms import WordPressTerms
 from adapters.wordpress.transport import WordPressHttp
+from execution.core.events import canonical
 from execution.core.outcomes import (
     Absent,
     Answer,
@@ -394,7 +395,7 @@ class WordPressSite:
     def _write(
         self, path: str, fields: dict[str, object], judge: Callable[[Reply], Answer], headers: Mapping[str, str] = {}
     ) -> Prepared:
-        body = json.dumps(fields, ensure_ascii=False, sort_keys=True, separators=(",", ":")).encode()
+        body = canonical(fields).encode()
         return self._system.write("POST", API + path, body, judge=judge, headers=headers)
 
     async def _marked(self, marker: str, public_slug: str) -> tuple[Post, ...] | CannotTell:

@@ -7,12 +7,12 @@ result is frozen, so a library upgrade never changes approved bytes. Nothing her
 
 from __future__ import annotations
 
-import json
 import re
 from collections.abc import Iterator, Mapping
 from dataclasses import dataclass, replace
 from typing import TYPE_CHECKING, Any, Final
 
+from execution.core.events import canonical
 from execution.text.blocks import block, text_to_blocks, to_blocks
 from execution.text.front_matter import split_front_matter
 from execution.text.html_tokens import BLOCK_LEVEL, Tag, meant, pieces
@@ -104,7 +104,7 @@ def with_structured_data(html: str, data: Mapping[str, Any] | None, content_form
     """
     if data is None:
         return html
-    text = json.dumps(data, ensure_ascii=False, sort_keys=True, separators=(",", ":"), allow_nan=False)
+    text = canonical(data)
     for char in "<>&\u2028\u2029":
         text = text.replace(char, f"\\u{ord(char):04x}")
     text = _JSON_STRING.sub(lambda string: string[0].replace("[", "\\u005b"), text)
