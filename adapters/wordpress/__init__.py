@@ -14,7 +14,6 @@ from __future__ import annotations
 import base64
 import copy
 import html
-import json
 import re
 from collections.abc import Callable, Mapping
 from dataclasses import replace
