@@ -172,12 +172,18 @@ class Answers:
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class WaitingFor:
-    """What a command is waiting for, who must act, and since when. `window_ends_ms` ends a freeze window."""
+    """What a command is waiting for, who must act, and since when. `window_ends_ms` ends a freeze window.
+
+    During an outage, `system` names the unavailable system and `advice` says whether an operator has to act.
+    """
 
     what: str
     who: str
     since_ms: int
     window_ends_ms: int | None = None
+    system: str | None = None
+    next_try_ms: int | None = None
+    advice: str = ""
 
     @property
     def needs_person(self) -> bool:

@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections.abc import Mapping
 from dataclasses import dataclass, field
 
+from execution.core.outage import RETRY_WINDOW_S
 from execution.core.retry import RetryPolicy
 from execution.core.windows import NONE, Windows
 
@@ -49,6 +50,7 @@ class EngineSettings:
     spacing_s: Mapping[str, float] = field(default_factory=dict)
     windows: Windows = NONE
     quotas: Quotas | None = None
+    retry_window_s: float = RETRY_WINDOW_S
 
     def __post_init__(self) -> None:
         if not 0 < self.renew_s < self.lease_s:

@@ -5,12 +5,13 @@ from __future__ import annotations
 from dataclasses import replace
 from typing import Any, Final
 
-from execution.core.command import Approval, Attempt, Command, Saga, receipt_json, receipt_of
+from execution.core.command import Approval, Attempt, Command, Saga, params_of, receipt_json, receipt_of
 from execution.core.decide import Decision, StepState
 from execution.core.definition import Action, ApprovalGate, CheckGate, OnRefused, P, SagaDefinition, Step
 from execution.core.duplicates import is_beside
 from execution.core.events import Fact, canonical
 from execution.core.next_action import DecisionContext, open_review
+from execution.core.outage import attempts_lost_to_outage, outage_s
 from execution.core.outcomes import (
     Absent,
     Answer,
@@ -62,7 +63,10 @@ def action_of(definition: SagaDefinition[Any], saga: Saga, row: Command) -> Acti
 def pace_of(definition: SagaDefinition[Any], saga: Saga, row: Command) -> str | None:
     """The name under which the pace of the system is kept that is asked for that row; None where none is asked."""
     if row.kind is not Kind.GATE:
-        return action_of(definition, saga, row).paced_as(row.site)
+        action = action_of(definition, saga, row)
+        if action.instance_param:
+            return f"{action.system}/{params_of(saga.root.params)['plan'][action.instance_param]}"
+        return action.paced_as(row.site)
     gate = definition.part(row.command_type)
     name = gate.guards if isinstance(gate, ApprovalGate) else gate.reads if isinstance(gate, CheckGate) else ""
     step = definition.part(name) if name else None
@@ -84,6 +88,8 @@ def standing(
     *,
     looks_policy: RetryPolicy,
     but: str | None = None,
+    now_ms: int = 0,
+    retry_window_s: float = 0.0,
 ) -> StepState:
     """Where a row stands by the record; `but` leaves the attempt that was just answered out of the unproven ones."""
     step = step_of(definition, saga, row)
@@ -91,6 +97,8 @@ def standing(
     compensation = row.kind is Kind.COMPENSATION
     unproven = sum(1 for attempt in saga.open_attempts(row.command_id) if attempt.attempt_id != but)
     after_pivot = saga.root.phase is Phase.POST_PIVOT and row.effect_class is not EffectClass.PIVOT
+    waited_s = outage_s(row, now_ms)
+    window_open = waited_s < retry_window_s
     return StepState(
         effect=row.effect_class,
         repeat=action.repeat,
@@ -100,14 +108,30 @@ def standing(
         on_exhausted=OnRefused.REVIEW if compensation else step.on_exhausted,
         observable=action.observe is not None,
         compensation=compensation,
-        attempts=row.attempt_count,
+        attempts=row.attempt_count - (attempts_lost_to_outage(saga, row, action.repeat) if window_open else 0),
         unproven=unproven,
         landed=landed_receipt(saga, row),
         abandon=saga.root.ending is not None and saga.root.phase is Phase.PRE_PIVOT and not compensation,
         forward_only=after_pivot,
         adopts=action.adopts,
         mends=action.mend is not None,
+        window_open=window_open,
+        outage_s=waited_s,
+        refusal=None if action.observe is None else _refusal(saga, row),
     )
+
+
+def _refusal(saga: Saga, row: Command) -> Refused | None:
+    attempt = saga.refused_attempt(row.command_id)
+    if attempt is None:
+        return None
+    return Refused(failure=FailureClass(row.error_class or FailureClass.UNKNOWN), code=attempt.code or "")
+
+
+def is_refusal_unconfirmed(saga: Saga, row: Command) -> bool:
+    """Whether the step is in review because the lookup that should confirm an error response kept failing."""
+    unknown = row.state is State.NEEDS_REVIEW and row.error_class == FailureClass.UNKNOWN
+    return unknown and saga.refused_attempt(row.command_id) is not None
 
 
 def record_receipt(draft: UnitOfWork, command_id: str, receipt: Receipt, *, verified: bool) -> None:
@@ -198,6 +222,10 @@ def apply(draft: UnitOfWork, command_id: str, decision: Decision, at: DecisionCo
 
 
 def _columns(draft: UnitOfWork, command_id: str, decision: Decision) -> None:
+    if decision.outage:
+        draft.begin_outage(command_id)
+    elif decision.receipt is not None and decision.failure is None:
+        draft.end_outage(command_id)
     if decision.receipt is not None:
         seen = bool({Trigger.SUCCEEDED, Trigger.ADOPTED, Trigger.FOUND_PRESENT} & set(decision.moves))
         verified = seen and decision.verified
@@ -268,11 +296,12 @@ def settle_found(draft: UnitOfWork, command_id: str, sighting: Sighting) -> None
     """One object of ours, and one attempt that can have made it: that one did. Otherwise those that are open stay on
     the watch list: what another made may be undone before they land, and then they make it again. So does one whose end
     nobody knows when what is found is not all that was asked for: it may be somebody else's doing."""
-    made = draft.saga.effective_attempts(command_id)
+    refused = draft.saga.refused_attempt(command_id)
+    made = draft.saga.effective_attempts(command_id) or ((refused,) if refused else ())
     if not isinstance(sighting, Present) or sighting.rows != 1 or len(made) != 1:
         return
     ours = sighting.complete or made[0].quiescent_after_s is not None
-    if ours and made[0].settlement is Settlement.OPEN:
+    if ours and made[0].settlement is not Settlement.LANDED:
         settled = replace(
             made[0],
             settlement=Settlement.LANDED,

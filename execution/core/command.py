@@ -120,6 +120,11 @@ class Command:
         return self.compensates is not None and self.params != ""
 
     @property
+    def outage_since_ms(self) -> int | None:
+        """When the step began to wait for an unavailable system. Stored in `not_before_ms`: steps have no schedule."""
+        return None if self.is_root else self.not_before_ms
+
+    @property
     def is_terminal(self) -> bool:
         """Whether nothing more happens to it by itself."""
         return self.state in TERMINAL
@@ -311,6 +316,11 @@ class Saga:
         """Its attempts that took effect or may have."""
         may = (Settlement.OPEN, Settlement.LANDED)
         return tuple(a for a in self.attempts if a.command_id == command_id and a.settlement in may)
+
+    def refused_attempt(self, command_id: str) -> Attempt | None:
+        """Return the step's latest attempt if it got an error response. The system may have applied it anyway."""
+        made = self.attempts_of(command_id)
+        return made[-1] if made and made[-1].settlement is Settlement.REFUSED else None
 
     def approval_pending_or_given(self) -> Approval | None:
         """The newest approval that is pending or approved."""

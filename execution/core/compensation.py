@@ -10,7 +10,7 @@ from __future__ import annotations
 from dataclasses import replace
 from typing import Any
 
-from execution.core.apply import action_of, landed_receipt, void_approvals
+from execution.core.apply import action_of, is_refusal_unconfirmed, landed_receipt, void_approvals
 from execution.core.command import Command, Review, evolved
 from execution.core.definition import Action, SagaDefinition, Step
 from execution.core.duplicates import removable, removal
@@ -31,6 +31,7 @@ from execution.core.next_action import (
     forward_rows,
     open_review,
     to_compensate,
+    wait_for_system,
 )
 from execution.core.quiescence import terms_of
 from execution.core.recheck import watch
@@ -94,7 +95,12 @@ def abandon(draft: UnitOfWork, definition: SagaDefinition[Any], at: DecisionCont
 
 def _may_exist(draft: UnitOfWork, row: Command) -> bool:
     """Whether an effect of this unfinished step exists, or could."""
-    return bool(draft.saga.open_attempts(row.command_id)) or landed_receipt(draft.saga, row) is not None
+    saga = draft.saga
+    if saga.open_attempts(row.command_id) or landed_receipt(saga, row) is not None:
+        return True
+    if row.state is State.NEEDS_REVIEW:
+        return is_refusal_unconfirmed(saga, row)
+    return saga.refused_attempt(row.command_id) is not None
 
 
 def _give_up_review(draft: UnitOfWork, command_id: str) -> None:
@@ -176,6 +182,7 @@ def _compensation_row(draft: UnitOfWork, step: Step[Any], row: Command, at: Deci
         claim_count=0,
         created_at_ms=at.now_ms,
         started_at_ms=None,
+        not_before_ms=None,
         last_attempt_at_ms=None,
         completed_at_ms=None,
         expected_version=row.external_version,
@@ -275,7 +282,7 @@ def _next_compensation_action(draft: UnitOfWork, action: Action[Any], comp: Comm
         when = comp.next_check_at_ms or 0
         return Reconcile(command_id=comp.command_id) if when <= at.now_ms else Wait(until_ms=when)
     if comp.state in UNSTARTED:
-        due = _compensable_from(comp, action, at)
+        due = _compensable_from(draft, comp, action, at)
         if due is not None:
             return Wait(until_ms=due)
         if not begin(draft, comp.command_id, at):
@@ -286,11 +293,11 @@ def _next_compensation_action(draft: UnitOfWork, action: Action[Any], comp: Comm
     return VerifyReceipt(command_id=comp.command_id)
 
 
-def _compensable_from(comp: Command, action: Action[Any], at: DecisionContext) -> int | None:
+def _compensable_from(draft: UnitOfWork, comp: Command, action: Action[Any], at: DecisionContext) -> int | None:
     """Backoff, then a pause of its system; None when it may begin."""
     if comp.next_retry_at_ms is not None and comp.next_retry_at_ms > at.now_ms:
         return comp.next_retry_at_ms
-    return at.paused_until(action.paced_as(comp.site), new=True)
+    return wait_for_system(draft, comp.command_id, action.paced_as(comp.site), at, new=True)
 
 
 def _seen_from_ms(draft: UnitOfWork, row: Command) -> int:

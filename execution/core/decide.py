@@ -21,6 +21,7 @@ from typing import Any, assert_never
 
 from execution.core.definition import OnRefused
 from execution.core.duplicates import counted
+from execution.core.outage import backoff_s, is_misconfigured, is_outage
 from execution.core.outcomes import (
     Absent,
     Answer,
@@ -35,7 +36,7 @@ from execution.core.outcomes import (
     Sighting,
     Unsent,
 )
-from execution.core.retry import RetryPolicy
+from execution.core.retry import RetryPolicy, bounded_retry_after_s
 from execution.core.states import EffectClass, Repeat, ReviewKind
 from execution.core.transitions import Trigger as T
 
@@ -71,6 +72,17 @@ class StepState:
     forward_only: bool = False
     adopts: bool = True
     mends: bool = False
+    window_open: bool = False
+    outage_s: float = 0.0
+    refusal: Refused | None = None
+
+    def waits_for(self, code: str) -> bool:
+        """Whether the error is an outage that the step still waits out."""
+        return self.window_open and is_outage(code)
+
+    def is_transient(self, refused: Refused) -> bool:
+        """Whether the refused request is worth sending again."""
+        return refused.failure is FailureClass.TRANSIENT or (self.window_open and is_misconfigured(refused.code))
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -95,6 +107,7 @@ class Decision:
     difference: tuple[str, ...] = ()
     again: bool = False
     facts: Mapping[str, Any] = field(default_factory=dict)
+    outage: bool = False
 
 
 def after_response(at: StepState, answer: Answer, jitter: float) -> Decision:
@@ -103,34 +116,43 @@ def after_response(at: StepState, answer: Answer, jitter: float) -> Decision:
         case Landed(receipt=receipt):
             return Decision(moves=() if at.observable else (T.SUCCEEDED,), receipt=receipt)
         case Unsent(code=code) | Refused(code=code) if at.landed is not None:
-            return Decision(moves=(T.OUTCOME_LOST,), failure=FailureClass.UNKNOWN, code=code, retry_in_s=0.0)
+            return _outcome_lost(code, outage=at.waits_for(code))
         case Unsent(code=code, retry_after_s=asked):
-            return _not_applied(at, FailureClass.TRANSIENT, code, asked, jitter)
-        case Refused(failure=FailureClass.TRANSIENT, code=code, retry_after_s=asked):
-            return _not_applied(at, FailureClass.TRANSIENT, code, asked, jitter)
+            return _not_applied(at, code, asked, jitter, outage=True)
+        case Refused(code=code, retry_after_s=asked) if at.is_transient(answer):
+            # The lookup before the next attempt must be late enough to see this write, should it have been applied.
+            wait_s = max(bounded_retry_after_s(asked), at.fresh_in_s if at.refusal else 0.0)
+            return _not_applied(at, code, wait_s, jitter, outage=True)
         case Refused(failure=FailureClass.UNKNOWN, code=code) | Lost(code=code):
-            return Decision(moves=(T.OUTCOME_LOST,), failure=FailureClass.UNKNOWN, code=code, retry_in_s=0.0)
+            return _outcome_lost(code, outage=at.unproven > 0 and at.waits_for(code))  # one loss is not yet an outage
         case Refused(failure=failure, code=code):
             if at.unproven:
-                return Decision(moves=(T.OUTCOME_LOST,), failure=FailureClass.UNKNOWN, code=code, retry_in_s=0.0)
+                return _outcome_lost(code)
             if failure is FailureClass.CONFLICT:
                 return _conflict(T.VERSION_DIFFERS, code, ())
+            if at.refusal is not None:
+                return replace(_outcome_lost(code), failure=failure)
             return _failed(at, (T.REFUSED,), failure, code, at.on_refused)
         case _:
             assert_never(answer)
 
 
+def _outcome_lost(code: str, *, outage: bool = False) -> Decision:
+    return Decision(moves=(T.OUTCOME_LOST,), failure=FailureClass.UNKNOWN, code=code, retry_in_s=0.0, outage=outage)
+
+
 def before_fence(at: StepState, answer: Unsent | Refused, jitter: float) -> Decision:
     """DISPATCHING, and no connection could be opened: provably nothing was sent."""
     if at.landed is not None:
-        return _doubt(answer.code, at.looks_policy.delay_s(at.attempts, jitter))
-    if isinstance(answer, Refused) and answer.failure is not FailureClass.TRANSIENT:
+        unknown = _doubt(answer.code, at.looks_policy.delay_s(at.attempts, jitter))
+        return _waiting(at, unknown, jitter) if at.waits_for(answer.code) else unknown
+    if isinstance(answer, Refused) and not at.is_transient(answer):
         if at.unproven:
             return _doubt(answer.code)
         if answer.failure is FailureClass.CONFLICT:
             return _conflict(T.FOUND_FOREIGN, answer.code, ())
         return _failed(at, (T.NOT_APPLIED, T.GIVEN_UP), answer.failure, answer.code, at.on_refused)
-    return _not_applied(at, FailureClass.TRANSIENT, answer.code, answer.retry_after_s, jitter)
+    return _not_applied(at, answer.code, answer.retry_after_s, jitter, outage=True)
 
 
 def after_pre_send_lookup(at: StepState, sighting: Sighting, jitter: float) -> Decision:
@@ -139,29 +161,35 @@ def after_pre_send_lookup(at: StepState, sighting: Sighting, jitter: float) -> D
     if at.landed is not None:
         return _after_lookup_with_receipt(at, sighting, jitter)
     pivot = at.effect is EffectClass.PIVOT
+    adopts = at.adopts or at.refusal is not None
     match sighting:
-        case Present() if at.unproven and _should_repair(at, sighting):
+        case Present() if (at.unproven or (at.refusal and not pivot)) and _should_repair(at, sighting):
             return _doubt("incomplete")
-        case Present(receipt=receipt) if at.unproven or (at.adopts and (sighting.complete or not pivot)):
+        case Present(receipt=receipt) if at.unproven or (adopts and (sighting.complete or not pivot)):
             return _found(T.ADOPTED, sighting, receipt)
         case Present(difference=difference):
             return _conflict(T.FOUND_FOREIGN, "marker_without_attempt", difference)
         case Foreign(code=code) if at.fresh_in_s > 0:  # so does a stale read see what was just made, or just undone
             return replace(_retry(T.NOT_APPLIED, at, code, jitter), retry_in_s=at.fresh_in_s)
         case Foreign(code="gone", receipt=None) if at.retry.allows(at.attempts):
-            return _not_applied(at, FailureClass.TRANSIENT, "gone", None, jitter)
+            return _not_applied(at, "gone", None, jitter)
         case Foreign(code=code, difference=difference):
             return _conflict(T.FOUND_FOREIGN, code, difference)
         case Absent():
             if at.unproven and at.repeat is Repeat.NEVER and at.quiet_in_s != 0.0:
                 return _doubt("not_quiescent", at.quiet_in_s)
             return Decision(proceed=True)
-        case CannotTell(code=code, retry_after_s=asked):
-            if at.unproven and at.repeat is not Repeat.NEVER and at.retry.allows(at.attempts):
-                return Decision(proceed=True)
-            return _not_applied(at, FailureClass.TRANSIENT, code, asked, jitter)
+        case CannotTell():
+            return _pre_send_lookup_failed(at, sighting, jitter)
         case _:
             assert_never(sighting)
+
+
+def _pre_send_lookup_failed(at: StepState, failed: CannotTell, jitter: float) -> Decision:
+    outage = at.waits_for(failed.code)
+    if not outage and at.unproven and at.repeat is not Repeat.NEVER and at.retry.allows(at.attempts):
+        return Decision(proceed=True)
+    return _not_applied(at, failed.code, failed.retry_after_s, jitter, outage=outage)
 
 
 def _after_lookup_with_receipt(at: StepState, sighting: Sighting, jitter: float) -> Decision:
@@ -178,7 +206,8 @@ def _after_lookup_with_receipt(at: StepState, sighting: Sighting, jitter: float)
         case Absent():
             return _doubt("receipt_without_object")
         case CannotTell(code=code, retry_after_s=asked):
-            return _doubt(code, at.looks_policy.delay_s(at.attempts, jitter, asked))
+            unknown = _doubt(code, at.looks_policy.delay_s(at.attempts, jitter, asked))
+            return _waiting(at, unknown, jitter) if at.waits_for(code) else unknown
         case _:
             assert_never(sighting)
 
@@ -218,6 +247,20 @@ def after_lookup(at: StepState, sighting: Sighting | None, jitter: float, *, sec
 
     `second`: this read confirms an earlier conclusive ABSENT; giving a step up takes two.
     """
+    decision = _reconciled(at, sighting, jitter, second)
+    if at.refusal is not None and decision.moves == (T.STILL_UNKNOWN,) and _is_final(at.refusal):
+        return replace(decision, failure=at.refusal.failure)  # the row keeps the class until a lookup confirms it
+    return decision
+
+
+def _is_final(refusal: Refused) -> bool:
+    return refusal.failure in (FailureClass.PERMANENT, FailureClass.BUSINESS)
+
+
+def _reconciled(at: StepState, sighting: Sighting | None, jitter: float, second: bool) -> Decision:
+    if isinstance(sighting, CannotTell) and at.waits_for(sighting.code):
+        delay_s = at.looks_policy.delay_s(1, jitter, sighting.retry_after_s)
+        return _waiting(at, _still_unknown(sighting.code, delay_s), jitter)
     if at.landed is not None and not isinstance(sighting, Present | Foreign):
         return _landed_unseen(at, sighting, jitter)
     match sighting:
@@ -275,7 +318,7 @@ def _unfinished(at: StepState, sighting: Present, jitter: float) -> Decision:
         failure=FailureClass.TRANSIENT,
         code="incomplete",
         difference=sighting.difference,
-        retry_in_s=at.retry.delay_s(at.attempts, jitter),
+        retry_in_s=_retry_in_s(at, jitter),
     )
 
 
@@ -292,6 +335,11 @@ def _doubt(code: str, retry_in_s: float | None = 0.0) -> Decision:
 
 
 def _absent(at: StepState, jitter: float, second: bool) -> Decision:
+    refusal = None if at.unproven else at.refusal
+    if refusal is not None and at.quiet_in_s:
+        return _still_unknown(refusal.code, _look_before_quiet_s(at, at.quiet_in_s, jitter))
+    if refusal is not None and _is_final(refusal):
+        return _failed(at, (T.ABANDONED,), refusal.failure, refusal.code, at.on_refused)
     repeatable = at.repeat is not Repeat.NEVER and at.retry.allows(at.attempts) and not at.abandon
     if at.quiet_in_s != 0.0:
         if repeatable:
@@ -305,15 +353,14 @@ def _absent(at: StepState, jitter: float, second: bool) -> Decision:
         return _retry(T.FOUND_ABSENT, at, "absent", jitter)
     if not second:
         return Decision(again=True)
-    return _failed(
-        at, (T.ABANDONED,), FailureClass.TRANSIENT, "abandoned" if at.abandon else "retries_exhausted", at.on_exhausted
-    )
+    code = "abandoned" if at.abandon else "retries_exhausted" if refusal is None else refusal.code
+    return _failed(at, (T.ABANDONED,), FailureClass.TRANSIENT, code, at.on_exhausted)
 
 
 def _look_before_quiet_s(at: StepState, quiet_in_s: float, jitter: float) -> float:
     """Seconds until the next look while something may still arrive: soon at first, then not before it no longer can."""
     quiet_s = quiet_in_s + 0.001
-    if at.looks >= at.looks_policy.attempts_max:
+    if at.looks >= at.looks_policy.attempts_max or at.outage_s > at.looks_policy.cap_s:
         return quiet_s
     return min(quiet_s, max(at.looks_policy.delay_s(at.looks, jitter), 0.05))
 
@@ -340,9 +387,7 @@ def _lookup_again_or_review(at: StepState, code: str, asked: float | None, jitte
 
 
 def _retry(trigger: T, at: StepState, code: str, jitter: float) -> Decision:
-    return Decision(
-        moves=(trigger,), failure=FailureClass.TRANSIENT, code=code, retry_in_s=at.retry.delay_s(at.attempts, jitter)
-    )
+    return Decision(moves=(trigger,), failure=FailureClass.TRANSIENT, code=code, retry_in_s=_retry_in_s(at, jitter))
 
 
 def _found(trigger: T, sighting: Present, receipt: Receipt) -> Decision:
@@ -381,11 +426,24 @@ def _review(trigger: T, kind: ReviewKind, code: str) -> Decision:
     return Decision(moves=(trigger,), failure=FailureClass.UNKNOWN, code=code, review=kind)
 
 
-def _not_applied(at: StepState, failure: FailureClass, code: str, asked: float | None, jitter: float) -> Decision:
+def _retry_in_s(at: StepState, jitter: float) -> float:
+    return max(at.retry.delay_s(at.attempts, jitter), backoff_s(at.outage_s, jitter))
+
+
+def _waiting(at: StepState, decision: Decision, jitter: float) -> Decision:
+    """Mark the decision as waiting out an outage, and lengthen its delay as the outage lasts."""
+    return replace(decision, outage=True, retry_in_s=max(decision.retry_in_s or 0.0, backoff_s(at.outage_s, jitter)))
+
+
+def _not_applied(at: StepState, code: str, asked: float | None, jitter: float, *, outage: bool = False) -> Decision:
+    """Retry a transient failure: by time if it is an outage, otherwise up to the attempt limit."""
+    failure = FailureClass.TRANSIENT
+    retry = Decision(moves=(T.NOT_APPLIED,), failure=failure, code=code)
+    if outage and at.window_open:
+        return _waiting(at, replace(retry, retry_in_s=at.retry.delay_s(1, jitter, asked)), jitter)
     if at.retry.allows(at.attempts):
-        delay_s = at.retry.delay_s(at.attempts, jitter, asked)
-        return Decision(moves=(T.NOT_APPLIED,), failure=failure, code=code, retry_in_s=delay_s)
-    if at.unproven:
+        return replace(retry, retry_in_s=at.retry.delay_s(at.attempts, jitter, asked))
+    if at.unproven or at.refusal is not None:
         return Decision(moves=(T.NOT_APPLIED, T.DOUBT_REMAINS), failure=failure, code=code, retry_in_s=0.0)
     return _failed(at, (T.NOT_APPLIED, T.GIVEN_UP), failure, code, at.on_exhausted)
 

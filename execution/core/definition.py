@@ -107,6 +107,7 @@ class Action(Generic[P]):
     compare: Compare[P] | None = None
     expects: bool = False
     shared: bool = False
+    instance_param: str = ""
 
     def read_back(self, ports: P, context: Context, receipt: Receipt) -> Awaitable[Sighting]:
         """What is there after a success with that receipt."""

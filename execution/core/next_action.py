@@ -109,6 +109,19 @@ class DecisionContext:
         return until if until > self.now_ms else None
 
 
+def wait_for_system(
+    draft: UnitOfWork, command_id: str, pace: str | None, at: DecisionContext, *, new: bool
+) -> int | None:
+    """Return when the step's system accepts requests again, or None if it does now.
+
+    A step held back by an open circuit breaker is waiting for an outage although it sent nothing. That is recorded so
+    that its status can say so.
+    """
+    if pace in at.closed:
+        draft.begin_outage(command_id)
+    return at.paused_until(pace, new=new)
+
+
 def asking(now_ms: int, new_id: Callable[[str], str], review_owner: str) -> DecisionContext:
     """For whoever only asks a person and drives nothing."""
     return DecisionContext(

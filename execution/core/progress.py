@@ -35,6 +35,7 @@ from execution.core.next_action import (
     forward_rows,
     given_up,
     open_review,
+    wait_for_system,
 )
 from execution.core.recheck import watch, watch_waiting
 from execution.core.stale_gates import is_overtaken, pass_over, pivot_done, pivot_first
@@ -79,9 +80,8 @@ def _unless_paused(draft: UnitOfWork, definition: SagaDefinition[Any], following
             asked = several
         case _:
             return following
-    rows = [draft.row(command_id) for command_id in asked]
-    paces = [pace_of(definition, draft.saga, row) for row in rows]
-    until = [at.paused_until(pace, new=False) for pace in paces]
+    paces = {command_id: pace_of(definition, draft.saga, draft.row(command_id)) for command_id in asked}
+    until = [wait_for_system(draft, command_id, pace, at, new=False) for command_id, pace in paces.items()]
     closed = [moment for moment in until if moment is not None]
     return Wait(until_ms=max(closed)) if closed else following
 
@@ -170,6 +170,7 @@ def _forward_one(draft: UnitOfWork, definition: SagaDefinition[Any], row: Comman
             return _approval_again(draft, row, at)
         waiting = _not_its_time(draft, definition, row, at)
         if waiting is not None:
+            draft.end_outage(command_id)
             return waiting
         if not begin(draft, command_id, at):
             return _quarantined(draft, row, at)
@@ -222,10 +223,11 @@ def _not_yet(draft: UnitOfWork, definition: SagaDefinition[Any], row: Command, a
         return Wait(until_ms=None)
     if row.next_retry_at_ms is not None and row.next_retry_at_ms > at.now_ms:
         return Wait(until_ms=row.next_retry_at_ms)
-    paused = at.paused_until(pace_of(definition, draft.saga, row), new=True)
+    paused = wait_for_system(draft, row.command_id, pace_of(definition, draft.saga, row), at, new=True)
     if paused is not None:
         return Wait(until_ms=paused)
     if row.effect_class is EffectClass.IRREVERSIBLE and any(r.closed_at_ms is None for r in draft.saga.reviews):
+        draft.end_outage(row.command_id)
         return Wait(until_ms=None)
     return None
 
@@ -296,6 +298,7 @@ def _active(draft: UnitOfWork, definition: SagaDefinition[Any], row: Command, at
 def _await_approval(draft: UnitOfWork, command_id: str, at: DecisionContext) -> Next:
     approval = draft.saga.approval_pending_or_given()
     assert approval is not None
+    draft.end_outage(command_id)
     row = draft.row(command_id)
     if approval.state is ApprovalState.APPROVED:
         draft.unblock(Blocker.AWAITING_APPROVAL)

@@ -14,7 +14,7 @@ from typing import Any, Generic, TypeVar
 
 from execution.core.command import Approval, Attempt, Command, Review, Saga, blockers_text, evolved
 from execution.core.events import GENESIS, Event, EventType, Fact, link
-from execution.core.states import TERMINAL, Blocker, Phase
+from execution.core.states import TERMINAL, Blocker, Phase, State
 from execution.core.transitions import Trigger, move
 
 T = TypeVar("T")
@@ -191,8 +191,20 @@ class UnitOfWork:
         if state in TERMINAL:
             columns.setdefault("completed_at_ms", self.now_ms)
         changes.update(columns, state=state)
+        if state in TERMINAL or state is State.NEEDS_REVIEW:
+            self.end_outage(command_id)
         self._saga = None
         self.note(command_id, trigger, body)
+
+    def begin_outage(self, command_id: str) -> None:
+        """Open the step's retry window, unless it is open already."""
+        if self.row(command_id).outage_since_ms is None:
+            self.set(command_id, not_before_ms=self.now_ms)
+
+    def end_outage(self, command_id: str) -> None:
+        """Record that the step no longer waits for its system. A later outage gets a new retry window."""
+        if self.row(command_id).outage_since_ms is not None:
+            self.set(command_id, not_before_ms=None)
 
     def phase(self, phase: Phase) -> None:
         """Turn the saga's phase, journaled on the root."""

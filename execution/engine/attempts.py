@@ -28,9 +28,10 @@ from execution.core.decide import Decision
 from execution.core.definition import Action, Forward
 from execution.core.events import Fact
 from execution.core.next_action import Next
+from execution.core.outage import is_unavailable
 from execution.core.outcomes import Answer, FailureClass, Lost, Refused, Sighting, Unsent
 from execution.core.progress import too_late
-from execution.core.quiescence import SEND_BUDGET_S, terms_of, terms_text
+from execution.core.quiescence import SEND_BUDGET_S, seen_after_s, terms_of, terms_text
 from execution.core.request import Prepared, asks_to_write, tells_writing
 from execution.core.states import Blocker, Cause, EffectClass, Phase, Repeat, Settlement
 from execution.core.transitions import Trigger
@@ -120,7 +121,7 @@ async def _prepare_and_send(drive: LeasedSaga, command_id: str) -> Next:
             return await _record_decision(drive, command_id, _reconcile_again("receipt_on_record"), None)
         prepared = await drive.with_heartbeat(drive.env.performer.prepare(forward, drive.context(command_id)))
         if isinstance(prepared, Refused):
-            if prepared.retry_after_s is not None:
+            if prepared.retry_after_s is not None or is_unavailable(prepared.code):
                 drive.learn(command_id, prepared)
             return await _record_unsent(drive, command_id, prepared, None)
         try:
@@ -336,6 +337,8 @@ async def _record_response(drive: LeasedSaga, attempt: Attempt, answer: Answer, 
     def change(draft: UnitOfWork) -> None:
         settle_answer(draft, current_attempt(draft, attempt, late_s), answer)
         at = drive.standing(draft.saga, command_id, but=attempt.attempt_id)
+        if at.refusal is not None and at.repeat is Repeat.NEVER:
+            at = replace(at, fresh_in_s=seen_after_s(terms_of(attempt.terms)))
         decision = with_facts(decide.after_response(at, answer, drive.jitter()), texts)
         apply(draft, command_id, decision, drive.horizon(draft.saga))
 
@@ -352,10 +355,10 @@ async def _record_unsent(drive: LeasedSaga, command_id: str, answer: Unsent | Re
 
     def change(draft: UnitOfWork) -> None:
         _journal_lookup(draft, command_id, look)
-        draft.set(command_id, attempt_count=draft.row(command_id).attempt_count + 1)
         draft.note(command_id, Fact.ATTEMPT_UNSENT, {"code": answer.code})
         at = drive.standing(draft.saga, command_id)
-        decision = with_facts(decide.before_fence(at, answer, drive.jitter()), texts)
+        decision = with_facts(decide.before_fence(replace(at, attempts=at.attempts + 1), answer, drive.jitter()), texts)
+        _count_unsent(draft, command_id, decision)
         apply(draft, command_id, decision, drive.horizon(draft.saga))
 
     return await drive.commit(change)
@@ -368,12 +371,21 @@ async def _record_decision(drive: LeasedSaga, command_id: str, decision: Decisio
         _journal_lookup(draft, command_id, look)
         landed = _has_landed(draft.saga, command_id)
         if Trigger.NOT_APPLIED in decision.moves and (landed or Trigger.DOUBT_REMAINS not in decision.moves):
-            draft.set(command_id, attempt_count=draft.row(command_id).attempt_count + 1)
+            _count_unsent(draft, command_id, decision)
         if look is not None and Trigger.ADOPTED in decision.moves:
             settle_found(draft, command_id, look.sighting)
         apply(draft, command_id, decision, drive.horizon(draft.saga))
 
     return await drive.commit(change)
+
+
+def _count_unsent(draft: UnitOfWork, command_id: str, decision: Decision) -> None:
+    """Account for a claim that ended before the fence. In an outage it counts neither as an attempt nor as a crash."""
+    row = draft.row(command_id)
+    if decision.outage:
+        draft.set(command_id, claim_count=row.attempt_count)
+    else:
+        draft.set(command_id, attempt_count=row.attempt_count + 1)
 
 
 def _journal_lookup(draft: UnitOfWork, command_id: str, look: Lookup | None) -> None:

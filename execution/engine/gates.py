@@ -16,8 +16,9 @@ from execution.core.decide import Decision
 from execution.core.definition import CheckGate, Finding
 from execution.core.events import Fact, canonical
 from execution.core.next_action import Next, open_review
-from execution.core.outcomes import CannotTell, FailureClass, Receipt, Refused
-from execution.core.states import ApprovalState, Blocker, Phase, ReviewKind, State
+from execution.core.outage import is_unavailable
+from execution.core.outcomes import Absent, CannotTell, FailureClass, Receipt, Refused
+from execution.core.states import ApprovalState, Blocker, Kind, Phase, ReviewKind, State
 from execution.core.transitions import Trigger
 from execution.core.unit_of_work import UnitOfWork
 from execution.engine.conflict_diff import TEXT_BYTES_MAX, compared
@@ -42,6 +43,7 @@ async def _checked(drive: LeasedSaga, command_id: str) -> Next:
     gate = drive.definition.part(row.command_type)
     assert isinstance(gate, CheckGate)
     found = await drive.with_heartbeat(drive.env.performer.check(gate, drive.context(command_id)))
+    _report_read(drive, command_id, found)
     texts: Mapping[str, Any] = {}
     if gate.compare is not None and isinstance(found, tuple) and any(f.code in gate.compares for f in found):
         texts = await compared(drive, command_id, gate.compare)
@@ -49,7 +51,9 @@ async def _checked(drive: LeasedSaga, command_id: str) -> Next:
     def change(draft: UnitOfWork) -> None:
         if isinstance(found, CannotTell):
             _gate_unread(drive, draft, command_id, gate, found)
-        elif isinstance(found, Receipt):
+            return
+        draft.set(command_id, error_class=None, error_code=None)
+        if isinstance(found, Receipt):
             record_receipt(draft, command_id, found, verified=False)
             draft.move(command_id, Trigger.SUCCEEDED, {"receipt": receipt_json(found)})
         elif code := next((finding.code for finding in found if finding.code in gate.ends), None):
@@ -62,6 +66,27 @@ async def _checked(drive: LeasedSaga, command_id: str) -> Next:
             draft.move(command_id, Trigger.SUCCEEDED)
 
     return await drive.commit(change)
+
+
+def _report_read(drive: LeasedSaga, command_id: str, result: object) -> None:
+    """Tell the circuit breaker whether the system responded. Other errors concern this command only."""
+    if not isinstance(result, CannotTell):
+        drive.learn(command_id, Absent())
+    elif is_unavailable(result.code):
+        drive.learn(command_id, result)
+
+
+def _retry_in_outage(drive: LeasedSaga, draft: UnitOfWork, command_id: str, failed: CannotTell) -> bool:
+    """Schedule the gate's read again without counting a try. Return False if the failure is not waited out."""
+    row, due = draft.row(command_id), drive.wait_out(draft, command_id, failed)
+    if due is None:
+        return False
+    if row.state in (State.RUNNING, State.DISPATCHING):
+        draft.move(command_id, Trigger.NOT_APPLIED, {"code": failed.code})
+        draft.note(command_id, Fact.RETRY_SCHEDULED, {"at": due, "attempts": row.attempt_count})
+    draft.set(command_id, next_retry_at_ms=due, claim_count=row.attempt_count)
+    draft.set(command_id, error_class=FailureClass.TRANSIENT, error_code=failed.code)
+    return True
 
 
 def _note_findings(draft: UnitOfWork, command_id: str, found: tuple[Finding, ...]) -> list[dict[str, str]]:
@@ -85,6 +110,8 @@ def _gate_unread(
     drive: LeasedSaga, draft: UnitOfWork, command_id: str, gate: CheckGate[Any], found: CannotTell
 ) -> None:
     """A gate sends nothing, so a failed read is only a reason to read again, then to ask."""
+    if _retry_in_outage(drive, draft, command_id, found):
+        return
     row = draft.row(command_id)
     made = row.attempt_count + 1
     if gate.retry.allows(made):
@@ -116,12 +143,15 @@ async def _asked(drive: LeasedSaga, command_id: str) -> Next:
         drive.env.performer.prepare(drive.action(guarded.command_id).forward, context)
     )
     if isinstance(prepared, Refused):
-        return await _cannot_ask(drive, command_id, CannotTell(code=prepared.code))
+        return await _cannot_ask(
+            drive, command_id, CannotTell(code=prepared.code, retry_after_s=prepared.retry_after_s)
+        )
     digest = prepared.request_digest
     await drive.env.performer.close(prepared)
     subject = await drive.with_heartbeat(drive.env.performer.subject(gate, context))
     if isinstance(subject, CannotTell):
         return await _cannot_ask(drive, command_id, subject)
+    _report_read(drive, command_id, subject)
     # Attached texts go to the content store, where they can be erased. The subject names them by hash only.
     put = partial(artifacts.put, media_type="text/html", now_ms=drive.env.clock.now_ms(), bytes_max=TEXT_BYTES_MAX)
     for attached in subject.pop("attached", ()):
@@ -151,6 +181,8 @@ async def _asked(drive: LeasedSaga, command_id: str) -> Next:
             expires_at_ms=_expires(drive, draft),
         )
         draft.put_approval(approval)
+        if draft.row(command_id).kind is Kind.GATE:
+            draft.set(command_id, error_class=None, error_code=None)
         body = {"approval_id": approval.approval_id, "content_hash": approval.content_hash, "digest": digest}
         draft.note(command_id, Fact.APPROVAL_REQUESTED, body | {"expires_at": approval.expires_at_ms})
         draft.block(Blocker.AWAITING_APPROVAL)
@@ -170,8 +202,11 @@ def _expires(drive: LeasedSaga, draft: UnitOfWork) -> int:
 
 async def _cannot_ask(drive: LeasedSaga, command_id: str, why: CannotTell) -> Next:
     """What a person would be shown cannot be read now: later, and after many tries a person."""
+    _report_read(drive, command_id, why)
 
     def change(draft: UnitOfWork) -> None:
+        if _retry_in_outage(drive, draft, command_id, why):
+            return
         row = draft.row(command_id)
         made = row.attempt_count + 1
         due = draft.now_ms + int(drive.env.settings.looks.delay_s(made, drive.jitter(), why.retry_after_s) * 1000) + 1
@@ -180,6 +215,7 @@ async def _cannot_ask(drive: LeasedSaga, command_id: str, why: CannotTell) -> Ne
         draft.set(command_id, attempt_count=made, next_retry_at_ms=due, error_code=why.code)
         if not drive.env.settings.looks.allows(made):
             facts = {"code": why.code}
+            draft.end_outage(command_id)
             open_review(draft, command_id, ReviewKind.STUCK, facts, drive.horizon(draft.saga))
 
     return await drive.commit(change)
@@ -202,6 +238,7 @@ async def fence_refused(drive: LeasedSaga, command_id: str, refused: FenceRefuse
 
     def change(draft: UnitOfWork) -> None:
         body = {"reason": refused.reason, "scopes": list(refused.scopes)}
+        draft.end_outage(command_id)
         match refused.reason:
             case Refusal.APPROVAL_MISSING | Refusal.APPROVAL_INVALID | Refusal.APPROVAL_DIFFERS if _has_landed(
                 draft, command_id
@@ -233,7 +270,7 @@ def _has_landed(draft: UnitOfWork, command_id: str) -> bool:
 def _left_as_it_is(drive: LeasedSaga, draft: UnitOfWork, command_id: str, body: dict[str, Any]) -> None:
     """What would mend it is not what was approved: its tries are used up, and the look that follows reports it."""
     draft.move(command_id, Trigger.FENCE_REFUSED, body)
-    tries = drive.action(command_id).retry.attempts_max
+    tries = drive.action(command_id).retry.attempts_max + len(draft.saga.attempts_of(command_id))
     draft.move(command_id, Trigger.DOUBT_REMAINS, next_check_at_ms=draft.now_ms, attempt_count=tries)
 
 

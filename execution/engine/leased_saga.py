@@ -21,7 +21,8 @@ from execution.core.command import Command, Context, Saga, params_of
 from execution.core.decide import StepState
 from execution.core.definition import Action, SagaDefinition
 from execution.core.next_action import DecisionContext, Next, Wait, no_evidence
-from execution.core.outcomes import Answer, Sighting
+from execution.core.outage import backoff_s, is_outage, outage_s
+from execution.core.outcomes import Answer, CannotTell, Sighting
 from execution.core.progress import advance
 from execution.core.states import Kind
 from execution.core.unit_of_work import Authorization, UnitOfWork
@@ -224,8 +225,8 @@ class LeasedSaga:
     def learn(self, command_id: str, seen: Answer | Sighting | None) -> None:
         """What an exchange shows about the system's load."""
         system = self._paced_as(self.saga.member(command_id))
-        assert system is not None, "a gate tells nothing of it"
-        self.env.pace.learn(system, seen)
+        if system is not None:
+            self.env.pace.learn(system, seen)
 
     def _paced_as(self, row: Command) -> str | None:
         return pace_of(self.definition, self.saga, row)
@@ -256,8 +257,26 @@ class LeasedSaga:
 
     def standing(self, saga: Saga, command_id: str, *, but: str | None = None) -> StepState:
         """Where a row stands in that state of the saga."""
-        row, looks = saga.member(command_id), self.env.settings.looks
-        return standing(self.definition, saga, row, looks_policy=looks, but=but)
+        settings = self.env.settings
+        return standing(
+            self.definition,
+            saga,
+            saga.member(command_id),
+            looks_policy=settings.looks,
+            but=but,
+            now_ms=self.env.clock.now_ms(),
+            retry_window_s=settings.retry_window_s,
+        )
+
+    def wait_out(self, draft: UnitOfWork, command_id: str, failed: CannotTell) -> int | None:
+        """Return when to repeat a read that failed in an outage. None for other errors or after the retry window."""
+        settings, waited_s = self.env.settings, outage_s(draft.row(command_id), draft.now_ms)
+        if not is_outage(failed.code) or waited_s >= settings.retry_window_s:
+            return None
+        draft.begin_outage(command_id)
+        jitter = self.jitter()
+        delay_s = max(settings.looks.delay_s(1, jitter, failed.retry_after_s), backoff_s(waited_s, jitter))
+        return draft.now_ms + int(delay_s * 1000) + 1
 
 
 def set_lease(draft: UnitOfWork, following: Next | None, env: WorkerContext) -> None:

@@ -35,7 +35,7 @@ from execution.core.unit_of_work import UnitOfWork
 from execution.engine.attempts import execute
 from execution.engine.gates import ask_approval, check_gate
 from execution.engine.leased_saga import LeasedSaga, LeaseLost, WorkerContext, set_lease
-from execution.engine.quarantine import count_crash, refuse_ruling
+from execution.engine.quarantine import NeedsIsolation, count_crash, is_suspect, refuse_ruling
 from execution.engine.reauthorization import (
     SignedAuthorizations,
     authorization_for,
@@ -58,9 +58,9 @@ _UNSETTLED: Final = IN_DOUBT | {State.RUNNING}
 """What must be found out, whoever left it so."""
 
 
-async def run_saga(env: WorkerContext, root_id: str) -> int | None:
+async def run_saga(env: WorkerContext, root_id: str, *, alone: bool = True) -> int | None:
     """Drive one saga as far as it goes now; when it is due again (Unix ms), None when nothing is known to be due."""
-    claimed = await claim(env, root_id)
+    claimed = await claim(env, root_id, alone=alone)
     if claimed is None:
         return None
     drive, following = claimed
@@ -122,7 +122,7 @@ async def dispatch(drive: LeasedSaga, following: Next) -> Next:
             assert_never(following)
 
 
-async def claim(env: WorkerContext, root_id: str) -> tuple[LeasedSaga, Next] | None:
+async def claim(env: WorkerContext, root_id: str, *, alone: bool = True) -> tuple[LeasedSaga, Next] | None:
     """Become the owner; None when the saga has one, is not ours to run, or changed under us."""
     now, known = env.clock.now_ms(), env.catalog.known
     try:
@@ -131,6 +131,8 @@ async def claim(env: WorkerContext, root_id: str) -> tuple[LeasedSaga, Next] | N
         return None
     if saga is None or await _poll_blockers(env, saga):
         return None
+    if not alone and is_suspect(saga, env.settings.claims_max):
+        raise NeedsIsolation(root_id)
     return await _claim(env, saga)
 
 

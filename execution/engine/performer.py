@@ -15,6 +15,7 @@ from typing import Any, Final, TypeVar
 
 from execution.core.command import Context
 from execution.core.definition import Action, ApprovalGate, CheckGate, Compare, Finding, Forward, ThreeWay
+from execution.core.outage import is_outage
 from execution.core.outcomes import (
     Answer,
     CannotTell,
@@ -112,12 +113,14 @@ class Performer:
         """A check gate's findings."""
         found = await _guarded("check", gate.check(self.ports, context), self.observe_deadline_s)
         if isinstance(found, Unprepared):
-            return CannotTell(code=found.code)
+            return CannotTell(code=found.code, retry_after_s=found.retry_after_s)
         return CannotTell(code=f"check_{found.code}") if isinstance(found, _Raised) else found
 
     async def subject(self, gate: ApprovalGate[Ports], context: Context) -> dict[str, Any] | CannotTell:
         """What a person is shown and asked to approve."""
         made = await _guarded("subject", gate.subject(self.ports, context), self.observe_deadline_s)
+        if isinstance(made, Unprepared) and is_outage(made.code):
+            return CannotTell(code=made.code, retry_after_s=made.retry_after_s)
         if isinstance(made, Unprepared | _Raised):
             return CannotTell(code=f"subject_{made.code}")
         return made if isinstance(made, CannotTell) else dict(made)
@@ -133,5 +136,7 @@ class Performer:
 
 def _sighting(seen: Sighting | _Raised | Unprepared) -> Sighting:
     if isinstance(seen, Unprepared):
-        return CannotTell(code=seen.code, unasked=seen.failure is FailureClass.PERMANENT)
+        return CannotTell(
+            code=seen.code, unasked=seen.failure is FailureClass.PERMANENT, retry_after_s=seen.retry_after_s
+        )
     return CannotTell(code=f"observe_{seen.code}") if isinstance(seen, _Raised) else seen

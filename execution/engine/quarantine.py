@@ -23,6 +23,19 @@ from execution.core.transitions import Trigger
 from execution.core.unit_of_work import UnitOfWork
 
 CODE: Final = "claimed_too_often"
+ISOLATE_AFTER: Final = 3
+"""Claims without progress after which a saga runs alone."""
+
+
+class NeedsIsolation(Exception):
+    """The saga may be crashing workers and must be claimed again while nothing else runs."""
+
+
+def is_suspect(saga: Saga, claims_max: int) -> bool:
+    """Whether the saga was present at enough crashes that it runs alone from now on."""
+    in_review = {review.command_id for review in saga.reviews if review.closed_at_ms is None}
+    rows = (saga.root, *(row for row in saga.members if not row.is_terminal or row.command_id in in_review))
+    return any(row.claim_count - row.attempt_count >= min(ISOLATE_AFTER, claims_max - 1) for row in rows)
 
 
 def count_crash(draft: UnitOfWork, left: Saga, at: DecisionContext) -> None:

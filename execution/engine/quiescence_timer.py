@@ -64,7 +64,7 @@ class QuiescenceTimer:
 
 def _doubt(attempt: Attempt, seen_awake_s: float) -> Doubt:
     """What landed and is counted again is over: only a read that lags behind may lack it."""
-    if attempt.settlement is Settlement.OPEN and attempt.settled_at_ms is not None:
+    if attempt.settlement in (Settlement.OPEN, Settlement.REFUSED) and attempt.settled_at_ms is not None:
         shown_s = seen_after_s(terms_of(attempt.terms))
         return Doubt(fenced_ms=attempt.settled_at_ms, q_s=shown_s, seen_awake_s=seen_awake_s)
     return Doubt(fenced_ms=attempt.fenced_at_ms, q_s=attempt.quiescent_after_s, seen_awake_s=seen_awake_s)

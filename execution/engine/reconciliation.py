@@ -72,6 +72,8 @@ async def reconcile(drive: LeasedSaga, command_id: str) -> Next:
         draft.set(command_id, claim_count=row.attempt_count)  # whoever looked lives
         if row.state is not State.OUTCOME_UNKNOWN:
             draft.set(command_id, look_count=0)
+        elif decision.outage:
+            draft.set(command_id, look_count=max(1, row.look_count - 1))
 
     return await drive.commit(change)
 
@@ -85,7 +87,7 @@ async def _lookup(drive: LeasedSaga, command_id: str, *, second: bool) -> tuple[
     """One read-back. Quiescence is judged at the moment the read begins."""
     async with drive.turn(command_id):
         asked = drive.env.clock.now_ms()
-        quiet = drive.env.doubts.remaining_s(drive.saga.open_attempts(command_id))
+        quiet = _quiet_in_s(drive, command_id)
         shown = drive.env.doubts.remaining_s(drive.saga.effective_attempts(command_id))
         fresh = drive.env.doubts.fresh_in_s(drive.saga, drive.saga.member(command_id).target_system)
         sighting = await drive.observe(command_id)
@@ -95,6 +97,12 @@ async def _lookup(drive: LeasedSaga, command_id: str, *, second: bool) -> tuple[
     if isinstance(sighting, CannotTell) and sighting.unasked and _is_over_before(drive.saga, command_id):
         at, sighting = replace(at, repeat=Repeat.NEVER), replace(sighting, hopeless=True)
     return decide.after_lookup(at, sighting, drive.jitter(), second=second), asked, sighting
+
+
+def _quiet_in_s(drive: LeasedSaga, command_id: str) -> float | None:
+    """Return the seconds until a lookup can prove absence. A stale read may also miss a write that got an error."""
+    refused = drive.saga.refused_attempt(command_id)
+    return drive.env.doubts.remaining_s((*drive.saga.open_attempts(command_id), *((refused,) if refused else ())))
 
 
 def _is_over_before(saga: Saga, command_id: str) -> bool:
@@ -142,6 +150,9 @@ def _record_recheck(
         finding = ReviewKind.LATE_FACT, {"code": "landed_late"}
     if sighting is not None:
         draft.note(command_id, Fact.OBSERVED, _body(sighting, drive.action(command_id).system, asked, "watch"))
+    if isinstance(sighting, CannotTell) and (retry_ms := drive.wait_out(draft, command_id, sighting)):
+        draft.set(command_id, look_count=max(1, row.look_count), next_check_at_ms=retry_ms)
+        return
     again_s = _again_in_s(drive, sighting, row.look_count + 1)
     if finding is not None and not isinstance(sighting, CannotTell) and shown_in_s > 0:
         again_s = shown_in_s  # it may not show yet what landed last, an effect or its undoing
@@ -149,6 +160,7 @@ def _record_recheck(
         due = draft.now_ms + int(again_s * 1000) + 1
         draft.set(command_id, look_count=row.look_count + 1, next_check_at_ms=due)
         return
+    draft.end_outage(command_id)
     again_ms = recount_ms(watched, draft.now_ms) if watched and not over else None
     draft.set(command_id, look_count=0, next_check_at_ms=again_ms)
     if finding is not None:

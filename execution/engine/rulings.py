@@ -361,7 +361,7 @@ def _continue(drive: LeasedSaga, draft: UnitOfWork, command_id: str) -> None:
 def _restart(draft: UnitOfWork, command_id: str, trigger: Trigger, **columns: Any) -> None:
     """It is done again, and now: nobody is asked once more whether it is too late."""
     draft.move(command_id, trigger, claim_count=0, **columns)
-    if draft.row(command_id).effect_class is EffectClass.PIVOT:
+    if draft.row(command_id).effect_class is EffectClass.PIVOT and (draft.root.not_before_ms or 0) <= draft.now_ms:
         draft.set(draft.root.command_id, not_before_ms=None)
     _back_before_pivot(draft, command_id)
     _resume_unwinding(draft)

@@ -19,8 +19,8 @@ from dataclasses import dataclass, field
 from typing import Final
 
 from execution.bus.fair_queue import FairQueue
-from execution.core.outage import Pause
-from execution.core.outcomes import Answer, CannotTell, Lost, Refused, Sighting, Unsent
+from execution.core.outage import PROBE_INTERVAL_MAX_S, Pause, is_misconfigured
+from execution.core.outcomes import Absent, Answer, CannotTell, FailureClass, Lost, Refused, Sighting, Unsent
 from execution.ports import Clock
 
 RETRY_AFTER_MAX_S: Final = 3_600.0
@@ -31,6 +31,8 @@ _NEVER_LEFT: Final = frozenset({"send_budget", "no_connection"})
 """Codes of ours: nothing was asked of the system."""
 _ANSWERED: Final = frozenset({"not_authorised", "not_permitted", "table_missing", "table_differs"})
 """It cannot tell, and says why: that is no silence, and waiting does not mend it."""
+_ONE_REQUEST: Final = frozenset({"recipient_deferred", "raced", "not_yet_visible", "altered_on_the_way", "http_500"})
+"""Failures that one command can cause again and again on a healthy system."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -48,7 +50,7 @@ class ThrottleRules:
     waiting: int = 32
     silent: int = 5
     pause_s: float = 5.0
-    pause_max_s: float = 60.0
+    pause_max_s: float = PROBE_INTERVAL_MAX_S
 
     def __post_init__(self) -> None:
         if self.concurrent < 1 or self.burst < 1 or self.waiting < 1 or self.silent < 1:
@@ -72,6 +74,7 @@ class _System:
     under_way: int = 0
     silent: int = 0
     pauses: int = 0
+    writes_failing: bool = False
     closed: Pause | None = None
     timer: asyncio.TimerHandle | None = None
     full_since_s: float | None = None
@@ -180,22 +183,33 @@ class Throttle:
         at = self._system(system)
         match seen:
             case Refused(code="rate_limited", retry_after_s=wait) | CannotTell(code="rate_limited", retry_after_s=wait):
+                at.writes_failing = isinstance(seen, Refused)
                 self._close(at, system, "rate_limited", wait)
             case Refused(retry_after_s=float(wait)) | CannotTell(retry_after_s=float(wait)):
                 self._close(at, system, "busy", wait)
             case Unsent(code=code) if code in _NEVER_LEFT:
                 pass
-            case Unsent() | Lost():
+            case Refused(code=code) if code in _ONE_REQUEST:
+                self._answered(at)
+            case Unsent(code=code) | Lost(code=code) | Refused(failure=FailureClass.TRANSIENT, code=code):
+                at.writes_failing = code not in _ONE_REQUEST
                 self._silent(at, system)
-            case CannotTell(code=code, hopeless=False) if code not in _ANSWERED:
+            case CannotTell(code=code, hopeless=False) if code not in _ANSWERED and not is_misconfigured(code):
                 self._silent(at, system)
+            case Absent() if at.writes_failing:
+                # A system can serve lookups while every write fails, so only a write closes the breaker.
+                if at.silent < at.rules.silent:
+                    self._ramp_up(at)
             case None:
                 pass
             case _:
                 self._answered(at)
 
     def _answered(self, at: _System) -> None:
-        at.silent, at.pauses = 0, 0
+        at.silent, at.pauses, at.writes_failing = 0, 0, False
+        self._ramp_up(at)
+
+    def _ramp_up(self, at: _System) -> None:
         if at.limit < at.rules.concurrent:
             at.limit = min(at.rules.concurrent, at.limit * 2)
             self._admit(at)

@@ -20,6 +20,7 @@ from execution.core.outage import Pause
 from execution.engine.leased_saga import WorkerContext
 from execution.engine.orchestrator import run_saga
 from execution.engine.performer import Performer
+from execution.engine.quarantine import NeedsIsolation
 from execution.engine.quiescence_timer import QuiescenceTimer
 from execution.engine.throttle import Throttle
 from execution.policy.approvers import Approvers
@@ -68,6 +69,7 @@ class Worker:
         self._bus = bus or MemoryBus()
         self._driving: dict[str, asyncio.Task[None]] = {}
         self._again: set[str] = set()
+        self._suspects: set[str] = set()
         self._announced: dict[Due, float] = {}
         self._timers: dict[str, asyncio.TimerHandle] = {}
         self.env = WorkerContext(
@@ -138,15 +140,25 @@ class Worker:
             if due.root_id in self._driving:
                 self._again.add(due.root_id)
                 continue
+            alone = due.root_id in self._suspects
+            self._suspects.discard(due.root_id)
+            if alone and self._driving:
+                await asyncio.wait(self._driving.values())
             await self.env.slots.acquire()
-            task = asyncio.create_task(self._drive(due), name=f"remit-{due.root_id}")
+            task = asyncio.create_task(self._drive(due, alone=alone), name=f"remit-{due.root_id}")
             task.add_done_callback(_report_crash)
             self._driving[due.root_id] = task
+            if alone:
+                await asyncio.wait({task})
 
-    async def _drive(self, due: Due) -> None:
+    async def _drive(self, due: Due, *, alone: bool) -> None:
         root_id, next_ms = due.root_id, None
         try:
-            next_ms = await run_saga(self.env, root_id)
+            next_ms = await run_saga(self.env, root_id, alone=alone)
+        except NeedsIsolation:
+            _LOG.warning("command_isolated", extra={"root_id": root_id})
+            self._suspects.add(root_id)
+            self._again.add(root_id)
         except StoreError as error:
             _LOG.warning("drive_interrupted", extra={"root_id": root_id, "code": error.code})
         finally:

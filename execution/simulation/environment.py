@@ -29,7 +29,7 @@ from execution.simulation.journal_io import DiskTrouble
 from execution.simulation.loop import VirtualLoop
 from execution.simulation.next_release import next_release
 from execution.simulation.participants import Auditor, Callers
-from execution.simulation.scenario import BLOG, SHOP, Act, Scenario
+from execution.simulation.scenario import BLOG, SHOP, Act, Kind, Scenario
 from execution.simulation.seeded_machine import EPOCH_MS, SeededIds, VirtualClock, Wall, seeded
 from execution.store import authority
 
@@ -43,6 +43,8 @@ SETTINGS: Final = EngineSettings(
     observe_deadline_s=6.0,
     looks=RetryPolicy(attempts_max=12, base_s=0.5, cap_s=20.0),
 )
+DEFAULT_SETTINGS: Final = EngineSettings(sweep_s=SETTINGS.sweep_s, relay_s=SETTINGS.relay_s)
+"""Production settings, except that idle workers poll less often, which keeps hours of virtual time cheap."""
 QUOTAS: Final = Quotas(open_commands=2, proposals_per_day=3, content_bytes_per_day=1_000_000)
 """Of each tenant, where there are two."""
 SHOP_IDS: Final = 1_000
@@ -78,7 +80,8 @@ class Environment:
         intents = [offered, *([saga.intent(_settings(scenario))] if down else [])]
         self.releases: tuple[Catalog, ...] = (Catalog(intents), *((next_release(offered),) if upgraded else ()))
         quotas = QUOTAS if scenario.is_shared else None
-        self.settings = replace(SETTINGS, windows=_windows(scenario), quotas=quotas)
+        settings = DEFAULT_SETTINGS if scenario.kind is Kind.OUTAGE else SETTINGS
+        self.settings = replace(settings, windows=_windows(scenario), quotas=quotas)
 
     @property
     def catalog(self) -> Catalog:
@@ -90,7 +93,7 @@ class Environment:
         return any(offer.site == SHOP for offer in self.scenario.offers)
 
     def _world(self) -> World:
-        log = Log()
+        log = Log(outage=self.scenario.outage)
 
         def wire(system: str, limits: Limits) -> Wire:
             rng = seeded(f"{self.scenario.seed} {system}")

@@ -7,7 +7,7 @@ from dataclasses import replace
 from random import Random
 from typing import Final
 
-from execution.simulation.fakes.network import Limits, Trouble
+from execution.simulation.fakes.network import OUTAGE_ERRORS, Limits, Outage, Trouble
 from execution.simulation.scenario import (
     BLOG,
     OTHER,
@@ -26,6 +26,8 @@ from execution.simulation.scenario import (
 )
 from execution.simulation.seeded_machine import seeded
 
+EXCHANGES_TYPICAL: Final = 50
+"""About as many reads, connects and sends as a publication with every step makes."""
 PAIRED: Final = (6, 7, 13)
 """Of twenty seeds: two people have to approve what is proposed in them."""
 
@@ -356,6 +358,38 @@ def _tenants(seed: int) -> Scenario:
     )
 
 
+def with_outage(outage: Outage | None, seed: int = 0) -> Scenario:
+    """Return a publication with every step, in which nothing fails except for that outage."""
+    return replace(
+        _undisturbed(Kind.OUTAGE, seed),
+        edge=Limits(),
+        monitoring=Limits(),
+        pulls=True,
+        offers=(replace(calm("").offers[0], image=True),),
+        deadline_s=7 * 86_400.0,
+        approval_ttl_s=72 * 3_600.0,
+        outage=outage,
+        faults_until_s=30.0 + (outage.seconds if outage else 0.0),
+    )
+
+
+def _outage(seed: int) -> Scenario:
+    """One system goes down at a random exchange, while the article is published or compensated after a rejection."""
+    rng = seeded(f"scenario outage {seed}")
+    outage = Outage(
+        at_exchange=rng.randrange(EXCHANGES_TYPICAL),
+        error=rng.choice(OUTAGE_ERRORS),
+        seconds=rng.choice((20.0, 120.0, 900.0)),
+        writes_only=rng.random() < 0.3,
+    )
+    return replace(
+        with_outage(outage, seed),
+        workers=rng.choice((1, 2)),
+        plugin=rng.random() < 0.3,
+        answer=rng.choice((Answer.APPROVE, Answer.APPROVE, Answer.REJECT)),
+    )
+
+
 _DRAWN: Final[Mapping[Kind, Callable[[int], Scenario]]] = {
     Kind.CALM: lambda seed: calm(str(seed)),
     Kind.FOCUS: _focused,
@@ -371,4 +405,5 @@ _DRAWN: Final[Mapping[Kind, Callable[[int], Scenario]]] = {
     Kind.WHOLE: _whole,
     Kind.TENANTS: _tenants,
     Kind.LYING: _lying,
+    Kind.OUTAGE: _outage,
 }

@@ -115,7 +115,8 @@ class Schedule(Deployment):
         try:
             await asyncio.sleep(self.scenario.faults_until_s)
             self._calm()
-            while self.loop.time() < END_S:
+            end_s = END_S + (self.scenario.outage.seconds if self.scenario.outage else 0.0)
+            while self.loop.time() < end_s:
                 await asyncio.sleep(LOOK_S)
                 if self._quiet() and (self.scenario.kind.honest or not await self.fleet.hunts(self.hunt)):
                     break

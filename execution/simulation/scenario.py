@@ -7,7 +7,7 @@ from enum import StrEnum
 from random import Random
 from typing import Final
 
-from execution.simulation.fakes.network import Limits, Trouble
+from execution.simulation.fakes.network import Limits, Outage, Trouble
 from execution.simulation.journal_io import Side
 from execution.simulation.seeded_machine import seeded
 
@@ -36,6 +36,8 @@ class Kind(StrEnum):
     systems too. TENANTS: one is in trouble, the other is not. WINDOWS: freeze windows begin and end while articles are
     decided and sent. FRONT: a front repeats requests. LYING: bounds do not hold. In the last two nobody can promise
     more than that ghosts are known.
+
+    OUTAGE: one system is down for a while, the engine has its default settings and no operator helps.
     """
 
     MIXED = "mixed"
@@ -52,6 +54,7 @@ class Kind(StrEnum):
     WHOLE = "whole"
     TENANTS = "tenants"
     WINDOWS = "windows"
+    OUTAGE = "outage"
     FRONT = "front"
     LYING = "lying"
 
@@ -181,6 +184,7 @@ class Scenario:
     pulls: bool = False
     windows: tuple[tuple[float, float], ...] = ()
     approvals: int = 1
+    outage: Outage | None = None
 
     @property
     def is_shared(self) -> bool:

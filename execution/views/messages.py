@@ -87,6 +87,7 @@ class Told:
     given_up: tuple[str, ...]
     overtaken: tuple[str, ...]
     problems: tuple[str, ...] = ()
+    outage: str = ""
 
 
 def say_to_user(saga: Saga, told: Told) -> str:
@@ -101,7 +102,8 @@ def say_to_user(saga: Saga, told: Told) -> str:
     if _unfinished(saga):
         return f"{what} is on the site, but some fields are missing. Remit is adding them."
     if told.unproven:
-        return f"It is not known yet whether {what} was {past}. {_finding_out(told.word)} Do not propose it elsewhere."
+        checking = told.outage or _finding_out(told.word)
+        return f"It is not known yet whether {what} was {past}. {checking} Do not propose it elsewhere."
     return f"{what} is not {past}. {_still(saga, told)}"
 
 
@@ -193,7 +195,7 @@ def _left_behind(saga: Saga) -> str:
 
 def _still(saga: Saga, told: Told) -> str:
     if told.unknown:
-        return f"The outcome of {', '.join(told.unknown)} is not known yet; Remit is checking."
+        return f"The outcome of {', '.join(told.unknown)} is not known yet; Remit is checking. {told.outage}".strip()
     if told.problems:
         return f"It needs a correction or an operator's review. {told.problems[0]}"
     if told.review:
@@ -210,7 +212,7 @@ def _still(saga: Saga, told: Told) -> str:
         Blocker.FINDING_OPEN: _LOOK,
         State.COMPENSATING: "Its preparation is being undone.",
     }
-    return waiting.get(told.word, "Remit is working on it.")
+    return f"{waiting.get(told.word, '')} {told.outage}".strip() or "Remit is working on it."
 
 
 def next_action(word: str, done: bool, ruled: bool, error_code: str | None = None) -> str:

@@ -48,6 +48,7 @@ from execution.views.deadline import approve_by_ms
 from execution.views.follow_ups import follow_ups
 from execution.views.messages import Told, next_action, poll_after_s, say_to_user
 from execution.views.objects import Article, Content, articles, content_of
+from execution.views.outages import with_outage_advice
 from execution.views.summary import Folded, fold, is_replaced, later, shown_state
 from execution.views.wait_reason import Raised, blocked, updated_ms, waiting_for
 
@@ -161,7 +162,7 @@ def view_of(
     takes_down = definition is not None and definition.takes_down
     problems = () if takes_down else notices.problems(saga, findings)
     page = notices.page_check(saga) if folded.live else None
-    return CommandView(
+    view = CommandView(
         command_id=root.command_id,
         workflow_id=root.workflow_id,
         saga_id=root.saga_id,
@@ -209,6 +210,7 @@ def view_of(
         content=content,
         follow_ups=_duties(saga, definition),
     )
+    return with_outage_advice(view)
 
 
 def _told(
@@ -222,6 +224,7 @@ def _told(
     return Told(
         word=folded.word,
         awaited="" if waiting is None else waiting.what,
+        outage=f"Remit is waiting for {waiting.what}. {waiting.advice}" if waiting and waiting.system else "",
         past=definition.past if definition is not None else PUBLISHED,
         proven=folded.proven,
         live=folded.live,

@@ -7,7 +7,7 @@ from dataclasses import dataclass
 from typing import Final
 
 from execution.admission.history import Standing
-from execution.core.apply import REBASED, landed_receipt
+from execution.core.apply import REBASED, is_refusal_unconfirmed, landed_receipt
 from execution.core.command import Command, Saga
 from execution.core.definition import SagaDefinition
 from execution.core.stale_gates import is_overtaken
@@ -111,7 +111,7 @@ def _unproven(saga: Saga, row: Command) -> bool:
         return False
     landed = landed_receipt(saga, row) is not None or bool(saga.open_attempts(row.command_id))
     rebased = any(attempt.code == REBASED for attempt in saga.attempts_of(row.command_id))
-    return row.state in IN_DOUBT or row.state is State.RUNNING or landed or rebased
+    return row.state in IN_DOUBT or row.state is State.RUNNING or landed or rebased or is_refusal_unconfirmed(saga, row)
 
 
 def _own(saga: Saga) -> list[Command]:

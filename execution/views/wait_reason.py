@@ -18,6 +18,7 @@ from execution.proposal import NOBODY, WaitingFor
 from execution.store import journal
 from execution.store.connection import Connection
 from execution.text.timestamps import spelt
+from execution.views.outages import waiting_for_system
 from execution.views.summary import Folded
 
 _ENDS: Final[Mapping[str, tuple[str, str]]] = MappingProxyType(
@@ -93,6 +94,8 @@ def waiting_for(
         (what, who), found = _ENDS[folded.word], raised.get(Blocker(folded.word), Raised(at_ms=root.created_at_ms))
         ends_ms = found.window_ends_ms
         return WaitingFor(what=_what(what, found), who=who, since_ms=found.at_ms, window_ends_ms=ends_ms)
+    if outage := waiting_for_system(saga, definition):
+        return outage
     here = definition is None or definition.version == root.definition_version
     worker = "the worker" if here else f"a worker whose release has {root.command_type} v{root.definition_version}"
     return WaitingFor(what=worker, who=NOBODY, since_ms=updated_ms(saga))

@@ -81,6 +81,8 @@ class WaitingFor(Result):
     what: str
     who: str
     since: str
+    system: str | None = None
+    next_try: str | None = None
 
 
 class Review(Result):
@@ -429,7 +431,13 @@ def _waiting(view: CommandView) -> WaitingFor | None:
     waiting = view.waiting_for
     if waiting is None:
         return None
-    return WaitingFor(what=waiting.what, who=waiting.who, since=moment(waiting.since_ms) or "")
+    return WaitingFor(
+        what=waiting.what,
+        who=waiting.who,
+        since=moment(waiting.since_ms) or "",
+        system=waiting.system,
+        next_try=moment(waiting.next_try_ms),
+    )
 
 
 def _answers(view: CommandView) -> Answers:

@@ -120,14 +120,16 @@ async def test_an_answer_waits_for_a_worker_that_has_yet_to_see_that_a_doubt_is_
 
 
 @pytest.mark.behaviour("incident.20")
-async def test_a_relay_that_takes_nothing_is_asked_a_few_times_and_then_a_person(world: World) -> None:
+async def test_a_relay_that_takes_nothing_is_retried_until_the_window_ends_and_then_reviewed(world: World) -> None:
     command_id = await world.until_approval(NOTIFYING)
     await world.approve(command_id)
     world.arm("SMTP MAIL", FaultKind.STATUS_BEFORE, left=0, status=451)
     view = await world.settle(command_id)
     assert (view.state, view.live) == ("NEEDS_REVIEW", True)
-    tried = (await world.step(command_id, "SEND_NOTIFICATION")).attempt_count
-    assert (tried, world.reality().messages) == (RetryPolicy().attempts_max, ())
+    step, review = await world.step(command_id, "SEND_NOTIFICATION"), await world.review(command_id)
+    assert (review.kind, world.reality().messages) == ("DEAD_LETTER", ())
+    assert step.attempt_count > RetryPolicy().attempts_max
+    assert review.opened_at_ms - step.started_at_ms >= world.settings.retry_window_s * 1000
 
 
 async def test_a_lost_mail_that_is_abandoned_is_named_in_the_ending(world: World) -> None:

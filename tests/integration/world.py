@@ -84,6 +84,7 @@ SETTINGS: Final = EngineSettings(
     lock_poll_s=0.2,
     looks=RetryPolicy(attempts_max=4, base_s=0.5, cap_s=2.0),
     observe_deadline_s=5.0,
+    retry_window_s=10.0,
 )
 
 

@@ -52,7 +52,7 @@ from execution.policy import approvers
 from execution.policy import fence as engine_authority
 from execution.policy.fence import fence_for, scopes_of
 from execution.sagas.publishing import saga as publish_article
-from execution.simulation import actors
+from execution.simulation import actors, environment
 from execution.simulation.invariants.online import Law
 from execution.simulation.scenario import Kind as World
 from execution.store import authority, units
@@ -196,13 +196,13 @@ def believes_the_wall_clock(patch: Patch) -> None:
 
 
 def trashes_without_looking(patch: Patch) -> None:
-    whole = publish_article.SEO_ARTICLE_PUBLISH_V1
+    whole = publish_article.SEO_ARTICLE_PUBLISH_V2
     draft = whole.part("CREATE_WORDPRESS_DRAFT")
     assert isinstance(draft, Step)
     assert draft.compensation is not None
     blind = replace(draft, compensation=replace(draft.compensation, looks_first=False))
     parts = tuple(blind if part is draft else part for part in whole.parts)
-    patch.setattr(publish_article, "SEO_ARTICLE_PUBLISH_V1", replace(whole, parts=parts))
+    patch.setattr(publish_article, "SEO_ARTICLE_PUBLISH_V2", replace(whole, parts=parts))
 
 
 def gives_up_a_retry_without_a_read(patch: Patch) -> None:
@@ -242,8 +242,8 @@ def fails_and_unwinds_in_two_transactions(patch: Patch) -> None:
         )
         begin(draft, reason, at)
 
-    async def in_two_steps(env: drive.WorkerContext, root_id: str) -> int | None:
-        due = await run(env, root_id)
+    async def in_two_steps(env: drive.WorkerContext, root_id: str, **how: Any) -> int | None:
+        due = await run(env, root_id, **how)
         saga = await env.store.hot(lambda conn: load_saga(conn, root_id))
         if saga.root.state is not State.FAILED or saga.root.phase is not Phase.PRE_PIVOT:
             return due
@@ -656,6 +656,11 @@ def takes_what_is_shared_for_its_own(patch: Patch) -> None:
     patch.setattr(progress, "watch", lambda draft, at: recheck.watch(draft, replace(at, shared=lambda step: False)))
 
 
+def gives_up_after_a_few_tries(patch: Patch) -> None:
+    """Without a retry window, only the steps' attempt limits apply."""
+    patch.setattr(environment, "DEFAULT_SETTINGS", replace(environment.DEFAULT_SETTINGS, retry_window_s=0.0))
+
+
 def _of(breaks: Callable[[Patch], None], *laws: Law, world: World = World.MIXED, first: int = 0) -> Mutant:
     return Mutant(breaks, frozenset(laws), world, first)
 
@@ -700,6 +705,7 @@ MUTANTS: Final[dict[str, Mutant]] = {
     "M35": _of(supersedes_nothing, Law.STATUS_IS_TRUE, Law.NO_LOST_UPDATE, world=World.FOCUS, first=150),
     "M36": _of(locks_each_step_against_its_own_saga, Law.CONVERGES, Law.QUARANTINE),
     "M38": _of(numbers_repetitions_by_count, Law.ONE_COMMAND, world=World.TWINS),
+    "three_tries": _of(gives_up_after_a_few_tries, Law.OUTAGES_HEAL, world=World.OUTAGE),
     "unverified": _of(believes_every_receipt, Law.SUCCESS_IS_TRUE),
     "unlinked": _of(forgets_the_link_to_the_event_before, Law.JOURNAL_VERIFIES),
     "uncounted": _of(counts_no_use_of_a_token, Law.TOKEN_USES),

@@ -24,6 +24,7 @@ QUICK = (
     *("M1", "M2", "M3", "M4", "M5", "M6", "M7", "M9", "M11", "M12", "M17", "M22", "M33", "M34", "M36", "M38"),
     *(
         "unverified",
+        "three_tries",
         "unlinked",
         "uncounted",
         "newest",
@@ -165,6 +166,7 @@ def test_what_another_world_showed_stays_mended(kind: Kind, seed: int) -> None:
         (Kind.WHOLE, 20),
         (Kind.TENANTS, 15),
         (Kind.WINDOWS, 20),
+        (Kind.OUTAGE, 30),
     ],
 )
 def test_every_law_holds_in_worlds_that_show_one_kind_of_fault_soon(kind: Kind, count: int) -> None:

@@ -101,6 +101,20 @@ class Trouble:
     stalls: float = 0.0
 
 
+OUTAGE_ERRORS: Final = ("connect_failed", "http_502", "http_503", "rate_limited")
+"""How a system fails during an outage. A mail relay responds with 451 in place of each HTTP status."""
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class Outage:
+    """The system that gets exchange number `at_exchange` (a read, connect or send, from 0) is down for `seconds`."""
+
+    at_exchange: int
+    error: str
+    seconds: float
+    writes_only: bool = False
+
+
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Effect:
     """Something that changed in an external system. was and now say what, for the laws. half: the system's process
@@ -130,6 +144,8 @@ class Log:
     broken: list[str] = field(default_factory=list)
     on_send: Callable[[Request], None] = lambda request: None
     requests: int = 0
+    outage: Outage | None = None
+    exchanges: list[tuple[float, str]] = field(default_factory=list)
 
 
 class Wire:
@@ -143,6 +159,7 @@ class Wire:
         self.limits = limits
         self.trouble = trouble
         self.unwritten: dict[int, Process | None] = {}
+        self.down_until_s = 0.0
 
     @property
     def bounds(self) -> Bounds:
@@ -157,11 +174,23 @@ class Wire:
         """Whether something of that probability happens; one number is drawn in any case."""
         return self.rng.random() < chance
 
+    def outage_error(self, *, write: bool) -> str | None:
+        """Record an exchange, and return its error code if the system is down."""
+        outage, now_s = self.log.outage, self.loop.time()
+        if outage is not None and outage.at_exchange == len(self.log.exchanges):
+            self.down_until_s = now_s + outage.seconds
+        self.log.exchanges.append((now_s, self.system))
+        if outage is None or now_s >= self.down_until_s or (outage.writes_only and not write):
+            return None
+        return outage.error
+
     async def read(self, history: Callable[[float], T], hopeless: bool = False) -> T | CannotTell:
         """A read: what stood there at some moment between its start less the staleness and its end."""
         started, worse = self.loop.time(), self.happens(self.trouble.read)
         latency = self.rng.random() * (READ_GIVES_UP_S if worse else HASTE_S)
         await asyncio.sleep(latency)
+        if error := self.outage_error(write=False):
+            return CannotTell(code=error)
         if worse and self.rng.random() < 0.6:
             return CannotTell(code="no_answer_in_time")
         oldest = started - self.limits.stale_s
@@ -201,7 +230,7 @@ class Request:
     async def connect(self) -> Answer | None:
         wire = self.wire
         await asyncio.sleep(wire.rng.random() * HASTE_S)
-        if wire.happens(wire.trouble.connect):
+        if wire.outage_error(write=True) == "connect_failed" or wire.happens(wire.trouble.connect):
             return Unsent(code="connect_refused")
         self._connected_at_s = wire.loop.time()
         wire.unwritten[self.number] = self.process
@@ -242,6 +271,9 @@ class Request:
 
     def _travel(self, answer: asyncio.Future[Answer]) -> None:
         wire, rng = self.wire, self.wire.rng
+        if error := wire.outage_error(write=True):
+            self._deliver(HASTE_S, _outage_response(wire.system, error), answer)
+            return
         fate = self._fate()
         transit, run, back = (rng.random() * HASTE_S for _ in range(3))
         if fate in (Fate.SLOW, Fate.LINGERS):
@@ -315,6 +347,15 @@ class Request:
 
     def _deliver(self, delay: float, value: Answer, answer: asyncio.Future[Answer]) -> None:
         self.wire.loop.in_world(delay, _settle, answer, value)
+
+
+def _outage_response(system: str, error: str) -> Answer:
+    """Return what the real adapters report for a write to a system that is down."""
+    if error == "connect_failed":
+        return Unsent(code="connection_closed")
+    if system == "mail":
+        return Refused(failure=FailureClass.TRANSIENT, code="message_refused")
+    return Refused(failure=FailureClass.TRANSIENT, code=error) if error == "rate_limited" else Lost(code=error)
 
 
 def _nobody_asks() -> None:

@@ -6,11 +6,13 @@ import json
 from typing import Final
 
 from execution.core.apply import action_of
-from execution.core.command import Command, Saga
+from execution.core.command import Attempt, Command, Saga
+from execution.core.outage import is_outage
 from execution.core.states import (
     IN_DOUBT,
     Blocker,
     Cause,
+    EffectClass,
     Kind,
     Phase,
     ReviewKind,
@@ -22,18 +24,21 @@ from execution.simulation.fleet import Deployment
 from execution.simulation.invariants.online import Law
 from execution.simulation.next_release import UNRESERVED
 from execution.simulation.operators import RULINGS_MAX
+from execution.simulation.scenario import Answer
 from execution.store import journal, registry
 from execution.store.connection import Connection
 from execution.views.status import view_of
 
 BLOCKERS: Final = frozenset(Blocker) - {Blocker.FINDING_OPEN}
 WAITS: Final = frozenset({Blocker.HELD, Blocker.AWAITING_APPROVAL, Blocker.AWAITING_AUTHORIZATION})
+RESUME_MAX_S: Final = 60.0
 OVERDUE_MS: Final = 30_000
 PIVOT: Final = "PUBLISH_WORDPRESS_POST"
 
 
 def converged(conn: Connection, at: Deployment, saga: Saga) -> None:
     root = saga.root
+    _healed(at, saga)
     open_reviews = [review for review in saga.reviews if review.closed_at_ms is None]
     at.witness.expect(
         Law.CONVERGES,
@@ -88,6 +93,26 @@ def converged(conn: Connection, at: Deployment, saga: Saga) -> None:
         at.witness.expect(Law.CONVERGES, not left, "an attempt is left on the watch list for good")
 
 
+def _healed(at: Deployment, saga: Saga) -> None:
+    """An outage does not change how a command ends. The exception is a message whose delivery cannot be looked up."""
+    if at.scenario.outage is None:
+        return
+    messages = [row.command_id for row in saga.members if row.effect_class is EffectClass.IRREVERSIBLE]
+    if saga.reviews and all(r.command_id in messages and saga.open_attempts(r.command_id) for r in saga.reviews):
+        return
+    rejected = at.scenario.answer is Answer.REJECT
+    expected = (State.COMPENSATED, "rejected") if rejected else (State.SUCCESS, "completed")
+    at.witness.expect(
+        Law.OUTAGES_HEAL,
+        (saga.root.state, saga.root.ending) == expected and not saga.reviews,
+        f"{saga.root.state} {saga.root.ending}, reviews {[r.cause for r in saga.reviews]}; steps {_steps(saga)}",
+    )
+    for wire in (wire for wire in at.world.wires if wire.down_until_s):
+        later = (t for t, system in at.world.log.exchanges if system == wire.system and t >= wire.down_until_s)
+        idle_s = min(later, default=0.0) - wire.down_until_s
+        at.witness.expect(Law.OUTAGES_HEAL, idle_s <= RESUME_MAX_S, f"{wire.system} was left idle for {idle_s:.0f} s")
+
+
 def _overdue(at: Deployment, row: Command) -> bool:
     """Finding out needs no leave: a look that was due half a minute ago is one that nobody takes."""
     return row.next_check_at_ms is not None and row.next_check_at_ms < at.clock.now_ms() - OVERDUE_MS
@@ -126,10 +151,17 @@ def budgets(at: Deployment, saga: Saga) -> None:
             continue
         made = [a for a in at.witness.attempts.values() if a.command_id == row.command_id]
         tried = [a for a in made if a.code != "send_budget" and a.cause is not Cause.RECOVERY]
+        # Failures in an outage are limited by the retry window; all others, and any after the window, by count.
+        window_ends_ms = min((a.fenced_at_ms for a in tried), default=0) + at.settings.retry_window_s * 1000
+        tried = [a for a in tried if not (_met_outage(a) and a.fenced_at_ms < window_ends_ms)]
         most = action_of(definition, saga, row).retry.attempts_max * (1 + at.witness.anew[row.command_id])
         at.witness.expect(
             Law.BUDGETS_HOLD, len(tried) <= most, f"{row.command_type} was tried {len(tried)} times of {most}"
         )
+
+
+def _met_outage(attempt: Attempt) -> bool:
+    return attempt.settlement is Settlement.UNSENT or is_outage(attempt.code) or attempt.code == "message_refused"
 
 
 def quarantined(at: Deployment, saga: Saga) -> None:

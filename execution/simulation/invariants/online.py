@@ -40,6 +40,7 @@ class Law(StrEnum):
     NOTHING_LOST = "no acknowledged command is lost"
     ONE_COMMAND = "one command per key and generation"
     CONVERGES = "everything ends, or waits with a reason and an owner"
+    OUTAGES_HEAL = "after an outage, commands resume within a minute and finish without an operator"
     SUCCESS_IS_TRUE = "SUCCESS: the effect is there and equal to what was approved"
     UNWOUND_IS_TRUE = "COMPENSATED and FAILED: the effect is gone"
     NO_LIVE_TRASHED = "no live post is trashed"

@@ -1,0 +1,29 @@
+"""Finds the steps that are waiting for an unavailable system."""
+
+from __future__ import annotations
+
+from typing import NamedTuple
+
+from sqlalchemy import Connection, func, select
+
+from execution.store import schema
+
+
+class WaitingSteps(NamedTuple):
+    """Steps of one type on one site. `example` is the command id of one of them."""
+
+    example: str
+    since_ms: int
+    steps: int
+
+
+def waiting(conn: Connection, due_before_ms: int) -> tuple[WaitingSteps, ...]:
+    """Group the waiting steps of the sagas that are due before that time. Only those sagas are read."""
+    root, step = schema.COMMANDS.alias("root").c, schema.COMMANDS.c
+    due = select(root.command_id).where(root.parent_id.is_(None), root.next_check_at_ms <= due_before_ms)
+    groups = (
+        select(func.min(step.command_id), func.min(step.not_before_ms), func.count())
+        .where(step.root_id.in_(due), step.parent_id.is_not(None), step.not_before_ms.is_not(None))
+        .group_by(step.command_type, step.site)
+    )
+    return tuple(WaitingSteps(*row) for row in conn.execute(groups))

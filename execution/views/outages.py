@@ -1,0 +1,72 @@
+"""Describes the outage that a command is waiting for, for its status and for alerts."""
+
+from __future__ import annotations
+
+from dataclasses import replace
+from typing import Any, Final
+
+from execution.core.apply import pace_of
+from execution.core.command import Command, Saga
+from execution.core.definition import SagaDefinition
+from execution.core.outage import CREDENTIALS_REJECTED, backoff_s, is_misconfigured, is_unavailable
+from execution.proposal import NOBODY, CommandView, WaitingFor
+from execution.text.timestamps import spelt
+
+TELL_USER_AFTER_S: Final = 300.0
+_AUTOMATIC: Final = "Remit retries automatically."
+
+
+def waiting_for_system(saga: Saga, definition: SagaDefinition[Any] | None) -> WaitingFor | None:
+    """Return the outage that the first affected step waits for, or None."""
+    row = next((row for row in saga.members if row.outage_since_ms is not None), None)
+    if row is None or row.outage_since_ms is None:
+        return None
+    system, root = system_of(saga, definition, row), saga.root
+    # While a worker holds the lease, the root's time is the end of that lease.
+    wakes_ms = None if root.lease_owner else root.next_check_at_ms
+    next_try_ms = max(filter(None, (row.next_retry_at_ms, row.next_check_at_ms, wakes_ms)), default=None)
+    next_try = f"next try at {spelt(next_try_ms)}" if next_try_ms else "trying now"
+    return WaitingFor(
+        what=f"{system} ({condition(row.error_code)} since {spelt(row.outage_since_ms)}; {next_try})",
+        who=NOBODY,
+        since_ms=row.outage_since_ms,
+        system=system,
+        next_try_ms=next_try_ms,
+        advice=advice(row.error_code),
+    )
+
+
+def with_outage_advice(view: CommandView) -> CommandView:
+    """Make agents poll less often as an outage lasts, and tell the user if it is long or needs an operator."""
+    waiting = view.waiting_for
+    if waiting is None or waiting.system is None:
+        return view
+    lasted_s = ((waiting.next_try_ms or waiting.since_ms) - waiting.since_ms) / 1000
+    tell = lasted_s > TELL_USER_AFTER_S or waiting.advice != _AUTOMATIC
+    poll_s = max(view.next_poll_after_s, round(backoff_s(lasted_s, 0.0)))
+    return replace(view, next_action="tell_user" if tell else view.next_action, next_poll_after_s=poll_s)
+
+
+def system_of(saga: Saga, definition: SagaDefinition[Any] | None, row: Command) -> str:
+    """Return the name of the system that the step or gate uses, such as `wordpress/blog`."""
+    if definition is None or definition.version != saga.root.definition_version:
+        return row.target_system
+    return pace_of(definition, saga, row) or row.target_system
+
+
+def condition(code: str | None) -> str:
+    """Return what is wrong with the system, as it follows "is"."""
+    if code in CREDENTIALS_REJECTED:
+        return "rejecting Remit's credentials"
+    if code and is_misconfigured(code):
+        return "missing from the configuration"
+    return f"unavailable with error {code}" if code and is_unavailable(code) else "unavailable"
+
+
+def advice(code: str | None) -> str:
+    """Return what, if anything, an operator has to do."""
+    if code in CREDENTIALS_REJECTED:
+        return "Remit continues once an operator corrects the secret file; `remit doctor` tests it."
+    if code and is_misconfigured(code):
+        return "Remit continues once an operator restores its section in remit.toml and restarts the worker."
+    return _AUTOMATIC
