@@ -10,10 +10,12 @@ import json
 from collections.abc import Iterator, Mapping
 from typing import Any, Final
 
+from execution.admission.history import check_take_over
 from execution.core.command import Saga, params_of, receipt_of
 from execution.core.events import Fact
 from execution.core.identity import ARTICLE
 from execution.core.states import Kind, Phase, State
+from execution.proposal import IntakeRefused
 from execution.store import journal
 from execution.store.connection import Connection
 
@@ -26,8 +28,10 @@ _PROBLEMS: Final = {
     '> Name".',
     "unknown_tag": "A tag does not exist on the site: {tags}. Remove it, or create it in WordPress.",
     "unknown_term": "A category or tag does not exist on the site: {terms}. Remove it, or create it in WordPress.",
-    "slug_taken": 'The slug "{slug}" belongs to another {post_type}. Use a different slug, or set take_over=true '
-    "to take over and replace that {post_type}.",
+    "slug_taken": 'The slug "{slug}" is in use, possibly by this same article. If it is, take over that '
+    "{post_type} (take_over=true); otherwise use a different slug.",
+    "request_too_large": "The site's upload limit is too small for {subject}. Make it smaller.",
+    "image_refused": "The site refused {subject}. Use a smaller file or another image format, or remove it.",
     "nothing_to_take_over": 'No {post_type} has the slug "{slug}". Correct slug or post_type, or remove take_over.',
     "slug_invalid": 'The slug "{slug}" is invalid. Use only a-z, 0-9 and single hyphens.',
     "title_missing": "The title is blank.",
@@ -45,6 +49,7 @@ _PROBLEMS: Final = {
 }
 """Used when a code comes without a sentence of its own."""
 
+_NOT_INPUT_ERRORS: Final = frozenset({"cannot_edit_pages", "still_published"})
 CORRECTABLE: Final = frozenset(_PROBLEMS)
 PAGE_VERIFIED: Final = "verified"
 _PAGE_GAPS: Final = {
@@ -60,7 +65,20 @@ def ending_findings(conn: Connection, saga: Saga) -> Findings:
     code = saga.root.error_code
     gate = next((row for row in saga.members if row.kind is Kind.GATE and code and row.error_code == code), None)
     events = () if gate is None else journal.of_types(conn, gate.command_id, (Fact.FINDINGS,))
-    return tuple(json.loads(events[-1].body)["findings"]) if events else ()
+    findings = json.loads(events[-1].body)["findings"] if events else ()
+    return tuple(_slug_advice(conn, saga, each) if each["code"] == "slug_taken" else each for each in findings)
+
+
+def _slug_advice(conn: Connection, saga: Saga, finding: Mapping[str, str]) -> Mapping[str, str]:
+    """Do not suggest a take-over that admission would refuse."""
+    plan = _plan(saga)
+    try:
+        for post_type in ("post", "page"):
+            check_take_over(conn, saga.root.tenant, {**plan, "take_over": True, "post_type": post_type})
+    except IntakeRefused:
+        detail = f'The slug "{plan["slug"]}" belongs to an article with another article_id. Use a different slug.'
+        return {**finding, "detail": detail}
+    return finding
 
 
 def problems(saga: Saga, ending: Findings = ()) -> tuple[str, ...]:
@@ -68,8 +86,18 @@ def problems(saga: Saga, ending: Findings = ()) -> tuple[str, ...]:
     root = saga.root
     if root.object_kind != ARTICLE or root.state is State.SUCCESS or root.phase is Phase.POST_PIVOT:
         return ()
-    findings = (ending or ({"code": root.error_code or ""},)) if root.ending == "failed" else _in_review(saga)
+    failure = {"code": root.error_code or "", "subject": _failed_upload(saga)}
+    findings = (ending or (failure,)) if root.ending == "failed" else _in_review(saga)
     return tuple(dict.fromkeys(filter(None, (_describe(finding, _plan(saga)) for finding in findings))))
+
+
+def _failed_upload(saga: Saga) -> str:
+    """Name what the step that ended the saga was sending."""
+    code = saga.root.error_code
+    step = next((row.command_type for row in saga.members if code and row.error_code == code), "")
+    if step.startswith("UPLOAD_INLINE_IMAGE"):
+        return f"stored image number {step.rpartition('_')[2]} in the content"
+    return "featured_image" if step == "UPLOAD_FEATURED_IMAGE" else "the content"
 
 
 def _in_review(saga: Saga) -> Iterator[Mapping[str, str]]:
@@ -79,12 +107,15 @@ def _in_review(saga: Saga) -> Iterator[Mapping[str, str]]:
 
 
 def _describe(finding: Mapping[str, str], plan: Mapping[str, Any]) -> str:
+    if finding["code"] in _NOT_INPUT_ERRORS:
+        return ""
     template, detail = _PROBLEMS.get(finding["code"], ""), finding.get("detail", "")
     if detail and "{detail}" not in template:
         return detail
     categories, tags = plan.get("categories", []), plan.get("tags", [])
     return template.format(
         detail=detail,
+        subject=finding.get("subject", "the content or an image"),
         where=finding.get("where", "content"),
         slug=plan.get("slug", ""),
         post_type=plan.get("post_type", "post"),

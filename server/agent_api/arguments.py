@@ -111,7 +111,7 @@ class ProposePublish(Arguments):
     content: Annotated[str, AfterValidator(_no_nul)] | None = Field(
         default=None,
         min_length=1,
-        description="The full text without the title. Images need an https URL or a stored file: "
+        description="The full text without the title. Images need an https URL or a stored file (30 at most): "
         "![alt](artifact://sha256/<64 hex digits>). Front matter is dropped. The token limits the size (default "
         "256 KiB, maximum 1 MiB). Send this or payload_ref.",
     )

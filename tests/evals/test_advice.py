@@ -98,3 +98,15 @@ async def test_a_command_stored_with_an_empty_string_still_deduplicates(play):
 async def test_a_token_escaped_inside_a_json_string_is_refused(play):
     escaped = json.dumps([play.token()]).replace("e", "\\u0065")
     assert (await play.propose(sources=escaped)).code == "credential_in_arguments"
+
+
+async def test_a_take_over_is_not_suggested_for_another_articles_post(play):
+    await play.published(slug="tea")
+    failed = await settled(play, await play.propose(**ARTICLE))
+    assert (failed.next_action, '"tea"' in failed.problems[0], "take_over" in failed.problems[0]) == (
+        "fix_input",
+        True,
+        False,
+    )
+    corrected = await play.propose(**ARTICLE | {"slug": "more-tea", "version": failed.next_version})
+    assert (await settled(play, corrected)).state == "AWAITING_APPROVAL"
