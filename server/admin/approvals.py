@@ -267,7 +267,8 @@ class Shown:
         for name, label in (("categories", "category"), ("tags", "tag")):
             for term in self.live.fields.get(name, ()):
                 if not any(_same_term(term, kept) for kept in self.subject[name]):
-                    yield f'{label} "{term}"'
+                    falls_back = name == "categories" and not self.subject[name]
+                    yield f'{label} "{term}"' + (" (WordPress may assign its default category)" if falls_back else "")
         for name in ("featured_image", "excerpt", "meta_description", "structured_data"):
             if self.live.fields.get(name) and not self.subject.get(name):
                 yield name.replace("_", " ")

@@ -42,6 +42,7 @@ _TOKEN: Final = re.compile(
             rf"<pre{_ATTRIBUTES}><code{_ATTRIBUTES}>(?P<listing>[^<]*+)</code></pre>",
             r"(?P<verbatim>(?i:<(?P<raw>pre|script|style|template|textarea)\b.*?(?:</(?P=raw)\s*>|\Z))"
             r"|<!--.*?(?:-->|\Z))",
+            r'<sup class="footnote-ref"><a href="#fn\d++" id="[\w:-]++">&#091;(?P<footnote>[\d:]++)\]</a></sup>',
             r"<code>(?P<code>[^<]*+)</code>",
             rf'<a href="(?P<href>[^"<>]*+)"{_ATTRIBUTES}>(?P<label>[^<>]*+)</a>',
             r'<img src="(?P<src>[^"<>]*+)" alt="(?P<alt>[^"<>]*+)"(?: ?/)?>',
@@ -97,6 +98,8 @@ class _Page:
             self._write(_decoded(f"[{token['label']}]({token['href']})"))
         elif token["src"] is not None:
             self._write(_decoded(f"![{token['alt']}]({token['src']})"))
+        elif token["footnote"]:
+            self._write(f"[^{token['footnote']}]")
         elif token["embed"]:
             self._write(f"\n\n(embedded: {token['embed']})\n\n")
         elif token["verbatim"]:

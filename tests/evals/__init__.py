@@ -1,1 +1,1 @@
-"""Evals: what an agent is told in many situations, held against what is really there."""
+"""Evaluations of what agents are told, compared with the real state of the external systems."""

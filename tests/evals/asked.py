@@ -1,4 +1,4 @@
-"""Situations about the question itself: repeated, conflicting, foreign and malformed calls, and large answers."""
+"""Scenarios about the call itself: repeated, conflicting, unauthorized and malformed calls, and large results."""
 
 from typing import Any, Final
 

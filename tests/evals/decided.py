@@ -1,4 +1,4 @@
-"""Situations in which people, authority or time decide: approvals, freezes, revocations, schedules, holds."""
+"""Scenarios in which approvers and operators act on a command."""
 
 from datetime import UTC, datetime
 from functools import partial

@@ -1,4 +1,4 @@
-"""Situations in which reality is not as wanted: findings, conflicts, duplicates, gaps, failed undoings, crashes."""
+"""Scenarios with failures, conflicts and reviews."""
 
 import json
 import shutil

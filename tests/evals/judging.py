@@ -1,8 +1,7 @@
-"""Can this answer be read as something that is not so? Each field of an answer, held against the outside.
+"""Checks each field of a result against the state of the external systems.
 
-`before` was counted before the agent asked and `after` once it had its answer: a denial must have been true before, a
-claim must still be true afterwards. A person who takes the article away later makes no liar of an answer that says when
-it was last seen.
+`before` is sampled before the call and `after` once it returns. A denial must be true before, and a claim must still be
+true after. A dated claim stays true if someone removes the article later.
 """
 
 import re

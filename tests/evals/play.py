@@ -1,8 +1,4 @@
-"""An agent at the real tools of a real installation: every answer it gets is judged and recorded.
-
-Gateway, intake, status reader, engine, adapters and sandbox are those of the product; only the machine's clock can be
-moved on. `look` asks in every way there is and records one row; whatever else the agent calls is judged as well.
-"""
+"""Runs a scenario through the tools, and records and judges every result."""
 
 from collections.abc import Awaitable, Callable
 from dataclasses import dataclass, field, replace

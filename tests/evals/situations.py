@@ -1,4 +1,4 @@
-"""The list of situations: a name, what happens, and the kind of installation it needs."""
+"""The registry of scenarios: each has a name, a script and the installation that it needs."""
 
 import tempfile
 from collections.abc import Awaitable, Callable, Mapping

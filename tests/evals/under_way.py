@@ -1,4 +1,4 @@
-"""Situations while a command goes its way: accepted, each step in progress, each step in doubt."""
+"""Scenarios with commands in progress or with an unknown outcome."""
 
 import asyncio
 from collections.abc import Callable
