@@ -149,6 +149,7 @@ def engine_settings(settings: Settings) -> EngineSettings:
         lease_s=section.lease_s * scale,
         renew_s=section.renew_s * scale,
         sweep_s=section.sweep_s * scale,
+        retry_window_s=section.retry_window_s,
         spacing_s={name: site.spacing_s * scale for name, site in settings.site.items()},
         windows=windows_of(settings),
         quotas=Quotas(

@@ -27,6 +27,7 @@ from server.configuration.policy import least_within
 from server.configuration.settings import Settings
 from server.installation import Installation
 from server.jobs import schedule
+from server.jobs.outages import outage_alerts
 
 TURN_S: Final = 10.0
 """How often a worker checks for new alerts."""
@@ -56,6 +57,7 @@ async def tell_from_time_to_time(at: Installation, notifier: Notifier) -> None:
 async def due(at: Installation, now_ms: int) -> tuple[Alert, ...]:
     """Return the alerts that this worker should send now, and record them as sent."""
     found = [await _due(at, name, topic, now_ms) for name, topic in _TOPICS.items()]
+    found += await outage_alerts(at.store, at.catalog, now_ms)
     return tuple(alert for alert in found if alert is not None)
 
 
