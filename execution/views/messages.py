@@ -5,7 +5,7 @@ from __future__ import annotations
 from dataclasses import dataclass
 from typing import Final
 
-from execution.core.command import Command, Saga
+from execution.core.command import Command, Saga, params_of
 from execution.core.states import IN_DOUBT, Because, Blocker, EffectClass, Phase, State
 from execution.policy.approvers import awaited
 from execution.text.timestamps import spelt
@@ -104,7 +104,14 @@ def say_to_user(saga: Saga, told: Told) -> str:
     if told.unproven:
         checking = told.outage or _finding_out(told.word)
         return f"It is not known yet whether {what} was {past}. {checking} Do not propose it elsewhere."
+    if _repeats_live_version(saga):
+        return f"{what} will be published again only if its post was deleted. {_still(saga, told)}"
     return f"{what} is not {past}. {_still(saga, told)}"
+
+
+def _repeats_live_version(saga: Saga) -> bool:
+    """Whether an earlier command published this version, so that it may be public whatever this command does."""
+    return saga.root.repeat_of is not None and bool(params_of(saga.root.params)["plan"].get("only_if_deleted"))
 
 
 def _has_become(saga: Saga, what: str, told: Told) -> str:
@@ -180,7 +187,7 @@ def _ended(saga: Saga, what: str, told: Told) -> str:
         why = f"It failed with the error {root.error_code}; see `remit why {root.command_id}`."
     why = told.problems[0] if told.problems else {**_REJECTIONS, **_FAILURES}.get(root.error_code or "", why)
     left = " Its preparation was undone." if root.state is State.COMPENSATED else _left_behind(saga)
-    return f"{what} was not {past}. {why}{left}{found}"
+    return f"{what} was not {'repeated' if _repeats_live_version(saga) else past}. {why}{left}{found}"
 
 
 def _is_left_public(row: Command) -> bool:

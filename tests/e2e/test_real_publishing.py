@@ -2,6 +2,7 @@
 
 from dataclasses import replace
 from datetime import UTC, datetime
+from html import unescape
 from pathlib import Path
 from typing import Any, Final
 
@@ -178,11 +179,11 @@ class Story:
     def stands_as_approved(self, post_id: int, subject: dict[str, Any]) -> None:
         """Database, REST and public page against what the approver was shown."""
         row = next(row for row in rows_of(self.site, self.name) if row.post_id == post_id)
-        assert (row.status, row.slug, row.title) == ("publish", subject["target"]["slug"], subject["title"])
+        assert (row.status, row.slug, unescape(row.title)) == ("publish", subject["target"]["slug"], subject["title"])
         assert sha256(row.content) == subject["content_sha256"]
         raw = self.site.rest("GET", f"/wp/v2/posts/{post_id}?context=edit", role="editor").body
         assert (raw["title"]["raw"], raw["content"]["raw"], raw["slug"], raw["status"]) == (
-            subject["title"],
+            row.title,
             row.content,
             row.slug,
             "publish",

@@ -162,6 +162,7 @@ async def test_a_stale_cache_is_told_from_a_wrong_page(blog):
     command_id, _ = await blog.waiting()
     with blog.plugin("add_action('template_redirect', function () { if (!$_GET) exit('<p>Old copy</p>'); });"):
         await blog.approved(command_id, "cached")
+    assert "verified" not in (await blog.world.view(command_id)).say_to_user
 
 
 async def test_a_page_with_the_same_url_is_found_before_approval(blog):
@@ -281,7 +282,8 @@ async def test_the_approver_sees_the_real_permalink(blog, structure):
         await blog.published(article=f"{blog.name}-new", slug=f"{blog.name}-new")
         blog.create("categories", name=blog.name)
         blog.create("posts", slug=blog.name, title="Old", date="2019-03-01T10:00:00")
-        await blog.published(take_over=True, categories=[blog.name])
+        command_id, _ = await blog.published(take_over=True, categories=[blog.name])
+        assert (await blog.world.view(command_id)).reference != blog.url
 
 
 @pytest.mark.parametrize("plugin", [False, True])
