@@ -22,6 +22,12 @@ _MARKS: Final = (  # UTF-32 comes first: its little-endian mark starts with that
     (codecs.BOM_UTF16_LE, "UTF-16-LE"),
     (codecs.BOM_UTF16_BE, "UTF-16-BE"),
 )
+_SYNTAX_FIXES: Final = {
+    "```": "Remove the Markdown code fence.",
+    r"//|/\*|#": "Remove the comment.",
+    r"[\u00a0\u200b\u202f\u3000\ufeff]": "Replace the invisible character at that position with a normal space.",
+    r"[\u2018\u2019\u201c-\u201e]": "Replace the curly quotes with straight double quotes.",
+}
 _SAVE_AS_UTF8: Final = "Save the file as plain UTF-8 text."
 
 
@@ -106,11 +112,19 @@ def parse_json(text: str, name: str | Path) -> Any:
         if before.rstrip().endswith(",") and text.startswith(("}", "]"), error.pos):
             before, cause = before.rstrip()[:-1], "trailing comma"
         raise FileError(
-            name, f"is not valid JSON at {_position_after(before)}: {cause}", "Correct that line."
+            name,
+            f"is not valid JSON at {_position_after(before)}: {cause}",
+            syntax_fix(text, error.lineno, error.colno),
         ) from None
     except (RecursionError, ValueError):
         problem = "is nested too deeply or contains a number that is too long"
         raise FileError(name, problem, "Check that it is the right file.") from None
+
+
+def syntax_fix(text: str, line: int, column: int) -> str:
+    """Suggest a fix for a syntax error, recognizing what copying from a chat or a web page leaves behind."""
+    rest = text.split("\n")[line - 1][column - 1 :]
+    return next((fix for pattern, fix in _SYNTAX_FIXES.items() if re.match(pattern, rest)), "Correct that line.")
 
 
 def _normalized(text: str) -> str:

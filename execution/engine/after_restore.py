@@ -15,7 +15,7 @@ from execution.core.next_action import reject_ruling
 from execution.core.states import TERMINAL, Cause, EffectClass, Kind, Phase, State
 from execution.core.transitions import TRANSITIONS, Trigger
 from execution.core.unit_of_work import UnitOfWork
-from execution.policy.restrictions import stop_everything
+from execution.policy.restrictions import COPIED_OR_RESTORED, stop_everything
 from execution.ports import Clock, Ids
 from execution.store import registry
 from execution.store.connection import Connection
@@ -33,7 +33,7 @@ async def distrust(store: Store, clock: Clock, ids: Ids, incarnation: str) -> in
 
     What was sent since is unknown, and so is whether another copy is at work: an operator says when it goes on.
     """
-    reason, now_ms = "the journal is a copy or was restored", clock.now_ms()
+    reason, now_ms = COPIED_OR_RESTORED, clock.now_ms()
     await store.transact(lambda conn: stop_everything(conn, ids.new("act"), reason=reason, now_ms=now_ms))
     return await doubt_everything(store, clock, ids, incarnation)
 

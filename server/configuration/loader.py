@@ -9,6 +9,7 @@ from __future__ import annotations
 import difflib
 import json
 import os
+import re
 import sys
 import tomllib
 from collections.abc import Callable, Iterator, Mapping
@@ -284,7 +285,9 @@ def parse_settings(text: str, file: Path) -> Settings:
     try:
         document = tomllib.loads(text)
     except tomllib.TOMLDecodeError as error:
-        raise ConfigError(str(file), f"not valid TOML: {error}", "Correct that line.") from None
+        at = re.search(r"\(at line (\d+), column (\d+)\)$", str(error))
+        fix = _files.syntax_fix(text, int(at[1]), int(at[2])) if at else "Complete the last value or table."
+        raise ConfigError(str(file), f"not valid TOML: {error}", fix) from None
     except (RecursionError, ValueError):
         raise ConfigError(str(file), "a value is too long or nested too deeply", "Correct that value.") from None
     try:

@@ -129,3 +129,12 @@ def test_a_link_that_another_user_owns_is_not_followed(desk):
     os.lchown(mounted(desk), 1000, 1000)
     with pytest.raises(ConfigError, match="link that belongs to another user"):
         secrets(desk)
+
+
+@pytest.mark.parametrize(
+    ("line", "fix"),
+    [("```", "code fence"), ('level =\u00a0"info"', "invisible"), ("level = \u201cinfo\u201d", "curly quotes")],
+)
+def test_leftovers_from_pasting_are_named(desk, line, fix):
+    desk.rewrite('level = "info"', line)
+    assert fix in desk.remit("ls").document["error"]["fix"]
