@@ -314,6 +314,8 @@ def next_for(view: CommandView, stops: Sequence[Restriction] = ()) -> str:
         return f"Run `remit approve {view.command_id}` or `remit reject {view.command_id}`."
     if view.waiting_for is None:
         return "No action needed."
+    if view.waiting_for.advice:
+        return view.waiting_for.advice
     yours = "" if view.waiting_for.needs_person else "No action needed. "
     sooner = f" To publish during the freeze window, run `remit reauthorize {view.command_id} --in-window`." * (
         view.waiting_for.window_ends_ms is not None
