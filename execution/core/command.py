@@ -388,3 +388,7 @@ class Context:
     expected_version: str | None = None
     attempt_number: int = 1
     unproven: int = 0
+    pivot_at_ms: int | None = None
+    """When the saga's pivot completed."""
+    attempt_digests: tuple[str, ...] = ()
+    """The request digests of this step's earlier attempts."""

@@ -16,7 +16,7 @@ from execution.core.definition import Action, SagaDefinition
 from execution.core.duplicates import removed_by
 from execution.core.identity import BusinessKey, marker
 from execution.core.outcomes import CannotTell, Receipt, Sighting
-from execution.core.states import Kind
+from execution.core.states import EffectClass, Kind
 from execution.engine.performer import Performer
 from execution.engine.throttle import SystemPaused, Throttle
 from execution.ports import Clock, Ports
@@ -43,6 +43,10 @@ def context_of(
         expected_version=row.expected_version,
         attempt_number=row.attempt_count + 1,
         unproven=len(saga.open_attempts(command_id)),
+        pivot_at_ms=next(
+            (step.completed_at_ms for step in saga.members if step.effect_class is EffectClass.PIVOT), None
+        ),
+        attempt_digests=tuple(attempt.request_digest for attempt in saga.attempts_of(command_id)),
     )
 
 

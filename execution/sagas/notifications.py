@@ -8,15 +8,16 @@ from __future__ import annotations
 
 import re
 from collections.abc import Callable, Mapping
-from typing import Final
+from dataclasses import replace
+from typing import Any, Final
 
 from execution.core.command import Context
 from execution.core.definition import Action, Forward, OnRefused, Step
+from execution.core.identity import ARTICLE, resource_name
 from execution.core.outcomes import Receipt, needed
 from execution.core.request import Prepared
 from execution.core.states import EffectClass, Repeat
 from execution.ports import Event, Message, Ports
-from execution.sagas.publishing.params import resource
 
 MAIL: Final = "mail"
 WEBHOOK: Final = "webhook"
@@ -24,44 +25,57 @@ _GMT: Final = re.compile(r"\d{4}-\d\d-\d\dT\d\d:\d\d:\d\d")
 
 
 def message_id(context: Context) -> str:
-    """What people look for in a mailbox."""
+    """Return the email's Message-ID."""
     return f"<remit.{context.marker}@{context.params['mail_domain']}>"
 
 
 def event_id(context: Context) -> str:
-    """What whoever runs a receiver looks for."""
+    """Return the webhook-id."""
     return f"msg_{context.marker}"
 
 
 def moment_of(written: Receipt) -> str:
-    """When the site says that it wrote the post; empty when it does not say."""
+    """Return the post's modification time in RFC 3339, or an empty string if the site gave none."""
     at = str(written.data.get("modified_gmt", ""))
     return f"{at}Z" if _GMT.fullmatch(at) else ""
 
 
+def prepare_mail(ports: Ports, context: Context, message: Message) -> Prepared:
+    """Prepare the email with a Date from the journal and a marker that survives a replaced Message-ID.
+
+    If an earlier release already attempted it without these headers, the same bytes are sent again, because an
+    operator's reauthorization is bound to their digest.
+    """
+    relay = needed(ports.mail, "mail_not_configured")
+    if context.attempt_digests and (earlier := relay.send(message)).request_digest in context.attempt_digests:
+        return earlier
+    date_ms = context.pivot_at_ms or context.accepted_at_ms
+    return relay.send(replace(message, date_ms=date_ms, marker=message.message_id))
+
+
 def by_mail(*, name: str, operation: str, message: Callable[[Context], Message], summary: str) -> Step[Ports]:
-    """One message to the approved lists. `message` raises Unprepared while it would not be true."""
+    """Return a step that emails the approved lists. `message` raises Unprepared until its text is true."""
 
     async def send(ports: Ports, context: Context) -> Prepared:
-        return needed(ports.mail, "mail_not_configured").send(message(context))
+        return prepare_mail(ports, context, message(context))
 
     return Step(
         name=name,
         effect=EffectClass.IRREVERSIBLE,
         action=once(MAIL, operation, send),
-        resource=resource,
+        resource=_article,
         when=lambda params: bool(params["recipients"]),
         on_refused=OnRefused.REVIEW,
         on_exhausted=OnRefused.REVIEW,
         receipt_columns=("accepted",),
-        evidence=lambda context: {"message_id": message_id(context)},
+        evidence=mail_evidence,
         summary=summary,
-        manual="ask a recipient whether the message with that Message-ID arrived before it is sent again",
+        manual="before resending, look for the ID in the Message-ID or X-Remit-Message-ID header of sent mail",
     )
 
 
 def by_webhook(*, name: str, operation: str, event: Callable[[Context], Event], summary: str) -> Step[Ports]:
-    """One signed request to the approved receiver. `event` raises Unprepared while it would not be true."""
+    """Return a step that calls the approved webhook. `event` raises Unprepared until it has happened."""
 
     async def send(ports: Ports, context: Context) -> Prepared:
         receiver = needed(ports.webhooks.get(context.params["webhook"]), "webhook_not_configured")
@@ -71,7 +85,7 @@ def by_webhook(*, name: str, operation: str, event: Callable[[Context], Event], 
         name=name,
         effect=EffectClass.IRREVERSIBLE,
         action=once(WEBHOOK, operation, send),
-        resource=resource,
+        resource=_article,
         when=lambda params: bool(params["webhook"]),
         on_refused=OnRefused.REVIEW,
         on_exhausted=OnRefused.REVIEW,
@@ -85,6 +99,15 @@ def once(system: str, operation: str, send: Forward[Ports]) -> Action[Ports]:
     return Action(
         system=system, operation=operation, forward=send, observe=None, looks_first=False, repeat=Repeat.NEVER
     )
+
+
+def mail_evidence(context: Context) -> Mapping[str, str]:
+    """Return what an operator searches for when an email's outcome is unknown."""
+    return {"message_id": message_id(context), "headers_to_search": "Message-ID, X-Remit-Message-ID"}
+
+
+def _article(params: Mapping[str, Any]) -> str:
+    return resource_name(ARTICLE, params["site"], params["article_id"])
 
 
 def _to_look_for(context: Context) -> Mapping[str, str]:

@@ -16,6 +16,7 @@ from typing import Final
 
 from adapters.page_status import PageStatus
 from execution.admission.history import history_of
+from execution.catalog import Previous
 from execution.core.identity import ARTICLE, workflow_id
 from execution.ports import Ports
 from execution.ports.alerts import Alert, Notifier
@@ -86,7 +87,8 @@ async def check_pages(at: Installation, ports: Ports, notifier: Notifier) -> Non
         checked=frozenset(due),
         failing=failing,
     )
-    error = await ports.monitoring.report(report) if isinstance(ports.monitoring, ReceivesReports) else None
+    monitoring: object = ports.monitoring
+    error = await monitoring.report(report) if isinstance(monitoring, ReceivesReports) else None
     state = _State(after=batch[-1] if batch else "", failing=failing, report_error=error)
     for alert in _alerts(before, state):
         await notifier.alert(alert)
@@ -96,11 +98,23 @@ async def check_pages(at: Installation, ports: Ports, notifier: Notifier) -> Non
 async def _check(at: Installation, pages: PageStatus, slots: asyncio.Semaphore, article: objects.Object) -> str:
     """Return a line that describes the article's problem, or an empty string."""
     async with slots:
-        workflow = workflow_id(at.tenant, ARTICLE, article.site, article.object_id)
-        published = (await at.store.read(lambda conn: history_of(conn, at.tenant, workflow))).previous
-        url = live_address(published.url or "", published.plan.get("url", ""))
+        url, published = await at.store.read(lambda conn: _publication(conn, at, article))
         problem = await pages.problem(url, live=published.live) if url else ""
+        if problem and not published.live and await at.store.read(lambda conn: _reused(conn, at, url)):
+            return ""
     return problem and f"{article.object_id} on {article.site}: {problem} at {url} ({published.command_id})"
+
+
+def _publication(conn: Connection, at: Installation, article: objects.Object) -> tuple[str, Previous]:
+    """Return the article's latest publication and its URL, which is empty if it was never published."""
+    published = history_of(conn, at.tenant, workflow_id(at.tenant, ARTICLE, article.site, article.object_id)).previous
+    return live_address(published.url or "", published.plan.get("url", "")), published
+
+
+def _reused(conn: Connection, at: Installation, url: str) -> bool:
+    """Return whether another article is now published at a withdrawn article's URL."""
+    others = (_publication(conn, at, article) for article in _articles(conn, at).values())
+    return any(published.live and other == url for other, published in others)
 
 
 def _articles(conn: Connection, at: Installation) -> dict[str, objects.Object]:

@@ -32,7 +32,7 @@ from execution.core.retry import RetryPolicy
 from execution.core.states import EffectClass, Repeat
 from execution.ports import Application, Message, Ports, Service, Services
 from execution.sagas.follow_ups import FINISH_BY_HAND, TAKE_AWAY_BY_HAND
-from execution.sagas.notifications import MAIL, message_id, once
+from execution.sagas.notifications import MAIL, mail_evidence, message_id, once, prepare_mail
 from execution.sagas.provisioning.plan import SERVICE, Provision, ProvisionSettings, least, plan, policy, resource
 
 PROVISION: Final = "propose_provisioning"
@@ -156,7 +156,7 @@ def told(ports: Ports, context: Context, service: Service) -> Prepared:
         subject=filled(wanted.subject, service),
         text=filled(wanted.text, service),
     )
-    return needed(ports.mail, "mail_not_configured").send(message)
+    return prepare_mail(ports, context, message)
 
 
 def filled(text: str, service: Service) -> str:
@@ -269,7 +269,7 @@ WELCOME_CUSTOMER: Final[Step[Ports]] = Step(
     on_refused=OnRefused.REVIEW,
     on_exhausted=OnRefused.REVIEW,
     receipt_columns=("accepted",),
-    evidence=lambda context: {"message_id": message_id(context)},
+    evidence=mail_evidence,
     summary="send the welcome email",
     manual="before resending, look for the ID in the Message-ID or X-Remit-Message-ID header of sent mail",
 )
