@@ -32,7 +32,7 @@ _UNRENDERED: Final = re.compile(
     r"|(?<![a-zA-Z0-9_\]])!?\[[^\[\]\n]*+\](?:\([^()\n]++\)|\[(?!\d+\])[^\[\]\n]*+\])"  # malformed or undefined links
     r"|(?<![\w\]])\[[^\d\[\]\n][^\[\]\n]*+\]\[\d++\]"
     r"|\{ ?(?:[:.#]|\w++=)[^{}\n]++\}|^(?::::|!!! \w|=== \"|/// \w).{0,40}"  # attribute lists, directives
-    r"|(?<![\w:]):[a-z][a-z0-9_+-]++:(?![\w:])|</[a-z][\w-]*+>"  # emoji names, custom elements
+    r"|(?<![\w:]):[a-z][a-z0-9_+-]++:(?![\w:])|</[a-z][\w-]*+>|<[a-z][\w-]*+ (?:/>|[\w:-]++=)"  # emoji, unknown tags
     r"|\\\([^()\n]++\)"  # TeX with doubled backslashes
     r"|\*\*[^*\n]++\*\*|^#{2,6}+.{1,40}|```\w*+|\| ?:?-{3,}+:? ?\||\\n\\n",  # malformed Markdown
     re.MULTILINE,

@@ -37,6 +37,7 @@ _PLAYER: Final = re.compile(
 )
 _SELF_CLOSED: Final = re.compile(r"<(a|audio|div|iframe|script|span|video)(\s[^<>]*)/>")
 _CELL: Final = re.compile(r"((?:\\.|``[^`]++``|`[^`]++`|[^|])*)(?:\||\Z)")
+_TEMPLATE_ESCAPE: Final = re.compile(r"\{%-? *raw *-?%\}|\{\{[<%]/\*")
 _DIAGRAMS: Final = frozenset({"mermaid", "plantuml", "math"})
 
 
@@ -228,6 +229,12 @@ _RENDERERS: Final[Mapping[str, Callable[[Token], str]]] = {
 
 
 def _warnings(tokens: list[Token], env: Mapping[str, Any]) -> Iterator[Notice]:
+    code = "\n".join(token.content for token in _walk(tokens) if token.tag == "code")
+    yield from notice_about(
+        [*env.get("raw_tags", ()), *_TEMPLATE_ESCAPE.findall(code)],
+        "template_escape",
+        "WordPress needs no template escapes: {}. They are dropped from prose but shown as written in code.",
+    )
     yield from notice_about(
         (
             f"[^{label}]"

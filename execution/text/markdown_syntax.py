@@ -134,7 +134,9 @@ def _verbatim_inline(state: StateInline, silent: bool) -> bool:
         return False
     if not silent and found[0].startswith("{/*"):
         state.push("html_inline", "", 0).content = f"<!-- {found[0][3:-3].replace('>', '')} -->"
-    elif not silent and not _LIQUID_RAW.fullmatch(found[0]):
+    elif not silent and _LIQUID_RAW.fullmatch(found[0]):
+        state.env.setdefault("raw_tags", []).append(found[0])
+    elif not silent:
         state.push("text" if char == "{" else "math_inline", "", 0).content = found[0]
     state.pos = found.end()
     return True

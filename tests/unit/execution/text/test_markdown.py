@@ -112,6 +112,8 @@ def test_front_matter_is_never_published(header):
         ("a\n\n[^1]: b", "markdown", "footnote_unused", "[^1]", False),
         ("```mermaid\na\n```", "markdown", "diagram", "mermaid", False),
         ("```js\na\n\nprose", "markdown", "code_fence", "```js", False),
+        ("`{% raw %}{{ a }}{% endraw %}`", "markdown", "template_escape", "raw", False),
+        ('<lite-player id="a" />', "markdown", "unrendered_syntax", "lite-player", False),
         ("$x^2$", "markdown", "math", "$x^2$", False),
         ("<script>a</script>", "markdown", "html_removed", "script", False),
         ("<code>[gallery]</code>", "html", "shortcode_in_code", "[gallery]", False),
@@ -142,7 +144,7 @@ def test_markup_that_would_swallow_text_is_refused(source, code):
 
 def test_markup_that_takes_quadratic_time_is_refused():
     with pytest.raises(ContentRefused, match="too_complex"):
-        html("> #\nb\n" * 200)
+        html("> #\nb\n" * 400)
 
 
 def test_the_text_format_keeps_lines_and_indentation():
