@@ -145,9 +145,7 @@ def identity(conn: Connection) -> Identity | None:
 def _establish(conn: Connection, installation: str, incarnation: str, now_ms: int) -> Identity:
     found = identity(conn)
     if found is not None and _unchanged(conn, found):
-        # A fresh side file makes every earlier backup recognizable. A full disk must not prevent opening the journal.
-        with suppress(StoreUnavailable):
-            _note(conn, found.incarnation)
+        _refresh_side(conn)
         return found
     if found is not None:
         _renew(conn, incarnation, now_ms)
@@ -164,6 +162,14 @@ def _establish(conn: Connection, installation: str, incarnation: str, now_ms: in
         created=found is None,
         changed=found is not None,
     )
+
+
+def _refresh_side(conn: Connection) -> None:
+    """Move the side file's content into a new file, which makes every earlier backup recognizable."""
+    path = database_path(conn.engine.url)
+    if path is not None and (read := _read_side(path)) is not None:
+        with suppress(OSError):  # a full disk must not prevent opening the journal
+            _write_side(path, read[0])
 
 
 def _has_changed(conn: Connection) -> bool:

@@ -6,6 +6,7 @@ from collections.abc import Iterable
 from typing import TYPE_CHECKING, Final
 
 from execution.policy.fence import scopes_of
+from execution.policy.restrictions import COPIED_OR_RESTORED
 from execution.store import authority
 from execution.store.authority import FROZEN_ALL, Restriction, RestrictionKind
 from execution.text.timestamps import spelt
@@ -59,4 +60,8 @@ def since(found: Restriction) -> str:
 def told(found: Restriction) -> str:
     """Describe a freeze and how to lift it."""
     what = in_words(found.scope)
-    return f"{what[0].upper()}{what[1:]} is frozen {since(found)}. To resume, run `{ending(found.scope)}`."
+    if found.reason == COPIED_OR_RESTORED:
+        moved = " If Remit did not run after the copy was made, run `remit confirm-move` instead."
+    else:
+        moved = ""
+    return f"{what[0].upper()}{what[1:]} is frozen {since(found)}. To resume, run `{ending(found.scope)}`." + moved
