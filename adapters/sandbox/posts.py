@@ -205,7 +205,7 @@ class Posts:
         if not isinstance(given, list):
             return before
         known = {term.term_id for term in self._state.terms(taxonomy)}
-        return tuple(item for item in given if isinstance(item, int) and item in known)
+        return tuple(dict.fromkeys(item for item in given if isinstance(item, int) and item in known))
 
     def _meta(self, fields: Mapping[str, JsonValue]) -> dict[str, str]:
         """Unregistered meta is dropped without a word."""

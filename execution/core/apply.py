@@ -13,6 +13,7 @@ from execution.core.events import Fact, canonical
 from execution.core.next_action import DecisionContext, open_review
 from execution.core.outage import attempts_lost_to_outage, outage_s
 from execution.core.outcomes import (
+    REPLACES_VERSION,
     Absent,
     Answer,
     CannotTell,
@@ -145,6 +146,10 @@ def record_receipt(draft: UnitOfWork, command_id: str, receipt: Receipt, *, veri
     if verified:
         columns["verified_at_ms"] = draft.now_ms
     draft.set(command_id, **columns)
+    if replaced := receipt.data.get(REPLACES_VERSION):
+        for row in draft.saga.members:
+            if row.effect_class is EffectClass.PIVOT and row.external_version == replaced:
+                draft.set(row.command_id, external_version=receipt.version)
 
 
 def settle_answer(draft: UnitOfWork, attempt: Attempt, answer: Answer, *, late: bool = False) -> None:

@@ -7,6 +7,7 @@ empty.
 from __future__ import annotations
 
 from collections.abc import Iterator, Mapping
+from dataclasses import replace
 from typing import Any, Final
 
 from execution.core.definition import Action, ApprovalGate, LookupContract, OnRefused, Part, SagaDefinition, Step
@@ -40,6 +41,7 @@ _NOT_UNDONE: Final = {
 
 def card_of(definition: Definition) -> Mapping[str, list[str]]:
     """The blocks in their order, each with its lines."""
+    definition = _without_repeats(definition)
     return {
         "COMMAND": list(_command(definition)),
         "DECISION": list(_decision(definition)),
@@ -52,6 +54,23 @@ def card_of(definition: Definition) -> Mapping[str, list[str]]:
         "OBSERVABILITY": list(_observability(definition)),
         "RECOVERY": list(_recovery(definition)),
     }
+
+
+def _without_repeats(definition: Definition) -> Definition:
+    """Show a series of steps NAME_1, NAME_2, ... with the same summary as its first step."""
+    hidden: set[str] = set()
+    parts: list[Part[Any]] = []
+    for part in definition.parts:
+        if not isinstance(part, Step):
+            parts.append(part)
+        elif part.name not in hidden:
+            same = [step.name for step in definition.steps if step.summary == part.summary]
+            repeats = same[1:] if part.name.endswith("_1") else []
+            hidden.update(repeats)
+            summary = f"{part.summary} (repeated as needed, up to {repeats[-1]})" if repeats else part.summary
+            requires = part.requires and tuple(name for name in part.requires if name not in hidden)
+            parts.append(replace(part, summary=summary, requires=requires))
+    return replace(definition, parts=tuple(parts))
 
 
 def _command(definition: Definition) -> Iterator[str]:

@@ -64,6 +64,10 @@ def _text_of(mail: str) -> str:
 
 
 def _is(content: str, plan: Mapping[str, Any]) -> bool:
+    for image in plan.get("inline_images", ()):  # the plan has references where the post has URLs and media IDs
+        upload = rf'"http[^"]+-{image["sha256"][:16]}\.\w+"'
+        content = re.sub(upload, f'"artifact://sha256/{image["sha256"]}"', content)
+        content = re.sub(r' \{"id":\d+}| class="wp-image-\d+"', "", content)
     return bool(hashlib.sha256(content.encode()).hexdigest() == plan["content_sha256"])
 
 

@@ -138,13 +138,13 @@ async def _find_post(ports: Ports, context: Context) -> Sighting:
 
 async def _attach(ports: Ports, context: Context) -> Prepared:
     """Write the terms but not the text or status, so this request can never publish anything."""
-    post = publication_of(context)
-    seen = await _find_post(ports, context) if _may_be_new(context) else None
-    if isinstance(seen, Present) and seen.mendable:  # saved again without changes, for example by a plugin
-        post = seen.receipt
-    return await site_of(ports, context).complete_draft(
-        post_id=post.resource_id, expected_version=post.version, article=await _with_all_tags(ports, context)
-    )
+    post, article = publication_of(context), await _with_all_tags(ports, context)
+    if not _may_be_new(context):
+        article = replace(article, categories=(), tags=())  # never sent, so preparing it must not need the site
+    elif isinstance(seen := await _find_post(ports, context), Present) and seen.mendable:
+        post = seen.receipt  # saved again without changes, for example by a plugin
+    site = site_of(ports, context)
+    return await site.complete_draft(post_id=post.resource_id, expected_version=post.version, article=article)
 
 
 async def _find_attached(ports: Ports, context: Context) -> Sighting:

@@ -6,7 +6,7 @@ import pytest
 
 from execution.core.definition import SagaDefinition, Step
 from execution.sagas.provisioning.saga import SERVICE_PROVISION_V1
-from execution.sagas.publishing.saga import SEO_ARTICLE_PUBLISH_V1
+from execution.sagas.publishing.saga import SEO_ARTICLE_PUBLISH_V1, SEO_ARTICLE_PUBLISH_V2
 from execution.sagas.withdrawal.saga import ARTICLE_WITHDRAW_V1
 from execution.views.definition_card import card_of
 
@@ -75,3 +75,9 @@ def test_what_is_promised_about_doubt_is_what_the_engine_goes_by(definition: Sag
         (line,) = [line for line in said if line.startswith(f"{step.name}:")]
         wording = {"never": "only once its absence is proven", "by_key": "under the same key", "natural": "twice is"}
         assert wording[step.action.repeat.value] in line
+
+
+def test_a_numbered_series_of_steps_is_listed_once():
+    (line,) = [line for line in card_of(SEO_ARTICLE_PUBLISH_V2)["COMMAND"] if "ENSURE_TAG" in line]
+    assert "ENSURE_TAG_1 " in line
+    assert "ENSURE_TAG_30" in line
