@@ -1,4 +1,4 @@
-"""Numbers of the engine, all in seconds unless their name says otherwise, with the defaults of the design."""
+"""Engine timings, limits and quotas, with their defaults."""
 
 from __future__ import annotations
 
@@ -21,15 +21,14 @@ class Quotas:
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class EngineSettings:
-    """How the engine paces itself.
+    """Engine timings and limits.
 
-    absent_fresh_s: how old the ABSENT observation may be that a fence with an unproven attempt needs. looks: how often
-    and how far apart a doubt is looked at before a person is asked. held_poll_s: how often is looked whether a command
-    is still held; what operators put in force or end is noticed at once. spread_s: over how long those come back who
-    waited for the same system. slots: sagas that are worked on at once; who waits for a system needs none.
-    claims_max: a command claimed more often than this without an attempt, or a step so often started over, is
-    quarantined. spacing_s: by site, the least distance of two publications that waited for their time. windows: when
-    nothing goes live. quotas: None where nobody counts.
+    absent_fresh_s: the maximum age of the lookup before a fence. looks: the limit and backoff for lookups of an unknown
+    outcome. retry_window_s: how long a step waits out an outage. held_poll_s: how often a held command is checked;
+    operator actions wake it at once. spread_s: jitter for commands that wait for the same system. slots: sagas running
+    at once, not counting those that wait for a system. claims_max: claims without progress before quarantine.
+    spacing_s: by site, the minimum interval between scheduled publications. windows: freeze windows. quotas: None for
+    no limits.
     """
 
     lease_s: float = 30.0
@@ -54,4 +53,4 @@ class EngineSettings:
 
     def __post_init__(self) -> None:
         if not 0 < self.renew_s < self.lease_s:
-            raise ValueError("a lease must outlast its renewal")
+            raise ValueError("renew_s must be positive and less than lease_s")

@@ -1,4 +1,4 @@
-"""Queues that take turns: one for each tenant, so that nobody waits behind another's backlog."""
+"""A round-robin queue over tenants, so that one tenant's backlog does not delay the others."""
 
 from __future__ import annotations
 
@@ -9,7 +9,7 @@ T = TypeVar("T")
 
 
 class FairQueue(Generic[T]):
-    """What waits, by tenant. Within one the oldest is first; between them everybody has one turn in each round."""
+    """First in, first out within a tenant; one item per tenant in each round."""
 
     def __init__(self) -> None:
         self._queues: OrderedDict[str, deque[T]] = OrderedDict()
@@ -19,14 +19,14 @@ class FairQueue(Generic[T]):
         return self._count
 
     def put(self, tenant: str, item: T) -> None:
-        """Behind everything else of that tenant."""
+        """Append an item to the tenant's queue."""
         self._queues.setdefault(tenant, deque()).append(item)
         self._count += 1
 
     def take(self) -> T:
-        """Whatever is next. IndexError when nothing waits."""
+        """Remove and return the next item. Raises IndexError if the queue is empty."""
         if not self._queues:
-            raise IndexError("nothing waits")
+            raise IndexError("the queue is empty")
         tenant, queue = next(iter(self._queues.items()))
         item = queue.popleft()
         self._count -= 1
@@ -36,7 +36,7 @@ class FairQueue(Generic[T]):
         return item
 
     def forget(self, tenant: str, item: T) -> None:
-        """It waits no longer; nothing happens when it did not."""
+        """Remove the item if it is queued."""
         queue = self._queues.get(tenant, deque())
         if item not in queue:
             return
@@ -46,11 +46,11 @@ class FairQueue(Generic[T]):
             del self._queues[tenant]
 
     def of(self, tenant: str) -> int:
-        """How many of that tenant wait."""
+        """Return the length of the tenant's queue."""
         return len(self._queues.get(tenant, ()))
 
     def share(self, tenant: str, places: int) -> int:
-        """How many of so many places are that tenant's, at least one, when this one and all who wait have the same."""
+        """Return the tenant's equal share of `places`, at least one."""
         return max(1, places // len(self._queues.keys() | {tenant}))
 
 

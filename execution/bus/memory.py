@@ -1,4 +1,4 @@
-"""The in-process command bus: sagas to be looked at. It may lose, duplicate and reorder; the sweep does not mind."""
+"""The in-process bus that wakes sagas. It may lose, duplicate or reorder messages; the sweep covers for that."""
 
 from __future__ import annotations
 
@@ -9,7 +9,7 @@ from execution.bus.fair_queue import FairQueue
 from execution.core.command import Due
 
 WAITING_MAX: Final = 20_000
-"""Of each tenant; what does not fit is dropped, because the sweep finds it."""
+"""The limit per tenant. Further messages are dropped, and the sweep finds their sagas."""
 
 
 class MemoryBus:
@@ -21,14 +21,14 @@ class MemoryBus:
         self._said = asyncio.Event()
 
     def publish(self, due: Due) -> None:
-        """Say that somebody should look at that saga."""
+        """Queue the saga unless it is queued already."""
         if due.root_id not in self._waiting and self._queue.of(due.tenant) < WAITING_MAX:
             self._waiting.add(due.root_id)
             self._queue.put(due.tenant, due)
             self._said.set()
 
     async def next(self) -> Due:
-        """The next one that was said."""
+        """Wait for the next saga."""
         while not self._queue:
             self._said.clear()
             await self._said.wait()

@@ -1,1 +1,1 @@
-"""The pure core: values in, values out."""
+"""The saga state machine and its decisions. No I/O, clock or randomness."""

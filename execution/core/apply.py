@@ -1,4 +1,4 @@
-"""Decisions applied to a commit in the making: the one place where an outcome becomes rows and events."""
+"""Turns results and decisions into row changes and journal events."""
 
 from __future__ import annotations
 
@@ -33,9 +33,9 @@ from execution.core.transitions import Trigger
 from execution.core.unit_of_work import UnitOfWork
 
 RULED_ABSENT: Final = "ruled_absent"
-"""Why an attempt is over of which a person said that it did nothing."""
+"""The code of an attempt that an operator ruled to have had no effect."""
 REBASED: Final = "rebased"
-"""Why an attempt is over that a person looked past: what stands there is what is expected now, whoever wrote it."""
+"""The code of an attempt that was settled by a `rebase` ruling."""
 _PROVES_ABSENCE: Final = frozenset({Trigger.NOT_APPLIED, Trigger.REFUSED, Trigger.FOUND_ABSENT, Trigger.ABANDONED})
 
 
@@ -62,7 +62,7 @@ def action_of(definition: SagaDefinition[Any], saga: Saga, row: Command) -> Acti
 
 
 def pace_of(definition: SagaDefinition[Any], saga: Saga, row: Command) -> str | None:
-    """The name under which the pace of the system is kept that is asked for that row; None where none is asked."""
+    """Return the throttle's name for the system that the row uses, or None if it uses none."""
     if row.kind is not Kind.GATE:
         action = action_of(definition, saga, row)
         if action.instance_param:
@@ -75,7 +75,7 @@ def pace_of(definition: SagaDefinition[Any], saga: Saga, row: Command) -> str | 
 
 
 def landed_receipt(saga: Saga, row: Command) -> Receipt | None:
-    """A receipt in evidence: on the row, or on an attempt that a late answer settled."""
+    """Return the step's receipt, from its row or from an attempt that a late result settled."""
     if row.receipt:
         return receipt_of(row.receipt)
     landed = [a.receipt for a in saga.attempts_of(row.command_id) if a.settlement is Settlement.LANDED and a.receipt]
@@ -92,7 +92,7 @@ def standing(
     now_ms: int = 0,
     retry_window_s: float = 0.0,
 ) -> StepState:
-    """Where a row stands by the record; `but` leaves the attempt that was just answered out of the unproven ones."""
+    """Return the step's state for `decide`, leaving attempt `but` out of the unproven ones."""
     step = step_of(definition, saga, row)
     action = action_of(definition, saga, row)
     compensation = row.kind is Kind.COMPENSATION
@@ -130,9 +130,10 @@ def _refusal(saga: Saga, row: Command) -> Refused | None:
 
 
 def is_refusal_unconfirmed(saga: Saga, row: Command) -> bool:
-    """Whether the step is in review because the lookup that should confirm an error response kept failing."""
-    unknown = row.state is State.NEEDS_REVIEW and row.error_class == FailureClass.UNKNOWN
-    return unknown and saga.refused_attempt(row.command_id) is not None
+    """Whether the step's last write got an error response and no lookup has confirmed yet that it had no effect."""
+    in_review = row.state is State.NEEDS_REVIEW and row.error_class == FailureClass.UNKNOWN
+    retrying = row.state in (State.RETRY_PENDING, State.DISPATCHING) and row.error_class == FailureClass.TRANSIENT
+    return (in_review or retrying) and saga.refused_attempt(row.command_id) is not None
 
 
 def record_receipt(draft: UnitOfWork, command_id: str, receipt: Receipt, *, verified: bool) -> None:
@@ -153,8 +154,11 @@ def record_receipt(draft: UnitOfWork, command_id: str, receipt: Receipt, *, veri
 
 
 def settle_answer(draft: UnitOfWork, attempt: Attempt, answer: Answer, *, late: bool = False) -> None:
-    """File what the exchange proved about its attempt. A proof is never overwritten by a doubt, and what was concluded
-    from silence gives way to a proof. What made something beside its step's own is watched until that was counted."""
+    """Record an attempt's result.
+
+    A proven result is final and replaces one that was inferred from quiescence. A late attempt that created a second
+    object stays open until the recheck has counted it.
+    """
     concluded = attempt.settlement is Settlement.QUIET and attempt.code != REBASED and not isinstance(answer, Lost)
     if attempt.settlement is not Settlement.OPEN and not concluded:
         return
@@ -278,7 +282,7 @@ def _consume_approval(draft: UnitOfWork, command_id: str) -> None:
 
 
 def void_approvals(draft: UnitOfWork, reason: str, **told: Any) -> None:
-    """What was asked for or given does not count any more. told: what else is journaled."""
+    """Void all pending and granted approvals. `told` is added to the event."""
     for approval in draft.saga.approvals:
         if approval.state in (ApprovalState.PENDING, ApprovalState.APPROVED):
             draft.put_approval(replace(approval, state=ApprovalState.VOID, decided_at_ms=draft.now_ms, reason=reason))
@@ -287,8 +291,7 @@ def void_approvals(draft: UnitOfWork, reason: str, **told: Any) -> None:
 
 
 def take_back(draft: UnitOfWork, approval: Approval, by: str) -> None:
-    """That person's yes counts no more, and what others said stays beside the question, which is open again. Whoever
-    did not say yes themselves takes back every one."""
+    """Withdraw one person's approval and keep the others. If `by` has not approved, withdraw all of them."""
     left = [yes for yes in approval.given if yes[0] != by]
     if len(left) in (0, len(approval.given)):
         void_approvals(draft, "withdrawn", by=by)
@@ -298,9 +301,11 @@ def take_back(draft: UnitOfWork, approval: Approval, by: str) -> None:
 
 
 def settle_found(draft: UnitOfWork, command_id: str, sighting: Sighting) -> None:
-    """One object of ours, and one attempt that can have made it: that one did. Otherwise those that are open stay on
-    the watch list: what another made may be undone before they land, and then they make it again. So does one whose end
-    nobody knows when what is found is not all that was asked for: it may be somebody else's doing."""
+    """Mark an attempt as landed if it is the only one that can have created the single object found.
+
+    With several candidates all stay open, because one may land after the object was compensated. An attempt with
+    unknown quiescence also stays open if the object is incomplete, because someone else may have written it.
+    """
     refused = draft.saga.refused_attempt(command_id)
     made = draft.saga.effective_attempts(command_id) or ((refused,) if refused else ())
     if not isinstance(sighting, Present) or sighting.rows != 1 or len(made) != 1:

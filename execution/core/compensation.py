@@ -1,8 +1,7 @@
-"""Turning back: abandoning a saga before its pivot, and compensating what was done, newest first.
+"""Aborts a saga before its pivot and compensates its completed steps, newest first.
 
-Nothing is given up in doubt: a step with an unproven attempt is reconciled first, and nothing is compensated while an
-attempt on it could still land. What fails to be compensated waits for a person and never counts as compensated;
-independent compensations go on.
+A step that may have taken effect is reconciled first, and nothing is compensated while an attempt can still land. A
+failed compensation goes to review and is never reported as done. Independent compensations continue.
 """
 
 from __future__ import annotations
@@ -50,7 +49,7 @@ from execution.core.unit_of_work import UnitOfWork
 
 
 def start_compensation(draft: UnitOfWork, reason: str, at: DecisionContext) -> None:
-    """FAILED and the start of unwinding, in one transaction; FAILED alone when nothing was done yet."""
+    """Fail the saga and, if any step needs it, start compensating in the same commit."""
     root_id = draft.root.command_id
     draft.move(root_id, Trigger.REFUSED, {"reason": reason}, ending=draft.root.ending or reason)
     for row in forward_rows(draft.saga):
@@ -72,7 +71,7 @@ def start_compensation(draft: UnitOfWork, reason: str, at: DecisionContext) -> N
 
 
 def abandon(draft: UnitOfWork, definition: SagaDefinition[Any], at: DecisionContext) -> Next:
-    """The saga is to end before its pivot: every doubt is cleared first, then it unwinds."""
+    """Resolve every unknown outcome of an aborted saga, then start compensating."""
     due: list[int | None] = []
     clear = True
     for row in forward_rows(draft.saga):
@@ -104,14 +103,14 @@ def _may_exist(draft: UnitOfWork, row: Command) -> bool:
 
 
 def _give_up_review(draft: UnitOfWork, command_id: str) -> None:
-    """The step ends with its saga; what a person was asked about it has answered itself."""
+    """Abandon the step together with its saga, and close its reviews."""
     reason = draft.root.ending or "abandoned"
     draft.move(command_id, Trigger.RULED_ABANDON, {"reason": reason})
     close_reviews(draft, command_id, reason)
 
 
 def _abandon_one(draft: UnitOfWork, row: Command, at: DecisionContext) -> Next | None:
-    """None when the row no longer stands in the way."""
+    """Return what the step needs before the saga can be compensated, or None."""
     command_id = row.command_id
     if row.state in UNSTARTED:
         draft.move(command_id, Trigger.DOUBT_REMAINS, next_check_at_ms=at.now_ms)
@@ -134,7 +133,7 @@ def _abandon_one(draft: UnitOfWork, row: Command, at: DecisionContext) -> Next |
 
 
 def unwind(draft: UnitOfWork, definition: SagaDefinition[Any], at: DecisionContext) -> Next:
-    """Compensate in reverse; what fails waits for a person, independent compensations go on."""
+    """Return the next compensation action, or end the saga if none is left."""
     due: list[int | None] = []
     failed = False
     for step in to_compensate(draft.saga):
@@ -166,7 +165,7 @@ def unwind(draft: UnitOfWork, definition: SagaDefinition[Any], at: DecisionConte
 
 
 def _compensation_row(draft: UnitOfWork, step: Step[Any], row: Command, at: DecisionContext, **own: Any) -> Command:
-    """The compensation as a command of its own, with its own key. `own`: columns in which it differs."""
+    """Add the compensation as a command with its own key. `own` overrides columns."""
     assert step.compensation is not None and step.compensation_type is not None
     new = replace(
         row,
@@ -211,8 +210,7 @@ def _compensation_row(draft: UnitOfWork, step: Step[Any], row: Command, at: Deci
 
 
 def plan_removals(draft: UnitOfWork, definition: SagaDefinition[Any], review: Review, at: DecisionContext) -> None:
-    """A person ruled that what the question names as too many goes: one compensation for each, expecting the version
-    that the person was told of."""
+    """Add one compensation per duplicate that the review names, expecting the version that the operator saw."""
     row = draft.row(review.command_id)
     step = definition.part(row.command_type)
     assert isinstance(step, Step) and step.compensation is not None
@@ -224,7 +222,7 @@ def plan_removals(draft: UnitOfWork, definition: SagaDefinition[Any], review: Re
 
 
 def remove(draft: UnitOfWork, definition: SagaDefinition[Any], at: DecisionContext) -> Next | None:
-    """Go on with what a person had removed, whichever way the saga goes or ended; None when nothing is left of it."""
+    """Return the next action for removing duplicates, in any phase of the saga, or None."""
     due: list[int | None] = []
     removals = draft.saga.removals
     if removals and not draft.saga.removing and all(r.closed_at_ms is not None for r in draft.saga.reviews):
@@ -275,7 +273,7 @@ def _state_of(comp: Command) -> CompensationState:
 
 
 def _next_compensation_action(draft: UnitOfWork, action: Action[Any], comp: Command, at: DecisionContext) -> Next:
-    """What a compensation needs now; Wait for nothing when it has ended or a person is asked."""
+    """Return the compensation's next action, or an indefinite wait if it has ended or is in review."""
     if comp.is_terminal or comp.state in WAITING:
         return Wait(until_ms=None)
     if comp.state in IN_DOUBT:
@@ -294,14 +292,14 @@ def _next_compensation_action(draft: UnitOfWork, action: Action[Any], comp: Comm
 
 
 def _compensable_from(draft: UnitOfWork, comp: Command, action: Action[Any], at: DecisionContext) -> int | None:
-    """Backoff, then a pause of its system; None when it may begin."""
+    """Return the end of the backoff or the system's pause, or None if the compensation can start."""
     if comp.next_retry_at_ms is not None and comp.next_retry_at_ms > at.now_ms:
         return comp.next_retry_at_ms
     return wait_for_system(draft, comp.command_id, action.paced_as(comp.site), at, new=True)
 
 
 def _seen_from_ms(draft: UnitOfWork, row: Command) -> int:
-    """From when on every read sees what that step did: a staler one would take "not made yet" for "gone already"."""
+    """Return when all reads include the step's effect. An earlier read could mistake it for already removed."""
     lag_s = 0.0
     for attempt in draft.saga.attempts_of(row.command_id):
         terms = terms_of(attempt.terms)

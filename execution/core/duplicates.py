@@ -1,8 +1,7 @@
-"""What is one too many: a second object of ours beside the receipt's, or one that came after it was given up.
+"""Identifies duplicate objects, which appear when a system exceeds its declared time bounds.
 
-It happens where a system broke the limits that it declares. Nothing is removed by itself: a question names the objects
-that nobody has edited, and a person may rule that they go. Each is then undone by its step's own compensation, planned
-as a command of its own that expects the version of which the person was told. The step keeps its state and its receipt.
+Nothing is removed automatically. A review lists the unedited duplicates, and an operator can rule to remove them. Each
+removal is a separate compensation that expects the version the operator saw. The step keeps its state and receipt.
 """
 
 from __future__ import annotations
@@ -18,7 +17,7 @@ from execution.core.states import CompensationState, EffectClass, ReviewKind, St
 
 
 def is_beside(row: Command, receipt: Receipt) -> bool:
-    """Whether an attempt that landed this late made something else than what its step has come to."""
+    """Whether a late attempt created an object other than the step's own."""
     own = row.external_resource_id if row.state is State.SUCCESS else None
     return row.is_terminal and (row.effect_class is EffectClass.IRREVERSIBLE or receipt.resource_id != own)
 
@@ -29,10 +28,9 @@ def stands(row: Command) -> bool:
 
 
 def counted(seen: Present, own: str | None, *, stays: bool) -> dict[str, Any]:
-    """The facts for a person: how many there are, and which of them may be removed.
+    """Return the number of objects and the removable ones, which never include `own`.
 
-    own: the id in the step's receipt, which is never one of them. stays: it is to stand there; while it does not,
-    nobody knows which one is too many.
+    If `own` should stay but was not found, none is removable.
     """
     known = not stays or own == seen.receipt.resource_id
     extra = [_named(one) for one in seen.unedited if known and one.resource_id != own]
@@ -40,18 +38,18 @@ def counted(seen: Present, own: str | None, *, stays: bool) -> dict[str, Any]:
 
 
 def named_extra(review: Review) -> list[dict[str, str]]:
-    """What a question names as too many, in its own words."""
+    """Return the duplicates as the review's facts list them."""
     extra: list[dict[str, str]] = json.loads(review.facts).get("extra") or []
     return extra
 
 
 def removable(review: Review) -> tuple[Receipt, ...]:
-    """The objects that a question names as too many."""
+    """Return the duplicates that the review names."""
     return tuple(map(_receipt, named_extra(review)))
 
 
 def further(review: Review, row: Command, seen: Present) -> dict[str, Any]:
-    """The facts of what came after that question; none when nothing did. Nobody was told of it, so nobody ruled."""
+    """Return the facts about duplicates that appeared after the review, if any."""
     known = {extra.resource_id for extra in removable(review)}
     facts = counted(seen, row.external_resource_id, stays=stands(row))
     extra = [named for named in facts.get("extra", ()) if named["id"] not in known]
@@ -59,7 +57,7 @@ def further(review: Review, row: Command, seen: Present) -> dict[str, Any]:
 
 
 def told(reviews: Iterable[Review], row: Command, facts: Mapping[str, Any]) -> bool:
-    """Whether a person was asked about as many already, and about each that these facts name."""
+    """Whether an earlier review already covers these duplicates."""
     return any(
         review.command_id == row.command_id
         and review.cause == facts["code"]
@@ -71,7 +69,7 @@ def told(reviews: Iterable[Review], row: Command, facts: Mapping[str, Any]) -> b
 
 
 def removal(review: Review, extra: Receipt) -> str:
-    """The `params` of the command that removes it: which object, and whose ruling stands behind it."""
+    """Return the `params` of a removal: the object and the review that allows it."""
     return canonical({"review_id": review.review_id, **_named(extra)})
 
 
@@ -81,7 +79,7 @@ def removed_by(row: Command) -> Receipt:
 
 
 def ruled_in(row: Command) -> str:
-    """The review in which a person ruled that it goes."""
+    """Return the id of the review that allows the removal."""
     review_id: str = json.loads(row.params)["review_id"]
     return review_id
 

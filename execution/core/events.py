@@ -1,9 +1,8 @@
-"""Journal events: a closed list of types, and the hash chain of each command.
+"""Journal event types and each command's hash chain.
 
-An event's type is either a `Trigger` (the command moved) or a `Fact` (something was learned or decided and the state
-stayed). What was planned and what was OBSERVED are different events. The chain hashes the *stored bytes*, so that
-nothing need be re-serialised to check it: hash = SHA-256(prev_hash ‖ command_id ‖ seq ‖ type ‖ actor ‖ at ‖ body), each
-field length-prefixed.
+An event is a `Trigger` (the state changed) or a `Fact` (it did not). Plans and observations are separate events. The
+hash covers the stored bytes, so verification needs no re-serialization: SHA-256 over prev_hash, command_id, seq, type,
+actor, time and body, each prefixed with its length.
 """
 
 from __future__ import annotations
@@ -19,7 +18,7 @@ from execution.core.transitions import Trigger
 GENESIS: Final = "0" * 64
 """prev_hash of a chain's first event."""
 NOTHING_SAID: Final = "{}"
-"""The body of an event whose type says everything."""
+"""The body of an event without details."""
 
 
 class Fact(StrEnum):
@@ -96,7 +95,7 @@ def chain_hash(prev_hash: str, command_id: str, seq: int, type_: str, actor: str
 
 
 def length_prefixed(*parts: str) -> bytes:
-    """The parts as one row of bytes in which no choice of parts can look like another."""
+    """Join the parts so that different parts never give the same bytes."""
     text = "".join([f"{len(part)}:{part}" for part in parts])
     if text.isascii():  # nearly always, and then a character is a byte
         return text.encode()

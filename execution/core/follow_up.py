@@ -1,4 +1,4 @@
-"""What an ending leaves to people. Values only; `execution.views.follow_ups` reads them off a saga that ended."""
+"""Manual tasks that remain after a saga ends. `execution.views.follow_ups` selects those that apply."""
 
 from __future__ import annotations
 
@@ -7,8 +7,9 @@ from enum import StrEnum
 
 
 class After(StrEnum):
-    """How a saga ended. DONE: whole. GAPS: a person gave some of it up after the pivot. REMAINS: it did not come to its
-    end, and something of it was not undone. NOTHING: nothing of it is there."""
+    """How a saga ended. DONE: completely. GAPS: an operator skipped steps after the pivot. REMAINS: it failed and
+    was not fully compensated. NOTHING: it left no effect.
+    """
 
     DONE = "done"
     GAPS = "gaps"
@@ -18,7 +19,7 @@ class After(StrEnum):
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class FollowUp:
-    """A duty that an ending leaves to people, and whose it is."""
+    """A manual task and its owner."""
 
     name: str
     owner: str

@@ -1,8 +1,8 @@
-"""Business identity: keys that name one business effect, and fingerprints of what was asked.
+"""Idempotency keys, markers and request fingerprints.
 
-A key is a canonical tuple (tenant, system instance, operation, site, object, version, generation). It is shown with
-colons and hashed as a length-prefixed tuple, so that no choice of parts can collide with another. Nothing in it comes
-from time, randomness, a request id or a tool-call id: those differ on every try of the same thing.
+A key is the tuple (tenant, system, operation, site, object, version, generation). It is displayed with colons and
+hashed with length prefixes, so different tuples cannot collide. It never includes a time, a random value or a request
+id, because those differ between retries.
 """
 
 from __future__ import annotations
@@ -20,7 +20,7 @@ FINGERPRINT_ALGORITHM: Final = "f1"
 """Prefix of every fingerprint; a new way of computing them gets a new prefix, so that old ones stay comparable."""
 GENERATION_CHARS: Final = 16
 ARTICLE: Final = "article"
-"""The kind of object that there was first, when its kind did not stand in any name yet."""
+"""The default object kind, which is omitted from names."""
 
 
 def _digest(*parts: str) -> bytes:
@@ -103,5 +103,5 @@ def fingerprint(arguments: Mapping[str, Any]) -> str:
 
 
 def differing(ours: Mapping[str, Any], theirs: Mapping[str, Any]) -> tuple[str, ...]:
-    """Names of the arguments that differ, sorted: the answer to a used key with another meaning."""
+    """Return the sorted names of the arguments that differ, for an idempotency conflict."""
     return tuple(sorted(k for k in {*ours, *theirs} if canonical(ours.get(k)) != canonical(theirs.get(k))))

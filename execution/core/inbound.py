@@ -1,8 +1,7 @@
-"""Facts that reach us from outside: what they say about an effect, and whether that contradicts how it ended. Pure.
+"""Checks whether an inbound fact, such as a bounce, contradicts a command's recorded outcome.
 
-A fact is evidence and nothing else: it moves no command, proves nothing by itself and is never taken for a receipt.
-While a command is on its way, its own reads decide. Once it has ended, a fact that says otherwise is a question for a
-person.
+A fact is only evidence: it changes no state and never counts as a receipt. A running command relies on its own lookups.
+A fact that contradicts a finished command opens a review.
 """
 
 from __future__ import annotations
@@ -31,7 +30,7 @@ def concerned(saga: Saga, command_id: str, step: str = "") -> Command | None:
 
 
 def contradicts(saga: Saga, row: Command, says: Says, *, replaced: bool) -> bool:
-    """Whether it says other than how the effect ended. replaced: another command has written in its place since."""
+    """Whether the fact contradicts the outcome. `replaced`: a later command has overwritten the object."""
     expected = _expected(saga, row, replaced=replaced)
     return expected is not None and says is not expected
 

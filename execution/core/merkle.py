@@ -1,8 +1,7 @@
-"""Merkle trees over the journal's events, as RFC 9162 §2.1 (and RFC 6962 before it) defines them. Pure.
+"""Merkle trees over journal events, as defined in RFC 9162 §2.1 and RFC 6962.
 
-A root stands for a list of entries and its order; while the list grows it costs two hashes an entry (`Tree`). An
-inclusion proof shows with a few hashes that one entry stands at one place of the list that a root stands for: whoever
-checks it needs neither the list nor whoever keeps it.
+The root commits to an ordered list of entries, at a cost of two hashes per entry. An inclusion proof shows that an
+entry has a given position, and can be checked without the list.
 """
 
 from __future__ import annotations

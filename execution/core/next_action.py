@@ -1,4 +1,4 @@
-"""What comes next for a saga, as a closed union, and the few things that every direction of progress needs."""
+"""The actions that a saga can need next, and the operations on claims and reviews that all its phases share."""
 
 from __future__ import annotations
 
@@ -20,49 +20,49 @@ UNSTARTED: Final = frozenset({State.AUTHORIZED, State.QUEUED, State.RETRY_PENDIN
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Execute:
-    """DISPATCHING: look, connect, fence, send."""
+    """Attempt a DISPATCHING step."""
 
     command_id: str
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class VerifyReceipt:
-    """RUNNING with a receipt on record: compare what was asked with what is there."""
+    """Read back a RUNNING step that has a receipt."""
 
     command_id: str
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Reconcile:
-    """OUTCOME_UNKNOWN and due: find out."""
+    """Resolve a step's unknown outcome."""
 
     command_id: str
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class CheckNow:
-    """A check gate is to be evaluated."""
+    """Run a check gate."""
 
     command_id: str
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class AskApproval:
-    """An approval request is to be made for what the guarded step would send."""
+    """Request approval for the guarded step."""
 
     command_id: str
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Watch:
-    """The saga ended or waits, and attempts that were in doubt are quiescent: count our objects once more."""
+    """Recheck for duplicates now that the steps' open attempts are quiescent."""
 
     command_ids: tuple[str, ...]
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Wait:
-    """Nothing to do until then (Unix ms); None: until somebody else acts."""
+    """Wait until that time (Unix ms), or for an outside event if it is None."""
 
     until_ms: int | None
 
@@ -76,15 +76,14 @@ def no_evidence(command_id: str) -> Mapping[str, str]:
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class DecisionContext:
-    """What the pure part must be told of time and the observer.
+    """The time, throttle state and settings that the pure core needs.
 
-    quiet_at_ms: when every open attempt of a command is quiescent by the store's clock and the observer's awake time;
-    absent from the mapping when it has none, None when nobody knows. closed: systems, by the name of their pace, that
-    take nothing before that time; full: those for which nothing new need be begun before it, and crowded: about which
-    nothing need be found out. windows: those that such a
-    saga heeds; excepted: steps that an operator lets through them, by command id. evidence: what a person looks for who
-    is asked about a step, by its command id; expects: whether that step writes over a version that a ruling may move;
-    shared: whether other commands write what it writes.
+    quiet_at_ms: when each step's open attempts are quiescent, None if unknown. closed: paused systems and the end of
+    each pause. full, crowded: the same for systems whose queue is full for new work or for lookups. excepted: steps
+    that an operator allows during the freeze `windows`.
+
+    By command id: evidence is what an operator should search for, expects whether the step checks a version that a
+    ruling can rebase, and shared whether other commands write the same object.
     """
 
     now_ms: int
@@ -102,7 +101,7 @@ class DecisionContext:
     shared: Callable[[str], bool] = bool
 
     def paused_until(self, pace: str | None, *, new: bool) -> int | None:
-        """Until when there is no turn to be had for something new, or for finding out; None when there is."""
+        """Return when the system can take new work (or a lookup, unless `new`), or None if it can now."""
         if pace is None:
             return None
         until = max(self.closed.get(pace, 0), (self.full if new else self.crowded).get(pace, 0))
@@ -123,7 +122,7 @@ def wait_for_system(
 
 
 def asking(now_ms: int, new_id: Callable[[str], str], review_owner: str) -> DecisionContext:
-    """For whoever only asks a person and drives nothing."""
+    """Return a minimal context for callers that only open reviews."""
     return DecisionContext(
         now_ms=now_ms,
         quiet_at_ms={},
@@ -134,12 +133,12 @@ def asking(now_ms: int, new_id: Callable[[str], str], review_owner: str) -> Deci
 
 
 def claimed_too_often(row: Command, at: DecisionContext) -> bool:
-    """Whether it lost so many owners without progress that a person must look."""
+    """Whether the step has crashed enough workers to be quarantined."""
     return row.claim_count - row.attempt_count >= at.claims_max
 
 
 def begin(draft: UnitOfWork, command_id: str, at: DecisionContext, body: dict[str, Any] | None = None) -> bool:
-    """Claim a step: … → DISPATCHING. False when it was claimed too often without progress and a person must look."""
+    """Move the step to DISPATCHING. Return False if it must be quarantined instead."""
     row = draft.row(command_id)
     if claimed_too_often(row, at):
         return False
@@ -161,14 +160,14 @@ def begin(draft: UnitOfWork, command_id: str, at: DecisionContext, body: dict[st
 
 
 def release_held_steps(draft: UnitOfWork) -> None:
-    """Nothing holds it any more: what was refused at its fence is tried at once."""
+    """Make the steps that were refused at their fence due now."""
     for row in draft.saga.members:
         if row.state is State.QUEUED and row.next_retry_at_ms is not None:
             draft.set(row.command_id, next_retry_at_ms=draft.now_ms)
 
 
 def ended(draft: UnitOfWork) -> None:
-    """What held a saga up does not outlive it; only questions do."""
+    """Clear an ended saga's blockers, except for open findings."""
     for blocker in sorted(draft.root.blocked_by - {Blocker.FINDING_OPEN}):
         draft.unblock(blocker)
 
@@ -176,8 +175,7 @@ def ended(draft: UnitOfWork) -> None:
 def open_review(
     draft: UnitOfWork, command_id: str, kind: ReviewKind, facts: dict[str, Any], at: DecisionContext
 ) -> None:
-    """Ask a person. Verdicts depend on what is asked; an identical open question is not asked twice, and one that
-    comes back says what was answered before."""
+    """Open a review unless the step has an open one of that kind. A repeated review lists the earlier rulings."""
     if any(r.command_id == command_id and r.kind is kind and r.closed_at_ms is None for r in draft.saga.reviews):
         return
     facts = {**at.evidence(command_id), **facts} if kind is ReviewKind.OUTCOME_UNKNOWN else facts
@@ -199,7 +197,7 @@ def open_review(
 
 
 def close_reviews(draft: UnitOfWork, command_id: str, reason: str) -> None:
-    """What a person was asked about that command has answered itself."""
+    """Close the command's reviews because they no longer need a ruling."""
     for review in draft.saga.reviews:
         if review.command_id == command_id and review.closed_at_ms is None:
             closed = replace(review, closed_at_ms=draft.now_ms, closed_by="remit", verdict=Verdict.ABANDON)
@@ -211,29 +209,30 @@ def close_reviews(draft: UnitOfWork, command_id: str, reason: str) -> None:
 
 
 def ruled(draft: UnitOfWork, review: Review, **found: Any) -> None:
-    """A person's answer, and what came of it, as the journal keeps them."""
+    """Journal a ruling and its result."""
     body = {"review_id": review.review_id, "verdict": review.verdict, "by": review.closed_by, "reason": review.reason}
     told = {"at_ms": review.answered_at_ms, "signature": review.signature}
     draft.note(review.command_id, Fact.RULED, body | told | found)
 
 
 def reject_ruling(draft: UnitOfWork, review: Review, code: str, **found: Any) -> None:
-    """That answer does not hold: the question stays open, and may be answered otherwise."""
+    """Journal the ruling as rejected and leave the review open."""
     ruled(draft, review, **found, refused=code)
     asked = replace(review, verdict=None, closed_by=None, answered_at_ms=None, signature=None)
     draft.put_review(replace(asked, reason=f"refused: {code}"))
 
 
 def _answered_before(draft: UnitOfWork, command_id: str, kind: ReviewKind) -> dict[str, str]:
-    """What people said to the same question, which has led back to it. What is only noted holds nobody up."""
+    """Return the earlier rulings on this step and kind of review, except for informational kinds."""
     same = [r for r in draft.saga.reviews if r.command_id == command_id and r.kind is kind and r.signature]
     said = [str(review.verdict) for review in same]
     return {"answered_before": ", ".join(said)} if said and kind not in NOTED else {}
 
 
 def _offered(row: Command, kind: ReviewKind, facts: Mapping[str, Any], at: DecisionContext) -> tuple[str, ...]:
-    """Of what is one too many a person may have removed what the facts name, where its step can be undone. What stands
-    there may become what is expected, where the step expects anything and something of ours stands there."""
+    """Return the allowed verdicts. `compensate` needs a removable duplicate, and `rebase` an object of ours with a
+    version.
+    """
     if kind is ReviewKind.CONFLICT and (facts.get("code") in NO_BASE or not at.expects(row.command_id)):
         return tuple(verdict for verdict in VERDICTS[kind] if verdict != Verdict.REBASE)
     may_go = kind is ReviewKind.DUPLICATE and facts.get("extra") and row.effect_class is EffectClass.COMPENSABLE
@@ -241,7 +240,7 @@ def _offered(row: Command, kind: ReviewKind, facts: Mapping[str, Any], at: Decis
 
 
 NOTED: Final = frozenset({ReviewKind.DRIFT, ReviewKind.DUPLICATE, ReviewKind.LATE_FACT})
-"""Questions about what stays as it is; they hold nobody up."""
+"""Informational reviews, about effects that stay as they are."""
 
 VERDICTS: Final[dict[ReviewKind, tuple[str, ...]]] = {
     ReviewKind.VALIDATION_FINDINGS: ("continue", "abandon"),
@@ -265,8 +264,10 @@ def forward_rows(saga: Saga) -> tuple[Command, ...]:
 
 
 def to_compensate(saga: Saga) -> tuple[Command, ...]:
-    """Finished compensable steps, newest first. What no attempt of the saga can have made is not its to undo: it was
-    there before, and another command, which a restored journal may have forgotten, still needs it."""
+    """Return the successful compensable steps, newest first.
+
+    An effect adopted without any attempt is left alone. It may belong to a command that a restored journal has lost.
+    """
     done = [
         row
         for row in forward_rows(saga)

@@ -1,8 +1,7 @@
-"""What bears a marker of ours and belongs to no command: what a person is asked about it.
+"""Reviews of orphans: external objects that carry a Remit marker but belong to no known command.
 
-A marker is a hash. Whose it is cannot be read from it: a journal that was lost may have planted it, or one that lives
-and still needs it. So it is foreign, and what is foreign is never removed by Remit. It can be left, or a person who
-knows that it is nobody's takes it away where it lies; the next audit sees that and closes the question.
+A marker is a hash and does not reveal its owner, which may be a lost journal or another live installation. Remit
+therefore never removes an orphan. An operator leaves it or deletes it by hand, and the next audit closes the review.
 """
 
 from __future__ import annotations
@@ -29,8 +28,7 @@ BY_HAND: Final = (
 
 
 class Ended(StrEnum):
-    """Why a question needs no answer any more. GONE: taken away, thrown away or, of a draft, published. CLAIMED: a
-    command of this journal accounts for it after all."""
+    """Why the review closed itself. GONE: the object was deleted or published. CLAIMED: a command accounts for it."""
 
     GONE = "gone"
     CHANGED = "changed"
@@ -39,8 +37,7 @@ class Ended(StrEnum):
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Orphan:
-    """One question about one object. system: as the configuration names it; seen_at_ms: when it was last there as its
-    facts say. Its review names no command."""
+    """The review of one object. `seen_at_ms` is when the object last matched the review's facts."""
 
     review: Review
     tenant: str
@@ -50,11 +47,11 @@ class Orphan:
 
 
 def facts_of(system: str, resource_id: str, *, marker: str, state: str) -> str:
-    """What is known of it, as canonical JSON. An answer is signed over it, and holds for nothing else."""
+    """Return the object's facts as canonical JSON. A ruling is signed over exactly these."""
     return canonical({"code": CODE, "system": system, "id": resource_id, "marker": marker, "state": state})
 
 
 def question(**known: Any) -> Review:
-    """A review that hangs on no command; known: its other fields."""
+    """Return a review without a command. `known` holds its other fields."""
     offered = ",".join(OPTIONS)
     return Review(root_id="", command_id="", kind=ReviewKind.ORPHAN, verdicts=offered, **known)

@@ -1,8 +1,8 @@
-"""Saga level: given the aggregate, what is to be done next? Pure; level-triggered, so it never remembers, only looks.
+"""Chooses a saga's next action from its stored state alone.
 
-`advance` folds everything that needs nothing but the journal (claiming the next step, completing the root, turning
-back, planning a compensation) into the commit in the making, and answers with the one thing that needs the world, or
-with how long to wait. Doing the same on the same aggregate answers the same: that is what a crash resumes with.
+`advance` adds every change that needs no I/O to the pending commit: claiming the next step, completing the root,
+aborting or planning a compensation. It returns one action that needs I/O, or a wait. The same state always gives the
+same result, which is how a saga resumes after a crash.
 """
 
 from __future__ import annotations
@@ -56,11 +56,11 @@ from execution.core.windows import HELD, Closed, Windows
 
 _PROVEN: Final = frozenset({Settlement.UNSENT, Settlement.REFUSED, Settlement.LANDED})
 FOLDS_MAX: Final = 16
-"""How often the instant part may follow itself within one commit."""
+"""The maximum number of passes in one commit."""
 
 
 def advance(draft: UnitOfWork, definition: SagaDefinition[Any], at: DecisionContext) -> Next:
-    """Fold the instant changes into the draft and say what comes next."""
+    """Apply all changes that need no I/O and return the next action."""
     following = _advance_once(draft, definition, at)
     for _ in range(FOLDS_MAX):
         if not isinstance(following, Wait) or following.until_ms is None or following.until_ms > at.now_ms:
@@ -70,7 +70,7 @@ def advance(draft: UnitOfWork, definition: SagaDefinition[Any], at: DecisionCont
 
 
 def _unless_paused(draft: UnitOfWork, definition: SagaDefinition[Any], following: Next, at: DecisionContext) -> Next:
-    """Finding out waits, too, for a system that takes nothing now; nobody holds the saga meanwhile."""
+    """Replace a read with a wait if its system is paused, so that the lease is released."""
     match following:
         case Reconcile(command_id=one) | VerifyReceipt(command_id=one) | CheckNow(command_id=one):
             asked: tuple[str, ...] = (one,)
@@ -87,7 +87,7 @@ def _unless_paused(draft: UnitOfWork, definition: SagaDefinition[Any], following
 
 
 def _advance_once(draft: UnitOfWork, definition: SagaDefinition[Any], at: DecisionContext) -> Next:
-    """One pass over the aggregate: what a person had removed goes on beside everything else."""
+    """Make one pass over the saga. Removals of duplicates run alongside everything else."""
     removing = remove(draft, definition, at)
     if removing is None:
         return _advance_saga(draft, definition, at)
@@ -95,7 +95,7 @@ def _advance_once(draft: UnitOfWork, definition: SagaDefinition[Any], at: Decisi
 
 
 def _sooner(waiting: Wait, beside: Next) -> Next:
-    """What is to be done beside that wait; else the shorter one."""
+    """Return `beside` if it is an action, otherwise the shorter wait."""
     return Wait(until_ms=earliest([waiting.until_ms, beside.until_ms])) if isinstance(beside, Wait) else beside
 
 
@@ -147,7 +147,7 @@ def _requirements_met(saga: Saga, definition: SagaDefinition[Any], row: Command)
 
 
 def _forward_one(draft: UnitOfWork, definition: SagaDefinition[Any], row: Command, at: DecisionContext) -> Next:
-    """What this row needs now; Wait when it is not this row's turn or nothing can be done about it."""
+    """Return the step's next action, or a wait."""
     command_id = row.command_id
     overtaken = pass_over(draft, definition, row, at) if row.kind is Kind.GATE else None
     if overtaken is not None:
@@ -180,7 +180,7 @@ def _forward_one(draft: UnitOfWork, definition: SagaDefinition[Any], row: Comman
 
 
 def answered_late(saga: Saga, row: Command) -> bool:
-    """A person is asked what became of it, and since then whoever sent it has told: nothing is left to ask."""
+    """Whether a late result has resolved the unknown outcome that the step's review is about."""
     asked = [r for r in saga.reviews if r.command_id == row.command_id and r.closed_at_ms is None]
     if row.state is not State.NEEDS_REVIEW or [r.kind for r in asked] != [ReviewKind.OUTCOME_UNKNOWN]:
         return False
@@ -191,7 +191,7 @@ def answered_late(saga: Saga, row: Command) -> bool:
 
 
 def too_late(saga: Saga, definition: SagaDefinition[Any], row: Command, windows: Windows, now_ms: int) -> bool:
-    """Whether the schedule of a pivot lies so far back that a person is asked first. What may be there goes on."""
+    """Whether the pivot missed its schedule by enough to need a review. A pivot that may have landed never does."""
     starts = saga.root.not_before_ms if row.effect_class is EffectClass.PIVOT else None
     if starts is None or saga.open_attempts(row.command_id) or landed_receipt(saga, row) is not None:
         return False
@@ -199,7 +199,7 @@ def too_late(saga: Saga, definition: SagaDefinition[Any], row: Command, windows:
 
 
 def _quarantined(draft: UnitOfWork, row: Command, at: DecisionContext) -> Wait:
-    """It ended its owners too often: a person looks, once nothing of it is in doubt."""
+    """Open a quarantine review, after reconciling any open attempt."""
     command_id = row.command_id
     draft.move(command_id, Trigger.GIVEN_UP if not draft.saga.open_attempts(command_id) else Trigger.DOUBT_REMAINS)
     if draft.row(command_id).state is State.FAILED:
@@ -211,10 +211,9 @@ def _quarantined(draft: UnitOfWork, row: Command, at: DecisionContext) -> Wait:
 
 
 def _not_yet(draft: UnitOfWork, definition: SagaDefinition[Any], row: Command, at: DecisionContext) -> Wait | None:
-    """Backoff, and a pause of its system. A yes is asked for before its time has come.
+    """Return the wait for a backoff, a paused system or a review, if any.
 
-    What cannot be taken back waits until every question about the saga is answered; what got stuck waits for the answer
-    to that alone.
+    An irreversible step waits for all of the saga's reviews. A stuck step waits only for its own.
     """
     if any(
         r.command_id == row.command_id and r.kind is ReviewKind.STUCK and r.closed_at_ms is None
@@ -233,8 +232,7 @@ def _not_yet(draft: UnitOfWork, definition: SagaDefinition[Any], row: Command, a
 
 
 def _not_its_time(draft: UnitOfWork, definition: SagaDefinition[Any], row: Command, at: DecisionContext) -> Wait | None:
-    """A freeze window, and for the pivot, which has its yes by now, the schedule: never early, and not much too late
-    without a person's word."""
+    """Return the wait for the pivot's schedule or a freeze window. A long-missed schedule opens a review."""
     if row.effect_class not in HELD:
         return None
     starts = None
@@ -259,7 +257,7 @@ def _not_its_time(draft: UnitOfWork, definition: SagaDefinition[Any], row: Comma
 
 
 def _frozen(draft: UnitOfWork, row: Command, closed: Closed) -> Wait:
-    """It waits for the end of a freeze window. Where that is configured otherwise, workers wake it (`Worker.thaw`)."""
+    """Wait for the freeze window to end. `Worker.thaw` wakes the saga if the window is reconfigured."""
     if row.next_check_at_ms != closed.until_ms:
         draft.unblock(Blocker.SCHEDULED)
         draft.set(row.command_id, next_check_at_ms=closed.until_ms)
@@ -268,13 +266,13 @@ def _frozen(draft: UnitOfWork, row: Command, closed: Closed) -> Wait:
 
 
 def _needs_approval(saga: Saga) -> bool:
-    """Whether no approval is alive."""
+    """Whether the saga lacks a valid approval."""
     newest = saga.approval_pending_or_given()
     return newest is None or newest.state is not ApprovalState.APPROVED
 
 
 def _approval_again(draft: UnitOfWork, row: Command, at: DecisionContext) -> Next:
-    """The guarded step lost its approval (drift, rebase): ask anew before it starts."""
+    """Request or await a new approval after the previous one was voided."""
     newest = draft.saga.approval_pending_or_given()
     if newest is None:
         return AskApproval(command_id=row.command_id)

@@ -1,7 +1,7 @@
-"""Attempts that were in doubt stay on the watch list until they are settled: what they made is counted again.
+"""Schedules rechecks of steps with open attempts, to detect writes that landed late.
 
-Once, after the end of the saga. And now and then while it waits for a person or for its time: what comes later than its
-system declares is found before somebody decides about one of two.
+A recheck runs once after the saga ends, and at growing intervals while it waits. A duplicate is thus found before
+anyone approves one of the two objects.
 """
 
 from __future__ import annotations
@@ -17,10 +17,7 @@ from execution.core.unit_of_work import UnitOfWork
 
 
 def watch(draft: UnitOfWork, at: DecisionContext) -> Next:
-    """After the end: locks are freed when every attempt is settled or quiescent and was counted once more.
-
-    When nobody can know how long an attempt may still take effect, a person says when that is over.
-    """
+    """Recheck an ended saga and free its locks once all attempts are settled. Unknown quiescence opens a review."""
     for row in draft.saga.members:
         if _stands_under_its_key(draft.saga, row) and not at.shared(row.command_id):
             settle_quiet(draft, row.command_id)
@@ -38,27 +35,26 @@ def watch(draft: UnitOfWork, at: DecisionContext) -> Next:
 
 
 def _stands_under_its_key(saga: Saga, row: Command) -> bool:
-    """What was sent again under the same key, and is to stay, is there once: whatever still arrives changes nothing.
-    Unless one of them is proven to have made something else."""
+    """Whether an idempotent resend landed, so that earlier attempts can no longer change anything."""
     again = (a for a in saga.attempts_of(row.command_id) if a.cause is Cause.REPEAT_BY_KEY)
     beside = any(attempt.receipt for attempt in saga.open_attempts(row.command_id))
     return saga.root.state is State.SUCCESS and not beside and any(a.settlement is Settlement.LANDED for a in again)
 
 
 def settle_quiet(draft: UnitOfWork, command_id: str) -> None:
-    """Its open attempts leave the watch list."""
+    """Settle the step's open attempts."""
     for attempt in draft.saga.open_attempts(command_id):
         settlement = Settlement.LANDED if attempt.receipt else Settlement.QUIET
         draft.put_attempt(replace(attempt, settlement=settlement, settled_at_ms=draft.now_ms))
 
 
 def watch_waiting(draft: UnitOfWork, at: DecisionContext) -> Next:
-    """The same while the saga waits. Its attempts stay on the list: something may come later still."""
+    """Recheck a waiting saga. Its attempts stay open, because a write may arrive later still."""
     return _counted_at(recounts(draft.saga, at.quiet_at_ms), at)
 
 
 def recounts(saga: Saga, quiet_at_ms: Mapping[str, int | None]) -> dict[str, int]:
-    """When to count what steps of a saga that goes forward have made, by command id; quiet_at_ms: see `Horizon`."""
+    """Return when to recheck each step of a running saga. See `DecisionContext` for `quiet_at_ms`."""
     if saga.root.state is not State.RUNNING or saga.root.ending is not None:
         return {}
     found: dict[str, int] = {}
@@ -73,8 +69,7 @@ def recounts(saga: Saga, quiet_at_ms: Mapping[str, int | None]) -> dict[str, int
 
 
 def recount_ms(doubts: tuple[Attempt, ...], counted_ms: int) -> int:
-    """When to count again: as long after the last time as that was after the first of these attempts. So what came an
-    hour late is found within another hour, and few looks are made in days."""
+    """Return the time of the next recheck, which doubles the time since the first attempt."""
     return counted_ms + max(counted_ms - min(attempt.fenced_at_ms for attempt in doubts), 0)
 
 
@@ -84,6 +79,6 @@ def _counted_at(times: Mapping[str, int | None], at: DecisionContext) -> Next:
 
 
 def _due(quiet_at_ms: int | None, row: Command) -> int | None:
-    """Once it is quiescent; later when the last look could not tell."""
+    """Return the time of quiescence, or of the retry if the last lookup failed."""
     again_ms = row.next_check_at_ms if row.look_count else None
     return None if quiet_at_ms is None else max(quiet_at_ms, again_ms or 0)

@@ -1,4 +1,4 @@
-"""One request whose exact bytes are known before anything was sent: what the engine asks of it."""
+"""The interface of a prepared write, whose exact bytes are known before it is sent."""
 
 from __future__ import annotations
 
@@ -43,7 +43,7 @@ class TellsWriting(Protocol):
 
 
 def tells_writing(prepared: Prepared) -> TypeGuard[TellsWriting]:
-    """Whether that request says it."""
+    """Whether the request implements `TellsWriting`."""
     return hasattr(prepared, "written")
 
 
@@ -57,5 +57,5 @@ class AsksToWrite(Protocol):
 
 
 def asks_to_write(prepared: Prepared) -> TypeGuard[AsksToWrite]:
-    """Whether that request asks."""
+    """Whether the request implements `AsksToWrite`."""
     return hasattr(prepared, "may_write")

@@ -1,4 +1,4 @@
-"""Retry arithmetic: base · 2^(n−1), capped, with full jitter; a foreign Retry-After is respected and bounded."""
+"""Attempt limits and exponential backoff with full jitter. Outages are limited by time instead: see `outage`."""
 
 from __future__ import annotations
 
@@ -7,12 +7,12 @@ from dataclasses import dataclass
 from typing import Final
 
 RETRY_AFTER_MAX_S: Final = 900.0
-"""A longer Retry-After is cut to this: an absurd one must not park a command for days in silence."""
+"""A longer Retry-After is capped, so that a bad header cannot park a command for days."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class RetryPolicy:
-    """How often and how far apart (seconds). `attempts_max` counts all attempts, the first included."""
+    """Backoff, and the limit on attempts (including the first) that fail for reasons other than an outage."""
 
     attempts_max: int = 3
     base_s: float = 1.0

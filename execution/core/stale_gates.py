@@ -1,8 +1,7 @@
-"""Gates that their saga's pivot has overtaken: what they were to judge before it happened has happened.
+"""Handles gates that are still open although the pivot has happened, which occurs only after a restore.
 
-Only a journal that went back knows a pivot as done and a gate before it as open. The pivot is not sent again, so nobody
-is asked about it; the gate is given up, and never counts as passed or as anybody's yes. An approval also says who is
-told: while a message may still be sent, its question stands.
+Such a gate is given up and never counts as passed or approved. An approval also covers the recipients, so it is still
+requested while a notification remains to be sent.
 """
 
 from __future__ import annotations
@@ -19,7 +18,7 @@ from execution.core.transitions import Trigger
 from execution.core.unit_of_work import UnitOfWork
 
 OVERTAKEN: Final = "overtaken"
-"""The reason under which the journal has it."""
+"""The reason recorded in the journal."""
 _GIVES_UP: Final = {State.RUNNING: Trigger.REFUSED, State.NEEDS_REVIEW: Trigger.RULED_ABANDON}
 
 
@@ -40,15 +39,14 @@ def _pivot_in_question(saga: Saga) -> bool:
 
 
 def tell_nobody(draft: UnitOfWork) -> None:
-    """The messages that a yes was still wanted for, after the pivot, are given up."""
+    """Give up the notifications that still wait for an approval after the pivot."""
     for row in forward_rows(draft.saga):
         if row.effect_class is EffectClass.IRREVERSIBLE and row.state in UNSTARTED:
             draft.move(row.command_id, Trigger.GIVEN_UP, {"reason": "nobody_is_told"})
 
 
 def pass_over(draft: UnitOfWork, definition: SagaDefinition[Any], gate: Command, at: DecisionContext) -> Wait | None:
-    """Give up an unfinished gate that the pivot has overtaken; None when it is still to be passed. While nobody knows
-    whether the pivot has happened, there is nothing to judge."""
+    """Give up a gate that the pivot has overtaken, or wait while that is unknown. Return None if the gate must run."""
     if not pivot_done(draft.saga):
         return Wait(until_ms=None) if _pivot_in_question(draft.saga) else None
     asks = isinstance(definition.part(gate.command_type), ApprovalGate)
@@ -74,8 +72,7 @@ def _give_up(draft: UnitOfWork, command_id: str) -> None:
 
 
 def pivot_first(draft: UnitOfWork, doubt: Reconcile, at: DecisionContext) -> Reconcile:
-    """Before a doubt about something that the journal knows no attempt of, the pivot is looked at, once: what is public
-    tells whose it is, and would else be called somebody else's."""
+    """After a restore, reconcile the pivot first. Its result identifies objects that would otherwise look foreign."""
     forgotten = all(attempt.cause is Cause.RECOVERY for attempt in draft.saga.attempts_of(doubt.command_id))
     for row in forward_rows(draft.saga) if forgotten else ():
         unseen = row.state in IN_DOUBT and row.look_count == 0 and (row.next_check_at_ms or 0) <= at.now_ms

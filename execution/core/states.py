@@ -1,11 +1,11 @@
-"""States of a command, phases of a saga, and the small closed vocabularies beside them.
+"""Command states, saga phases and related enums.
 
-One lifecycle serves every command: the root of a saga, its steps, its gates and its compensations. `DISPATCHING` means
-claimed with nothing sent, so a crash there costs a retry. `RUNNING` is committed *before* a byte may leave, so from
-there on silence is doubt. Doubt is a state (`OUTCOME_UNKNOWN`), and the only way out of it is to look (`RECONCILING`).
+Roots, steps, gates and compensations share one lifecycle. DISPATCHING means claimed with nothing sent, so a crash only
+costs a retry. RUNNING is committed before the first byte is sent, so from then on a missing response means
+OUTCOME_UNKNOWN, whose only exit is a lookup (RECONCILING).
 
-What holds a command up without changing what is known of it (a freeze, a missing approval) is a *blocker*, a flag
-beside the state and never instead of it: a flag that replaced OUTCOME_UNKNOWN would be forgotten doubt.
+A freeze or a missing approval is a *blocker*: a flag next to the state. If it replaced the state, an unknown outcome
+could be forgotten.
 """
 
 from __future__ import annotations
@@ -160,7 +160,7 @@ class ReviewKind(StrEnum):
 
 
 class Because(StrEnum):
-    """Why an approver said no, for programs; for people the approver's own sentence stands beside it."""
+    """The machine-readable reason for a rejection."""
 
     FACTUAL_ERROR = "factual_error"
     WRONG_TARGET = "wrong_target"
@@ -172,7 +172,7 @@ class Because(StrEnum):
 
     @property
     def code(self) -> str:
-        """What a command that ended for it bears as its error code."""
+        """The error code of a command that was rejected for this reason."""
         return f"rejected_{self.value}"
 
 

@@ -1,20 +1,14 @@
-"""The total transition table. If a move is not in this table it cannot happen.
+"""The state transition table. A transition that is not listed raises `IllegalMove`, which is always a bug.
 
-Theory of operation. A command moves only when something *happened* to it: a `Trigger`. `move(state, trigger)` looks the
-pair up; a missing pair raises `IllegalMove`, which is a bug and never a situation. Every move is journaled as an event
-named after its trigger, so that the registry's `state` column is a projection of the journal: replaying the triggers of
-a command's chain through this table must end in the state that the registry shows (`replay`).
+Each transition is journaled as an event named after its `Trigger`, so replaying a command's events must give the state
+in the registry.
 
-Three shapes are worth knowing when reading the table:
+Admission runs from RECEIVED to QUEUED in one transaction. Roots and gates send nothing, so they run from QUEUED to
+RUNNING in one. A FAILED saga with completed steps moves to COMPENSATING in the same transaction, or it would look
+finished.
 
-* Acceptance runs RECEIVED → VALIDATING → AUTHORIZED → QUEUED in one transaction, and a root or a gate runs
-  QUEUED → DISPATCHING → RUNNING in one, because neither sends anything.
-* RUNNING, OUTCOME_UNKNOWN and RECONCILING leave only through their own exits. A freeze, a lapsed grant or a withdrawn
-  approval never moves them; those are blockers beside the state.
-* QUEUED and RETRY_PENDING may be given up only when no attempt is unproven; otherwise DOUBT_REMAINS leads back to the
-look.
-* FAILED of a saga with finished steps goes on to COMPENSATING in the same transaction (one that failed and was never
-  unwound would otherwise look finished).
+Blockers never move a command out of RUNNING, OUTCOME_UNKNOWN or RECONCILING. QUEUED and RETRY_PENDING can be given up
+only if no attempt is unproven; otherwise DOUBT_REMAINS leads back to reconciliation.
 """
 
 from __future__ import annotations
@@ -148,7 +142,7 @@ def replay(triggers: Iterable[Trigger], start: S = S.RECEIVED) -> S:
 
 
 def diagram() -> str:
-    """The table as a Mermaid state diagram, the one that the README shows."""
+    """Return the table as a Mermaid state diagram."""
     arrows: dict[tuple[S, S], list[str]] = {}
     for state, moves in TRANSITIONS.items():
         for trigger, target in moves.items():

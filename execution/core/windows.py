@@ -1,8 +1,7 @@
-"""Freeze windows: times, dated or recurring, in which nothing goes live.
+"""Freeze windows: one-off or recurring periods in which nothing goes live.
 
-A window holds the step that makes something public, or the messages of a system that it names, and nothing else: what
-was sent before is found out and finished, undoing goes on, and whatever takes an article down is never held. Time in a
-window does not count: no approval runs out in it, and no schedule is missed by it.
+A window holds only the pivot, or the notifications of a system that it names. Reconciliation, compensation and
+withdrawals continue. Time inside a window does not count towards approval expiry or a missed schedule.
 """
 
 from __future__ import annotations
@@ -20,11 +19,11 @@ from execution.core.states import EffectClass
 from execution.text.timestamps import on_the_clock, shown_in
 
 HELD: Final = frozenset({EffectClass.PIVOT, EffectClass.IRREVERSIBLE})
-"""What a window can hold: what cannot be taken back."""
+"""The effect classes that a window can hold."""
 HOPS_MAX: Final = 1_000
 """How many windows in a row are looked at."""
 _LEAD: Final = timedelta(seconds=SEND_BUDGET_S)
-"""So long before a window nothing is let through any more: it might leave in it."""
+"""Fences are refused this long before a window, because the request could be sent inside it."""
 _WEEK: Final = 7
 _EPOCH: Final = datetime(1970, 1, 1, tzinfo=UTC)
 _MILLISECOND: Final = timedelta(milliseconds=1)
@@ -40,7 +39,7 @@ class Dated:
     ends: datetime
 
     def after(self, moment: datetime, zone: ZoneInfo) -> Span | None:
-        """It, unless it is over by then."""
+        """Return the period, or None if it ends before `moment`."""
         return (self.begins, self.ends) if self.ends > moment else None
 
 
@@ -55,7 +54,7 @@ class Recurring:
     last_day: int | None = None
 
     def after(self, moment: datetime, zone: ZoneInfo) -> Span | None:
-        """The first that is not over by then; None at the end of the calendar."""
+        """Return the first period that ends after `moment`, or None at the end of the calendar."""
         try:
             today = moment.astimezone(zone).date()
             days = (today + timedelta(days=offset) for offset in range(-_WEEK, _WEEK + 1))
@@ -78,7 +77,7 @@ class Recurring:
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Window:
-    """One freeze window. site, system: the only ones that it concerns; empty: every site, whatever makes public."""
+    """One freeze window. An empty `site` means all sites, and an empty `system` means the pivot."""
 
     when: Dated | Recurring
     zone: ZoneInfo
@@ -91,7 +90,7 @@ class Window:
         return concerned and self.site in ("", site) and self.system in ("", system)
 
     def after(self, moment: datetime) -> Span | None:
-        """The first of it that is not over by then, from when on nothing is let through."""
+        """Return the first period that ends after `moment`, extended by the lead time."""
         span = self.when.after(moment, self.zone)
         return None if span is None else (span[0] - _LEAD, span[1])
 
@@ -111,7 +110,7 @@ class Windows:
     every: tuple[Window, ...] = ()
 
     def binding(self, definition: SagaDefinition[Any]) -> Windows:
-        """Those that such a saga heeds: taking down is possible at any time."""
+        """Return the windows that apply to the saga. None apply to withdrawals."""
         return NONE if definition.takes_down else self
 
     def holding(self, row: Command) -> Windows:
@@ -137,12 +136,12 @@ class Windows:
         return None if zone is None else Closed(until_ms=_ms(until), until_local=shown_in(until, zone))
 
     def in_force(self, at_ms: int) -> tuple[tuple[Window, Closed], ...]:
-        """Each that holds something now, with its own end."""
+        """Return each active window with its end."""
         each = ((one, Windows((one,)).closed(at_ms)) for one in self.every)
         return tuple((one, closed) for one, closed in each if closed is not None)
 
     def later(self, from_ms: int, seconds: float) -> int:
-        """That much later, time in windows not counted."""
+        """Add `seconds` to a time, skipping time inside windows."""
         at_ms, left_ms = from_ms, int(seconds * 1000)
         for _ in range(HOPS_MAX if self.every else 0):
             closed = self.closed(at_ms)

@@ -1,8 +1,8 @@
-"""A store whose history may have gone back or split must not believe its own QUEUED and RUNNING.
+"""Marks unfinished steps as unknown after a restored backup, a copied home or a promoted standby.
 
-When the incarnation changed (a restored backup, a copied home, a promoted stand-by), every unfinished effect step is
-in doubt, because what was done after the copy was made is not in it. Each gets an attempt of unknown making: its
-quiescence is unknown, so that only a PRESENT or a person ends the doubt, never a resend.
+Such a journal lacks whatever happened after the copy was made. Each unfinished step gets a placeholder attempt with
+unknown quiescence, so only a lookup that finds the effect or an operator's ruling resolves it, never an automatic
+resend.
 """
 
 from __future__ import annotations
@@ -23,15 +23,15 @@ from execution.store.errors import Stale
 from execution.store.writer import Store
 
 RESTORED: Final = "journal_restored"
-"""Why an answer from before does not count any more."""
+"""The code with which a ruling from before the restore is rejected."""
 BATCH: Final = 200
 TRIES: Final = 20
 
 
 async def distrust(store: Store, clock: Clock, ids: Ids, incarnation: str) -> int:
-    """Freeze everything and put what is unfinished in doubt, before anything runs on such a store; how many sagas.
+    """Freeze everything, mark unfinished sagas as unknown and return their number.
 
-    What was sent since is unknown, and so is whether another copy is at work: an operator says when it goes on.
+    Another copy of the journal may still be running, so an operator has to lift the freeze.
     """
     reason, now_ms = COPIED_OR_RESTORED, clock.now_ms()
     await store.transact(lambda conn: stop_everything(conn, ids.new("act"), reason=reason, now_ms=now_ms))
@@ -39,7 +39,7 @@ async def distrust(store: Store, clock: Clock, ids: Ids, incarnation: str) -> in
 
 
 async def doubt_everything(store: Store, clock: Clock, ids: Ids, incarnation: str) -> int:
-    """Put every unfinished saga in doubt; how many. Called once, before any worker of the new incarnation runs."""
+    """Mark every unfinished saga as unknown and return their number. Call it before any worker starts."""
     count = 0
     after: registry.Cursor | None = None
     while True:
@@ -70,8 +70,9 @@ async def _doubt(store: Store, clock: Clock, ids: Ids, incarnation: str, root_id
 
 
 def doubt_saga(draft: UnitOfWork, saga: Saga, ids: Ids, incarnation: str) -> None:
-    """Every unfinished effect step of that saga becomes OUTCOME_UNKNOWN; leases of the old history end. An answer that
-    nobody has carried out, as far as this journal knows, may have been: whoever gave it is asked again."""
+    """Move unfinished steps to OUTCOME_UNKNOWN and end the lease. Pending rulings may have been applied, so they
+    are rejected.
+    """
     for review in saga.reviews:
         if review.verdict is not None and review.closed_at_ms is None:
             reject_ruling(draft, review, RESTORED, before=draft.row(review.command_id).state)

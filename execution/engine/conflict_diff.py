@@ -1,8 +1,7 @@
-"""Three ways to see one object: as it was approved and last written, as it stands now, as it would be written.
+"""Collects the three-way diff for a conflict review: last written, current and proposed.
 
-Who has to rule about a change needs the texts. They go where content goes, into the content store under their hashes,
-from which they can be erased; a review and the journal name hashes only. People see them through their own tools; no
-answer to an agent carries them.
+The texts go to the content store, where they can be erased. Reviews and the journal hold only their hashes, and agents
+never receive them.
 """
 
 from __future__ import annotations
@@ -22,13 +21,13 @@ from execution.store.connection import Connection
 from execution.store.errors import StoreError
 
 TEXT_BYTES_MAX: Final = 8 * 1024 * 1024
-"""Of one text that is kept; a longer one is named as too long."""
+"""Longer texts are not stored."""
 FIELDS_MAX: Final = 12
 _CHANGED: Final = frozenset({"changed", "draft_changed"})
 
 
 async def conflict_facts(drive: LeasedSaga, command_id: str, seen: Sighting | Answer | None) -> Mapping[str, Any]:
-    """What a review about this step should carry when that was seen; nothing where there is nothing to compare."""
+    """Return the diff to attach to a review, or nothing if the result shows no change."""
     if not _is_comparable(seen):
         return {}
     compare = drive.action(command_id).compare
@@ -36,7 +35,7 @@ async def conflict_facts(drive: LeasedSaga, command_id: str, seen: Sighting | An
 
 
 def with_facts(decision: Decision, facts: Mapping[str, Any]) -> Decision:
-    """The decision with those facts for whoever is asked."""
+    """Return the decision with facts for its review."""
     return replace(decision, facts=facts) if facts else decision
 
 
@@ -51,8 +50,7 @@ def _is_comparable(seen: Sighting | Answer | None) -> bool:
 
 
 async def compared(drive: LeasedSaga, command_id: str, compare: Compare[Ports]) -> Mapping[str, Any]:
-    """The fields in which the three are not all one, each text by its reference. Whatever prevents it only leaves them
-    out: no answer of a system waits for it."""
+    """Store the fields that differ and return their references. A failure only omits the diff."""
     found = await drive.with_heartbeat(drive.env.performer.compare(compare, drive.context(command_id)))
     if isinstance(found, CannotTell):
         return {"three_way": [], "not_compared": found.code}

@@ -1,4 +1,4 @@
-"""What a worker learns of its own request is written down, whoever has the saga by then and however long it takes."""
+"""Records the response to a request after its sender lost the lease or the store was unavailable."""
 
 from __future__ import annotations
 
@@ -19,13 +19,13 @@ from execution.store.registry import load_saga
 
 _LOG: Final = logging.getLogger("remit.evidence")
 EVIDENCE_TRIES: Final = 200
-"""How often it is tried to write a late answer down, while the owner writes first or the store does not answer."""
+"""How often to try recording a late result."""
 EVIDENCE_PAUSE_S: Final = 3.0
-"""How long a store that did not answer is left alone."""
+"""The delay after a store error."""
 
 
 def current_attempt(draft: UnitOfWork, attempt: Attempt, late_s: float | None) -> Attempt:
-    """The attempt as it stands now, with what its sender learned about its own lateness."""
+    """Return the attempt's current row, marked as sent late if `late_s` is given."""
     known = next(a for a in draft.saga.attempts if a.attempt_id == attempt.attempt_id)
     if late_s is None:
         return known
@@ -37,8 +37,7 @@ def current_attempt(draft: UnitOfWork, attempt: Attempt, late_s: float | None) -
 
 
 async def record_late_result(env: WorkerContext, attempt: Attempt, answer: Answer, late_s: float | None) -> None:
-    """The saga has another owner, or the store did not answer; what the exchange proved still settles its attempt, and
-    the owner must use it."""
+    """Settle the attempt without holding the lease. The saga's owner acts on the result."""
     for _ in range(EVIDENCE_TRIES):
         try:
             await _file(env, attempt, answer, late_s)
@@ -52,7 +51,7 @@ async def record_late_result(env: WorkerContext, attempt: Attempt, answer: Answe
 
 
 def _after_questions(saga: Saga, attempt: Attempt) -> Iterator[int]:
-    """What is told now is told after whatever has been asked about the step, also by a sender whose clock is behind."""
+    """Yield times that order the result after the step's reviews, even if this worker's clock is behind."""
     return (review.opened_at_ms + 1 for review in saga.reviews if review.command_id == attempt.command_id)
 
 

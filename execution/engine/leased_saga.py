@@ -1,9 +1,8 @@
-"""One ownership of one saga: what every action on it shares.
+"""A saga while one worker holds its lease: commits, heartbeats and throttling.
 
-A `Drive` owns a saga by lease and epoch. Every change is a function over a `Draft`; `commit` applies it, folds in what
-needs only the journal, and writes one unit. When somebody else wrote in between (a late answer, an approval), the
-commit is `Stale`: the saga is loaded again and the change applied to what is true now. When the epoch moved on, this
-owner is out: what it still learns is filed as evidence and nothing else.
+Every change is a function over a `UnitOfWork`. If another writer committed first (a late result or an approval), the
+saga is reloaded and the change applied again. If the lease epoch has changed, this worker is no longer the owner and
+may only record the results of requests it already sent.
 """
 
 from __future__ import annotations
@@ -42,16 +41,16 @@ from execution.store.writer import Store
 T = TypeVar("T")
 Change = Callable[[UnitOfWork], None]
 COMMIT_TRIES: Final = 20
-"""How often one change is applied anew because somebody else wrote first."""
+"""How often a change is reapplied after a concurrent commit."""
 
 
 class LeaseLost(Exception):
-    """Another owner drives this saga now."""
+    """Another worker owns the saga."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class WorkerContext:
-    """What every drive of a worker shares."""
+    """The dependencies shared by all sagas that one worker runs."""
 
     store: Store
     catalog: Catalog
@@ -77,8 +76,7 @@ class WorkerContext:
         evidence: Callable[[str], Mapping[str, str]] = no_evidence,
         excepted: Collection[str] = (),
     ) -> DecisionContext:
-        """Time and observer, as the pure part is told them; `evidence`: what a person would look for, by command id;
-        `excepted`: steps that an operator lets through freeze windows."""
+        """Collect the inputs that the pure core needs. See `DecisionContext` for `evidence` and `excepted`."""
         now_ms = self.clock.now_ms()
         return DecisionContext(
             now_ms=now_ms,
@@ -97,7 +95,7 @@ class WorkerContext:
         )
 
     def _spread(self, paused: dict[str, int]) -> dict[str, int]:
-        """Not all who wait for a system come back in the same moment."""
+        """Add jitter, so that commands waiting for one system do not all wake together."""
         if not paused:
             return paused
         later_ms = int(self.chance.uniform() * self.settings.spread_s * 1000)
@@ -105,8 +103,7 @@ class WorkerContext:
 
 
 class LeasedSaga:
-    """See the module. `saga` is what was last loaded or committed; `authorized`, by command id, what operators signed
-    for steps that the grant does not permit."""
+    """`saga` is the state last loaded or committed. `authorized` holds operators' authorizations by step id."""
 
     def __init__(
         self,
@@ -125,20 +122,20 @@ class LeasedSaga:
 
     @property
     def plan(self) -> dict[str, Any]:
-        """The frozen parameters that functions of definitions read."""
+        """The saga's frozen parameters."""
         plan: dict[str, Any] = self.params["plan"]
         return plan
 
     @property
     def windows(self) -> Windows:
-        """The freeze windows that the saga heeds."""
+        """The freeze windows that apply to the saga."""
         return self.env.settings.windows.binding(self.definition)
 
     async def commit(self, change: Change, *, fold: bool = True) -> Next:
-        """Apply the change to what is true now and write it; `LeaseLost` when the saga is no longer ours.
+        """Apply the change to the current state and commit it. Raises LeaseLost.
 
-        With `fold`, everything that needs only the journal follows in the same commit, and the saga is released in it
-        when nothing is left to do but wait.
+        With `fold`, the commit also advances the saga as far as possible without I/O, and releases the lease if it must
+        wait.
         """
         for _ in range(COMMIT_TRIES):
             draft = UnitOfWork(self.saga, actor=self.env.owner, now_ms=self.env.clock.now_ms())
@@ -155,7 +152,7 @@ class LeasedSaga:
         raise LeaseLost(self.saga.root.command_id)
 
     async def _reload(self) -> None:
-        """What is true now, if it is still ours. Another owner's saga is never kept here: the next commit would fit."""
+        """Reload the saga. Another owner's version is never kept, because the next commit would then succeed."""
         root_id = self.saga.root.command_id
         saga = await self.env.store.hot(lambda conn: load_saga(conn, root_id))
         if saga.root.lease_epoch != self.epoch or saga.root.lease_owner != self.env.owner:
@@ -163,10 +160,9 @@ class LeasedSaga:
         self.saga = saga
 
     async def with_heartbeat(self, work: Awaitable[T]) -> T:
-        """Await something slow while the lease is renewed; what happens to the lease never cuts the work short.
+        """Await slow work while renewing the lease. Losing the lease does not interrupt the work.
 
-        Nothing else of this drive commits meanwhile, so that a renewal has only strangers to race with. One that is cut
-        off may have been written all the same; the next commit is then stale and loads what is true.
+        A cancelled renewal may still have committed. The next commit is then stale and reloads the saga.
         """
         timer = asyncio.get_running_loop().call_later(self.env.settings.renew_s, self._start_renewing)
         try:
@@ -184,7 +180,7 @@ class LeasedSaga:
         self._renewing = asyncio.create_task(self._renew(), name="remit-renew")
 
     async def _renew(self) -> None:
-        """Renew again and again until the work is done or the saga is no longer ours, or needs no owner any more."""
+        """Renew the lease until cancelled, or until it is lost or released."""
         try:
             while self.saga.root.lease_owner == self.env.owner:
                 await self.commit(lambda draft: None, fold=False)
@@ -194,10 +190,10 @@ class LeasedSaga:
 
     @asynccontextmanager
     async def turn(self, command_id: str, *, urgent: bool = True) -> AsyncIterator[None]:
-        """Hold a turn of the system that the row works on; what finds out or undoes goes before what is new.
+        """Hold a throttle permit for the step's system. Raises SystemPaused.
 
-        Whoever waits for a turn or has one gives its slot to others: no system that is slow can take them all. Raises
-        Shut when the system takes nothing now.
+        Reconciliation and compensation go before new work. The worker slot is released meanwhile, so that a slow system
+        cannot occupy all slots.
         """
         row, pace = self.saga.member(command_id), self.env.pace
         system = self._paced_as(row)
@@ -217,13 +213,13 @@ class LeasedSaga:
             await self.with_heartbeat(self.env.slots.acquire())
 
     async def observe(self, command_id: str) -> Sighting | None:
-        """Read back; None when the system cannot be asked."""
+        """Look up the step's effect. Return None if the system has no lookup."""
         seen = await self.with_heartbeat(self.env.performer.observe(self.action(command_id), self.context(command_id)))
         self.learn(command_id, seen)
         return seen
 
     def learn(self, command_id: str, seen: Answer | Sighting | None) -> None:
-        """What an exchange shows about the system's load."""
+        """Report the result of a request to the throttle."""
         system = self._paced_as(self.saga.member(command_id))
         if system is not None:
             self.env.pace.learn(system, seen)
@@ -232,19 +228,19 @@ class LeasedSaga:
         return pace_of(self.definition, self.saga, row)
 
     def horizon(self, saga: Saga) -> DecisionContext:
-        """Time and observer for that state of the saga."""
+        """Return the decision context for that state of the saga."""
         excepted = [command_id for command_id, word in self.authorized.items() if word.in_window]
         return self.env.horizon(saga, self.definition, self.evidence, excepted)
 
     def evidence(self, command_id: str) -> Mapping[str, str]:
-        """What a person looks for who is asked whether that step happened."""
+        """Return what an operator should search for to tell whether the step happened."""
         row = self.saga.member(command_id)
         if row.kind is not Kind.STEP:
             return {}
         return step_of(self.definition, self.saga, row).evidence(self.context(command_id))
 
     def action(self, command_id: str) -> Action[Ports]:
-        """What is executed for that row."""
+        """Return the action that the row executes."""
         return action_of(self.definition, self.saga, self.saga.member(command_id))
 
     def jitter(self) -> float:
@@ -252,11 +248,11 @@ class LeasedSaga:
         return self.env.chance.uniform()
 
     def context(self, command_id: str) -> Context:
-        """What the functions of that row's definition may read."""
+        """Return the context passed to the step's functions."""
         return context_of(self.saga, self.definition, command_id, installation=self.env.installation, plan=self.plan)
 
     def standing(self, saga: Saga, command_id: str, *, but: str | None = None) -> StepState:
-        """Where a row stands in that state of the saga."""
+        """Return the step's state for `decide`, leaving attempt `but` out of the unproven ones."""
         settings = self.env.settings
         return standing(
             self.definition,
@@ -290,14 +286,14 @@ def set_lease(draft: UnitOfWork, following: Next | None, env: WorkerContext) -> 
     if not draft.root.is_terminal and draft.root.deadline_at_ms is not None and draft.root.deadline_at_ms > now:
         due = draft.root.deadline_at_ms if due is None else min(due, draft.root.deadline_at_ms)
     ruled = [review for review in draft.saga.reviews if review.verdict is not None and review.closed_at_ms is None]
-    if ruled:  # while this was written, or its system takes nothing now
+    if ruled:  # it arrived during this commit, or its system is paused
         soon = min(_ruling_due_ms(draft.saga, draft.row(review.command_id), now, env) for review in ruled)
         due = soon if due is None else min(due, soon)
     draft.set(root_id, lease_owner=None, lease_until_ms=None, next_check_at_ms=due)
 
 
 def _ruling_due_ms(saga: Saga, row: Command, now_ms: int, env: WorkerContext) -> int:
-    """When a ruling about it can be carried out: it takes a look at its system, once nothing of it can still land."""
+    """Return when a ruling on the step can be applied: its system is not paused and its attempts are quiescent."""
     closed = env.pace.closed()
     until_ms = max(closed.get(name, 0) for name in (row.target_system, f"{row.target_system}/{row.site}"))
     left_s = env.doubts.remaining_s(saga.open_attempts(row.command_id)) or 0.0

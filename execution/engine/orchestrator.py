@@ -1,9 +1,9 @@
-"""Takes a saga and drives it: load → claim → act until nothing is left but to wait.
+"""Runs a saga: load it, claim its lease, and perform actions until it has to wait.
 
-The claim is one guarded commit that raises the epoch. What the previous owner left half done is judged in it:
-DISPATCHING sent nothing and is queued again; RUNNING without a receipt and RECONCILING are doubt; RUNNING with a
-receipt goes on to be verified. The same commit folds in whatever the journal alone allows, the first step's claim
-included.
+The claim is one guarded commit that raises the lease epoch and recovers what the previous owner left. A DISPATCHING
+step sent nothing and is queued again. RUNNING without a receipt and RECONCILING become OUTCOME_UNKNOWN. RUNNING with a
+receipt goes on to verification. The same commit includes every change that needs no I/O, such as claiming the first
+step.
 """
 
 from __future__ import annotations
@@ -55,11 +55,15 @@ from execution.store.units import FREEZING, HOLDING
 from execution.tracing import working
 
 _UNSETTLED: Final = IN_DOUBT | {State.RUNNING}
-"""What must be found out, whoever left it so."""
+"""States whose outcome has to be established."""
 
 
 async def run_saga(env: WorkerContext, root_id: str, *, alone: bool = True) -> int | None:
-    """Drive one saga as far as it goes now; when it is due again (Unix ms), None when nothing is known to be due."""
+    """Run the saga as far as possible. Return when it is next due (Unix ms), or None if nothing is scheduled.
+
+    Pass `alone=False` if other sagas run in this process. A saga suspected of crashing workers then raises
+    NeedsIsolation.
+    """
     claimed = await claim(env, root_id, alone=alone)
     if claimed is None:
         return None
@@ -83,7 +87,7 @@ async def _dispatch(drive: LeasedSaga, following: Next) -> Next:
 
 
 def requeue(draft: UnitOfWork) -> None:
-    """What was begun waits until its system is open again; that is no try, and no fault of whoever began it."""
+    """Put started steps back until their system's pause ends. This counts neither as an attempt nor as a crash."""
     for row in draft.saga.members:
         if row.state is State.DISPATCHING:
             draft.set(row.command_id, claim_count=max(0, row.claim_count - 1))
@@ -102,7 +106,7 @@ def _worked_on(drive: LeasedSaga, following: Next) -> Command:
 
 
 async def dispatch(drive: LeasedSaga, following: Next) -> Next:
-    """Do the one thing that needs the world."""
+    """Perform one action that needs I/O and return the next."""
     match following:
         case Execute(command_id=command_id):
             return await execute(drive, command_id)
@@ -123,7 +127,7 @@ async def dispatch(drive: LeasedSaga, following: Next) -> Next:
 
 
 async def claim(env: WorkerContext, root_id: str, *, alone: bool = True) -> tuple[LeasedSaga, Next] | None:
-    """Become the owner; None when the saga has one, is not ours to run, or changed under us."""
+    """Take the saga's lease. Return None if it is leased, blocked, of an unknown definition or changed concurrently."""
     now, known = env.clock.now_ms(), env.catalog.known
     try:
         saga = await env.store.hot(lambda conn: load_if(conn, root_id, lambda root: _is_claimable(root, now, known)))
@@ -137,7 +141,7 @@ async def claim(env: WorkerContext, root_id: str, *, alone: bool = True) -> tupl
 
 
 def _is_claimable(root: Command, now_ms: int, known: Collection[tuple[str, int]]) -> bool:
-    """Whether there may be something to do, which this worker can, and nobody else does."""
+    """Whether the saga may have work, is not leased, and has a definition that this worker knows."""
     held = root.lease_owner is not None and (root.lease_until_ms or 0) > now_ms
     over = root.is_terminal and root.next_check_at_ms is None
     return (root.command_type, root.definition_version) in known and not held and not over
@@ -176,7 +180,7 @@ async def _apply_ruling(drive: LeasedSaga, review_id: str) -> Next:
 
 
 def take_over(draft: UnitOfWork, env: WorkerContext) -> None:
-    """Raise the epoch and judge what the previous owner left."""
+    """Raise the lease epoch and recover the steps that the previous owner left unfinished."""
     left, root = draft.saga, draft.root
     if root.lease_owner is not None:
         draft.note(root.command_id, Fact.TAKEN_OVER, {"from": root.lease_owner, "epoch": root.lease_epoch + 1})
@@ -205,7 +209,7 @@ def _recover_step(draft: UnitOfWork, row: Command) -> None:
 
 
 def _deadline(draft: UnitOfWork, env: WorkerContext) -> None:
-    """A saga that outlives its deadline is a question for a person; it is not cut off."""
+    """Open a review if the saga has passed its deadline. The saga keeps running."""
     root = draft.root
     if root.is_terminal or root.deadline_at_ms is None or root.deadline_at_ms > draft.now_ms:
         return
@@ -218,7 +222,7 @@ def _deadline(draft: UnitOfWork, env: WorkerContext) -> None:
 
 
 async def _wait_for_lock(env: WorkerContext, saga: Saga, held: LocksHeld) -> None:
-    """Another saga owns the resource: wait beside the state and look again."""
+    """Block the saga and poll until the other saga releases the resource."""
     draft = UnitOfWork(saga, actor=env.owner, now_ms=env.clock.now_ms())
     draft.block(Blocker.LOCKED, {"resource": held.resource, "owner": held.owner})
     due = draft.now_ms + int(env.settings.lock_poll_s * 1000)
@@ -227,8 +231,7 @@ async def _wait_for_lock(env: WorkerContext, saga: Saga, held: LocksHeld) -> Non
 
 
 async def _poll_blockers(env: WorkerContext, saga: Saga) -> bool:
-    """A saga that was held is not claimed again before what held it is gone, or an operator has signed for it: polling
-    leaves no trace in the journal."""
+    """Check a held saga's blockers without claiming it, so that polling adds no events. Return False to claim it."""
     waiting = {Blocker.HELD, Blocker.AWAITING_AUTHORIZATION} & saga.root.blocked_by
     if not waiting or _needs_no_authority(env, saga):
         return False
@@ -255,8 +258,7 @@ async def _poll_blockers(env: WorkerContext, saga: Saga) -> bool:
 
 
 def _needs_no_authority(env: WorkerContext, saga: Saga) -> bool:
-    """Finding out, counting, ruling, turning back, asking for approval, noticing that a time is over or a question
-    answered: that sends nothing, and needs no leave."""
+    """Whether there is work that sends no write: lookups, rulings, aborting, approval requests or expiries."""
     root, now_ms = saga.root, env.clock.now_ms()
     ruled = any(review.verdict is not None and review.closed_at_ms is None for review in saga.reviews)
     turning = root.ending is not None and root.state is State.RUNNING and root.phase is Phase.PRE_PIVOT
@@ -266,8 +268,7 @@ def _needs_no_authority(env: WorkerContext, saga: Saga) -> bool:
 
 
 def _due_times(env: WorkerContext, saga: Saga, now_ms: int) -> Iterator[int]:
-    """When what is in doubt is looked at next, when its effects are counted again, and when its deadline and the time
-    for an answer are over."""
+    """Yield the times of the next lookups and rechecks, the saga's deadline and the approval's expiry."""
     for row in saga.members:
         if row.state in _UNSETTLED and row.kind is not Kind.GATE:
             yield row.next_check_at_ms or 0
@@ -280,7 +281,7 @@ def _due_times(env: WorkerContext, saga: Saga, now_ms: int) -> Iterator[int]:
 
 
 def _is_signed_for(env: WorkerContext, saga: Saga, row: Command, given: SignedAuthorizations) -> bool:
-    """Whether it was refused at its fence, and an operator's word would let it through."""
+    """Whether the step was refused at its fence and an operator has since authorized it."""
     if row.state is not State.QUEUED or row.next_retry_at_ms is None:
         return False
     return authorization_for(env, saga.root, row, given, digests_of(saga, row)) is not None
@@ -289,7 +290,7 @@ def _is_signed_for(env: WorkerContext, saga: Saga, row: Command, given: SignedAu
 def _load_blockers(
     conn: Connection, root_id: str, scopes: tuple[str, ...], policy: str, now_ms: int
 ) -> tuple[tuple[str, ...], bool, SignedAuthorizations]:
-    """What restricts it, whether its grant lapsed or is of another policy, and operators' words about it."""
+    """Return the active restrictions, whether the grant is invalid, and the operators' authorizations."""
     grant = authority.find_grant(conn, root_id)
     given = load_authorizations(conn, root_id, now_ms)
     lapsed = grant is None or grant.grant_until_ms <= given.now_ms or grant.policy_hash not in ("", policy)

@@ -1,8 +1,7 @@
-"""Where an adapter's attempt turns into an answer. This is the one broad handler of the program.
+"""Calls adapters and step functions, and turns whatever they raise into a result with a stable code.
 
-Whatever an adapter, a library or a saga's function raises becomes a value with a stable code here, judged by when it
-happened: before a byte could leave it is proof that nothing was sent, afterwards it is doubt. The text of the exception
-goes no further than a log line with its type, because it may carry what a provider or an agent wrote.
+An exception before sending proves that nothing was sent. An exception during sending is an unknown outcome. Only the
+exception's type is logged, because its message may contain text from a provider or an agent.
 """
 
 from __future__ import annotations
@@ -62,7 +61,7 @@ class Performer:
     observe_deadline_s: float
 
     async def prepare(self, forward: Forward[Ports], context: Context) -> Prepared | Refused:
-        """The request's exact bytes; a failure here is certain: nothing was sent."""
+        """Build the exact request. A failure here means that nothing was sent."""
         made = await _guarded("prepare", forward(self.ports, context), self.observe_deadline_s)
         if isinstance(made, Unprepared):
             return Refused(failure=made.failure, code=made.code, retry_after_s=made.retry_after_s)
@@ -81,7 +80,7 @@ class Performer:
         return answer if isinstance(answer, Unsent | Refused) else None
 
     async def send(self, prepared: Prepared, deadline_s: float) -> Answer:
-        """The one write. From here on, what cannot be explained is doubt."""
+        """Send the write. Any exception is an unknown outcome."""
         answer = await _guarded("send", prepared.send(deadline_s), deadline_s + GRACE_S)
         if isinstance(answer, Unprepared):
             return Lost(code="send_raised")
@@ -90,11 +89,11 @@ class Performer:
         return answer
 
     async def close(self, prepared: Prepared) -> None:
-        """Release the connection; what goes wrong here changes nothing that is known."""
+        """Release the connection, ignoring errors."""
         await _guarded("close", prepared.close(), GRACE_S * 5)
 
     async def observe(self, action: Action[Ports], context: Context) -> Sighting | None:
-        """The read-back; None when the system cannot be asked."""
+        """Look up the effect. Return None if the action has no lookup."""
         if action.observe is None:
             return None
         return _sighting(await _guarded("observe", action.observe(self.ports, context), self.observe_deadline_s))
@@ -105,7 +104,7 @@ class Performer:
         return _sighting(await _guarded("verify", look, self.observe_deadline_s))
 
     async def compare(self, compare: Compare[Ports], context: Context) -> ThreeWay | CannotTell:
-        """What a person is to compare."""
+        """Read the texts that a conflict review shows."""
         made = await _guarded("compare", compare(self.ports, context), self.observe_deadline_s)
         return CannotTell(code=made.code) if isinstance(made, Unprepared | _Raised) else made
 
@@ -129,7 +128,7 @@ class Performer:
         """Whether an adapter could do its work."""
         found = await _guarded("probe", system.probe(), self.observe_deadline_s)
         if isinstance(found, Unprepared | _Raised):
-            fix = "Look at its address in remit.toml, and whether it can be reached from this machine."
+            fix = "Check the system's URL in remit.toml and that this machine can reach it."
             return (Symptom(code="probe_failed", severity=Severity.PROBLEM, detail=found.code, fix=fix),)
         return found
 

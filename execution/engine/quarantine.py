@@ -1,9 +1,11 @@
-"""What ends its workers again and again is put before a person, whatever was being done with it.
+"""Isolates and then quarantines commands that keep crashing workers.
 
-A worker that was lost at its work may have been lost by chance, or by what it read there. Claims of steps are counted
-where they are made (`core.horizon.begin`); here everything else is counted, by whoever takes over: evaluating a gate,
-finding out, verifying, counting once more, carrying out a ruling. The counts stand in the registry, so that a restart
-of the fleet forgets none, and quarantines nobody who was lost along with it a few times.
+A crash counts against every saga that the worker was running, because the cause is unknown. After `ISOLATE_AFTER`
+crashes a saga runs alone in its worker. Healthy sagas then make progress, and only one that keeps crashing alone
+reaches `claims_max` and goes to review.
+
+Claims of steps are counted in `core.next_action.begin`. Crashes during gates, lookups, rechecks and rulings are counted
+here by the worker that takes over. The counts are stored, so they survive restarts.
 """
 
 from __future__ import annotations
@@ -39,7 +41,7 @@ def is_suspect(saga: Saga, claims_max: int) -> bool:
 
 
 def count_crash(draft: UnitOfWork, left: Saga, at: DecisionContext) -> None:
-    """The owner of `left` was lost; `draft` is the takeover, in which what it left was judged."""
+    """Count a crash against whatever was in progress in `left`. `draft` is the takeover's commit."""
     counted = _were_counted(left, draft.now_ms)
     for row in left.members:
         if row.kind is Kind.GATE and row.state is State.RUNNING:
@@ -56,7 +58,7 @@ def count_crash(draft: UnitOfWork, left: Saga, at: DecisionContext) -> None:
 
 
 def refuse_ruling(draft: UnitOfWork, review: Review, at: DecisionContext) -> bool:
-    """Whether carrying it out ended so many owners that it is refused; whoever ruled may rule something else."""
+    """Reject the ruling and return True if applying it has crashed too many workers. The review stays open."""
     row = draft.row(review.command_id)
     if not _too_often(draft, row, at):
         return False
@@ -66,7 +68,7 @@ def refuse_ruling(draft: UnitOfWork, review: Review, at: DecisionContext) -> boo
 
 
 def _too_often(draft: UnitOfWork, row: Command, at: DecisionContext) -> bool:
-    """Count one more; what attempts were made of is progress."""
+    """Count one crash and return whether the limit is exceeded. Claims that led to an attempt do not count."""
     lost = draft.row(row.command_id).claim_count + 1
     draft.set(row.command_id, claim_count=lost)
     return lost - row.attempt_count > at.claims_max
@@ -82,15 +84,14 @@ def _was_looked_for(left: Saga, row: Command) -> bool:
 
 
 def _was_asked_about(left: Saga, row: Command) -> bool:
-    """It was the pivot's turn and nobody's yes is alive: a person was to be asked anew. `core.progress` stops that."""
+    """Whether the worker was requesting a new approval for the pivot. `core.progress` enforces that limit."""
     earlier = (other for other in left.members if other.position < row.position)
     turn = row.effect_class is EffectClass.PIVOT and row.state in UNSTARTED
     return turn and left.approval_pending_or_given() is None and all(o.state is State.SUCCESS for o in earlier)
 
 
 def _were_counted(left: Saga, now_ms: int) -> tuple[str, ...]:
-    """Whose objects were counted once more, if nothing else was done: after the end, or while the saga waited. By the
-    store's clock: every owner that was lost had waited by its own as well before it looked."""
+    """Return the steps whose recheck was due, by the store's clock."""
     if left.root.is_terminal:
         return tuple(row.command_id for row in left.members)
     return tuple(command_id for command_id, time in recounts(left, {}).items() if time <= now_ms)
@@ -106,7 +107,7 @@ def _stop_looking(draft: UnitOfWork, row: Command, at: DecisionContext) -> None:
 
 
 def _stop_watching(draft: UnitOfWork, counted: Iterable[str], at: DecisionContext) -> None:
-    """These objects cannot be counted once more: the watch list is closed, and a person is told."""
+    """Give up rechecking these steps: settle their attempts and open a review."""
     facts = _facts(draft, draft.root)
     for command_id in counted:
         quiet = [a for a in draft.saga.open_attempts(command_id) if (a.quiet_ms or math.inf) <= draft.now_ms]

@@ -1,7 +1,7 @@
-"""How long this process has been awake since it first saw each doubt.
+"""Measures quiescence: the time after which an open attempt can no longer take effect.
 
-Quiescence must have elapsed by the store's clock *and* by the observer's own awake time, because a step of the wall
-clock must not end the wait. What is remembered here is deliberately lost with the process: a new observer waits anew.
+It must have elapsed on the store's clock and in this process's awake time, so that a clock step cannot end the wait
+early. The awake times are deliberately not stored: a new process waits the full period again.
 """
 
 from __future__ import annotations
@@ -15,22 +15,20 @@ from execution.ports import Clock
 
 
 class QuiescenceTimer:
-    """First sightings of open attempts, by attempt id."""
+    """Remembers when this process first saw each open attempt."""
 
     def __init__(self, clock: Clock) -> None:
         self._clock = clock
         self._seen: dict[str, float] = {}
 
     def remaining_s(self, attempts: Iterable[Attempt]) -> float | None:
-        """Seconds until all of these open attempts are quiescent; 0 when they are, None when nobody can know."""
+        """Return the seconds until all these attempts are quiescent, or None if a bound is unknown."""
         awake = self._clock.awake_s()
         doubts = [_doubt(one, awake - self._seen.setdefault(one.attempt_id, awake)) for one in attempts]
         return remaining_s(doubts, self._clock.now_ms())
 
     def shown_in_s(self, attempts: Iterable[Attempt]) -> float:
-        """Seconds until a read shows what of these took effect, as far as that can be known: what landed had done so
-        when its answer was there.
-        """
+        """Return the seconds until reads include the effects of these attempts, as far as that is known."""
         now, longest = self._clock.now_ms(), 0.0
         for attempt in attempts:
             if attempt.settled_at_ms is None:
@@ -57,13 +55,13 @@ class QuiescenceTimer:
         return times
 
     def forget(self, saga: Saga) -> None:
-        """The saga left this process's hands and is settled."""
+        """Drop the attempts of a finished saga."""
         for attempt in saga.attempts:
             self._seen.pop(attempt.attempt_id, None)
 
 
 def _doubt(attempt: Attempt, seen_awake_s: float) -> Doubt:
-    """What landed and is counted again is over: only a read that lags behind may lack it."""
+    """An attempt that got a response only has to wait out stale reads."""
     if attempt.settlement in (Settlement.OPEN, Settlement.REFUSED) and attempt.settled_at_ms is not None:
         shown_s = seen_after_s(terms_of(attempt.terms))
         return Doubt(fenced_ms=attempt.settled_at_ms, q_s=shown_s, seen_awake_s=seen_awake_s)

@@ -1,9 +1,8 @@
-"""Carrying out a person's ruling: only a worker does it, with a fresh read-back, and refuses what the facts contradict.
+"""Applies an operator's ruling after checking it against a fresh lookup.
 
-A ruling is requested on the review (verdict, operator, reason, signature) and carried out here, because only workers
-hold credentials. The signature is judged again, because a row is no proof of who wrote it. A ruling obeys quiescence
-like everything else, and it is a question put to reality before it is an answer: `absent` while the effect is there,
-or `present` while it is not, is refused and stays open.
+Only workers apply rulings, because only they hold credentials. The signature is verified again, because a database row
+does not prove who wrote it. Rulings respect quiescence. One that contradicts the lookup, such as `absent` for an effect
+that exists, is rejected and the review stays open.
 """
 
 from __future__ import annotations
@@ -66,7 +65,7 @@ async def apply_ruling(drive: LeasedSaga, review_id: str) -> Next:
             or objection(draft, known, sighting, quiet, observable=_observable(drive, review))
         )
         if refusal == NOT_QUIESCENT and quiet and not _looked_early(draft, known):
-            return  # it is over by the clock, and this worker has yet to see that for itself: the answer waits
+            return  # quiescent by the clock, but not yet by this worker's timer: apply the ruling later
         found: dict[str, Any] = {"before": row.state}
         if sighting is not None:
             evidence = sighting_body(sighting, source=row.target_system, asked_at_ms=draft.now_ms, purpose="ruling")
@@ -84,12 +83,12 @@ async def apply_ruling(drive: LeasedSaga, review_id: str) -> Next:
 
 
 def _unproven(drive: LeasedSaga, review: Review) -> str | None:
-    """Why it is no ruling of a person who may rule; None when it is."""
+    """Return why the ruling's signature is not accepted, or None."""
     return signed_acts.refused(signed_acts.ruling_of(review), drive.env.operators)
 
 
 def check_removal(drive: LeasedSaga, draft: UnitOfWork, row: Command) -> None:
-    """What removes an object that is one too many does so on the word of a person who may still rule."""
+    """Refuse the fence of a duplicate's removal unless a current operator's ruling names that object."""
     if not row.removes:
         return
     review = draft.saga.review(ruled_in(row))
@@ -97,7 +96,7 @@ def check_removal(drive: LeasedSaga, draft: UnitOfWork, row: Command) -> None:
     if why is None and (review.verdict != Verdict.COMPENSATE or removed_by(row) not in removable(review)):
         why = "ruled_otherwise"
     if why is not None:
-        _LOG.warning("the ruling %s of %s does not count: %s", review.review_id, review.root_id, why)
+        _LOG.warning("the ruling %s of %s is not valid: %s", review.review_id, review.root_id, why)
         raise FenceRefused(Refusal.OUT_OF_SCOPE, (why,))
 
 
@@ -110,7 +109,7 @@ def _observable(drive: LeasedSaga, review: Review) -> bool:
         and review.verdict == Verdict.ABANDON
         and not drive.saga.attempts_of(row.command_id)
     ):
-        return False  # never sent: nothing is there, and looking may be what ends its workers
+        return False  # nothing was sent, and the lookup may be what crashes workers
     return drive.action(review.command_id).observe is not None
 
 
@@ -125,7 +124,7 @@ async def _evidence(drive: LeasedSaga, review: Review) -> tuple[Sighting | None,
 def objection(
     draft: UnitOfWork, review: Review, sighting: Sighting | None, quiet: float | None, *, observable: bool
 ) -> str | None:
-    """Why the facts do not allow it; None when they do."""
+    """Return the code of the reason to reject the ruling, or None."""
     row = draft.row(review.command_id)
     if review.verdict == Verdict.COMPENSATE:
         return _refusal_to_remove(row, sighting, quiet)
@@ -144,7 +143,7 @@ def objection(
 def _refusal_in_review(
     draft: UnitOfWork, review: Review, sighting: Sighting | None, quiet: float | None, *, observable: bool
 ) -> str | None:
-    """While the step itself waits for the answer."""
+    """Check a ruling on a step in NEEDS_REVIEW."""
     row = draft.row(review.command_id)
     match review.verdict:
         case Verdict.PRESENT:
@@ -171,7 +170,7 @@ def _refusal_in_review(
 
 
 def _refusal_to_remove(row: Command, sighting: Sighting | None, quiet: float | None) -> str | None:
-    """Nothing goes while another could still come, nor while the object that is to stay is not seen beside it."""
+    """A duplicate is removed only after quiescence, and only if the object to keep is visible."""
     if quiet is None or quiet > 0:
         return NOT_QUIESCENT
     if isinstance(sighting, CannotTell):
@@ -184,7 +183,9 @@ def _refusal_to_remove(row: Command, sighting: Sighting | None, quiet: float | N
 def _refusal_in_doubt(
     draft: UnitOfWork, review: Review, sighting: Sighting | None, quiet: float | None, *, observable: bool
 ) -> str | None:
-    """While an attempt may still land. What we sent to make public may be what is there, changed since: it stays."""
+    """Check a ruling on a step with open attempts. A changed object may be our own publication, so it blocks the
+    ruling.
+    """
     row = draft.row(review.command_id)
     sent = any(attempt.cause is not Cause.RECOVERY for attempt in draft.saga.open_attempts(row.command_id))
     left = row.effect_class is not EffectClass.PIVOT or not sent or _is_no_base(sighting)
@@ -204,12 +205,12 @@ def _is_no_base(sighting: Sighting | None) -> bool:
 
 
 def _only_tells(draft: UnitOfWork, row: Command) -> bool:
-    """Whether it is a gate behind which, after the pivot, only messages are left."""
+    """Whether the row is a gate that guards only notifications, because the pivot is done."""
     return row.kind is Kind.GATE and pivot_done(draft.saga)
 
 
 def _counts_as_there(review: Review, row: Command, sighting: Sighting | None) -> bool:
-    """It was ruled present, or what was in the way is the effect itself, or what had failed is there now, whole."""
+    """Whether the ruling completes the step: it says `present`, or the lookup found the effect."""
     if review.verdict == Verdict.PRESENT:
         return True
     if review.kind is ReviewKind.CONFLICT:
@@ -218,12 +219,12 @@ def _counts_as_there(review: Review, row: Command, sighting: Sighting | None) ->
 
 
 def _unasked(sighting: Sighting | None, row: Command) -> bool:
-    """What the question needs is missing for good: only the person can look. What is public is never left to that."""
+    """Whether the lookup can never run, so the operator's check must suffice. That never applies to a pivot."""
     return isinstance(sighting, CannotTell) and sighting.unasked and row.effect_class is not EffectClass.PIVOT
 
 
 def _looked_early(draft: UnitOfWork, review: Review) -> bool:
-    """Nobody can read it back but the person, and when they answered, something could still land."""
+    """Whether the operator ruled while an attempt could still land."""
     answered = review.answered_at_ms or 0
     known = [(a.fenced_at_ms, a.quiescent_after_s) for a in draft.saga.open_attempts(review.command_id)]
     return any(after_s is not None and fenced + after_s * 1000 > answered for fenced, after_s in known)
@@ -247,7 +248,7 @@ def _carry_out(drive: LeasedSaga, draft: UnitOfWork, review: Review, sighting: S
         if review.kind is ReviewKind.STUCK and row.kind is Kind.GATE:
             draft.set(command_id, attempt_count=0, claim_count=0, next_retry_at_ms=draft.now_ms)
         if review.kind is ReviewKind.DRIFT and row.state is State.SUCCESS and _whole(sighting):
-            draft.set(command_id, verified_at_ms=draft.now_ms)  # somebody mended it: it is what was asked for again
+            draft.set(command_id, verified_at_ms=draft.now_ms)  # someone repaired it
         return
     match review.verdict:
         case Verdict.PRESENT | Verdict.CONTINUE if _counts_as_there(review, row, sighting):
@@ -264,7 +265,7 @@ def _carry_out(drive: LeasedSaga, draft: UnitOfWork, review: Review, sighting: S
 
 
 def _remove(drive: LeasedSaga, draft: UnitOfWork, review: Review, sighting: Sighting | None) -> None:
-    """Exactly what the person was told of goes. What has come since is a question of its own."""
+    """Remove exactly the duplicates that the review named. Newer ones get their own review."""
     row, at = draft.row(review.command_id), drive.horizon(draft.saga)
     plan_removals(draft, drive.definition, review, at)
     facts = further(review, row, sighting) if isinstance(sighting, Present) else {}
@@ -274,7 +275,7 @@ def _remove(drive: LeasedSaga, draft: UnitOfWork, review: Review, sighting: Sigh
 
 
 def _ends_the_saga(row: Command, review: Review) -> bool:
-    """Giving up on the whole, or on a step that could not even be begun: there is nothing to rule about it alone."""
+    """Whether the ruling abandons the root, or a step that could not start."""
     begun = row.state is State.NEEDS_REVIEW
     return review.verdict == Verdict.ABANDON and (row.is_root or (review.kind is ReviewKind.STUCK and not begun))
 
@@ -291,7 +292,7 @@ def _whole(sighting: Sighting | None) -> bool:
 
 
 def _rule_untried(draft: UnitOfWork, row: Command, verdict: str | None) -> None:
-    """The person answers for the open attempts: undo it now, it is gone already, or leave it."""
+    """Apply a ruling on a compensation that never started: run it, mark it done or skip it."""
     if verdict == Verdict.ABANDON:
         return
     _close_attempts(draft, row.command_id)
@@ -303,7 +304,7 @@ def _rule_untried(draft: UnitOfWork, row: Command, verdict: str | None) -> None:
 
 
 def _end_unwinding(draft: UnitOfWork) -> None:
-    """What a person left is left: with the last answer, whatever it was about, the unwinding ends and says so."""
+    """End a partly compensated saga once its last review is closed."""
     if draft.root.state is State.NEEDS_REVIEW and not any(r.closed_at_ms is None for r in draft.saga.reviews):
         draft.move(draft.root.command_id, Trigger.RULED_ABANDON, {"code": "not_compensated"})
         ended(draft)
@@ -323,13 +324,13 @@ def _present(draft: UnitOfWork, command_id: str, sighting: Sighting | None) -> N
 
 
 def _close_attempts(draft: UnitOfWork, command_id: str, code: str = RULED_ABSENT) -> None:
-    """A person answered for them after quiescence; they leave the watch list with that on record."""
+    """Settle the step's open attempts on the operator's authority."""
     for attempt in draft.saga.open_attempts(command_id):
         draft.put_attempt(replace(attempt, settlement=Settlement.QUIET, settled_at_ms=draft.now_ms, code=code))
 
 
 def _back_before_pivot(draft: UnitOfWork, command_id: str) -> None:
-    """Nothing is public after all; where an earlier step was given up meanwhile, nothing can follow it either."""
+    """Return to PRE_PIVOT because the pivot did not happen. Abort if an earlier step was abandoned meanwhile."""
     if draft.row(command_id).effect_class is not EffectClass.PIVOT or draft.root.phase is not Phase.POST_PIVOT:
         return
     draft.phase(Phase.PRE_PIVOT)
@@ -359,7 +360,7 @@ def _continue(drive: LeasedSaga, draft: UnitOfWork, command_id: str) -> None:
 
 
 def _restart(draft: UnitOfWork, command_id: str, trigger: Trigger, **columns: Any) -> None:
-    """It is done again, and now: nobody is asked once more whether it is too late."""
+    """Queue the step again. The ruling waives a missed schedule, but not one in the future."""
     draft.move(command_id, trigger, claim_count=0, **columns)
     if draft.row(command_id).effect_class is EffectClass.PIVOT and (draft.root.not_before_ms or 0) <= draft.now_ms:
         draft.set(draft.root.command_id, not_before_ms=None)
@@ -373,7 +374,7 @@ def _resume_unwinding(draft: UnitOfWork) -> None:
 
 
 def _rebase(draft: UnitOfWork, command_id: str, sighting: Sighting | None) -> None:
-    """What is there now becomes what is expected, and is to be approved anew. What we had sent is answered for."""
+    """Make the current external version the expected one, settle open attempts and require a new approval."""
     found = sighting.receipt if isinstance(sighting, Foreign | Absent) else None
     _close_attempts(draft, command_id, REBASED)
     void_approvals(draft, "rebase")
@@ -390,7 +391,7 @@ def _rebase(draft: UnitOfWork, command_id: str, sighting: Sighting | None) -> No
 
 
 def _lower_flags(draft: UnitOfWork, command_id: str) -> None:
-    """Nothing asks for a person any more once the last open question is answered."""
+    """Clear the review flags once no review is open."""
     still_open = [r for r in draft.saga.reviews if r.closed_at_ms is None]
     if not any(r.command_id == command_id for r in still_open):
         draft.set(command_id, human_review_required=False)

@@ -1,13 +1,11 @@
-"""The shared pace of each external system: how many exchanges are under way, and when none may begin.
+"""Concurrency limit, rate limit and circuit breaker for each external system.
 
-Every exchange of a worker with a system takes a *turn*. A system has a limited number of turns at once and, where its
-plan says so, per minute. One refusal for load (429, `Retry-After`) closes the system to every command, not only to the
-one that heard it; so do several exchanges in a row without any answer (an open breaker). Once the pause is over a
-single exchange tries (half-open); every answer doubles the number of turns until it is whole again (slow start).
+Every request needs a permit. A 429 or `Retry-After` response pauses the system for all commands, and so do several
+failures in a row (the breaker opens). When the pause ends, a single request probes the system. Each success then
+doubles the number of permits until the limit is reached, so a backlog drains gradually.
 
-Waiting costs nothing that a slow system could use up for others: a few commands of each system wait in memory for their
-turn, finding out and undoing before new work and tenants in rotation; the rest are put off.
-What this process learns it tells the others through `news` and `share`.
+A bounded number of commands wait in memory: reconciliation and compensation first, tenants in rotation. The rest are
+rescheduled. Workers exchange their pauses through `news` and `share`.
 """
 
 from __future__ import annotations
@@ -26,22 +24,22 @@ from execution.ports import Clock
 RETRY_AFTER_MAX_S: Final = 3_600.0
 FULL_FOR: Final = 4.0
 FULL_MAX_S: Final = 60.0
-"""Whoever finds no place to wait comes back after a fraction of the time for which there was none, at most so late."""
+"""The longest delay for a command that finds the queue full."""
 _NEVER_LEFT: Final = frozenset({"send_budget", "no_connection"})
-"""Codes of ours: nothing was asked of the system."""
+"""Local failures, which say nothing about the system."""
 _ANSWERED: Final = frozenset({"not_authorised", "not_permitted", "table_missing", "table_differs"})
-"""It cannot tell, and says why: that is no silence, and waiting does not mend it."""
+"""Read errors that show the system to be up."""
 _ONE_REQUEST: Final = frozenset({"recipient_deferred", "raced", "not_yet_visible", "altered_on_the_way", "http_500"})
 """Failures that one command can cause again and again on a healthy system."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class ThrottleRules:
-    """The pace of one system.
+    """The limits for one system.
 
-    concurrent: exchanges under way at once. per_minute, burst: what its plan allows; None: nothing is known. waiting:
-    commands that may wait in memory for a turn. silent: exchanges in a row without an answer that open the breaker.
-    pause_s, pause_max_s: how long it stays closed when the system names no time; doubled each time it fails again.
+    concurrent: requests in flight. per_minute, burst: the rate limit, if known. waiting: commands queued in memory.
+    silent: consecutive failures that open the breaker. pause_s, pause_max_s: the pause if the system names none; it
+    doubles after each failed probe.
     """
 
     concurrent: int = 8
@@ -54,13 +52,13 @@ class ThrottleRules:
 
     def __post_init__(self) -> None:
         if self.concurrent < 1 or self.burst < 1 or self.waiting < 1 or self.silent < 1:
-            raise ValueError("a pace counts from one")
+            raise ValueError("pace limits (concurrent, burst, waiting, silent) must be at least 1")
         if self.per_minute is not None and not 0 < self.per_minute < math.inf:
-            raise ValueError("a pace per minute is positive")
+            raise ValueError("the pace per_minute must be a positive, finite number")
 
 
 class SystemPaused(Exception):
-    """The system takes nothing for a while. Whoever waited for a turn does something else until then."""
+    """The system is paused. The caller should reschedule instead of waiting."""
 
 
 @dataclass(slots=True)
@@ -86,14 +84,14 @@ class _System:
         return len(self.urgent) + len(self.waiting)
 
     def is_full(self, tenant: str, *, urgent: bool) -> bool:
-        """Whether as many wait as may, and of that tenant its share. What finds out does not wait for what is new."""
+        """Whether the queue and the tenant's share of it are full. New work does not count against urgent work."""
         queue, places = self.urgent if urgent else self.waiting, self.rules.waiting
         taken = len(queue) if urgent else self.queued
         return taken >= places and queue.of(tenant) >= queue.share(tenant, places)
 
 
 class Throttle:
-    """The systems of one worker. `rules` by name of the system; others have `common`."""
+    """One worker's throttle. Systems without an entry in `rules` use `common`."""
 
     def __init__(
         self, clock: Clock, rules: Mapping[str, ThrottleRules] | None = None, common: ThrottleRules | None = None
@@ -107,8 +105,7 @@ class Throttle:
     # -- turns -----------------------------------------------------------------------------------------------------
 
     def enter(self, system: str) -> bool:
-        """Take a turn at once: one exchange with the system, or several in a row for one purpose. Whoever has one must
-        `leave`. False when there is no room, or others wait for it."""
+        """Take a permit without waiting. If this returns True, the caller must call `leave`."""
         at = self._system(system)
         if at.queued or not self._room(at):
             return False
@@ -116,13 +113,13 @@ class Throttle:
         return True
 
     def leave(self, system: str) -> None:
-        """Give a turn back."""
+        """Return a permit."""
         at = self._system(system)
         at.under_way -= 1
         self._admit(at)
 
     async def wait(self, system: str, *, tenant: str, urgent: bool) -> None:
-        """Take a turn as soon as there is room. Raises Shut when the system is closed, or is while it is waited for."""
+        """Wait for a permit. Raises SystemPaused if the system is or becomes paused."""
         at = self._system(system)
         if self._closed_for_s(at) > 0.0:
             raise SystemPaused(system)
@@ -142,7 +139,7 @@ class Throttle:
             raise
 
     def _admit(self, at: _System) -> None:
-        """Let in whoever is next while there is room; come back, once, when time alone will make room."""
+        """Hand out free permits, and set one timer for when the rate limit frees the next."""
         if at.timer is not None:
             at.timer.cancel()
             at.timer = None
@@ -179,7 +176,7 @@ class Throttle:
     # -- what answers say ------------------------------------------------------------------------------------------
 
     def learn(self, system: str, seen: Answer | Sighting | None) -> None:
-        """What an exchange shows about the system's load, whatever it says about the effect."""
+        """Update the circuit breaker with the result of a request."""
         at = self._system(system)
         match seen:
             case Refused(code="rate_limited", retry_after_s=wait) | CannotTell(code="rate_limited", retry_after_s=wait):
@@ -220,7 +217,7 @@ class Throttle:
             self._close(at, system, "no_answer", None)
 
     def _close(self, at: _System, system: str, code: str, asked_s: float | None) -> None:
-        """Closed for as long as the system asked, or longer each time; afterwards one exchange tries."""
+        """Pause the system for as long as it asked, or with backoff. One probe is allowed afterwards."""
         own = min(at.rules.pause_max_s, at.rules.pause_s * 2.0**at.pauses)
         usable = asked_s is not None and math.isfinite(asked_s) and asked_s > 0
         wait_s = min(asked_s, RETRY_AFTER_MAX_S) if usable and asked_s is not None else own
@@ -242,14 +239,16 @@ class Throttle:
     # -- what others are told --------------------------------------------------------------------------------------
 
     def closed(self) -> dict[str, int]:
-        """Systems that take nothing before then (Unix milliseconds)."""
+        """Return the paused systems and when each pause ends (Unix ms)."""
         found = {name: at.closed.until_ms for name, at in self._systems.items() if at.closed is not None}
         now = self._clock.now_ms() if found else 0
         return {name: until for name, until in found.items() if until > now}
 
     def full(self, tenant: str, *, urgent: bool) -> dict[str, int]:
-        """Systems for which enough commands wait here, also of that tenant: no other of it need be begun before then,
-        or looked at with `urgent`. The longer a system has been full, the later: thousands who wait cost little."""
+        """Return the systems whose queue is full for the tenant, and when to try again.
+
+        The delay grows with the time the queue has been full, which keeps a backlog of thousands cheap.
+        """
         crowded = {name: at for name, at in self._systems.items() if at.is_full(tenant, urgent=urgent)}
         if not crowded:
             return {}
@@ -259,12 +258,12 @@ class Throttle:
         return {name: now + int(max(1.0, wait_s[name], self._until_room_s(at)) * 1000) for name, at in crowded.items()}
 
     def news(self) -> dict[str, Pause]:
-        """Closures that were not shared yet; they are told once."""
+        """Return the pauses that began since the last call."""
         news, self._news = self._news, {}
         return news
 
     def share(self, closed: Mapping[str, Pause]) -> None:
-        """Closures that other processes learnt of."""
+        """Adopt the pauses that other workers recorded."""
         for name, found in closed.items():
             at = self._system(name)
             if at.closed is None or found.until_ms > at.closed.until_ms:

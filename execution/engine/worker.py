@@ -1,8 +1,7 @@
-"""A worker: the relay, the sweep and the slots in which sagas are driven.
+"""The worker: relays the outbox, sweeps for due sagas and runs them in a bounded number of slots.
 
-Recovery is level-triggered: the sweep finds whatever is due (expired leases, retries, doubts, approvals, schedules), at
-start and always, in bounded batches, from any worker. Local wake-ups and the bus only make it quicker; correctness
-never depends on them.
+Recovery is level-triggered. Any worker's sweep finds everything that is due (expired leases, retries, unknown outcomes,
+approvals, schedules) in bounded batches. Timers and the bus only reduce latency; correctness never depends on them.
 """
 
 from __future__ import annotations
@@ -36,10 +35,11 @@ from execution.store.writer import Store
 _LOG: Final = logging.getLogger("remit.worker")
 RELAY_BATCH: Final = 500
 TIMER_MAX_S: Final = 60.0
-"""A local wake-up is set for what is due within this; what is later is found by the sweep."""
+"""Sagas due within this time get a local timer. The sweep finds the others."""
 THAW_S: Final = 900.0
-"""How often a worker asks who waits for a freeze window that it does not know: at its start, and once more in case that
-one of the old configuration was quicker."""
+"""How often to check for changed freeze windows. It repeats because workers with the old configuration may still
+run.
+"""
 
 
 class Worker:
@@ -92,11 +92,11 @@ class Worker:
         )
 
     def wake(self, due: Due) -> None:
-        """Look at that saga soon."""
+        """Queue the saga to run soon."""
         self._bus.publish(due)
 
     async def run(self, stop: asyncio.Event, *, grace_s: float = 10.0) -> None:
-        """Work until `stop`; then finish what is being driven, at most `grace_s` longer."""
+        """Run until `stop` is set, then give running sagas `grace_s` to finish."""
         loops = [
             asyncio.create_task(self._consume(), name="remit-consume"),
             asyncio.create_task(self._every(self._settings.relay_s, self.relay), name="remit-relay"),
@@ -185,7 +185,7 @@ class Worker:
         self.wake(due)
 
     async def relay(self) -> None:
-        """Say on the bus what the outbox holds unsent. Whoever drives a saga finds out at its next commit."""
+        """Publish unsent outbox rows on the bus. A running saga sees the change at its next commit."""
         messages = await self._store.hot(lambda conn: outbox.unsent(conn, RELAY_BATCH))
         if not messages:
             return
@@ -196,7 +196,7 @@ class Worker:
         await self._store.transact(lambda conn: outbox.mark_sent(conn, numbers, self._clock.now_ms()))
 
     async def thaw(self) -> None:
-        """Wake what waits for the end of a freeze window that is configured otherwise by now."""
+        """Wake the sagas that wait for a freeze window whose configuration has changed."""
         now, windows = self._clock.now_ms(), self._settings.windows
         for row in await self._store.read(lambda conn: frozen(conn, now)):
             closed = windows.holding(row).closed(now)
@@ -204,10 +204,10 @@ class Worker:
                 self.wake(Due(row.root_id, row.tenant))
 
     async def sweep(self) -> None:
-        """Find whatever is due, all of it after a start, and learn which systems take no requests now and what is held.
+        """Queue the sagas that are due, and load the current pauses and restrictions.
 
-        What was announced and waits for a slot is not announced again before the bus may be taken to have lost it, and
-        while many of a tenant wait nothing more of it is looked for: a backlog is worked off at the pace of the slots.
+        A queued saga is not queued again until the bus may have lost it. Tenants with many queued sagas are skipped, so
+        a backlog drains at the speed of the slots.
         """
         lost_at = self._clock.awake_s() - self._settings.lease_s
         self._announced = {due: at for due, at in self._announced.items() if at > lost_at}
@@ -233,8 +233,8 @@ class Worker:
 
 
 def _report_crash(ended: asyncio.Task[None]) -> None:
-    """A drive that a fault of ours ended is told at once; its saga is taken up again when the lease is over."""
+    """Log an unexpected exception at once. The saga is picked up again when its lease expires."""
     error = None if ended.cancelled() else ended.exception()
     if error is not None:
-        told = {"message": f"{ended.get_name()} broke off", "exception": error, "task": ended}
+        told = {"message": f"{ended.get_name()} raised an unexpected exception", "exception": error, "task": ended}
         ended.get_loop().call_exception_handler(told)

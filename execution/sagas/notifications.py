@@ -84,7 +84,7 @@ def by_webhook(*, name: str, operation: str, event: Callable[[Context], Event], 
     return Step(
         name=name,
         effect=EffectClass.IRREVERSIBLE,
-        action=once(WEBHOOK, operation, send),
+        action=replace(once(WEBHOOK, operation, send), instance_param="webhook"),
         resource=_article,
         when=lambda params: bool(params["webhook"]),
         on_refused=OnRefused.REVIEW,

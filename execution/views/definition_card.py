@@ -117,7 +117,7 @@ def _execution(definition: Definition) -> Iterator[str]:
     for name, action in _actions(definition):
         retry = action.retry
         tries = f"{retry.attempts_max} attempts at most" if retry.attempts_max > 1 else "one attempt"
-        yield f"{name}: {tries}, each within {_long(action.deadline_s)}; {_look(action)}"
+        yield f"{name}: {tries} (outages are retried by time), each within {_long(action.deadline_s)}; {_look(action)}"
 
 
 def _look(action: Action[Any]) -> str:

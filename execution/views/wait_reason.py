@@ -1,4 +1,4 @@
-"""What ends the wait of a command, who can end it, and since when it has waited for that."""
+"""Explains what a command is waiting for, who can end the wait, and when it began."""
 
 from __future__ import annotations
 
@@ -24,18 +24,17 @@ from execution.views.summary import Folded
 _ENDS: Final[Mapping[str, tuple[str, str]]] = MappingProxyType(
     {
         Blocker.HELD: ("the end of a hold or freeze", "an operator"),
-        Blocker.AWAITING_AUTHORIZATION: ("authority to go on", "an operator"),
+        Blocker.AWAITING_AUTHORIZATION: ("reauthorization", "an operator"),
         Blocker.SCHEDULED: ("its scheduled time", NOBODY),
         Blocker.LOCKED: ("another change of the same object", NOBODY),
     }
 )
-"""What ends the wait under a blocker, and who."""
+"""For each blocker, what ends the wait and who must act."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Raised:
-    """Since when a blocker stands (Unix ms), and what is behind it: a freeze window, by its end, which its own clock
-    shows, too; the address that another article has."""
+    """When a blocker was raised, and the freeze window or contested slug behind it."""
 
     at_ms: int
     window_ends_ms: int | None = None
@@ -44,7 +43,7 @@ class Raised:
 
 
 def blocked(conn: Connection, root: Command) -> Mapping[Blocker, Raised]:
-    """Its blockers, as the journal has them."""
+    """Read the command's current blockers from the journal."""
     if root.is_terminal or not root.blocked_by:
         return {}
     raised: dict[Blocker, Raised] = {}
@@ -72,15 +71,18 @@ def _what(plain: str, found: Raised) -> str:
     if found.window_ends_ms is not None:
         return f"the end of a freeze window, {spelt(found.window_ends_ms)} ({found.window_ends})"
     if found.address:
-        return f"another article that is to stand at the same address ({found.address}); with another slug it need not"
+        return f"another article with the same slug ({found.address}); use a different slug to avoid the wait"
     return plain
 
 
 def waiting_for(
     saga: Saga, folded: Folded, raised: Mapping[Blocker, Raised], definition: SagaDefinition[Ports] | None
 ) -> WaitingFor | None:
-    """None once nothing is waited for. raised: of `blocked`; without it a wait began with the command. definition:
-    as this process knows such a command; of another version than the command's own, others have to go on with it."""
+    """Return what the command waits for, or None.
+
+    `raised` comes from `blocked`. If `definition` has another version than the command, a different release must run
+    it.
+    """
     root = saga.root
     asked = next((review for review in saga.reviews if review.closed_at_ms is None), None)
     if asked is not None:
@@ -102,15 +104,15 @@ def waiting_for(
 
 
 def _removal(saga: Saga) -> WaitingFor | None:
-    """After the end nothing goes on but what a person had removed."""
+    """Return the wait of an ended saga, which can only be for the removal of a duplicate."""
     if not saga.removing:
         return None
-    what, who = _ENDS[Blocker.HELD] if Blocker.HELD in saga.root.blocked_by else ("a removal by the worker", NOBODY)
+    what, who = _ENDS[Blocker.HELD] if Blocker.HELD in saga.root.blocked_by else ("the removal of a duplicate", NOBODY)
     return WaitingFor(what=what, who=who, since_ms=min(row.created_at_ms for row in saga.removals))
 
 
 def updated_ms(saga: Saga) -> int:
-    """When something last changed about it."""
+    """Return when the saga last changed."""
     rows = (saga.root, *saga.members)
     times = [
         time

@@ -299,7 +299,7 @@ async def test_who_wants_an_address_that_another_article_waits_for_is_told_so_an
     for _ in ("accepted", "looked at by a worker"):
         view = await world.view(second)
         assert (view.state, view.next_action) == ("LOCKED", "tell_user")
-        assert "waiting for another article that is to stand at the same address (tea)" in view.say_to_user
+        assert "waiting for another article with the same slug (tea)" in view.say_to_user
         await world.turn(second)
     await world.operations.reject(first, operator="operator:olivia", reason="no")
     await world.settle(first)

@@ -63,9 +63,10 @@ class _Server(socketserver.ThreadingTCPServer):
     """A thread for each connection, all of them handed to one function."""
 
     daemon_threads = True
+    allow_reuse_address = True
 
-    def __init__(self, handle: Callable[[socket.socket], None]) -> None:
-        super().__init__(("127.0.0.1", 0), socketserver.BaseRequestHandler)
+    def __init__(self, handle: Callable[[socket.socket], None], port: int = 0) -> None:
+        super().__init__(("127.0.0.1", port), socketserver.BaseRequestHandler)
         self._handle = handle
 
     def finish_request(self, request: Any, client_address: Any) -> None:
@@ -99,6 +100,22 @@ class FaultProxy:
     def arm(self, armed: Armed) -> None:
         with self._lock:
             self._armed.append(armed)
+
+    def disarm(self) -> None:
+        with self._lock:
+            self._armed.clear()
+
+    @contextlib.contextmanager
+    def refusing(self) -> Iterator[None]:
+        """Close the port for the duration of the block, so that connections are refused."""
+        self.stop()
+        try:
+            yield
+        finally:
+            self._stopping.clear()
+            self._server = _Server(self._handle, self._server.server_address[1])
+            self._thread = threading.Thread(target=self._server.serve_forever, kwargs={"poll_interval": 0.05})
+            self.start()
 
     @property
     def seen(self) -> tuple[Seen, ...]:

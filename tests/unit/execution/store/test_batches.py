@@ -62,6 +62,18 @@ async def test_what_one_turn_of_the_loop_submits_is_one_commit(store: Store) -> 
     assert commits.count == 1
 
 
+async def test_a_stale_lease_renewal_is_refused_when_batched_with_a_fresh_one(store: Store) -> None:
+    def renewal(saga):
+        draft = draft_of(saga)
+        draft.set(saga.root.command_id, lease_until_ms=99)  # no event, so only the row count can detect it
+        return draft.unit()
+
+    stale, fresh = await accept(store, "cmd_a"), await accept(store, "cmd_b")
+    await store.commit(noted(stale)[0])
+    assert outcomes(await together(store.commit(renewal(stale)), store.commit(renewal(fresh)))) == ["Stale", None]
+    assert [(await stored(store, name)).root.lease_until_ms for name in ("cmd_a", "cmd_b")] == [None, 99]
+
+
 @pytest.mark.parametrize("lose", ["before", "after"])
 async def test_a_commit_whose_answer_is_lost_is_unknown_to_every_member(store: Store, lose: str) -> None:
     saga = await accept(store, "cmd_a")
