@@ -118,4 +118,4 @@ async def test_operators_are_told_of_a_command_that_is_due_and_that_no_worker_ca
     (alert,) = told.value.args
     assert (alert.kind, alert.lines[0]) == ("definition.missing", f"{NAME} v3: {later}")
     symptoms = {s["code"]: s for s in (await office.asks("doctor", "--offline")).document["symptoms"]}
-    assert f"1 of {NAME} v2" in symptoms["definition_missing"]["detail"]
+    assert f"1 of {NAME} v3" in symptoms["definition_missing"]["detail"]

@@ -29,6 +29,7 @@ AMBIENT_ALLOWED: Final = {
     "remit/_platform.py": "selects the clock that counts sleep",
     "adapters/wordpress/rest.py": "a cache-busting parameter; nothing depends on its value",
     "adapters/public_pages.py": "a parameter that leads past a cache; nothing depends on its value",
+    "adapters/wordpress/public_site.py": "a cache-busting parameter; nothing depends on its value",
     "execution/simulation/": "a composition root of its own: chance is seeded, time is virtual",
     "adapters/sandbox/": "the sandbox stands for the world outside, which has clocks of its own",
 }
