@@ -8,8 +8,9 @@ version that it started with.
 from __future__ import annotations
 
 from collections.abc import Callable, Iterable, Mapping
+from contextlib import AbstractAsyncContextManager
 from dataclasses import dataclass, field
-from typing import Any
+from typing import TYPE_CHECKING, Any
 
 from execution.core.command import Command, params_of
 from execution.core.definition import SagaDefinition, UnsafeDefinition
@@ -17,6 +18,9 @@ from execution.core.identity import ARTICLE
 from execution.policy.risk import NOTHING, Least
 from execution.ports import Ports
 from execution.proposal import Proposal
+
+if TYPE_CHECKING:
+    from pydantic import BaseModel
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -55,6 +59,32 @@ class Plan:
     notes: tuple[str, ...] = ()
 
 
+@dataclass(frozen=True, slots=True, kw_only=True)
+class Place:
+    """One configured target of an intent, such as a shop: its validated settings, and minimum risk and approvals."""
+
+    settings: Any = None
+    least: Least = NOTHING
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class Tool:
+    """An intent's MCP tool. `proposal(place, arguments)` takes an instance of `arguments` and raises IntakeRefused."""
+
+    description: str
+    arguments: type[BaseModel]
+    proposal: Callable[[str, Any], Proposal]
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class Wording:
+    """What status messages call an intent's object and its success. `messages` explains error codes."""
+
+    noun: str
+    past: str
+    messages: Mapping[str, str] = field(default_factory=dict)
+
+
 def _nothing(params: Mapping[str, Any]) -> Least:
     """Require nothing beyond the decision."""
     return NOTHING
@@ -74,6 +104,8 @@ class Intent:
     policy: hashes the configuration that affects a plan. If the hash changes, effects wait for reauthorization.
     least: the minimum risk class and number of approvals for a plan.
     older: earlier definitions, kept so that their commands can finish.
+    grant: the intent's name in tokens.
+    ports: opens its clients. Only workers call it, and they put the result in `Ports.intents`.
     """
 
     name: str
@@ -86,6 +118,11 @@ class Intent:
     policy: Callable[[Mapping[str, Any]], str] = _indifferent
     least: Callable[[Mapping[str, Any]], Least] = _nothing
     older: tuple[SagaDefinition[Ports], ...] = ()
+    grant: str = ""
+    places: Mapping[str, Place] = field(default_factory=dict)
+    tool: Tool | None = None
+    ports: Callable[[], AbstractAsyncContextManager[Any]] | None = None
+    wording: Wording | None = None
 
 
 class Catalog:

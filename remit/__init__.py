@@ -1,1 +1,97 @@
-"""Remit: an MCP server that lets agents propose changes to production systems."""
+"""Remit's public API, for putting your own systems behind approvals and crash-safe sagas.
+
+    intent = remit.Intent(
+        "ticket",
+        summary="Open a support ticket",
+        arguments=Ticket,
+        key="alert_id",
+        steps=[remit.Step("open", open_ticket, lookup=find_ticket)],
+    )
+
+Start with `Intent` and `Step`, and test with `remit.testing.Harness`. `Prepared`, `Bounds` and the outcome types are
+for adapters that manage their own connections. Names load on first use, because every Remit process imports this file.
+"""
+
+from importlib import import_module
+from typing import TYPE_CHECKING
+
+if TYPE_CHECKING:
+    from execution.api.model import (
+        Check,
+        Compensation,
+        Conflict,
+        Context,
+        DefinitionError,
+        Effect,
+        Intent,
+        Rejected,
+        Result,
+        Secret,
+        Step,
+        Unavailable,
+    )
+    from execution.core.outcomes import (
+        Absent,
+        CannotTell,
+        FailureClass,
+        Foreign,
+        Landed,
+        Lost,
+        Present,
+        Receipt,
+        Refused,
+        Unprepared,
+        Unsent,
+    )
+    from execution.core.quiescence import Bounds
+    from execution.core.request import Prepared
+    from execution.core.retry import RetryPolicy
+
+__all__ = [
+    "Absent",
+    "Bounds",
+    "CannotTell",
+    "Check",
+    "Compensation",
+    "Conflict",
+    "Context",
+    "DefinitionError",
+    "Effect",
+    "FailureClass",
+    "Foreign",
+    "Intent",
+    "Landed",
+    "Lost",
+    "Prepared",
+    "Present",
+    "Receipt",
+    "Refused",
+    "Rejected",
+    "Result",
+    "RetryPolicy",
+    "Secret",
+    "Step",
+    "Unavailable",
+    "Unprepared",
+    "Unsent",
+]
+_MODULES = (
+    "execution.api.model",
+    "execution.core.outcomes",
+    "execution.core.quiescence",
+    "execution.core.request",
+    "execution.core.retry",
+)
+
+if not TYPE_CHECKING:  # a visible __getattr__ would make type checkers accept misspelled names
+
+    def __getattr__(name):
+        if name not in __all__:
+            raise AttributeError(f"module 'remit' has no attribute {name!r}")
+        modules = map(import_module, _MODULES)
+        globals()[name] = value = next(getattr(module, name) for module in modules if hasattr(module, name))
+        return value
+
+
+def __dir__() -> list[str]:
+    return list(__all__)

@@ -49,7 +49,8 @@ def step_of(definition: SagaDefinition[Any], saga: Saga, row: Command) -> Step[A
 
 def gate_of(definition: SagaDefinition[P], name: str) -> ApprovalGate[P] | None:
     """The approval of that name, or that guards the step of that name."""
-    return next((g for g in definition.parts if isinstance(g, ApprovalGate) and name in (g.name, g.guards)), None)
+    gates = (part for part in definition.parts if isinstance(part, ApprovalGate))
+    return next((gate for gate in gates if name in (gate.name, gate.guards, *gate.covers)), None)
 
 
 def action_of(definition: SagaDefinition[Any], saga: Saga, row: Command) -> Action[Any]:
@@ -69,6 +70,8 @@ def pace_of(definition: SagaDefinition[Any], saga: Saga, row: Command) -> str | 
             return f"{action.system}/{params_of(saga.root.params)['plan'][action.instance_param]}"
         return action.paced_as(row.site)
     gate = definition.part(row.command_type)
+    if isinstance(gate, ApprovalGate) and gate.covers:
+        return None
     name = gate.guards if isinstance(gate, ApprovalGate) else gate.reads if isinstance(gate, CheckGate) else ""
     step = definition.part(name) if name else None
     return step.action.paced_as(row.site) if isinstance(step, Step) else None
@@ -115,6 +118,7 @@ def standing(
         abandon=saga.root.ending is not None and saga.root.phase is Phase.PRE_PIVOT and not compensation,
         forward_only=after_pivot,
         adopts=action.adopts,
+        unverified=action.unverified,
         mends=action.mend is not None,
         window_open=window_open,
         outage_s=waited_s,

@@ -131,7 +131,8 @@ def _left_something(row: Command) -> bool:
 def _expected(saga: Saga, row: Command, last: Mapping[tuple[str, str], str]) -> Expected:
     if row.kind is Kind.COMPENSATION:
         return Expected.UNDONE if _is_last(row, last) else Expected.COUNTED
-    return Expected.STANDS if _is_last(row, last) else Expected.COUNTED
+    compensated = row.compensation_state is CompensationState.DONE  # possibly by another object, like a credit note
+    return Expected.STANDS if _is_last(row, last) and not compensated else Expected.COUNTED
 
 
 def _is_last(row: Command, last: Mapping[tuple[str, str], str]) -> bool:

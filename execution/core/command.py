@@ -12,6 +12,7 @@ a tenth of the time that a constructor takes.
 
 from __future__ import annotations
 
+import hashlib
 import json
 from collections.abc import Iterable, Mapping
 from dataclasses import dataclass, field, fields, replace
@@ -19,6 +20,7 @@ from functools import lru_cache
 from itertools import takewhile, zip_longest
 from typing import Any, Final, NamedTuple, TypeAlias
 
+from execution.core.events import canonical
 from execution.core.outcomes import Receipt
 from execution.core.states import (
     TERMINAL,
@@ -336,6 +338,11 @@ def params_of(text: str) -> dict[str, Any]:
     return params
 
 
+def plan_hash(root: Command) -> str:
+    """Return the SHA-256 of a command's frozen plan."""
+    return hashlib.sha256(canonical(params_of(root.params)["plan"]).encode()).hexdigest()
+
+
 def receipt_json(receipt: Receipt) -> dict[str, Any]:
     """A receipt as it is journaled."""
     return {
@@ -392,3 +399,5 @@ class Context:
     """When the saga's pivot completed."""
     attempt_digests: tuple[str, ...] = ()
     """The request digests of this step's earlier attempts."""
+    generation: str = ""
+    """The key suffix of a deliberate repeat."""

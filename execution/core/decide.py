@@ -75,6 +75,7 @@ class StepState:
     window_open: bool = False
     outage_s: float = 0.0
     refusal: Refused | None = None
+    unverified: bool = False
 
     def waits_for(self, code: str) -> bool:
         """Whether the error is an outage that the step still waits out."""
@@ -114,7 +115,7 @@ def after_response(at: StepState, answer: Answer, jitter: float) -> Decision:
     """RUNNING, and the exchange ended."""
     match answer:
         case Landed(receipt=receipt):
-            return Decision(moves=() if at.observable else (T.SUCCEEDED,), receipt=receipt)
+            return Decision(moves=() if at.observable else (T.SUCCEEDED,), receipt=receipt, verified=not at.unverified)
         case Unsent(code=code) | Refused(code=code) if at.landed is not None:
             return _outcome_lost(code, outage=at.waits_for(code))
         case Unsent(code=code, retry_after_s=asked):
@@ -367,7 +368,9 @@ def _look_before_quiet_s(at: StepState, quiet_in_s: float, jitter: float) -> flo
 
 def _landed_unseen(at: StepState, sighting: Sighting | None, jitter: float) -> Decision:
     if sighting is None:
-        return Decision(moves=(T.FOUND_PRESENT,), receipt=at.landed)
+        return Decision(moves=(T.FOUND_PRESENT,), receipt=at.landed, verified=not at.unverified)
+    if isinstance(sighting, Absent) and at.fresh_in_s > 0 and not at.looks_policy.allows(at.looks):
+        return _still_unknown("accepted_not_visible", at.fresh_in_s)  # the declared lag outlasts the lookup limit
     return _lookup_again_or_review(at, "accepted_not_visible", None, jitter)
 
 

@@ -108,6 +108,8 @@ class Action(Generic[P]):
     expects: bool = False
     shared: bool = False
     instance_param: str = ""
+    unverified: bool = False
+    """It has no lookup, and its success is reported as accepted. A pivot or compensation must opt in to that."""
 
     def read_back(self, ports: P, context: Context, receipt: Receipt) -> Awaitable[Sighting]:
         """What is there after a success with that receipt."""
@@ -206,6 +208,8 @@ class ApprovalGate(Generic[P]):
     subject: Callable[[P, Context], Awaitable[Mapping[str, Any] | CannotTell]]
     planned: Callable[[Mapping[str, Any]], Mapping[str, Any]]
     summary: str = ""
+    covers: tuple[str, ...] = ()
+    """If set, the approval binds the frozen plan instead of one request, and must be valid for each of these steps."""
     when = staticmethod(lambda params: True)  # no proposal goes without it
 
 
@@ -326,9 +330,9 @@ def check_step(step: Step[Any], saga: SagaDefinition[Any]) -> None:
         raise UnsafeDefinition(f"{step.name}: an IRREVERSIBLE step is never repeated in doubt")
     if step.effect is EffectClass.IRREVERSIBLE and step.requires is not None:
         raise UnsafeDefinition(f"{step.name}: an IRREVERSIBLE step waits for everything before it")
-    if step.compensation is not None and step.compensation.observe is None:
+    if step.compensation is not None and step.compensation.observe is None and not step.compensation.unverified:
         raise UnsafeDefinition(f"{step.name}: a compensation must be verified by read-back")
-    if step.effect is EffectClass.PIVOT and step.action.observe is None:
+    if step.effect is EffectClass.PIVOT and step.action.observe is None and not step.action.unverified:
         raise UnsafeDefinition(f"{step.name}: a pivot must be observable")
 
 

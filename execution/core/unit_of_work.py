@@ -67,6 +67,8 @@ class Fence:
     authorization: Authorization | None = None
     ruled: bool = False
     remembered: frozenset[str] = frozenset()
+    plan_hash: str | None = None
+    """What the approval must match instead of `request_digest`, if it binds the plan (`ApprovalGate.covers`)."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)

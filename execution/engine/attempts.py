@@ -150,7 +150,8 @@ async def _attempt(
     answer came in, or an operator's word was found that the fence needs. mends: a receipt was in evidence."""
     env = drive.env
     looked_s, look = env.clock.awake_s(), None
-    if action.looks_first or drive.saga.open_attempts(command_id):
+    resends_blindly = action.unverified and action.repeat is not Repeat.NEVER
+    if action.looks_first or (drive.saga.open_attempts(command_id) and not resends_blindly):
         decision, look = await _lookup_before_send(drive, command_id, action)
         if not decision.proceed:
             return await _record_decision(drive, command_id, decision, look)

@@ -11,7 +11,7 @@ from typing import Any, Final
 
 from execution.core import decide
 from execution.core.apply import apply, gate_of, landed_receipt, record_receipt, void_approvals
-from execution.core.command import Approval, receipt_json
+from execution.core.command import Approval, plan_hash, receipt_json
 from execution.core.decide import Decision
 from execution.core.definition import CheckGate, Finding
 from execution.core.events import Fact, canonical
@@ -139,15 +139,9 @@ async def _asked(drive: LeasedSaga, command_id: str) -> Next:
     guarded = None if gate is None else drive.saga.named(gate.guards)
     assert gate is not None and guarded is not None
     context = drive.context(guarded.command_id)
-    prepared = await drive.with_heartbeat(
-        drive.env.performer.prepare(drive.action(guarded.command_id).forward, context)
-    )
-    if isinstance(prepared, Refused):
-        return await _cannot_ask(
-            drive, command_id, CannotTell(code=prepared.code, retry_after_s=prepared.retry_after_s)
-        )
-    digest = prepared.request_digest
-    await drive.env.performer.close(prepared)
+    digest = plan_hash(drive.saga.root) if gate.covers else await _request_digest(drive, guarded.command_id)
+    if isinstance(digest, CannotTell):
+        return await _cannot_ask(drive, command_id, digest)
     subject = await drive.with_heartbeat(drive.env.performer.subject(gate, context))
     if isinstance(subject, CannotTell):
         return await _cannot_ask(drive, command_id, subject)
@@ -164,7 +158,7 @@ async def _asked(drive: LeasedSaga, command_id: str) -> Next:
                 "command_id": drive.saga.root.command_id,
                 "request_digest": digest,
                 "approvals": max(needed(drive.saga), drive.env.catalog.least(drive.saga.root).people),
-                "plan_hash": hashlib.sha256(canonical(drive.plan).encode()).hexdigest(),
+                "plan_hash": plan_hash(drive.saga.root),
                 "policy_hash": drive.env.catalog.policy_hash(drive.saga.root),
             }
         )
@@ -188,6 +182,16 @@ async def _asked(drive: LeasedSaga, command_id: str) -> Next:
         draft.block(Blocker.AWAITING_APPROVAL)
 
     return await drive.commit(change)
+
+
+async def _request_digest(drive: LeasedSaga, command_id: str) -> str | CannotTell:
+    performer, forward = drive.env.performer, drive.action(command_id).forward
+    prepared = await drive.with_heartbeat(performer.prepare(forward, drive.context(command_id)))
+    if isinstance(prepared, Refused):
+        return CannotTell(code=prepared.code, retry_after_s=prepared.retry_after_s)
+    digest = prepared.request_digest
+    await performer.close(prepared)
+    return digest
 
 
 def _expires(drive: LeasedSaga, draft: UnitOfWork) -> int:

@@ -32,7 +32,7 @@ async def verify(drive: LeasedSaga, command_id: str) -> Next:
     receipt = landed_receipt(drive.saga, drive.saga.member(command_id))
     if receipt is None or action.observe is None:
         moves = (Trigger.OUTCOME_LOST,) if receipt is None else (Trigger.SUCCEEDED,)
-        plain = Decision(moves=moves, receipt=receipt, retry_in_s=0.0)
+        plain = Decision(moves=moves, receipt=receipt, verified=not action.unverified, retry_in_s=0.0)
         return await drive.commit(lambda draft: apply(draft, command_id, plain, drive.horizon(draft.saga)))
     async with drive.turn(command_id):
         asked = drive.env.clock.now_ms()

@@ -24,7 +24,7 @@ from capabilities.errors import ApprovalSignatureError
 from capabilities.issuer import RiskClass
 from capabilities.keys import OperatorPublicKey, verify_approval
 from execution.core.apply import gate_of, step_of
-from execution.core.command import Approval, Command, Saga, Yes, params_of
+from execution.core.command import Approval, Command, Saga, Yes, params_of, plan_hash
 from execution.core.definition import ApprovalGate, SagaDefinition
 from execution.core.events import Fact, canonical
 from execution.core.states import ApprovalState, EffectClass
@@ -205,6 +205,8 @@ def _was_seen(
     gate = next((part for part in definition.parts if isinstance(part, ApprovalGate)), None)
     step = step_of(definition, saga, row)
     guarded = gate is not None and step.name == gate.guards
+    if gate is not None and gate.covers:
+        guarded, request_digest = True, plan_hash(saga.root)
     if gate is None or row.compensates is not None or not (guarded or step.effect is EffectClass.IRREVERSIBLE):
         return True
     meant = [given for given in saga.approvals if not guarded or given.request_digest == request_digest]

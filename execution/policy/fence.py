@@ -9,7 +9,7 @@ from __future__ import annotations
 from typing import Any
 
 from execution.core.apply import gate_of, landed_receipt
-from execution.core.command import Attempt, Command, Saga, params_of
+from execution.core.command import Attempt, Command, Saga, params_of, plan_hash
 from execution.core.definition import SagaDefinition, Step
 from execution.core.identity import resource_name
 from execution.core.states import ApprovalState, EffectClass, Kind, Phase
@@ -74,6 +74,7 @@ def fence_for(
     after_pivot = root.phase is Phase.POST_PIVOT
     mending = landed_receipt(saga, row) is not None
     finish = row.kind is Kind.COMPENSATION or mending or (isinstance(part, Step) and part.finish_only and after_pivot)
+    gate = gate_of(definition, row.command_type)
     return Fence(
         root_id=root.command_id,
         scopes=scopes_of(root, row.target_system),
@@ -87,6 +88,7 @@ def fence_for(
         spacing=None if mending else _spacing(root, row, spacing_s),
         authorization=authorization,
         ruled=row.removes,
+        plan_hash=plan_hash(root) if gate is not None and gate.covers else None,
     )
 
 

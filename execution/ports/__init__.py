@@ -12,6 +12,7 @@ from __future__ import annotations
 
 from collections.abc import Mapping
 from dataclasses import dataclass, field
+from typing import Any
 
 from execution.core.outcomes import Receipt
 from execution.ports.artifacts import Artifacts
@@ -35,7 +36,7 @@ class Ports:
     """All adapters that sagas use.
 
     wordpress, media, caches: by site name. services: by service name. recipients, webhooks: by notification list name.
-    links: None if link checks are off.
+    links: None if link checks are off. intents: what each `catalog.Intent.ports` opened, by intent name.
     """
 
     artifacts: Artifacts
@@ -50,6 +51,7 @@ class Ports:
     webhooks: Mapping[str, Webhook] = field(default_factory=dict)
     links: Links | None = None
     services: Mapping[str, Services] = field(default_factory=dict)
+    intents: Mapping[str, Any] = field(default_factory=dict)
 
 
 __all__ = [

@@ -163,7 +163,7 @@ def _approval_verdict(fence: Fence, facts: _Facts) -> FenceRefused | None:
     expired = expires_at_ms <= max(fence.now_ms, facts.high_ms)
     if root_id != fence.root_id or state != ApprovalState.APPROVED or expired:
         return FenceRefused(Refusal.APPROVAL_MISSING)
-    return None if digest == fence.request_digest else FenceRefused(Refusal.APPROVAL_DIFFERS)
+    return None if digest == (fence.plan_hash or fence.request_digest) else FenceRefused(Refusal.APPROVAL_DIFFERS)
 
 
 def _take_locks(conn: Connection, sql: Statements, wave: Sequence[Unit], refusals: list[StoreError | None]) -> None:

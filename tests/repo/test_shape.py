@@ -15,6 +15,7 @@ NAMES_THAT_SAY_NOTHING: Final = frozenset({"utils", "util", "helpers", "helper",
 BROAD: Final = frozenset({"Exception", "BaseException"})
 # The only places that may catch everything, one handler each.
 BROAD_HANDLERS: Final = {
+    "execution/api/user_code.py": "an intent's own code can raise anything, also in a thread",
     "execution/engine/performer.py": "an attempt turns into an event: whatever it raised, its outcome is unknown",
     "server/transport/mcp_server.py": "a call turns into an answer: clients must not see internal errors",
 }

@@ -1,0 +1,300 @@
+"""Adapts an intent's actions, lookups and checks to the functions that the engine calls.
+
+Only a return value or a declared exception decides the outcome of a write. Any other exception leaves it unknown, and a
+lookup that fails or returns something unexpected never counts as "absent".
+"""
+
+from __future__ import annotations
+
+import hashlib
+from collections.abc import Awaitable, Callable, Mapping, Sequence
+from dataclasses import dataclass, replace
+from functools import partial
+from typing import Any, Final
+from uuid import UUID
+
+from execution.api.model import Check, Compensation, Context, Function, Intent, Result, Step
+from execution.api.planning import frozen_arguments
+from execution.api.user_code import UserCodeError, call, guarded, is_running
+from execution.catalog import Place
+from execution.core import command
+from execution.core.definition import Finding
+from execution.core.events import canonical
+from execution.core.identity import BusinessKey, marker
+from execution.core.outcomes import (
+    Absent,
+    Answer,
+    CannotTell,
+    FailureClass,
+    Foreign,
+    Landed,
+    Lost,
+    Present,
+    Receipt,
+    Refused,
+    Sighting,
+    Unprepared,
+    needed,
+)
+from execution.core.quiescence import SEND_BUDGET_S, Bounds
+from execution.core.request import Prepared
+from execution.ports import Ports
+
+LAG_S: Final = 5.0
+AnyContext = Context[Any, Any]
+
+
+class Hooks:
+    """Subclass this to inject faults. Set `threads` to False on an event loop with virtual time."""
+
+    threads = True
+
+    def write(self, ctx: AnyContext, prepared: Prepared) -> Prepared:
+        """Return the request that the engine sends."""
+        return prepared
+
+    async def lookup(self, ctx: AnyContext, read: Callable[[], Awaitable[Sighting]]) -> Sighting:
+        """Return the lookup result that the engine sees."""
+        return await read()
+
+
+class WrappedRequest:
+    """Forwards to a prepared request, including its optional callbacks. `bounds` can be replaced."""
+
+    def __init__(self, inner: Prepared) -> None:
+        self.inner = inner
+        self.request_digest = inner.request_digest
+        self.bounds = inner.bounds
+        self.written: Callable[[], None] = lambda: None
+        self.may_write: Callable[[], bool] = lambda: True
+
+    async def connect(self) -> Answer | None:
+        return await self.inner.connect()
+
+    async def send(self, deadline_s: float) -> Answer:
+        for callback in ("written", "may_write"):
+            if hasattr(self.inner, callback):
+                setattr(self.inner, callback, getattr(self, callback))
+        return await self.inner.send(deadline_s)
+
+    async def close(self) -> None:
+        await self.inner.close()
+
+
+@dataclass(frozen=True, kw_only=True)
+class _ActionCall:
+    """An action as a prepared request. An SDK hides its bytes and connection, so the digest covers its inputs."""
+
+    request_digest: str
+    bounds: Bounds
+    ctx: AnyContext
+    run: Callable[[], Awaitable[object]]
+
+    async def connect(self) -> None:
+        return None
+
+    async def send(self, deadline_s: float) -> Answer:
+        try:
+            value = await self.run()
+            if isinstance(value, Answer):
+                return value
+            if value is False:
+                return Lost(code="action_returned_false")
+            with guarded(_label("result", self.ctx)):
+                return Landed(receipt=_receipt(value) or Receipt(resource_id=self.ctx.key))
+        except Unprepared as error:
+            return Refused(failure=error.failure, code=error.code, retry_after_s=error.retry_after_s)
+        except UserCodeError:
+            return Lost(code="action_raised")
+
+    async def close(self) -> None:
+        return None
+
+
+@dataclass(frozen=True, kw_only=True)
+class Binding:
+    """One version of an intent with its configuration. The compiler binds the leading arguments of each method."""
+
+    intent: Intent
+    places: Mapping[str, Place]
+    hooks: Hooks
+
+    def gate_name(self, name: str) -> str:
+        """A gate's name is part of its business key, so it must differ between intents."""
+        return f"{self.intent.name}_{name}".upper()
+
+    def key(self, context: command.Context, step: str) -> str:
+        """Return a step's `ctx.key`. External objects store it, so it must never change."""
+        key = BusinessKey(
+            tenant=context.tenant,
+            system=self.intent.name,
+            operation=step,
+            site=context.site,
+            object_id=context.params["object_id"],
+            version=context.params["version"],
+            generation=context.generation,
+        )
+        return marker(context.installation, key)
+
+    def results(self, context: command.Context) -> dict[str, Result]:
+        """A step that an operator ruled present without a lookup has no result, because its ID is unknown."""
+        checks = {self.gate_name(check.name): check.name for check in self.intent.checks}
+        return {
+            checks.get(name, name.lower()): Result.of(receipt)
+            for name, receipt in context.receipts.items()
+            if not (receipt.resource_id == "ruled" and receipt.data.get("ruled"))
+        }
+
+    async def context(self, name: str, ports: Ports, context: command.Context) -> AnyContext:
+        """Build the public context, connecting if necessary. Raises Unprepared."""
+        place = needed(self.places.get(context.site), "place_not_configured")
+        clients = needed(ports.intents.get(f"propose_{context.params['intent']}"), "intent_not_configured")
+        if context.site != context.params["place"]:
+            raise Unprepared(FailureClass.PERMANENT, "out_of_scope")
+        try:
+            client = await clients.get(self.intent, context.site, place.settings, threads=self.hooks.threads)
+        except UserCodeError as error:
+            raise Unprepared(FailureClass.TRANSIENT, _read_error("client", error)) from None
+        return Context(
+            args=needed(frozen_arguments(self.intent, context.params["arguments"]), "arguments_model_changed"),
+            client=client,
+            settings=place.settings,
+            place=context.site,
+            step=name,
+            key=self.key(context, name),
+            key_of=partial(self.key, context),
+            results=self.results(context),
+            command_id=context.root_id,
+            attempt=context.attempt_number,
+            accepted_at_ms=context.accepted_at_ms,
+            expected_version=context.expected_version,
+        )
+
+    async def prepare(
+        self, name: str, operation: Step | Compensation, checks: Sequence[Check], ports: Ports, context: command.Context
+    ) -> Prepared:
+        """Test the preconditions again and build the request. Raises Unprepared."""
+        ctx = await self.context(name, ports, context)
+        for check in checks:
+            found = await self.check(check, ports, context)
+            if isinstance(found, CannotTell):
+                raise Unprepared(FailureClass.TRANSIENT, found.code, found.retry_after_s)
+            if found != context.receipts.get(self.gate_name(check.name), ()):
+                raise Unprepared(FailureClass.BUSINESS, check.name)
+        if operation.action is not None:
+            digest = hashlib.sha256(canonical([ctx.key, context.params]).encode()).hexdigest()
+            run = partial(self._call, "action", operation.action, ctx)
+            return self.hooks.write(
+                ctx, _ActionCall(request_digest=digest, bounds=_bounds(operation), ctx=ctx, run=run)
+            )
+        assert operation.prepare is not None
+        try:
+            prepared = await self._call("prepare", operation.prepare, ctx)
+        except UserCodeError as error:
+            failure = FailureClass.PERMANENT if error.is_bug else FailureClass.TRANSIENT
+            raise Unprepared(failure, _read_error("prepare", error)) from None
+        if operation.lag_s is not None and operation.lag_s > prepared.bounds.stale_s:
+            prepared = WrappedRequest(prepared)
+            prepared.bounds = replace(prepared.bounds, stale_s=operation.lag_s)
+        return self.hooks.write(ctx, prepared)
+
+    async def lookup(
+        self, name: str, operation: Step | Compensation, ports: Ports, context: command.Context
+    ) -> Sighting:
+        """Look the effect up. A record that the compensation cancelled, but did not delete, counts as absent."""
+        assert operation.lookup is not None
+        ctx = await self.context(name, ports, context)
+        running = is_running(_label("action", ctx))
+        found = await self.hooks.lookup(ctx, partial(self._read, operation.lookup, ctx))
+        if isinstance(found, Absent) and running:
+            return CannotTell(code="action_still_running")
+        undo, own = operation.compensation if isinstance(operation, Step) else None, ctx.results.get(name)
+        if undo is None or own is None or f"undo_{name}" not in ctx.results:
+            return found
+        if not isinstance(found, Present) or found.rows > 1 or found.receipt.resource_id != own.id or not undo.lookup:
+            return found
+        undone = await self.lookup(f"undo_{name}", undo, ports, context)
+        return Absent() if isinstance(undone, Present) else undone if isinstance(undone, CannotTell) else found
+
+    async def check(
+        self, check: Check, ports: Ports, context: command.Context
+    ) -> tuple[Finding, ...] | Receipt | CannotTell:
+        """Test a precondition. Only True or a Result passes, so that a value like "unpaid" cannot."""
+        ctx = await self.context(check.name, ports, context)
+        try:
+            value = await self._call("check", check.test, ctx)
+        except UserCodeError as error:
+            return CannotTell(code=_read_error("check", error))
+        except Unprepared as error:
+            if error.failure is not FailureClass.BUSINESS:
+                return CannotTell(code=error.code, retry_after_s=error.retry_after_s)
+            value = False
+        if isinstance(value, CannotTell):
+            return value
+        if isinstance(value, Result):
+            return value.receipt()
+        if not value:
+            return (Finding(code=check.name, where=context.params["object_id"], detail=check.message),)
+        return () if value is True else CannotTell(code="check_result_invalid")
+
+    async def _read(self, lookup: Function, ctx: AnyContext) -> Sighting:
+        try:
+            return _lookup_result(await self._call("lookup", lookup, ctx), ctx)
+        except UserCodeError as error:
+            return CannotTell(code=_read_error("lookup", error))
+        except Unprepared as error:
+            if error.failure is FailureClass.CONFLICT:
+                return Foreign(code=error.code)
+            raise
+
+    async def _call(self, kind: str, function: Function, ctx: AnyContext) -> Any:
+        return await call(_label(kind, ctx), partial(function, ctx), threads=self.hooks.threads)
+
+
+def _label(kind: str, ctx: AnyContext) -> str:
+    return f'{kind} "{ctx.step}" of {ctx.command_id}'
+
+
+def _read_error(kind: str, error: UserCodeError) -> str:
+    """A failed read is waited out like an outage, unless it looks like a bug. Either way it proves nothing."""
+    return f"{kind}_raised" if error.is_bug else "connection_failed"
+
+
+def _bounds(operation: Step | Compensation) -> Bounds:
+    """An SDK connects after the fence and can send at any time before the timeout."""
+    return Bounds(
+        max_run_s=operation.max_run_s,
+        max_run_source="" if operation.max_run_s is None else "declared by the intent",
+        stale_s=LAG_S if operation.lag_s is None else operation.lag_s,
+        budget_s=SEND_BUDGET_S + operation.timeout_s,
+    )
+
+
+def _receipt(value: object) -> Receipt | None:
+    """Keep only the ID of a vendor's object. Its other fields may be secret."""
+    if isinstance(value, Result | Receipt):
+        return (value if isinstance(value, Result) else Result.of(value)).receipt()
+    found = value.get("id") if isinstance(value, Mapping) else getattr(value, "id", value)
+    if isinstance(found, bool) or not isinstance(found, str | int | UUID) or value in ("", 0):
+        return None
+    return Result(str(found)).receipt()
+
+
+def _lookup_result(value: object, ctx: AnyContext) -> Sighting:
+    if isinstance(value, Sighting):
+        return value
+    if value is None or value is False or value in ([], ()):
+        return Absent()
+    known = ctx.results.get(ctx.step, Result(ctx.key)).receipt()
+    if value is True:
+        return Present(receipt=known)
+    matches = value if isinstance(value, list) else [value]
+    receipts = [receipt for match in matches if (receipt := _receipt(match)) is not None]
+    if len(receipts) < len(matches):
+        return CannotTell(code="lookup_result_invalid", hopeless=True)
+    found = next((receipt for receipt in receipts if receipt.resource_id == known.resource_id), None)
+    if found is None:
+        return Present(receipt=receipts[0], rows=len(receipts))
+    version, url = found.version or known.version, found.reference or known.reference
+    merged = replace(found, version=version, reference=url, data={**known.data, **found.data})
+    return Present(receipt=merged, rows=len(receipts))

@@ -1,0 +1,58 @@
+"""A worker's clients for one intent: opened on first use, replaced when a secret changes, closed at shutdown."""
+
+from __future__ import annotations
+
+import asyncio
+from collections import defaultdict
+from contextlib import suppress
+from functools import partial
+from typing import Any, Final, Self
+
+from execution.api.model import Intent, secret_fields
+from execution.api.user_code import UserCodeError, call, guarded
+from execution.core.outcomes import Unprepared
+
+RETIRED_MAX: Final = 4
+"""A replaced client stays open for this many rotations, so that its requests can finish."""
+CLOSE_TIMEOUT_S: Final = 10.0
+
+_Slot = tuple[str, int | str, str]
+
+
+class Clients:
+    """The ports of a compiled intent, found in `Ports.intents`."""
+
+    def __init__(self) -> None:
+        self._opened = defaultdict[_Slot, list[object]](list)
+        self._secrets: dict[_Slot, list[str]] = {}
+        self._locks = defaultdict[_Slot, asyncio.Lock](asyncio.Lock)
+        self._threads = True
+
+    async def __aenter__(self) -> Self:
+        return self
+
+    async def __aexit__(self, *error: object) -> None:
+        await asyncio.gather(*(self._close(client) for clients in self._opened.values() for client in clients))
+
+    async def get(self, intent: Intent, place: str, settings: Any, *, threads: bool) -> object:
+        """Return the client for that version and place. Raises Unprepared or UserCodeError."""
+        if intent.connect is None:
+            return None
+        slot, label = (intent.name, intent.version, place), f"connect of {intent.name}"
+        self._threads = threads
+        async with self._locks[slot]:
+            with guarded(label):
+                fields = secret_fields(None if settings is None else type(settings))
+                secrets = [secret.get() for name in fields if (secret := getattr(settings, name)) is not None]
+            opened = self._opened[slot]
+            if self._secrets.get(slot) != secrets:
+                opened.append(await call(label, partial(intent.connect, settings), threads=threads))
+                self._secrets[slot] = secrets
+            if len(opened) > RETIRED_MAX + 1:
+                await self._close(opened.pop(0))
+            return opened[-1]
+
+    async def _close(self, client: object) -> None:
+        if close := getattr(client, "aclose", None) or getattr(client, "close", None):
+            with suppress(UserCodeError, Unprepared, TimeoutError):
+                await asyncio.wait_for(call("closing a client", close, threads=self._threads), CLOSE_TIMEOUT_S)

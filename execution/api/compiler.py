@@ -1,0 +1,193 @@
+"""Compiles a public `Intent` to a catalog entry. Its saga is the checks, one approval, and then the steps.
+
+Later requests depend on earlier results, and an SDK does not expose its bytes. The approval therefore binds the frozen
+plan instead of one request, and the engine verifies it before every write.
+"""
+
+from __future__ import annotations
+
+import inspect
+from collections.abc import Mapping, Sequence
+from dataclasses import asdict, replace
+from functools import partial
+from typing import Any, Final
+
+from execution import catalog
+from execution.api import planning
+from execution.api.calls import LAG_S, Binding, Hooks
+from execution.api.clients import Clients
+from execution.api.model import Check, Compensation, Effect, Intent, Step
+from execution.catalog import Place, Tool, Wording
+from execution.core import definition as saga
+from execution.core.command import Context
+from execution.core.states import EffectClass, Repeat
+from execution.ports import Ports
+from execution.sagas.follow_ups import FINISH_BY_HAND, TAKE_AWAY_BY_HAND
+
+_ON_FAILURE: Final = {"compensate": saga.OnRefused.UNWIND, "review": saga.OnRefused.REVIEW}
+_SHOWN: Final = ("intent", "place", "object_id", "version", "title", "arguments")
+_MESSAGES: Final = {
+    **{
+        f"{kind}_raised": f"The intent's {kind} code raised an exception. The worker's log has its type and location."
+        for kind in ("action", "lookup", "check", "prepare", "client")
+    },
+    "action_returned_false": "The action returned False. To report a refusal it must raise remit.Rejected.",
+    "action_still_running": "The action timed out but is still running, so it may yet take effect.",
+    "lookup_result_invalid": "The lookup must return None, a boolean, a Result, an object with an id, or a list.",
+    "check_result_invalid": "The check must return True, False or a Result.",
+    "arguments_model_changed": "The intent's model no longer accepts this command's arguments unchanged.",
+}
+
+
+def compile_intent(
+    intent: Intent,
+    places: Mapping[str, Place],
+    *,
+    hooks: Hooks | None = None,
+    approval_ttl_s: float = 72 * 3_600.0,
+    deadline_s: float = 7 * 86_400.0,
+) -> catalog.Intent:
+    """Return the catalog entry for an intent and its older versions. Reads no secret and opens no connection."""
+    versions = (*intent.older, intent)
+    definitions = (_definition(Binding(intent=each, places=places, hooks=hooks or Hooks())) for each in versions)
+    *older, current = (replace(each, approval_ttl_s=approval_ttl_s, deadline_s=deadline_s) for each in definitions)
+    policies = {name: planning.policy_hash(place) for name, place in places.items()}
+    messages = {check.name: check.message for each in versions for check in each.checks if check.message}
+    return catalog.Intent(
+        name=current.intent,
+        operation=intent.name,
+        system="remit",
+        object_kind=intent.name,
+        definition=current,
+        older=tuple(older),
+        plan=partial(planning.plan, intent, places),
+        policy=lambda params: policies.get(params["place"], "place_not_configured"),
+        least=lambda params: places.get(params["place"], Place()).least,
+        grant=intent.name,
+        places=places,
+        tool=Tool(
+            description=intent.summary,
+            arguments=planning.tool_arguments(intent),
+            proposal=partial(planning.proposal, intent),
+        ),
+        ports=Clients,
+        wording=Wording(
+            noun=intent.noun or intent.name.replace("_", " "), past=intent.past, messages=_MESSAGES | messages
+        ),
+    )
+
+
+def _definition(binding: Binding) -> saga.SagaDefinition[Ports]:
+    intent = binding.intent
+    steps, checks = [], list(intent.checks)
+    for step in intent.steps:
+        effect = intent.effects[step.name]
+        steps.append(_step(binding, step, effect, checks))
+        checks = [check for check in checks if check.until != step.name and effect is not Effect.PIVOT]
+    covered = tuple(step.name for step in steps if step.effect in (EffectClass.COMPENSABLE, EffectClass.PIVOT))
+    approval = saga.ApprovalGate(
+        name=binding.gate_name("approval"),
+        guards=covered[-1],
+        covers=covered,
+        subject=partial(_subject, binding, steps),
+        planned=_planned,
+        summary="approve the arguments and steps before the first write",
+    )
+    return saga.SagaDefinition(
+        name=intent.name.upper(),
+        version=planning.definition_version(intent),
+        intent=f"propose_{intent.name}",
+        operation=intent.name,
+        parts=(*(_gate(binding, check) for check in intent.checks), approval, *steps),
+        summary=intent.summary,
+        target=f"{intent.name}/{{place}}/{{object_id}}",
+        past=intent.past,
+        follow_ups=(FINISH_BY_HAND, TAKE_AWAY_BY_HAND),
+    )
+
+
+def _gate(binding: Binding, check: Check) -> saga.CheckGate[Ports]:
+    return saga.CheckGate(
+        name=binding.gate_name(check.name),
+        check=partial(binding.check, check),
+        ends=frozenset({check.name} if check.on_failure == "fail" else ()),
+        summary=_docstring(check.test) or f"test the precondition that fails with {check.name}",
+    )
+
+
+def _step(binding: Binding, step: Step, effect: Effect, checks: Sequence[Check]) -> saga.Step[Ports]:
+    system = step.system or binding.intent.name
+    undo = step.compensation if effect is Effect.COMPENSABLE else None
+    return saga.Step(
+        name=step.name.upper(),
+        effect=EffectClass(effect.value),
+        action=_action(binding, step.name, system, step, checks),
+        compensation=_action(binding, f"undo_{step.name}", system, undo, ()) if undo else None,
+        compensation_type=f"UNDO_{step.name.upper()}" if undo else None,
+        compensable_while="the pivot has not happened" if undo else "",
+        resource=planning.resource,
+        when=lambda params: step.name in params["steps"],
+        on_refused=_ON_FAILURE[step.on_rejected],
+        on_exhausted=_ON_FAILURE[step.on_exhausted],
+        summary=step.summary or _docstring(step.action) or step.name.replace("_", " "),
+        manual=step.manual or f'check in the external system whether "{step.name}" took effect',
+        evidence=lambda context: {"key": binding.key(context, step.name)},
+    )
+
+
+def _action(
+    binding: Binding, name: str, system: str, operation: Step | Compensation, checks: Sequence[Check]
+) -> saga.Action[Ports]:
+    observable = operation.lookup is not None
+    lag_s = LAG_S if operation.lag_s is None else operation.lag_s
+    contract = saga.LookupContract(
+        strength="eventual" if lag_s else "strong",
+        lag_s=lag_s,
+        covers="what the intent's lookup returns",
+        authority="a failed lookup never counts as absent",
+        cache_bypass="left to the intent's lookup",
+    )
+    return saga.Action(
+        system=system,
+        operation=f"{binding.intent.name}.{name}",
+        forward=partial(binding.prepare, name, operation, checks),
+        observe=partial(binding.lookup, name, operation) if observable else None,
+        lookup=contract if observable else None,
+        looks_first=observable,
+        unverified=not observable,
+        repeat=Repeat.BY_KEY if operation.idempotent else Repeat.NEVER,
+        retry=operation.retry,
+        deadline_s=operation.timeout_s,
+        expects=operation.expects_version,
+        per_site=True,
+    )
+
+
+def _docstring(function: object) -> str:
+    return (inspect.getdoc(function) or "").partition("\n")[0] if inspect.isroutine(function) else ""
+
+
+def _planned(params: Mapping[str, Any]) -> dict[str, Any]:
+    return {name: params[name] for name in _SHOWN}
+
+
+async def _subject(
+    binding: Binding, steps: Sequence[saga.Step[Ports]], ports: Ports, context: Context
+) -> Mapping[str, Any]:
+    """Return what the approver sees and signs."""
+    checks = {check.name for check in binding.intent.checks}
+    return {
+        **_planned(context.params),
+        "facts": {name: asdict(result) for name, result in binding.results(context).items() if name in checks},
+        "steps": [
+            {
+                "name": step.name.lower(),
+                "summary": step.summary,
+                "effect": step.effect.value,
+                "system": step.action.system,
+                "verified": not step.action.unverified,
+            }
+            for step in steps
+            if step.when(context.params)
+        ],
+    }

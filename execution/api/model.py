@@ -1,0 +1,431 @@
+"""The types that describe an intent. Each validates itself, so an unsafe intent fails when its module is imported."""
+
+from __future__ import annotations
+
+import json
+import re
+from collections.abc import Awaitable, Callable, Mapping, Sequence
+from copy import deepcopy
+from dataclasses import KW_ONLY, dataclass, field
+from enum import StrEnum
+from typing import Any, Final, Generic, Literal, TypeVar, get_args
+
+from pydantic import BaseModel, GetCoreSchemaHandler
+
+from execution.core.events import canonical
+from execution.core.outcomes import FailureClass, Receipt, Unprepared
+from execution.core.request import Prepared
+from execution.core.retry import RetryPolicy
+
+ArgsT = TypeVar("ArgsT")
+ClientT = TypeVar("ClientT")
+RESULT_BYTES_MAX: Final = 16_384
+REVISION: Final = "revision"
+RESERVED_ARGUMENTS: Final = frozenset({"place", "wait_seconds", "preview", "repeat_of", "capability_token"})
+
+
+class DefinitionError(ValueError):
+    """An intent is invalid or could not be run safely. The message says how to fix it."""
+
+
+class Rejected(Unprepared):
+    """Raise from an action when the system refused the request and changed nothing.
+
+    `code` is a short, fixed identifier such as `card_expired`. Agents see it, so do not pass a response body.
+    """
+
+    def __init__(self, code: str = "rejected") -> None:
+        super().__init__(FailureClass.BUSINESS, _code(code, "rejected"))
+
+
+class Conflict(Unprepared):
+    """Raise from an action or lookup when someone else created or changed the object. Remit opens a review."""
+
+    def __init__(self, code: str = "conflict") -> None:
+        super().__init__(FailureClass.CONFLICT, _code(code, "conflict"))
+
+
+class Unavailable(Unprepared):
+    """Raise when the request was certainly not applied and may work later, as after HTTP 429. Remit retries it.
+
+    Never raise this for a timeout or a dropped connection: that request may have been applied.
+    """
+
+    def __init__(self, *, retry_after_s: float | None = None) -> None:
+        super().__init__(FailureClass.TRANSIENT, "busy", retry_after_s)
+
+
+def _code(code: object, default: str) -> str:
+    return code.lower() if isinstance(code, str) and re.fullmatch(r"[\w.-]{1,64}", code, re.ASCII) else default
+
+
+class Secret:
+    """A credential in a settings model. The field `api_key` is set with `api_key_file` or `api_key_env` in remit.toml.
+
+    In tests, pass the value itself: `Secret("test-key")`.
+    """
+
+    def __init__(self, value: str | Callable[[], str]) -> None:
+        self._value = value
+
+    def get(self) -> str:
+        """Read the current value."""
+        return self._value if isinstance(self._value, str) else self._value()
+
+    def __repr__(self) -> str:
+        return "Secret(...)"
+
+    @classmethod
+    def __get_pydantic_core_schema__(cls, source: Any, handler: GetCoreSchemaHandler) -> Any:
+        return {"type": "is-instance", "cls": cls}
+
+
+def secret_fields(model: type[BaseModel] | None) -> tuple[str, ...]:
+    """Return the names of a settings model's `Secret` and `Secret | None` fields."""
+    fields = {} if model is None else model.model_fields
+    return tuple(name for name, info in fields.items() if Secret in (info.annotation, *get_args(info.annotation)))
+
+
+@dataclass(frozen=True)
+class Result:
+    """What a step created or a check read. It is stored in the journal, so it must not contain secrets.
+
+    Args:
+        id: The system's ID for the object.
+        url: Where a person can see it.
+        version: The system's version or ETag of it.
+        data: JSON values for later steps. The whole result is limited to 16 KiB.
+    """
+
+    id: str
+    _: KW_ONLY
+    url: str = ""
+    version: str = ""
+    data: Mapping[str, Any] = field(default_factory=dict)
+
+    def receipt(self) -> Receipt:
+        """Convert to the engine's form. Raises ValueError or TypeError if it is too large or is not JSON."""
+        text = canonical([str(self.id), str(self.url), str(self.version), dict(self.data)])
+        if len(text.encode()) > RESULT_BYTES_MAX:
+            raise ValueError(f"a Result is limited to {RESULT_BYTES_MAX} bytes")
+        resource_id, url, version, data = json.loads(text)
+        return Receipt(resource_id=resource_id, reference=url, version=version, data=data)
+
+    @classmethod
+    def of(cls, receipt: Receipt) -> Result:
+        """Convert from the engine's form."""
+        data = deepcopy(dict(receipt.data))
+        return cls(receipt.resource_id, url=receipt.reference, version=receipt.version, data=data)
+
+
+@dataclass(frozen=True, kw_only=True)
+class Context(Generic[ArgsT, ClientT]):
+    """The argument of every action, lookup and check. Annotate it as `Context[YourArguments, YourClient]`.
+
+    Attributes:
+        args: The proposal's validated arguments.
+        client: What the intent's `connect` returned.
+        settings: The validated section `[intent.NAME.PLACE]`.
+        place: The name of that section, such as `eu` or `staging`.
+        step: The name of the running step or check. The compensation of `hold` is `undo_hold`.
+        key: 24 letters and digits that identify this effect on every attempt. Store it in the object so that the lookup
+            can find it, or send it as the idempotency key. A compensation has its own key.
+        key_of: Returns another step's key, given its name.
+        results: The results of finished steps and checks, by name.
+        command_id: The ID that the agent and operators see.
+        attempt: 1 for the first attempt.
+        accepted_at_ms: When the proposal was accepted. Unlike the clock, it is the same on every attempt.
+        expected_version: The version that an operator rebased on or, in a compensation, that its step left.
+    """
+
+    args: ArgsT
+    client: ClientT = field(repr=False)
+    settings: Any
+    place: str
+    step: str
+    key: str
+    key_of: Callable[[str], str]
+    results: Mapping[str, Result]
+    command_id: str
+    attempt: int = 1
+    accepted_at_ms: int = 0
+    expected_version: str | None = None
+
+
+Function = Callable[[Context[Any, Any]], object]
+
+
+class Effect(StrEnum):
+    """How a step recovers. Steps run in this order."""
+
+    COMPENSABLE = "COMPENSABLE"
+    """Its compensation offsets it if the command fails before the pivot."""
+    PIVOT = "PIVOT"
+    """The point of no return. Once it has succeeded, nothing is compensated."""
+    RETRYABLE = "RETRYABLE"
+    """Follows the pivot and is retried on its own."""
+    IRREVERSIBLE = "IRREVERSIBLE"
+    """Runs last and is never resent automatically after a lost response, like an email."""
+
+
+@dataclass(frozen=True, kw_only=True)
+class Operation:
+    """The options that steps and compensations share. `Step` documents them."""
+
+    prepare: Callable[[Context[Any, Any]], Prepared | Awaitable[Prepared]] | None = None
+    lookup: Function | None = None
+    idempotent: bool = False
+    max_run_s: float | None = None
+    lag_s: float | None = None
+    timeout_s: float = 20.0
+    retry: RetryPolicy = RetryPolicy()
+    expects_version: bool = False
+
+    def _validate(self, where: str, action: Function | None) -> None:
+        _require((action is None) != (self.prepare is None), f"{where} needs either an action or prepare=, not both.")
+        for name, function in (("action", action), ("prepare", self.prepare), ("lookup", self.lookup)):
+            _require(callable(function) or function is None, f"{where}: {name} must be a function of one Context.")
+        _require(0 < self.timeout_s <= 300, f"{where}: timeout_s must be above 0 and at most 300.")
+        for name, seconds in (("max_run_s", self.max_run_s), ("lag_s", self.lag_s)):
+            _require(0 <= (seconds or 0) <= 86_400, f"{where}: {name} must be between 0 and 86400.")
+        _require(
+            self.prepare is None or self.max_run_s is None,
+            f"{where}: a prepared request declares its own bounds. Move max_run_s to its Bounds.",
+        )
+
+
+@dataclass(frozen=True)
+class Compensation(Operation):
+    """The action that offsets a step. It takes the options of `Step` from `prepare` to `expects_version`.
+
+    Its lookup reports whether the *compensation* has happened, for example whether the order is cancelled.
+    """
+
+    action: Function | None = None
+
+    def __post_init__(self) -> None:
+        self._validate("A compensation", self.action)
+
+
+@dataclass(frozen=True)
+class Step(Operation):
+    """One write to an external system. Its functions take a `Context`, and run in a thread unless they are async.
+
+    Args:
+        name: A lower-case identifier, unique in the intent.
+        action: Makes the write. Returns a `Result`, an ID, anything with an `id`, or None. Raises `Rejected`,
+            `Unavailable` or `Conflict` if nothing changed. Any other exception means that the outcome is unknown.
+        prepare: Replaces `action` for adapters that control the connection. Returns a `Prepared` request.
+        lookup: Finds the effect. Returns None, False or an empty list if it is absent; otherwise True, what the action
+            would return, or a list of matches. Without a lookup, success is "accepted" instead of "verified".
+        idempotent: The system applies a request once per `ctx.key`, so it is resent after a lost response.
+        max_run_s: An enforced limit on how long after `timeout_s` the call can still take effect. If the lookup finds
+            nothing after that, the request is resent. Without it, an operator decides.
+        lag_s: How long the lookup can miss a finished write. The default for an action is 5.
+        timeout_s: How long to wait for the action.
+        retry: The number of attempts and the backoff between them.
+        expects_version: The write honours `ctx.expected_version`, so an operator may rebase it after a conflict.
+        effect: Inferred if omitted. The first step without a compensation is the pivot.
+        compensation: Offsets the step if the command fails before its pivot.
+        when: Takes the arguments and returns whether the step runs.
+        on_rejected: Whether a rejection fails the command or opens a review. After the pivot it always opens one.
+        on_exhausted: The same, for when the attempts are used up.
+        system: Steps that name the same system share a rate limit and circuit breaker. Defaults to the intent's name.
+        summary: What the step does, for the approver. Defaults to the first line of the action's docstring.
+        manual: What an operator should check if the outcome is unknown.
+
+    Raises:
+        DefinitionError: The options contradict each other.
+    """
+
+    name: str
+    action: Function | None = None
+    _: KW_ONLY
+    effect: Effect | None = None
+    compensation: Compensation | None = None
+    when: Callable[[Any], bool] | None = None
+    on_rejected: Literal["compensate", "review"] = "compensate"
+    on_exhausted: Literal["compensate", "review"] = "compensate"
+    system: str = ""
+    summary: str = ""
+    manual: str = ""
+
+    def __post_init__(self) -> None:
+        where = f'Step "{self.name}"'
+        _require_name("Step", self.name, 56)
+        self._validate(where, self.action)
+        _require(self.effect in (None, *Effect), f"{where}: effect must be a member of remit.Effect.")
+        _require(
+            isinstance(self.compensation, Compensation | None),
+            f"{where}: write compensation=remit.Compensation(function, lookup=...).",
+        )
+        _require(
+            self.effect is None or (self.effect == Effect.COMPENSABLE) == (self.compensation is not None),
+            f"{where}: COMPENSABLE steps need a compensation, and other steps cannot have one.",
+        )
+        _require(
+            not (self.idempotent and self.effect == Effect.IRREVERSIBLE),
+            f"{where}: an IRREVERSIBLE step is never resent. Make it RETRYABLE or remove idempotent.",
+        )
+        _require(
+            {self.on_rejected, self.on_exhausted} <= {"compensate", "review"},
+            f'{where}: on_rejected and on_exhausted must be "compensate" or "review".',
+        )
+        _require(re.fullmatch(r"[a-z0-9_-]{0,64}", self.system), f"{where}: system may contain a-z, 0-9, _ and -.")
+
+
+@dataclass(frozen=True)
+class Check:
+    """A read-only precondition, tested before the approval and again before each write up to the pivot.
+
+    Args:
+        name: The error code if it fails, such as `not_paid`.
+        test: Returns True or False. It may return a `Result` instead of True. The approver sees that result, steps read
+            it as `ctx.results[name]`, and the check fails if it later differs.
+        message: Explains a failure to the agent and operators.
+        on_failure: Whether a failure before the approval ends the command or opens a review.
+        until: The last step that it is tested for. Use it if that step itself makes the condition false.
+    """
+
+    name: str
+    test: Function
+    _: KW_ONLY
+    message: str = ""
+    on_failure: Literal["fail", "review"] = "fail"
+    until: str | None = None
+
+    def __post_init__(self) -> None:
+        _require_name("Check", self.name, 31)
+        _require(callable(self.test), f'Check "{self.name}": test must be a function of one Context.')
+        _require(self.on_failure in ("fail", "review"), f'Check "{self.name}": on_failure must be "fail" or "review".')
+
+
+@dataclass(frozen=True)
+class Intent:
+    """Something that agents can propose with the tool `propose_NAME`. It needs an approval before its first write.
+
+    Args:
+        name: A lower-case identifier. Tokens and remit.toml use it too.
+        summary: What it does, for agents and approvers.
+        arguments: The pydantic model of the tool's arguments.
+        key: The argument or arguments that identify the business object, or a function of the arguments that returns
+            its ID. Proposals with the same key are one command.
+        steps: The writes, in order.
+        checks: The preconditions.
+        settings: The pydantic model of `[intent.NAME.PLACE]` in remit.toml. Use `Secret` for credentials.
+        connect: Takes the settings and returns `ctx.client`. A worker calls it on first use and after a secret changes,
+            and calls the client's `aclose` or `close` when it stops. Concurrent commands share the client.
+        object_version: An integer argument that versions the object. Without it a key can succeed only once, and the
+            tool has a `revision` argument for correcting a proposal that did not.
+        title: Takes the arguments and returns a heading for the approver.
+        noun: What status messages call the object.
+        past: What they call success, such as "refunded".
+        version: Change it when unfinished commands must not run the new code.
+        older: Earlier versions of the intent, on which their unfinished commands finish.
+
+    Raises:
+        DefinitionError: The intent is invalid or its steps are in an unsafe order.
+
+    Example:
+        >>> Intent("ticket", summary="Open a ticket", arguments=Ticket, key="alert_id", steps=[Step("open", create)])
+    """
+
+    name: str
+    _: KW_ONLY
+    summary: str
+    arguments: type[BaseModel]
+    key: str | tuple[str, ...] | Callable[[Any], str]
+    steps: Sequence[Step]
+    checks: Sequence[Check] = ()
+    settings: type[BaseModel] | None = None
+    connect: Callable[[Any], object] | None = None
+    object_version: str | None = None
+    title: Callable[[Any], str] | None = None
+    noun: str = ""
+    past: str = "completed"
+    version: int | str = 1
+    older: Sequence[Intent] = ()
+
+    def __post_init__(self) -> None:
+        where = f'Intent "{self.name}"'
+        _require_name("Intent", self.name, 31)
+        _require(self.summary.strip(), f"{where} needs a summary.")
+        self._validate_arguments(where)
+        self._validate_steps(where)
+        versions = [each.version for each in (self, *self.older)]
+        _require(len(set(versions)) == len(versions), f"{where}: give it and each older intent a different version.")
+        _require(
+            all(each.name == self.name and not each.older for each in self.older),
+            f"{where}: older intents must have the same name, and only the newest lists them.",
+        )
+
+    @property
+    def effects(self) -> dict[str, Effect]:
+        """Each step's effect class by name, as declared or inferred. Exactly one step is the pivot."""
+        steps = self.steps
+        pivot = next((index for index, step in enumerate(steps) if step.compensation is None), len(steps) - 1)
+        effects = {step.name: Effect.COMPENSABLE for step in steps[:pivot]} | {steps[pivot].name: Effect.PIVOT}
+        for index, step in enumerate(steps[pivot + 1 :], start=pivot + 1):
+            retried = Effect.IRREVERSIBLE not in effects.values() and any(map(_is_retryable, steps[index:]))
+            inferred = Effect.RETRYABLE if retried or step.idempotent else Effect.IRREVERSIBLE
+            effects[step.name] = Effect.COMPENSABLE if step.compensation else Effect(step.effect or inferred)
+        return effects
+
+    def _validate_arguments(self, where: str) -> None:
+        _require(_is_model(self.arguments), f"{where}: arguments must be a pydantic model class.")
+        _require(self.settings is None or _is_model(self.settings), f"{where}: settings must be a pydantic model.")
+        fields = self.arguments.model_fields
+        reserved = RESERVED_ARGUMENTS if self.object_version else RESERVED_ARGUMENTS | {REVISION}
+        for name in (*fields, *(info.alias for info in fields.values())):
+            _require(name not in reserved, f'{where}: Remit adds the argument "{name}" itself. Rename yours.')
+        _require(self.key, f"{where} needs a key: the argument that identifies the business object.")
+        for name in () if callable(self.key) else (self.key,) if isinstance(self.key, str) else self.key:
+            _require(name in fields, f'{where}: key "{name}" is not an argument. Use one of: {", ".join(fields)}.')
+        _require(self.object_version in (None, *fields), f"{where}: object_version must name an integer argument.")
+
+    def _validate_steps(self, where: str) -> None:
+        _require(self.steps and all(isinstance(s, Step) for s in self.steps), f"{where} needs a list of remit.Step.")
+        _require(all(isinstance(c, Check) for c in self.checks), f"{where}: checks must be a list of remit.Check.")
+        gates = [check.name for check in self.checks]
+        names = [*gates, *(f"{self.name}_{gate}" for gate in (*gates, "approval")), *(s.name for s in self.steps)]
+        names += [f"undo_{step.name}" for step in self.steps if step.compensation]
+        for name in names:
+            _require(names.count(name) == 1, f'{where}: the name "{name}" is already used. Rename the step or check.')
+        effects, order, previous = self.effects, list(Effect), Effect.COMPENSABLE
+        for step in self.steps:
+            effect = effects[step.name]
+            _require(
+                order.index(effect) >= order.index(previous) and not effect == previous == Effect.PIVOT,
+                f'{where}: step "{step.name}" is {effect} and cannot follow a {previous} step. Put steps with a '
+                "compensation first, then one PIVOT, then RETRYABLE steps, then IRREVERSIBLE steps.",
+            )
+            _require(
+                effect is not Effect.PIVOT or step.when is None,
+                f'{where}: step "{step.name}" is the pivot and always runs. Remove its condition.',
+            )
+            previous = effect
+        for check in self.checks:
+            _require(
+                check.until is None or effects.get(check.until) in (Effect.COMPENSABLE, Effect.PIVOT),
+                f'{where}: until of check "{check.name}" must name the pivot or a step before it.',
+            )
+
+
+def _is_retryable(step: Step) -> bool:
+    return step.effect == Effect.RETRYABLE or (step.effect is None and (step.idempotent or step.lookup is not None))
+
+
+def _is_model(model: object) -> bool:
+    return isinstance(model, type) and issubclass(model, BaseModel)
+
+
+def _require(condition: object, message: str) -> None:
+    if not condition:
+        raise DefinitionError(message)
+
+
+def _require_name(kind: str, name: object, chars_max: int) -> None:
+    _require(
+        isinstance(name, str) and re.fullmatch(r"[a-z][a-z0-9_]{2,}", name) and len(name) <= chars_max,
+        f"{kind} name {name!r} must have 3 to {chars_max} characters from a-z, 0-9 and _, and start with a letter.",
+    )

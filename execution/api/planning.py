@@ -1,0 +1,162 @@
+"""Turns a tool call into a proposal, and a proposal into the frozen plan that is approved and run. No I/O."""
+
+from __future__ import annotations
+
+import hashlib
+import re
+from collections.abc import Iterator, Mapping
+from contextlib import contextmanager
+from typing import Any, Final
+
+from pydantic import BaseModel, Field, create_model
+
+from capabilities.identifiers import is_segment
+from execution.api.model import REVISION, Intent, secret_fields
+from execution.api.user_code import UserCodeError, guarded
+from execution.catalog import Place, Plan, Previous
+from execution.core.events import canonical
+from execution.core.identity import resource_name
+from execution.proposal import IntakeRefused, Proposal
+
+VERSION_MAX: Final = 2**31 - 1
+_HASHED: Final = re.compile(r".*--[0-9a-f]{24}")
+
+
+def definition_version(intent: Intent) -> int:
+    """Return the version stored with commands.
+
+    It covers the step layout, so a command never runs on different steps even if the author forgot to change `version`.
+    """
+    steps = [[step.name, step.system] for step in intent.steps]
+    layout = [intent.version, steps, intent.effects, [check.name for check in intent.checks]]
+    return int(_sha256(layout), 16) % VERSION_MAX + 1
+
+
+def tool_arguments(intent: Intent) -> type[BaseModel]:
+    """Return the author's model, closed to unknown fields and with `revision` unless the object has versions."""
+    text = "Increase by 1 only to correct a proposal that was rejected, has failed or still awaits approval."
+    revision: dict[str, Any] = {REVISION: (int, Field(default=1, ge=1, le=VERSION_MAX, description=text))}
+    added = {} if intent.object_version else revision
+    model = intent.arguments
+    return create_model(model.__name__, __base__=model, __cls_kwargs__={"extra": "forbid"}, **added)
+
+
+def object_id(*parts: str) -> str:
+    """Spell a business key as one resource segment. Different keys, even by case alone, get different segments."""
+    if len(parts) == 1 and is_segment(parts[0]) and not _HASHED.fullmatch(parts[0]):
+        return parts[0]
+    readable = re.sub(r"[^a-z0-9_]+", "-", "-".join(parts).lower()).strip("-_")[:38]
+    return f"{readable or 'key'}--{_sha256(parts)[:24]}"
+
+
+def proposal(intent: Intent, place: str, args: BaseModel) -> Proposal:
+    """Build the proposal. Defaults are left out, so that adding an optional argument keeps old fingerprints."""
+    fields = intent.arguments.model_fields
+    with _refusing(intent):
+        given = {name for name, info in fields.items() if getattr(args, name) != info.default}
+        arguments = _dump(args, given)
+        content = canonical(arguments).encode()
+        if callable(intent.key):
+            parts: list[object] = [intent.key(args)]
+        else:
+            values = args.model_dump(mode="json", by_alias=False)
+            parts = [values[name] for name in ((intent.key,) if isinstance(intent.key, str) else intent.key)]
+    if all(part in (None, "") for part in parts):
+        field = intent.key if isinstance(intent.key, str) else None
+        raise IntakeRefused("invalid_arguments", field=field, detail="The argument that identifies it is empty.")
+    version = getattr(args, intent.object_version or REVISION, 1)
+    if type(version) is not int or not 1 <= version <= VERSION_MAX:
+        detail = f"`{intent.object_version}` must be an integer from 1 to {VERSION_MAX}."
+        raise IntakeRefused("invalid_arguments", field=intent.object_version, detail=detail)
+    return Proposal(
+        intent=f"propose_{intent.name}",
+        site=place,
+        object_id=object_id(*(part if isinstance(part, str) else canonical(part) for part in parts)),
+        version=version,
+        arguments=arguments,
+        content=content,
+        content_media_type="application/json",
+    )
+
+
+def plan(intent: Intent, places: Mapping[str, Place], proposed: Proposal, sha256: str, previous: Previous) -> Plan:
+    """Freeze the arguments and the steps that will run. Raises IntakeRefused."""
+    if proposed.site not in places:
+        raise IntakeRefused("unknown_place", field="place", detail=f"That place is not configured for {intent.name}.")
+    repeats = proposed.repeat_of is not None and proposed.version == previous.version
+    if previous.version and not repeats and (not intent.object_version or proposed.version <= previous.version):
+        field = intent.object_version or REVISION
+        detail = f'"{proposed.object_id}" was already {intent.past} with {field} {previous.version}. Tell the user.'
+        raise IntakeRefused("already_done", field=field, actual=previous.version, detail=detail)
+    with _refusing(intent):
+        args = frozen_arguments(intent, proposed.arguments)
+    if args is None:
+        detail = (
+            f"The arguments of {intent.name} change or fail when they are validated again, so they cannot be stored "
+            "for approval. Its author must make the model's validators repeatable."
+        )
+        raise IntakeRefused("invalid_arguments", detail=detail)
+    with _refusing(intent):
+        params = {
+            "intent": intent.name,
+            "definition": definition_version(intent),
+            "place": proposed.site,
+            "object_id": proposed.object_id,
+            "version": proposed.version,
+            "title": str(intent.title(args)) if intent.title else intent.summary.strip().splitlines()[0],
+            "arguments": _dump(args, set(intent.arguments.model_fields)),
+            "steps": [step.name for step in intent.steps if step.when is None or step.when(args)],
+        }
+    return Plan(params=params, resources=(resource(params),))
+
+
+def frozen_arguments(intent: Intent, values: Mapping[str, Any]) -> BaseModel | None:
+    """Load stored arguments. Returns None if the model rejects or changes them: steps must get what was approved."""
+    try:
+        args = intent.arguments.model_validate_json(canonical(values), by_name=True)
+    except ValueError:
+        return None
+    loaded = _dump(args, set(intent.arguments.model_fields))
+    return args if all(name in loaded and loaded[name] == value for name, value in values.items()) else None
+
+
+def resource(params: Mapping[str, Any]) -> str:
+    """Return the resource that the command locks and its token must cover."""
+    return resource_name(params["intent"], params["place"], params["object_id"])
+
+
+def policy_hash(place: Place) -> str:
+    """Hash a place's settings, so that an approved command cannot be redirected. Secrets may rotate freely."""
+    values = {}
+    if place.settings is not None:
+        names = set(place.settings.model_fields_set) - set(secret_fields(type(place.settings)))
+        values = _dump(place.settings, names)
+    return _sha256([values, place.least.risk.value, place.least.approvals])
+
+
+def _dump(model: BaseModel, names: set[str]) -> dict[str, Any]:
+    options: dict[str, Any] = {"include": names, "by_alias": True, "round_trip": True, "fallback": repr}
+    return dict(_sort_sets(model.model_dump(mode="json", **options), model.model_dump(**options)))
+
+
+def _sort_sets(dumped: Any, original: object) -> Any:
+    """Sets are dumped in an order that differs between processes, which would change fingerprints."""
+    if isinstance(dumped, dict) and isinstance(original, dict):
+        return dict(zip(dumped, map(_sort_sets, dumped.values(), original.values()), strict=True))
+    if isinstance(dumped, list) and isinstance(original, list | tuple):
+        return list(map(_sort_sets, dumped, original))
+    return sorted(dumped, key=canonical) if isinstance(original, set | frozenset) else dumped
+
+
+def _sha256(value: object) -> str:
+    return hashlib.sha256(canonical(value).encode()).hexdigest()
+
+
+@contextmanager
+def _refusing(intent: Intent) -> Iterator[None]:
+    try:
+        with guarded(f"planning {intent.name}"):
+            yield
+    except UserCodeError:
+        detail = f"{intent.name} could not process these arguments. An operator can find the cause in Remit's log."
+        raise IntakeRefused("invalid_arguments", detail=detail) from None

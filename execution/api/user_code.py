@@ -1,0 +1,76 @@
+"""Runs an intent author's functions without letting them block or crash the worker."""
+
+from __future__ import annotations
+
+import asyncio
+import inspect
+import logging
+import threading
+import traceback
+from collections.abc import Callable, Iterator
+from concurrent.futures import Future
+from contextlib import contextmanager
+from contextvars import copy_context
+from typing import Any, Final
+
+from execution.core.outcomes import Unprepared
+
+_LOG: Final = logging.getLogger("remit.intents")
+_BUGS: Final = (TypeError, LookupError, AttributeError, NameError, ImportError, AssertionError, StopIteration)
+FRAMES_MAX: Final = 3
+
+
+class UserCodeError(Exception):
+    """A function raised an undeclared exception. `is_bug` means that waiting for the system will not help."""
+
+    def __init__(self, *, is_bug: bool) -> None:
+        super().__init__()
+        self.is_bug = is_bug
+
+
+@contextmanager
+def guarded(label: str) -> Iterator[None]:
+    """Log an exception's type and location and raise UserCodeError. Its text is dropped: it may contain secrets."""
+    try:
+        yield
+    except (Unprepared, UserCodeError):
+        raise
+    except (Exception, SystemExit) as error:  # noqa: BLE001  # a vendor SDK can raise anything
+        frames = traceback.extract_tb(error.__traceback__)[2:][:FRAMES_MAX]
+        where = " > ".join(f"{frame.filename}:{frame.lineno}" for frame in frames)
+        _LOG.warning("%s raised %s at %s", label, type(error).__name__, where or "its call")
+        raise UserCodeError(is_bug=isinstance(error, _BUGS)) from None
+
+
+async def call(label: str, function: Callable[[], object], *, threads: bool) -> Any:
+    """Call a sync or async function. Raises Unprepared or UserCodeError."""
+    with guarded(label):
+        inline = not threads or inspect.iscoroutinefunction(function)
+        value = function() if inline else await _in_thread(label, function)
+        return await value if inspect.isawaitable(value) else value
+
+
+def is_running(label: str) -> bool:
+    """Whether a sync call with that label is still running in this process. A timeout cannot stop a thread."""
+    return any(thread.name == label for thread in threading.enumerate())
+
+
+def _in_thread(label: str, function: Callable[[], object]) -> asyncio.Future[object]:
+    """Use a new daemon thread. A pool could start a write long after its fence, and a hung call would block exit."""
+    future = Future[object]()
+    future.set_running_or_notify_cancel()
+
+    def run() -> None:
+        try:
+            try:
+                with guarded(label):
+                    value = function()
+            finally:
+                threading.current_thread().name = "finished"  # before the caller resumes and asks `is_running`
+        except (Unprepared, UserCodeError) as error:
+            future.set_exception(error)
+        else:
+            future.set_result(value)
+
+    threading.Thread(target=copy_context().run, args=(run,), name=label, daemon=True).start()
+    return asyncio.wrap_future(future)
