@@ -13,8 +13,9 @@ from typing import Any, Final
 from urllib.parse import quote
 
 from execution.catalog import Previous
-from execution.core.command import Command
+from execution.core.command import Command, receipt_of
 from execution.core.identity import ARTICLE
+from execution.core.outcomes import VERSION_SET_BY
 from execution.core.states import TERMINAL, State
 from execution.proposal import IntakeRefused
 from execution.store import registry
@@ -33,6 +34,8 @@ class History:
 
     previous: Previous
     unfinished: tuple[Command, ...]
+    version_pending: bool = False
+    """The newest publication is about to write to its post again, which changes `previous.external_version`."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -53,7 +56,16 @@ def history_of(conn: Connection, tenant: str, workflow: str, *, whole: bool = Fa
     return History(
         previous=_whole(conn, previous) if whole and previous.command_id else previous,
         unfinished=tuple(sorted(unfinished, key=_order)),
+        version_pending=any(_writes_again(conn, root) for root in unfinished if root.command_id == previous.command_id),
     )
+
+
+def _writes_again(conn: Connection, root: Command) -> bool:
+    """A saga in review does not count, because it may never continue."""
+    saga = registry.load_saga(conn, root.command_id)
+    announced = {receipt_of(row.receipt).data.get(VERSION_SET_BY) for row in saga.members if row.receipt}
+    pending = any(row.command_type in announced and not row.is_terminal for row in saga.members)
+    return pending and all(row.state is not State.NEEDS_REVIEW for row in saga.members)
 
 
 def standing_of(conn: Connection, tenant: str, workflow: str) -> Standing | None:

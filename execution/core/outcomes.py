@@ -21,6 +21,8 @@ T = TypeVar("T")
 REPLACES_VERSION: Final = "replaces_version"
 """A key in the `Receipt.data` of a step that writes to the pivot's object again. Its value is the pivot's version, and
 the receipt's own version becomes the one that later commands expect."""
+VERSION_SET_BY: Final = "version_set_by"
+"""A key in the `Receipt.data` of a gate that names such a step in advance, so that later commands wait for it."""
 
 
 class FailureClass(StrEnum):

@@ -154,6 +154,9 @@ class Actors:
 
     def _proposal(self, offer: Offer) -> Proposal:
         content = f"<p>{offer.title}, version {offer.version}</p>".encode()
+        image = artifact_ref(hashlib.sha256(IMAGE).hexdigest())
+        if offer.inline_image:
+            content += f'<img src="{image}" alt="Tea {offer.version}">'.encode()
         arguments: dict[str, Any] = {
             "title": offer.title,
             "slug": "tea",
@@ -163,7 +166,9 @@ class Actors:
         if offer.notify and self._at.world.relay is not None:
             arguments["notify"] = ["team", *([HOOK] if self._at.world.edge is not None else [])]
         if offer.image:
-            arguments["featured_image"] = artifact_ref(hashlib.sha256(IMAGE).hexdigest())
+            arguments["featured_image"] = image
+        if offer.tags:
+            arguments["tags"] = list(offer.tags)
         if offer.publish_after_s is not None:
             moment = datetime.fromtimestamp(EPOCH_MS / 1000 + offer.at_s + offer.publish_after_s, UTC)
             arguments["publish_at"] = moment.isoformat()

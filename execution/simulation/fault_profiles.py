@@ -323,6 +323,7 @@ def _edge(seed: int) -> Scenario:
 def _whole(seed: int) -> Scenario:
     """The world beside the site with all that a publication can have there."""
     rng, drawn = seeded(f"scenario whole {seed}"), _edge(seed)
+    extras = seeded(f"scenario whole extras {seed}")
     by_hand = [Fault(act=act, at_s=rng.random() * 25.0, pick=rng.random()) for act in (Act.PUSH, Act.MERGE, Act.CLOSE)]
     return replace(
         drawn,
@@ -331,7 +332,15 @@ def _whole(seed: int) -> Scenario:
         site=limits_of(rng),
         plugin=rng.random() < 0.3,
         pulls=True,
-        offers=tuple(replace(offer, image=rng.random() < 0.7) for offer in drawn.offers),
+        offers=tuple(
+            replace(
+                offer,
+                image=rng.random() < 0.7,
+                inline_image=extras.random() < 0.3,
+                tags=("tea", f"tea {offer.version}") if extras.random() < 0.4 else (),
+            )
+            for offer in drawn.offers
+        ),
         faults=(*drawn.faults, *(fault for fault in by_hand if rng.random() < 0.1)),
         focus=rng.choice(("github", "wordpress", None)),
     )

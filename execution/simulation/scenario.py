@@ -136,6 +136,8 @@ class Offer:
     notify: bool = False
     publish_after_s: float | None = None
     image: bool = False
+    inline_image: bool = False
+    tags: tuple[str, ...] = ()
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)

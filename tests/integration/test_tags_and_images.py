@@ -47,7 +47,7 @@ async def test_new_tags_are_shown_then_created_and_later_commands_build_on_them(
         assert live_tags(world) == ["bark"]
         withdrawal = await world.withdrawal(second)
         await world.settle(withdrawal)
-        await world.approve(withdrawal, "operator:oscar")
+        await world.approve(withdrawal, "operator:pat")
         assert (await world.settle(withdrawal)).state == "SUCCESS"
 
 
@@ -70,6 +70,8 @@ async def test_a_tag_is_created_and_attached_once_when_requests_are_lost(world, 
     world.arm(f"{API}/tags", FaultKind.STATUS_BEFORE, status=429, headers={"Retry-After": "60"})
     await world.turn(command_id)
     assert live_tags(world) == []
+    with pytest.raises(IntakeRefused, match="earlier_version_in_doubt"):
+        await world.propose(proposal(version=2))
     world.arm(f"{API}/tags", kind)
     world.arm(f"{API}/posts", kind)
     view = await world.settle(command_id)

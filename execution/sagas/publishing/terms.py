@@ -16,7 +16,16 @@ from typing import Final
 
 from execution.core.command import Context
 from execution.core.definition import Action, CheckGate, Finding, LookupContract, OnRefused, Step
-from execution.core.outcomes import REPLACES_VERSION, Absent, CannotTell, Foreign, Present, Receipt, Sighting
+from execution.core.outcomes import (
+    REPLACES_VERSION,
+    VERSION_SET_BY,
+    Absent,
+    CannotTell,
+    Foreign,
+    Present,
+    Receipt,
+    Sighting,
+)
 from execution.core.request import Prepared
 from execution.core.retry import RetryPolicy
 from execution.core.states import EffectClass, Repeat
@@ -49,7 +58,8 @@ async def _check(ports: Ports, context: Context) -> tuple[Finding, ...] | Receip
     new = [position for position, tag in enumerate(tags) if tag.term_id is None]
     findings = [_category_finding(match, params.site) for match in categories if match.term_id is None]
     findings += filter(None, (_tag_finding(params.tags[position], params) for position in new))
-    return tuple(findings) or Receipt(resource_id="terms", data={"new_tags": ",".join(map(str, new))})
+    data = {"new_tags": ",".join(map(str, new)), VERSION_SET_BY: ATTACH_TAGS if new else None}
+    return tuple(findings) or Receipt(resource_id="terms", data=data)
 
 
 def _category_finding(match: TermMatch, site: str) -> Finding:

@@ -92,7 +92,11 @@ class World:
         """Whether what a request with one of those digests published stands there now, untouched since."""
         for effect in self.effects("publish"):
             post = self.post(effect.key)
-            if effect.digest in digests and post is not None and post.version == effect.now:
+            version = effect.now
+            for tagging in self.effects("complete"):
+                if (tagging.key, tagging.was) == (effect.key, version):
+                    version = tagging.now
+            if effect.digest in digests and post is not None and post.version == version:
                 return True
         return False
 

@@ -2,12 +2,12 @@
 
 from __future__ import annotations
 
-from execution.core.command import Command, Saga
+from execution.core.command import Command, Saga, params_of
 from execution.core.states import CompensationState, ReviewKind, State
 from execution.sagas.publishing.cache_purge import PURGE
 from execution.sagas.publishing.git_archive import ARCHIVE, REQUEST
 from execution.sagas.publishing.monitoring import REGISTER
-from execution.sagas.publishing.params import IMAGE
+from execution.sagas.publishing.params import ATTACH_TAGS, IMAGE, INLINE_IMAGE
 from execution.sagas.withdrawal.steps import INDEX
 from execution.simulation.environment import Environment
 from execution.simulation.fakes.git_cache_webhook import Edge
@@ -19,6 +19,7 @@ def beside_the_site(at: Environment, saga: Saga) -> None:
     """What a step is said to have done is there once the saga has succeeded, and nothing is left once all is undone.
     The cache forgot what stood there before the article went live."""
     _watched(at, saga)
+    _tagged(at, saga)
     edge, ruled = at.world.edge, at.actors.people.ruled
     if edge is None:
         return
@@ -41,6 +42,20 @@ def beside_the_site(at: Environment, saga: Saga) -> None:
     if saga.root.state in (State.FAILED, State.COMPENSATED) and not given_up:
         left = _left(at, saga, edge)
         at.witness.expect(Law.UNWOUND_IS_TRUE, not left, f"{saga.root.state} {saga.root.ending}, and {left} are left")
+
+
+def _tagged(at: Environment, saga: Saga) -> None:
+    """An unwound saga created no tag, and a finished one left all its tags on the post."""
+    row, digests = saga.named(ATTACH_TAGS), at.witness.digests(saga.root.command_id)
+    if row is None:
+        return
+    if saga.root.state in (State.FAILED, State.COMPENSATED):
+        created = [effect.key for effect in at.world.effects("create_tag") if effect.digest in digests]
+        at.witness.expect(Law.UNWOUND_IS_TRUE, not created, f"the saga was unwound, but created the tags {created}")
+    elif row.state is State.SUCCESS and not saga.reviews and at.world.is_live(digests):
+        post = at.world.post(next(effect.key for effect in at.world.effects("publish") if effect.digest in digests))
+        tagged = post is not None and list(post.tags) == params_of(saga.root.params)["plan"]["tags"]
+        at.witness.expect(Law.SUCCESS_IS_TRUE, tagged, "the article is live without its approved tags")
 
 
 def _watched(at: Environment, saga: Saga) -> None:
@@ -74,7 +89,7 @@ def _stands(world: World, row: Command) -> bool:
             return name in branches.pulls.all and (
                 branches.pulls.all[name].state != "closed" or world.touched(f"pull/{name}")
             )
-        case command_type if command_type == IMAGE:
+        case command_type if command_type.startswith((IMAGE, INLINE_IMAGE)):
             return any(name in library.media for library in world.libraries.values())
         case _:
             return True
