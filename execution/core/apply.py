@@ -212,6 +212,9 @@ def apply(draft: UnitOfWork, command_id: str, decision: Decision, at: DecisionCo
     row = draft.row(command_id)
     due = None if decision.retry_in_s is None else at.now_ms + int(decision.retry_in_s * 1000) + 1
     if row.state is State.RETRY_PENDING:
+        if due and row.outage_since_ms and decision.moves in ((Trigger.FOUND_ABSENT,), (Trigger.REPEATABLE,)):
+            # Time spent reconciling counts towards the backoff. Otherwise it would add to the breaker's pause.
+            due = max(at.now_ms + 1, due - max(0, at.now_ms - (row.last_attempt_at_ms or at.now_ms)))
         draft.set(command_id, next_retry_at_ms=due)
         draft.note(command_id, Fact.RETRY_SCHEDULED, {"at": due, "attempts": row.attempt_count})
     elif row.state is State.OUTCOME_UNKNOWN:
