@@ -45,5 +45,7 @@ def test_no_configured_secret_is_forgotten(tmp_path: Path) -> None:
         (tmp_path / name).write_text(f"canary-{name}\n")
         (tmp_path / name).chmod(0o600)
     config = load_config(tmp_path)
-    assert sorted(secret.value for secret in secrets_of(config)) == sorted(f"canary-{name}" for name in FILES)
+    assert sorted(secret.value for secret in secrets_of(config)) == sorted(
+        ["https://hook.example/", *(f"canary-{name}" for name in FILES)]
+    )
     assert {path.name for path in config.credential_files()} == set(FILES)
