@@ -1,4 +1,4 @@
-"""Engine timings, limits and quotas, with their defaults."""
+"""The engine's settings and their defaults. Durations are in seconds."""
 
 from __future__ import annotations
 
@@ -12,7 +12,7 @@ from execution.core.windows import NONE, Windows
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Quotas:
-    """What all agents of a tenant may take together, whatever their tokens and decisions allow. A day is one of UTC."""
+    """Limits for all agents of a tenant together, regardless of their tokens. Days are UTC days."""
 
     open_commands: int
     proposals_per_day: int

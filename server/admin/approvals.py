@@ -321,8 +321,6 @@ def _head(path: str) -> str:
 def _as_text(value: Any) -> str:
     if isinstance(value, str):
         return value
-    if isinstance(value, list) and all(isinstance(item, str) for item in value):
-        return "\n".join(value)
     return json.dumps(value, indent=1, ensure_ascii=False) if value not in (None, [], {}) else ""
 
 

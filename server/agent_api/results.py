@@ -284,9 +284,9 @@ def _notices(notices: tuple[str, ...], detailed: bool) -> list[str] | None:
 def _fix(view: CommandView) -> str | None:
     if not view.problems or view.next_version is None or view.next_action not in ("fix_input", "tell_user"):
         return None
-    advice = f"Correct the problems and call propose_publish with the same article_id and version {view.next_version}"
+    advice = f"Correct the problems and propose this article_id as version {view.next_version}"
     advice += ", without repeat_of." if view.repeat_of else "."
-    return advice if view.done else f"{advice} That replaces this command and its review."
+    return advice if view.done else f"{advice} That replaces this command."
 
 
 def _to_repeat(view: CommandView) -> str | None:

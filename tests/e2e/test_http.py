@@ -272,7 +272,7 @@ import sys
 from server import gateway
 async def broken(self, *arguments):
     raise RuntimeError("canary-of-a-crash")
-gateway.Gateway.admit = broken
+gateway.Gateway.authorize = broken
 from server.cli.main import main
 main(sys.argv[1:])
 """

@@ -68,7 +68,7 @@ async def test_an_agent_has_a_service_opened(home: Home) -> None:
 
             shown = home.remit("approve", proposed["command_id"], "--show", as_json=False).stdout
             assert all(
-                said in shown for said in ("to open a customer's service", "Fibre 250 for Ada", "Your Fibre 250")
+                said in shown for said in ("to provision a customer's service", "Fibre 250 for Ada", "Your Fibre 250")
             )
             listed_many = home.remit("approve", "--many", "--decision", status["decision_id"], "--show")
             assert listed_many.document["items"][0]["article"] == "a-1042 v1 on broadband"
