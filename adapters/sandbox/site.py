@@ -117,8 +117,8 @@ class Site:
         described = post.meta.get(DESCRIPTION, "") if self._plugin else ""
         meta = f'<meta name="description" content="{escape(described)}">' if described else ""
         head = f"<title>{escape(unescape(post.title))}</title>{meta}"
-        content = re.sub(r'\[embed\](https?://[^\s"<>\[]+)\[/embed\]', r'<a href="\1">\1</a>', post.content)
-        page = f"<html><head>{head}</head><body><h1>{post.title}</h1>{content}</body></html>"
+        body = re.sub(r'\[embed\](https?://[^\s"<>\[]+)\[/embed\]', r'<a href="\1">\1</a>', post.content)
+        page = f"<html><head>{head}</head><body><h1>{post.title}</h1>{body}</body></html>"
         return Response(status=200, body=page.encode(), headers=headers)
 
 

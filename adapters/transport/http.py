@@ -122,7 +122,11 @@ class HttpSystem:
     def _read_client(self) -> httpx.AsyncClient:
         if self._reader is None:
             limits = httpx.Limits(max_connections=READ_CONNECTIONS_MAX, keepalive_expiry=KEEP_ALIVE_S)
-            proxy = self._proxy and httpx.Proxy(self._proxy.url, auth=self._proxy.login, ssl_context=self._proxy_tls)
+            proxy = (
+                None
+                if self._proxy is None
+                else httpx.Proxy(self._proxy.url, auth=self._proxy.login, ssl_context=self._proxy_tls)
+            )
             transport = httpx.AsyncHTTPTransport(
                 verify=self._tls, trust_env=False, retries=0, limits=limits, proxy=proxy
             )
@@ -191,7 +195,7 @@ class HttpSystem:
             host = str(found[0][4][0])
             if not is_public(host):
                 return None
-        via = self._proxy and httpx.URL(self._proxy.url)
+        via = None if self._proxy is None else httpx.URL(self._proxy.url)
         peer = (host, port) if via is None else (via.host, _port(via))
         stream = await httpcore.AnyIOBackend().connect_tcp(*peer, socket_options=_socket_options())
         on_failure.push_async_callback(_release, stream)

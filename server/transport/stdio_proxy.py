@@ -154,7 +154,7 @@ async def remote(
     limits = httpx2.Limits(max_connections=16, max_keepalive_connections=4, keepalive_expiry=IDLE_S_MAX)
     timeout = httpx2.Timeout(WAIT_S_MAX + ANSWER_S_MAX, connect=CONNECT_S_MAX, pool=CONNECT_S_MAX)
     proxy_tls = tls_context(also=None if ca is None else str(ca)) if proxy and proxy.url.startswith("https:") else None
-    via = proxy and httpx2.Proxy(proxy.url, auth=proxy.login, ssl_context=proxy_tls)
+    via = None if proxy is None else httpx2.Proxy(proxy.url, auth=proxy.login, ssl_context=proxy_tls)
     async with httpx2.AsyncClient(
         proxy=via, verify=trusted, trust_env=False, follow_redirects=False, limits=limits, timeout=timeout
     ) as client:
