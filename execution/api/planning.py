@@ -9,6 +9,7 @@ from contextlib import contextmanager
 from typing import Any, Final
 
 from pydantic import BaseModel, Field, create_model
+from pydantic.fields import FieldInfo
 
 from capabilities.identifiers import is_segment
 from execution.api.model import REVISION, Intent, secret_fields
@@ -53,7 +54,7 @@ def proposal(intent: Intent, place: str, args: BaseModel) -> Proposal:
     """Build the proposal. Defaults are left out, so that adding an optional argument keeps old fingerprints."""
     fields = intent.arguments.model_fields
     with _refusing(intent):
-        given = {name for name, info in fields.items() if getattr(args, name) != info.default}
+        given = {name for name, info in fields.items() if getattr(args, name) != _default(info)}
         arguments = _dump(args, given)
         content = canonical(arguments).encode()
         if callable(intent.key):
@@ -132,6 +133,11 @@ def policy_hash(place: Place) -> str:
         names = set(place.settings.model_fields_set) - set(secret_fields(type(place.settings)))
         values = _dump(place.settings, names)
     return _sha256([values, place.least.risk.value, place.least.approvals])
+
+
+def _default(field: FieldInfo) -> object:
+    """Other factories may return another value each time, so their values are never left out."""
+    return field.get_default(call_default_factory=field.default_factory in (list, dict, set, tuple, None))
 
 
 def _dump(model: BaseModel, names: set[str]) -> dict[str, Any]:
