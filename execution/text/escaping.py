@@ -12,7 +12,7 @@ from typing import Final
 
 _MARKUP: Final = str.maketrans({"&": "&amp;", "<": "&lt;", ">": "&gt;", "[": "&#091;"})
 _OPTION: Final = re.compile(r"(?<![^\s(\"'`])--(?=[a-zA-Z])")
-_TYPOGRAPHY: Final = re.compile(r"""['"`]|(?<=[- ])-|(?<=\.)\.|(?<=\d)x(?=\d)|(?<= ):""")
+_TYPOGRAPHY: Final = re.compile(r"""['"`]|(?<=[-\s])-|(?<=\.)\.|(?<=\d)x(?=\d)|(?<=\s):""")
 _EMBEDDABLE: Final = re.compile(r"((?:^[^\S\n]*+|<p(?: [^>]*+)?>\s*+)https?:)/(?=/)", re.IGNORECASE | re.MULTILINE)
 
 

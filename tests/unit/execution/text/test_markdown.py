@@ -22,6 +22,7 @@ def html(source, content_format="markdown"):
         ("**스크립트(js)**는", "<strong>스크립트(js)</strong>"),
         ("## A b\n## A b", 'id="a-b-1"'),
         ("## Title {#own}", '<h2 id="own">Title</h2>'),
+        ("$$\na\n- b\n$$", "a\n&#045; b"),
         ("- [x] a\n- [ ] b", "<li>☐ b</li>"),
         ("> [!NOTE]\n> Text", "<strong>Note</strong><br>Text"),
         (":::tip My title\nText\n:::", "<strong>Tip: My title</strong>"),
