@@ -76,6 +76,8 @@ class StepState:
     outage_s: float = 0.0
     refusal: Refused | None = None
     unverified: bool = False
+    lag_in_s: float = 0.0
+    """Seconds until the declared lookup lag of the open attempts has passed."""
 
     def waits_for(self, code: str) -> bool:
         """Whether the error is an outage that the step still waits out."""
@@ -345,6 +347,8 @@ def _absent(at: StepState, jitter: float, second: bool) -> Decision:
     if at.quiet_in_s != 0.0:
         if repeatable:
             return _retry(T.REPEATABLE, at, "repeat_under_key", jitter)
+        if at.quiet_in_s is None and at.lag_in_s > 0 and not at.looks_policy.allows(at.looks):
+            return _still_unknown("not_quiescent", at.lag_in_s)
         if at.quiet_in_s is None:
             return _lookup_again_or_review(at, "quiescence_unknown", None, jitter)
         return _still_unknown("not_quiescent", _look_before_quiet_s(at, at.quiet_in_s, jitter))

@@ -94,9 +94,18 @@ async def _lookup(drive: LeasedSaga, command_id: str, *, second: bool) -> tuple[
     looks = drive.saga.member(command_id).look_count
     known = drive.standing(drive.saga, command_id)
     at = replace(known, looks=looks, quiet_in_s=quiet, shown_in_s=shown, fresh_in_s=fresh)
+    at = replace(at, lag_in_s=_lag_in_s(drive, command_id, asked))
     if isinstance(sighting, CannotTell) and sighting.unasked and _is_over_before(drive.saga, command_id):
         at, sighting = replace(at, repeat=Repeat.NEVER), replace(sighting, hopeless=True)
     return decide.after_lookup(at, sighting, drive.jitter(), second=second), asked, sighting
+
+
+def _lag_in_s(drive: LeasedSaga, command_id: str, now_ms: int) -> float:
+    """Return how much longer a lagging lookup may miss a write that finished before its deadline."""
+    contract, attempts = drive.action(command_id).lookup, drive.saga.open_attempts(command_id)
+    if contract is None or not contract.lag_s or not attempts:
+        return 0.0
+    return max((each.fenced_at_ms - now_ms) / 1000 + each.deadline_s for each in attempts) + contract.lag_s
 
 
 def _quiet_in_s(drive: LeasedSaga, command_id: str) -> float | None:
