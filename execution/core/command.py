@@ -1,13 +1,10 @@
-"""The rows of the registry and what stands beside them, as values.
+"""The registry's rows as values: commands, attempts, approvals and reviews.
 
-A *saga* is loaded and committed as one aggregate: its root command, the rows of its steps, gates and compensations,
-their attempts and approvals. Every commit of an owner raises the root's `version`, so that whatever anybody else wrote
-in the meantime (a late answer, an approval, a ruling) makes the commit fail and the owner load again.
+A `Saga` is loaded and committed as one aggregate. Every commit raises the root's `version`, so a concurrent write makes
+the commit fail and the owner reload. Times are Unix milliseconds on the store's clock.
 
-Times are Unix milliseconds of the store's clock (`…_ms`), because they are compared across processes; None means never.
-
-Rows have no slots: a row with a few columns changed is made at every step of every saga, and a dictionary is copied in
-a tenth of the time that a constructor takes.
+Rows do not use slots: they are copied at every step, and copying a dictionary takes a tenth of the time of a
+constructor call.
 """
 
 from __future__ import annotations
@@ -118,7 +115,7 @@ class Command:
 
     @property
     def removes(self) -> bool:
-        """Whether it undoes not the effect of its step but an object that is one too many (`core.surplus`)."""
+        """Whether this compensation removes a duplicate (`core.duplicates`) instead of the step's own effect."""
         return self.compensates is not None and self.params != ""
 
     @property
@@ -194,16 +191,15 @@ class Attempt:
 
 
 Yes: TypeAlias = tuple[str, str]
-"""Who says it (`operator:NAME`), and their signature."""
+"""An approver (`operator:NAME`) and their signature."""
 
 
 @dataclass(frozen=True, kw_only=True)
 class Approval:
-    """One request for a person's yes, bound to what exactly would be done.
+    """A request to approve one exact write.
 
-    content_hash: what the person approves (hash of `subject`, canonical JSON). request_digest: of the exact bytes of
-    the pivot's request, compared at its fence. decided_by: who said yes, or no; signature: under the yes. Where several
-    people have to say yes both hold all that there are so far, in the same order, apart by spaces.
+    content_hash: the hash of `subject`, which the approver signs. request_digest: the digest of the pivot's request,
+    compared at its fence. With several approvers, decided_by and signature are space-separated lists in the same order.
     """
 
     approval_id: str
@@ -222,22 +218,19 @@ class Approval:
 
     @property
     def given(self) -> tuple[Yes, ...]:
-        """Every yes; whatever one half of is missing stays there, and is none."""
+        """The approvers and their signatures. A missing half is an empty string, which never verifies."""
         names, signatures = (self.decided_by or "").split(), (self.signature or "").split()
         return tuple(zip_longest(names, signatures, fillvalue=""))
 
     def giving(self, given: Iterable[Yes]) -> Approval:
-        """The same with these instead."""
+        """Return a copy with these approvers and signatures."""
         names, signatures = zip(*given, strict=True)
         return replace(self, decided_by=" ".join(names), signature=" ".join(signatures))
 
 
 @dataclass(frozen=True, kw_only=True)
 class Review:
-    """A question for a person: facts, allowed verdicts, owner, age. `facts` is canonical JSON.
-
-    answered_at_ms: when the verdict was asked for; whoever gave it had looked by then. signature: theirs, under it.
-    """
+    """A decision that needs an operator. `facts` is canonical JSON; `answered_at_ms` is when the ruling was signed."""
 
     review_id: str
     root_id: str
@@ -256,7 +249,7 @@ class Review:
 
     @property
     def cause(self) -> str:
-        """The stable code of what led to it; of findings the first one's. Empty when the kind says everything."""
+        """The error code behind the review (the first finding's, if there are several), or an empty string."""
         facts = json.loads(self.facts)
         first = next(iter(facts.get("findings") or ()), facts)
         return str(first.get("code") or "")
@@ -293,17 +286,17 @@ class Saga:
         return None
 
     def review(self, review_id: str) -> Review:
-        """The question with that id; it is one of this saga."""
+        """Return the review with that id."""
         return next(review for review in self.reviews if review.review_id == review_id)
 
     @property
     def removals(self) -> tuple[Command, ...]:
-        """Commands that remove what is one too many. Compensations stand behind all steps."""
+        """The commands that remove duplicates. Compensations are ordered after all steps."""
         return tuple(row for row in takewhile(_undoes, reversed(self.members)) if row.removes)
 
     @property
     def removing(self) -> bool:
-        """Whether something that is one too many is still to be removed, and no person is asked about it."""
+        """Whether the removal of a duplicate is in progress and not in review."""
         return any(not row.is_terminal and row.state is not State.NEEDS_REVIEW for row in self.removals)
 
     def attempts_of(self, command_id: str) -> tuple[Attempt, ...]:
@@ -367,7 +360,7 @@ def receipt_from(body: Mapping[str, Any]) -> Receipt:
 
 
 class Due(NamedTuple):
-    """A saga that somebody should look at, and whose it is."""
+    """A saga that needs a worker, and its tenant."""
 
     root_id: str
     tenant: str

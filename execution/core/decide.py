@@ -1,16 +1,11 @@
-"""Given where a step stands and what just happened, what follows? Pure; the caller applies the decision in one commit.
+"""Decides what a step does after a response or a lookup. The caller commits the `Decision`.
 
-The recovery ladder, in this order:
+A transient failure is retried: by time during an outage (see `outage`), otherwise by count. An unknown outcome is
+reconciled. An error response to a write is confirmed by a lookup. A permanent failure leads to compensation before the
+pivot and to a review after it. Anything ambiguous or high-risk goes to review.
 
-1. transient → retry, within the budget;
-2. unknown → reconcile: find out, never guess;
-3. the forward path is safe → continue;
-4. unrecoverable before the pivot → compensate;
-5. after the pivot → forward only;
-6. high-risk or ambiguous → a person.
-
-Two rules cut across it. Nothing is given up while an attempt on the key is unproven: that leads back to the look. And a
-receipt in evidence outranks any ABSENT.
+Two rules always hold: a step is never given up while one of its attempts is unproven, and a recorded receipt outranks a
+lookup that finds nothing.
 """
 
 from __future__ import annotations
@@ -43,14 +38,17 @@ from execution.core.transitions import Trigger as T
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class StepState:
-    """Where a step stands, as far as decisions need it.
+    """What the decisions need to know about a step.
 
-    attempts: tries counted so far, the one just made included. looks: read-backs made in the present doubt.
-    unproven: attempts on the key that are still open, beside the one just answered. quiet_in_s: seconds until all
-    open attempts are quiescent, judged when the read *began*; None when that is unknown. shown_in_s: the same for
-    what landed, too: until then a stale read may lack it. fresh_in_s: the same for what any step of the saga is
-    known to have done there: a read may show what was before. landed: a receipt in evidence. abandon: the saga wants
-    to end without this step. forward_only: an earlier step passed the pivot's fence. mends: it can finish its own.
+    attempts: tries that count against the limit, including the current one. looks: lookups of the current unknown
+    outcome. unproven: other attempts that are still open. landed: the recorded receipt. refusal: the error response to
+    the latest attempt, if a lookup can check it.
+
+    Measured when the read began, in seconds, None if unknown: quiet_in_s until all open attempts are quiescent,
+    shown_in_s until reads include this step's writes, fresh_in_s until they include the whole saga's.
+
+    abandon: the saga is aborting. forward_only: the pivot has passed its fence. mends: the action can repair a partial
+    write. window_open: the retry window has not ended. outage_s: how long the step has waited for its system.
     """
 
     effect: EffectClass
@@ -90,11 +88,11 @@ class StepState:
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Decision:
-    """What follows, as data.
+    """What to commit next.
 
-    moves: triggers in order, all in one commit. proceed: nothing stands in the way of the fence. receipt: to be
-    recorded. retry_in_s: when the step is due again. review: open one of this kind. unwind: the saga turns back.
-    finding: success stays, and a person is told what is odd. facts: more of them, for whoever is asked.
+    moves: state transitions, in order. proceed: go on to the fence. retry_in_s: when the step is due again. review: the
+    review to open. unwind: compensate the saga. finding: a review that leaves the step successful. facts: details for
+    the review. again: confirm with a second lookup. outage: the failure is charged to the retry window.
     """
 
     moves: tuple[T, ...] = ()
@@ -114,7 +112,7 @@ class Decision:
 
 
 def after_response(at: StepState, answer: Answer, jitter: float) -> Decision:
-    """RUNNING, and the exchange ended."""
+    """Decide for a RUNNING step whose write has ended."""
     match answer:
         case Landed(receipt=receipt):
             return Decision(moves=() if at.observable else (T.SUCCEEDED,), receipt=receipt, verified=not at.unverified)
@@ -145,7 +143,7 @@ def _outcome_lost(code: str, *, outage: bool = False) -> Decision:
 
 
 def before_fence(at: StepState, answer: Unsent | Refused, jitter: float) -> Decision:
-    """DISPATCHING, and no connection could be opened: provably nothing was sent."""
+    """Decide for a DISPATCHING step that could not prepare its request or connect."""
     if at.landed is not None:
         unknown = _doubt(answer.code, at.looks_policy.delay_s(at.attempts, jitter))
         return _waiting(at, unknown, jitter) if at.waits_for(answer.code) else unknown
@@ -159,8 +157,7 @@ def before_fence(at: StepState, answer: Unsent | Refused, jitter: float) -> Deci
 
 
 def after_pre_send_lookup(at: StepState, sighting: Sighting, jitter: float) -> Decision:
-    """DISPATCHING, and the look before acting answered. What somebody else made public is what was approved, or asked
-    about."""
+    """Decide for a DISPATCHING step after its lookup. Someone else's publication is adopted only if it is complete."""
     if at.landed is not None:
         return _after_lookup_with_receipt(at, sighting, jitter)
     pivot = at.effect is EffectClass.PIVOT
@@ -172,7 +169,7 @@ def after_pre_send_lookup(at: StepState, sighting: Sighting, jitter: float) -> D
             return _found(T.ADOPTED, sighting, receipt)
         case Present(difference=difference):
             return _conflict(T.FOUND_FOREIGN, "marker_without_attempt", difference)
-        case Foreign(code=code) if at.fresh_in_s > 0:  # so does a stale read see what was just made, or just undone
+        case Foreign(code=code) if at.fresh_in_s > 0:  # the read may predate our own last write
             return replace(_retry(T.NOT_APPLIED, at, code, jitter), retry_in_s=at.fresh_in_s)
         case Foreign(code="gone", receipt=None) if at.retry.allows(at.attempts):
             return _not_applied(at, "gone", None, jitter)
@@ -196,7 +193,7 @@ def _pre_send_lookup_failed(at: StepState, failed: CannotTell, jitter: float) ->
 
 
 def _after_lookup_with_receipt(at: StepState, sighting: Sighting, jitter: float) -> Decision:
-    """A receipt is in evidence: what is unfinished may be mended, nothing else is sent."""
+    """The write already landed, so only a repair may be sent."""
     match sighting:
         case Present(mendable=True, rows=1) if at.mends and not at.abandon:
             return Decision(proceed=True)
@@ -216,7 +213,7 @@ def _after_lookup_with_receipt(at: StepState, sighting: Sighting, jitter: float)
 
 
 def after_verify(at: StepState, sighting: Sighting, jitter: float) -> Decision:
-    """RUNNING with a recorded receipt, and the read-back after success answered."""
+    """Decide for a RUNNING step after reading its receipt back."""
     match sighting:
         case Present(difference=difference) if _is_repairable(at, sighting):
             return _unseen(at, FailureClass.UNKNOWN, "incomplete", jitter, difference)
@@ -240,15 +237,15 @@ def _unseen(
     difference: tuple[str, ...] = (),
     asked: float | None = None,
 ) -> Decision:
-    """It was accepted, and what was read back is something else: doubt, and another look."""
+    """The write was accepted but the lookup does not show it, so reconcile."""
     retry_in_s = at.looks_policy.delay_s(1, jitter, asked)
     return Decision(moves=(T.OUTCOME_LOST,), failure=failure, code=code, difference=difference, retry_in_s=retry_in_s)
 
 
 def after_lookup(at: StepState, sighting: Sighting | None, jitter: float, *, second: bool = False) -> Decision:
-    """RECONCILING, and the read-back answered (None: the system cannot be asked).
+    """Decide for a RECONCILING step. `sighting` is None if the system has no lookup.
 
-    `second`: this read confirms an earlier conclusive ABSENT; giving a step up takes two.
+    `second` marks the lookup that confirms a conclusive absence before the step is given up.
     """
     decision = _reconciled(at, sighting, jitter, second)
     if at.refusal is not None and decision.moves == (T.STILL_UNKNOWN,) and _is_final(at.refusal):
@@ -273,7 +270,7 @@ def _reconciled(at: StepState, sighting: Sighting | None, jitter: float, second:
             return _lookup_failed(at, "cannot_be_asked", hopeless=True, asked=None, jitter=jitter)
         case Present() if _should_repair(at, sighting):
             return _unfinished(at, sighting, jitter)
-        case Present(complete=False) if at.quiet_in_s:  # perhaps somebody else's doing, and ours is still on its way
+        case Present(complete=False) if at.quiet_in_s:  # our write may still be in flight
             return _still_unknown("not_as_asked", _look_before_quiet_s(at, at.quiet_in_s, jitter), sighting.difference)
         case Present(receipt=receipt):
             return _found(T.FOUND_PRESENT, sighting, receipt)
@@ -288,7 +285,7 @@ def _reconciled(at: StepState, sighting: Sighting | None, jitter: float, second:
 
 
 def _foreign(at: StepState, seen: Foreign, jitter: float) -> Decision:
-    """Somebody else's doing, unless the read may show what stood there before our own last write."""
+    """Treat the object as changed by someone else, unless the read may predate our own last write."""
     if at.fresh_in_s > 0:
         return _still_unknown(seen.code, at.fresh_in_s)
     if seen.code == "gone" and seen.receipt is None and at.looks_policy.allows(at.looks):
@@ -299,18 +296,17 @@ def _foreign(at: StepState, seen: Foreign, jitter: float) -> Decision:
 
 
 def _should_repair(at: StepState, sighting: Present) -> bool:
-    """Whether what was found is to be finished: there are tries left, or a stale read only lacks what was added."""
+    """Whether to pursue a repair: attempts remain, or the read may be too stale to show the last one."""
     return _is_repairable(at, sighting) and (at.retry.allows(at.attempts) or bool(at.shown_in_s))
 
 
 def _is_repairable(at: StepState, sighting: Present) -> bool:
-    """Whether what was found could be finished. A saga that turns back undoes it as it is."""
+    """Whether the object can be repaired. An aborting saga compensates it as it is."""
     return at.mends and sighting.mendable and sighting.rows == 1 and not at.abandon
 
 
 def _unfinished(at: StepState, sighting: Present, jitter: float) -> Decision:
-    """It exists, and something that was asked for is missing. Whoever is still at it is waited for; then it is mended,
-    and where nobody knows how long to wait it stays as it is and a person is told."""
+    """Repair a partial write after quiescence. If quiescence is unknown, report it instead."""
     if at.shown_in_s is None:
         return _found(T.FOUND_PRESENT, sighting, sighting.receipt)
     if at.shown_in_s:
@@ -331,7 +327,7 @@ def _still_unknown(code: str, in_s: float, difference: tuple[str, ...] = ()) -> 
 
 
 def _doubt(code: str, retry_in_s: float | None = 0.0) -> Decision:
-    """DISPATCHING, and it must be found out first."""
+    """Send a DISPATCHING step back to reconciliation."""
     return Decision(
         moves=(T.NOT_APPLIED, T.DOUBT_REMAINS), failure=FailureClass.UNKNOWN, code=code, retry_in_s=retry_in_s
     )
@@ -363,7 +359,7 @@ def _absent(at: StepState, jitter: float, second: bool) -> Decision:
 
 
 def _look_before_quiet_s(at: StepState, quiet_in_s: float, jitter: float) -> float:
-    """Seconds until the next look while something may still arrive: soon at first, then not before it no longer can."""
+    """Return the delay until the next lookup: short at first, later the whole time until quiescence."""
     quiet_s = quiet_in_s + 0.001
     if at.looks >= at.looks_policy.attempts_max or at.outage_s > at.looks_policy.cap_s:
         return quiet_s
@@ -408,7 +404,7 @@ def _found(trigger: T, sighting: Present, receipt: Receipt) -> Decision:
 
 
 def _drifted(receipt: Receipt, code: str, difference: tuple[str, ...]) -> Decision:
-    """The receipt proves that it happened; somebody changed it since. Success stays, unverified; a person is told."""
+    """The write landed and someone changed the object since. The step succeeds unverified, with a finding."""
     return Decision(
         moves=(T.FOUND_PRESENT,),
         receipt=receipt,

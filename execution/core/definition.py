@@ -1,17 +1,12 @@
-"""Sagas as data. A definition that breaks the order of recoverability cannot be constructed.
+"""Saga definitions as data, validated on construction.
 
-A `Step` has one forward `Action` and, when it is COMPENSABLE, a second `Action` that offsets it; both are executed by
-the same engine path, because a compensation is a command like any other. A `Gate` sends nothing: a check or a person's
-yes.
+A `Step` has a forward `Action` and, if it is COMPENSABLE, a compensating one. The engine runs both the same way. A gate
+sends no write: it is a check or an approval.
 
-Each of the ten blocks of `remit card` has an answer, or a definition cannot be constructed either: what nobody can say
-about a saga beforehand, nobody can look up when it is in trouble.
+Steps must be ordered by recoverability: COMPENSABLE, at most one PIVOT, RETRYABLE, IRREVERSIBLE. A definition must also
+fill all ten blocks of `remit card`, so that operators can look them up during an incident.
 
-Order of recoverability, checked here: COMPENSABLE steps, then at most one PIVOT, then RETRYABLE steps, IRREVERSIBLE
-ones last. What stands before the pivot can be unwound; what stands after it can be repeated until it succeeds; what
-cannot be taken back comes when nothing else can fail.
-
-`P` is the bundle of ports that the functions of a definition use; it belongs to whoever composes the program.
+`P` is the bundle of ports that the definition's functions use.
 """
 
 from __future__ import annotations
@@ -78,17 +73,18 @@ class LookupContract:
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Action(Generic[P]):
-    """One thing done to an external system, with the way to find out whether it happened.
+    """A write to an external system, and the lookup that tells whether it happened.
 
-    observe None: the system cannot be asked (SMTP): doubt goes to a person. looks_first: look immediately before each
-    attempt's fence (creates, and updates under an expected version). verify: the look that a success needs, when it is
-    another one than `observe`.
-    adopts False: an object that carries our marker but no attempt of ours on record is FOREIGN. per_site: each site has
-    a system of its own, with a pace of its own. mend: adds what is missing to an object of ours that a read-back found
-    unfinished (`Present.mendable`); it makes no second one. compare: reads what a person must see when the object is
-    not as expected. expects: it writes over a version that it expects there, and a person's ruling may move that.
-    shared: other commands write the same object under the same key, and what arrives late would write over theirs.
-    deadline_s bounds connect, write and answer.
+    observe: the lookup; None if the system has none (SMTP), so that unknown outcomes go to review. verify: a different
+    lookup for use after success. looks_first: look up just before each fence. adopts: if False, an object with our
+    marker but no recorded attempt is a conflict. deadline_s: the limit for connecting, writing and the response.
+
+    mend: repairs a partial write (`Present.mendable`) without creating a second object. compare: reads the diff for a
+    conflict review. expects: the write checks a version that a ruling can rebase. shared: other commands write the same
+    object, so a late write could overwrite theirs.
+
+    per_site: each site is throttled separately. instance_param: the plan parameter that names a separately throttled
+    instance, such as one webhook receiver.
     """
 
     system: str
@@ -112,14 +108,14 @@ class Action(Generic[P]):
     """It has no lookup, and its success is reported as accepted. A pivot or compensation must opt in to that."""
 
     def read_back(self, ports: P, context: Context, receipt: Receipt) -> Awaitable[Sighting]:
-        """What is there after a success with that receipt."""
+        """Run the lookup that verifies the receipt."""
         if self.verify is not None:
             return self.verify(ports, context, receipt)
         assert self.observe is not None
         return self.observe(ports, context)
 
     def paced_as(self, site: str) -> str:
-        """The name under which the system's pace is kept."""
+        """Return the system's name in the throttle."""
         return f"{self.system}/{site}" if self.per_site else self.system
 
     def __post_init__(self) -> None:
@@ -198,9 +194,10 @@ class CheckGate(Generic[P]):
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class ApprovalGate(Generic[P]):
-    """A gate that waits for a person's signed yes to exactly what the step `guards` would send.
+    """A gate that waits for a signed approval of exactly the request that the step `guards` would send.
 
-    subject: what is shown and hashed, beside the request's digest. planned: what of it the plan says (`target.slug`).
+    subject: what is shown and hashed with the request's digest. Texts under its key "attached" go to the content store
+    instead, where they can be erased. planned: the parts of the subject that the plan fixes (`target.slug`).
     """
 
     name: str
@@ -225,13 +222,12 @@ _RANK: Final = {
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class SagaDefinition(Generic[P]):
-    """An ordered saga. Seconds: deadline_s of the whole, approval_ttl_s until an unanswered approval expires,
-    max_lateness_s of a scheduled pivot.
+    """An ordered list of steps and gates.
 
-    summary: what it is for. target: the resource that it locks and that a token must cover. decision: who decides when
-    no gate asks a person. past: what its object is once it has succeeded, in a word for people ("published").
-    takes_down: its pivot ends what another saga's made; it takes the place of whatever is under way on the object, and
-    nothing takes its place.
+    deadline_s limits the whole saga, approval_ttl_s an approval request and max_lateness_s the delay of a scheduled
+    pivot. target: the resource that it locks and that a token must cover. decision: who decides if there is no approval
+    gate. past: the word for success ("published"). takes_down: it reverses another saga's pivot, supersedes running
+    commands on the object and cannot be superseded.
     """
 
     name: str
@@ -337,7 +333,7 @@ def check_step(step: Step[Any], saga: SagaDefinition[Any]) -> None:
 
 
 def check_answers(saga: SagaDefinition[Any]) -> None:
-    """Each block of its card says something. Raises UnsafeDefinition naming the block."""
+    """Raise UnsafeDefinition if a block of the saga's card would be empty."""
     asked = any(isinstance(part, ApprovalGate) for part in saga.parts)
     answers = {
         "COMMAND (summary)": saga.summary,
@@ -358,7 +354,7 @@ def check_answers(saga: SagaDefinition[Any]) -> None:
 
 
 def _unanswered(part: Part[Any]) -> str:
-    """The first block to which a part has nothing to say; empty when there is none."""
+    """Return the first block of the card that the part leaves empty, or an empty string."""
     if not part.summary:
         return "EXECUTION (summary)"
     if not isinstance(part, Step):

@@ -1,13 +1,10 @@
-"""What an exchange with an external system proves, and the failure classes that decide what may follow.
+"""The results of writes and lookups, and the failure classes.
 
-    Landed      it happened, and here is the receipt
-    Unsent      it provably did not leave: refused connect, DNS, pool, no connection opened before the fence; of several
-                requests in turn, the one that makes the effect
-    Refused     it arrived and was refused with a documented answer: nothing changed
-    Lost        anything else: the effect may exist
+A write is `Landed` (with a receipt), `Unsent` (it provably never left), `Refused` (a documented error response) or
+`Lost` (anything else: the effect may exist). A lookup is `Present`, `Absent`, `Foreign` or `CannotTell`.
 
-Classed by what is known about the *effect*, never by an exception's type or a status code alone
-(a reset before and a drop after the commit look the same to a client).
+Results are classed by what is known about the effect, never by exception type or status code alone: to a client, a
+reset before the commit and a drop after it look the same.
 """
 
 from __future__ import annotations
@@ -70,7 +67,7 @@ class Unsent:
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Refused:
-    """A documented refusal: the system answered, and nothing changed."""
+    """A documented error response. Where a lookup exists, the engine confirms that nothing changed."""
 
     failure: FailureClass
     code: str
@@ -89,12 +86,11 @@ Answer = Landed | Unsent | Refused | Lost
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Present:
-    """Our effect exists. `rows` counts the objects that carry our marker: more than one is a duplicate.
+    """Our effect exists. `rows` counts the objects with our marker; more than one is a duplicate.
 
-    `complete` is false when the object is ours but not (yet) the whole state that was asked for; `difference` then
-    names the fields that differ. `mendable`: what is missing can be added to this very object, over nobody's change.
-    `seen` is false when the receipt is all that anybody can know from here: the success stays unverified.
-    `unedited`: those of the rows that stand as they were made, so that a person may have them removed.
+    complete: the object has the whole requested state; otherwise `difference` names the fields. mendable: the rest can
+    be added without overwriting anyone's change. seen: False if only the receipt is known, which leaves the step
+    unverified. unedited: the objects that nobody changed, which an operator may have removed.
     """
 
     receipt: Receipt
@@ -118,8 +114,7 @@ class Absent:
 
 
 NO_BASE: Final = frozenset({"gone", "trashed", "slug_taken", "marker_without_attempt"})
-"""Codes of what is no place to write to: our object lies in the trash or is no more, its place is taken, or what was to
-be done there is done."""
+"""Conflict codes for which there is no object of ours to rebase on."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -132,14 +127,13 @@ class Foreign:
 
     @property
     def is_no_base(self) -> bool:
-        """Whether nothing of ours stands there that could be built on."""
+        """Whether there is no object of ours to rebase on."""
         return self.code in NO_BASE
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class CannotTell:
-    """The read failed, lacked authority, or the system cannot answer such a question (`hopeless`: it never will).
-    unasked: nobody was asked, because something of ours that the question needs is not there."""
+    """The lookup failed. `hopeless`: it will never succeed. `unasked`: it was not sent, because an input is missing."""
 
     code: str
     hopeless: bool = False
@@ -161,8 +155,7 @@ class Unprepared(Exception):
 
 
 def needed(found: T | None, code: str) -> T:
-    """What a request cannot be built without: a system that is configured, an earlier step's receipt. Raises Unprepared
-    with that code when it is not there."""
+    """Return a required value, such as a configured system or an earlier receipt. Raises Unprepared if it is None."""
     if found is None:
         raise Unprepared(FailureClass.PERMANENT, code)
     return found

@@ -1,8 +1,7 @@
-"""One commit in the making: what changes in a saga, as values, before the store writes it in one transaction.
+"""Collects the changes to a saga that the store writes in one transaction.
 
-A `Draft` starts from the saga as it was loaded, collects moves, facts, attempts, approvals and reviews, and ends in a
-`Unit`: guarded rows (each by primary key and expected version), new rows, chained events. The root's version rises in
-every unit, so that two owners, or an owner and a late answer, can never both commit on what they saw.
+A `UnitOfWork` starts from the loaded saga and produces a `Unit`: version-guarded updates, new rows and chained events.
+Every unit raises the root's version, so two writers can never both commit from the same state.
 """
 
 from __future__ import annotations
@@ -31,8 +30,7 @@ class Spacing:
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Authorization:
-    """An operator's signed word for one step, as its worker has judged it. It lets one request through, and that
-    request's bytes again; in a freeze window only where it says so."""
+    """An operator's verified authorization for one request of one step, including resends of the same bytes."""
 
     act_id: str
     policy_hash: str
@@ -245,7 +243,7 @@ class UnitOfWork:
         self._saga = None
 
     def announce(self, topic: str = "run") -> None:
-        """An outbox row: somebody should look at this saga."""
+        """Add an outbox row that wakes the saga."""
         self._outbox.append(topic)
 
     def take_locks(self, resources: tuple[str, ...]) -> None:
@@ -294,7 +292,7 @@ class UnitOfWork:
 
 
 class _Beside(Generic[T]):
-    """Rows of one kind that stand beside the commands: all as they are `now`, and which of them are to be written."""
+    """Tracks the new and changed attempts, approvals or reviews."""
 
     __slots__ = ("_before", "_id", "_put", "now")
 

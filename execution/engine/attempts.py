@@ -1,9 +1,9 @@
-"""Making an effect: look → connect → fence → attempt → decide → commit.
+"""Performs one attempt of a step: look up, connect, fence, send, decide, commit.
 
-The order is the protection. Looking comes first because a restored journal must not publish again; the connection is
-opened before the fence and nothing connects after it, so that a pause between check and write ends in a proof and not
-in an effect; the fence is the commit that makes silence doubt; the local stamp is taken before the fence is submitted,
-so that a slow commit or a suspended machine cannot stretch the time in which a byte may leave.
+The order provides the safety. The lookup comes first so that a restored journal does not publish twice. The connection
+opens before the fence and never after it, so a process that stalls between the check and the write finds it closed. The
+fence commits the attempt; from then on, no response means an unknown outcome. The timestamp is taken before the fence,
+so a slow commit or a suspended machine cannot extend the time allowed for sending.
 """
 
 from __future__ import annotations
@@ -52,16 +52,16 @@ _LOG: Final = logging.getLogger("remit.attempting")
 
 
 class SagaAborted(Exception):
-    """The saga was told to end before this fence: nothing of it is sent any more."""
+    """The saga was aborted before this fence, so the request must not be sent."""
 
 
 class LateResultArrived(Exception):
-    """A late answer said before this fence what came of an earlier attempt: the request is to be chosen anew."""
+    """The result of an earlier attempt arrived before this fence, so the request must be chosen again."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Lookup:
-    """The look before acting: journaled in whatever commit follows from it."""
+    """The lookup before a send. It is journaled with the next commit."""
 
     body: dict[str, Any]
     sighting: Sighting
@@ -69,24 +69,23 @@ class Lookup:
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Timestamp:
-    """A moment, by both clocks; permission to send uses the larger elapsed time."""
+    """An instant on both the wall clock and the boot clock."""
 
     wall_ms: int
     boot_s: float
 
     @staticmethod
     def of(clock: Clock) -> Timestamp:
-        """Now."""
+        """Return the current instant."""
         return Timestamp(wall_ms=clock.now_ms(), boot_s=clock.boot_s())
 
     def elapsed_s(self, clock: Clock) -> float:
-        """Seconds since, the larger of both."""
+        """Return the seconds elapsed, by whichever clock shows more."""
         return max((clock.now_ms() - self.wall_ms) / 1000.0, clock.boot_s() - self.boot_s)
 
 
 class SendBudget:
-    """Whether bytes left after the budget that the request declares: the sender looks at its clocks every time, and
-    before each further request of a write that takes several."""
+    """Tracks whether bytes were written within the time that the request declares."""
 
     def __init__(self, clock: Clock, stamp: Timestamp, budget_s: float) -> None:
         self._clock = clock
@@ -95,18 +94,18 @@ class SendBudget:
         self.late_s: float | None = None
 
     def note(self) -> None:
-        """Bytes have just left."""
+        """Record that bytes were just written."""
         elapsed_s = self._stamp.elapsed_s(self._clock)
         if elapsed_s > self._budget_s:
             self.late_s = elapsed_s
 
     def in_time(self) -> bool:
-        """Whether bytes may still leave."""
+        """Whether more bytes may be written."""
         return self._stamp.elapsed_s(self._clock) <= self._budget_s
 
 
 async def execute(drive: LeasedSaga, command_id: str) -> Next:
-    """DISPATCHING: make the effect, or find out why not."""
+    """Attempt a DISPATCHING step, or record why it could not be attempted."""
     if _to_send(drive, command_id) is None:
         return await _record_decision(drive, command_id, _reconcile_again("receipt_on_record"), None)
     async with drive.turn(command_id, urgent=False):
@@ -134,7 +133,7 @@ async def _prepare_and_send(drive: LeasedSaga, command_id: str) -> Next:
 
 
 def _to_send(drive: LeasedSaga, command_id: str) -> Forward[Ports] | None:
-    """Once a receipt is in evidence nothing but what mends; None where nothing does."""
+    """Return the repair request (None if the step has none) if the write already landed, otherwise the original."""
     action = drive.action(command_id)
     return action.mend if _has_landed(drive.saga, command_id) else action.forward
 
@@ -146,8 +145,10 @@ def _has_landed(saga: Saga, command_id: str) -> bool:
 async def _attempt(
     drive: LeasedSaga, command_id: str, action: Action[Ports], prepared: Prepared, *, mends: bool
 ) -> Next | None:
-    """One look, connect, fence and send; None when all of it must be done again: time was missed on the way, a late
-    answer came in, or an operator's word was found that the fence needs. mends: a receipt was in evidence."""
+    """Look up, connect, fence and send once. `mends` says that the request is a repair.
+
+    Return None to start over: a time limit was missed, a late result arrived, or an operator's authorization was found.
+    """
     env = drive.env
     looked_s, look = env.clock.awake_s(), None
     resends_blindly = action.unverified and action.repeat is not Repeat.NEVER
@@ -190,7 +191,7 @@ async def _attempt(
 
 
 async def _fence(drive: LeasedSaga, attempt: Attempt, look: Lookup | None, *, mends: bool) -> None:
-    """The fence. Nothing is sent when it is not known to be on disk, and the journal says so where it is."""
+    """Commit the attempt. If the commit's own outcome is unknown, send nothing and record that."""
     await check_not_taken_back(drive, attempt.command_id)
     try:
         await drive.commit(lambda draft: _write_ahead(drive, draft, attempt, look, mends=mends), fold=False)
@@ -200,7 +201,7 @@ async def _fence(drive: LeasedSaga, attempt: Attempt, look: Lookup | None, *, me
 
 
 async def _mark_restore_point(env: WorkerContext, action: Action[Ports]) -> bool:
-    """Whether a journal that is put back to before this fence would be noticed, where looking would not show it."""
+    """Make a restore to before this fence detectable if no lookup would reveal the write. Return False on failure."""
     if action.observe is not None or action.repeat is Repeat.NATURAL:
         return True
     try:
@@ -274,7 +275,7 @@ def _write_ahead(drive: LeasedSaga, draft: UnitOfWork, attempt: Attempt, look: L
     policy_hash = drive.env.catalog.policy_hash(draft.root)
     word = drive.authorized.get(command_id)
     _check_time(drive, draft, attempt, word)
-    now_ms = max(draft.now_ms, attempt.fenced_at_ms)  # a clock that was set back in between revives nothing
+    now_ms = max(draft.now_ms, attempt.fenced_at_ms)  # a clock set back must not revive an expired grant
     draft.fence = fence_for(draft.saga, row, drive.definition, attempt, now_ms, policy_hash, spacing_s, word)
     draft.fence = replace(draft.fence, remembered=drive.env.restraints.among(draft.fence.scopes))
     least = drive.env.catalog.least(draft.root)
@@ -301,8 +302,7 @@ def _write_ahead(drive: LeasedSaga, draft: UnitOfWork, attempt: Attempt, look: L
 
 
 def _check_time(drive: LeasedSaga, draft: UnitOfWork, attempt: Attempt, word: Authorization | None) -> None:
-    """A freeze window that has begun since the step was, and a schedule that is long over by now; what completes an
-    object that landed goes on."""
+    """Refuse the fence after a missed schedule or in a freeze window. Repairs are exempt."""
     row = draft.row(attempt.command_id)
     if too_late(draft.saga, drive.definition, row, drive.windows, draft.now_ms):
         raise FenceRefused(Refusal.TOO_LATE)
@@ -312,7 +312,7 @@ def _check_time(drive: LeasedSaga, draft: UnitOfWork, attempt: Attempt, word: Au
 
 
 async def _budget_missed(drive: LeasedSaga, attempt: Attempt) -> None:
-    """Provably nothing was written and nothing will be: the attempt is settled and does not count."""
+    """Settle an attempt that ran out of time before sending. It does not count against the attempt limit."""
     command_id = attempt.command_id
 
     def change(draft: UnitOfWork) -> None:
@@ -351,7 +351,7 @@ async def _record_response(drive: LeasedSaga, attempt: Attempt, answer: Answer, 
 
 
 async def _record_unsent(drive: LeasedSaga, command_id: str, answer: Unsent | Refused, look: Lookup | None) -> Next:
-    """No attempt was committed: counted as a try, journaled, retried or given up."""
+    """Journal a failure before the fence, and retry or fail the step."""
     texts = await conflict_facts(drive, command_id, answer)
 
     def change(draft: UnitOfWork) -> None:

@@ -1,4 +1,4 @@
-"""Gates, approvals and refused fences: where a saga waits for a judgement."""
+"""Runs check gates, requests approvals and handles refused fences."""
 
 from __future__ import annotations
 
@@ -33,7 +33,7 @@ FINDINGS_MAX: Final = 50
 
 
 async def check_gate(drive: LeasedSaga, command_id: str) -> Next:
-    """Evaluate a check gate: pass, ask a person, or try again when the facts could not be read."""
+    """Run a check gate. It passes, reports findings, or is retried if its read failed."""
     async with drive.turn(command_id, urgent=False):
         return await _checked(drive, command_id)
 
@@ -109,7 +109,7 @@ def _gate_findings(
 def _gate_unread(
     drive: LeasedSaga, draft: UnitOfWork, command_id: str, gate: CheckGate[Any], found: CannotTell
 ) -> None:
-    """A gate sends nothing, so a failed read is only a reason to read again, then to ask."""
+    """Retry a gate whose read failed, and open a review when the retries run out."""
     if _retry_in_outage(drive, draft, command_id, found):
         return
     row = draft.row(command_id)
@@ -129,7 +129,7 @@ def _gate_unread(
 
 
 async def ask_approval(drive: LeasedSaga, command_id: str) -> Next:
-    """Ask a person for a yes to the exact request of the guarded step, its target and what is stored now."""
+    """Request approval for the guarded step's exact request, its target and the currently stored content."""
     async with drive.turn(command_id, urgent=False):
         return await _asked(drive, command_id)
 
@@ -195,7 +195,7 @@ async def _request_digest(drive: LeasedSaga, command_id: str) -> str | CannotTel
 
 
 def _expires(drive: LeasedSaga, draft: UnitOfWork) -> int:
-    """A yes to what is scheduled lasts until that may no longer be done. Freeze windows shorten no yes."""
+    """Return when the approval expires. It covers a scheduled publication, and freeze windows do not count."""
     definition, root = drive.definition, draft.root
     windows = drive.env.settings.windows.before_pivot(definition, root.site)
     answered_by = windows.later(draft.now_ms, definition.approval_ttl_s)
@@ -205,7 +205,7 @@ def _expires(drive: LeasedSaga, draft: UnitOfWork) -> int:
 
 
 async def _cannot_ask(drive: LeasedSaga, command_id: str, why: CannotTell) -> Next:
-    """What a person would be shown cannot be read now: later, and after many tries a person."""
+    """Retry reading the approval's subject, and open a review when the retries run out."""
     _report_read(drive, command_id, why)
 
     def change(draft: UnitOfWork) -> None:
@@ -226,19 +226,19 @@ async def _cannot_ask(drive: LeasedSaga, command_id: str, why: CannotTell) -> Ne
 
 
 async def check_not_taken_back(drive: LeasedSaga, command_id: str) -> None:
-    """Raises FenceRefused when the row of a yes that would let this step through says more than the journal does."""
+    """Raise FenceRefused if the approval's row says approved but the journal shows that it was withdrawn."""
     row = drive.saga.member(command_id)
     yes = next((each for each in reversed(drive.saga.approvals) if each.state is ApprovalState.APPROVED), None)
     if yes is None or row.compensates is not None or gate_of(drive.definition, row.command_type) is None:
         return
     counts = invalid(yes, drive.saga, drive.env.approvers) is None
     if counts and await drive.env.store.hot(partial(taken_back, approval=yes)):
-        _LOG.warning("the approval %s of %s does not count: taken_back", yes.approval_id, yes.root_id)
+        _LOG.warning("the approval %s of %s is not valid: taken_back", yes.approval_id, yes.root_id)
         raise FenceRefused(Refusal.APPROVAL_INVALID, ("taken_back",))
 
 
 async def fence_refused(drive: LeasedSaga, command_id: str, refused: FenceRefused) -> Next:
-    """Nothing was written and nothing was sent. What follows depends on why, and on which side of the pivot we are."""
+    """Handle a refused fence. Nothing was sent; what follows depends on the reason and the saga's phase."""
 
     def change(draft: UnitOfWork) -> None:
         body = {"reason": refused.reason, "scopes": list(refused.scopes)}
@@ -272,14 +272,14 @@ def _has_landed(draft: UnitOfWork, command_id: str) -> bool:
 
 
 def _left_as_it_is(drive: LeasedSaga, draft: UnitOfWork, command_id: str, body: dict[str, Any]) -> None:
-    """What would mend it is not what was approved: its tries are used up, and the look that follows reports it."""
+    """Use up the attempts of a repair that the approval does not cover. The next lookup reports the drift."""
     draft.move(command_id, Trigger.FENCE_REFUSED, body)
     tries = drive.action(command_id).retry.attempts_max + len(draft.saga.attempts_of(command_id))
     draft.move(command_id, Trigger.DOUBT_REMAINS, next_check_at_ms=draft.now_ms, attempt_count=tries)
 
 
 def _held(drive: LeasedSaga, draft: UnitOfWork, command_id: str, blocker: Blocker, body: dict[str, Any]) -> None:
-    """The first look at whether it still is comes soon: nobody wakes a saga that another step of it keeps busy."""
+    """Block the saga. The first poll comes soon, because a saga that is busy with another step misses wake-ups."""
     draft.move(command_id, Trigger.FENCE_REFUSED, body)
     draft.block(blocker, body)
     due = draft.now_ms + int(drive.env.settings.lease_s * 1000)
@@ -287,14 +287,14 @@ def _held(drive: LeasedSaga, draft: UnitOfWork, command_id: str, blocker: Blocke
 
 
 def _not_its_turn(draft: UnitOfWork, command_id: str, until_ms: int | None, body: dict[str, Any]) -> None:
-    """Another scheduled publication of the site had the turn."""
+    """Wait for the site's minimum interval between scheduled publications."""
     draft.move(command_id, Trigger.FENCE_REFUSED, body)
     draft.block(Blocker.SCHEDULED, {"until_ms": until_ms})
     draft.set(command_id, next_retry_at_ms=until_ms, claim_count=draft.row(command_id).claim_count - 1)
 
 
 def _out_of_scope(drive: LeasedSaga, draft: UnitOfWork, command_id: str, body: dict[str, Any]) -> None:
-    """No later time makes it right: what it would touch is not what it was allowed for."""
+    """Fail a step whose target is outside the grant. Waiting cannot fix that."""
     draft.note(command_id, Fact.ATTEMPT_UNSENT, {"code": "out_of_scope", **body})
     refused = Refused(failure=FailureClass.BUSINESS, code="out_of_scope")
     decision = decide.before_fence(drive.standing(draft.saga, command_id), refused, drive.jitter())
@@ -302,7 +302,7 @@ def _out_of_scope(drive: LeasedSaga, draft: UnitOfWork, command_id: str, body: d
 
 
 def _revoked(drive: LeasedSaga, draft: UnitOfWork, command_id: str, body: dict[str, Any]) -> None:
-    """Before the pivot the saga stops and unwinds; after it nothing is undone blindly and a person is asked."""
+    """Compensate before the pivot. After the pivot, open a review."""
     draft.move(command_id, Trigger.FENCE_REFUSED, body)
     if draft.root.phase is Phase.PRE_PIVOT:
         draft.set(draft.root.command_id, ending="revoked", error_code="revoked")
@@ -317,8 +317,10 @@ def _revoked(drive: LeasedSaga, draft: UnitOfWork, command_id: str, body: dict[s
 
 
 def _unapproved(drive: LeasedSaga, draft: UnitOfWork, command_id: str, reason: Refusal, body: dict[str, Any]) -> None:
-    """Missing, expired or not to be believed: ask anew. Other bytes than those approved: a conflict for a person. The
-    approval is void; one that is open again, because somebody took their yes back, stands."""
+    """Void a missing, expired or invalid approval and request a new one. Different bytes are a conflict.
+
+    A request that is pending again because one approver withdrew stays open.
+    """
     asked = draft.saga.approval_pending_or_given()
     if asked is not None and asked.state is ApprovalState.APPROVED:
         void_approvals(draft, reason.value, scopes=body["scopes"])

@@ -1,7 +1,6 @@
-"""Looking at what a step left in the world: what the look may read, and one look by somebody who owns nothing.
+"""Builds a step's context, and looks up its effect without holding the lease.
 
-The engine looks while it owns a saga. An audit and a person who has to rule look beside it: they read the same journal,
-ask the same question and change nothing.
+Audits and reviews use `Observer`. It runs the same lookup as the engine and changes nothing.
 """
 
 from __future__ import annotations
@@ -25,7 +24,7 @@ from execution.ports import Clock, Ports
 def context_of(
     saga: Saga, definition: SagaDefinition[Ports], command_id: str, *, installation: str, plan: dict[str, Any]
 ) -> Context:
-    """Frozen parameters and earlier receipts; for a compensation, the receipt of what it undoes among them."""
+    """Return the frozen parameters and earlier receipts that the step's functions may read."""
     row = saga.member(command_id)
     receipts = _receipts(saga, row)
     return Context(
@@ -52,7 +51,7 @@ def context_of(
 
 
 def _receipts(saga: Saga, row: Command) -> dict[str, Receipt]:
-    """By command type. What removes an object that is one too many finds that one in the place of its step's own."""
+    """Return the receipts by command type. A duplicate's removal sees the duplicate in place of the step's object."""
     if row.compensates is not None and row.removes:
         receipts = {saga.member(row.compensates).command_type: removed_by(row)}
     else:
@@ -80,7 +79,7 @@ def _key(saga: Saga, definition: SagaDefinition[Ports], row: Command) -> Busines
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Lookup:
-    """What was seen of one step. `asked_at_ms`: when the read began, by our clock."""
+    """The result of looking up one step. `asked_at_ms` is when the read began."""
 
     command_id: str
     step: str
@@ -91,8 +90,7 @@ class Lookup:
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Observer:
-    """Whoever looks without owning. Needs the credentials of the systems that are asked, and keeps to their pace.
-    patience_s: how long a system that takes nothing now is waited for."""
+    """Runs throttled lookups, which need the systems' credentials. It waits up to `patience_s` for a paused system."""
 
     performer: Performer
     clock: Clock
@@ -103,7 +101,7 @@ class Observer:
     async def look(
         self, saga: Saga, definition: SagaDefinition[Ports], command_id: str, plan: dict[str, Any]
     ) -> Lookup | None:
-        """Ask the system; None when this row has nothing that could be asked for."""
+        """Look up the step's effect. Return None if it has no lookup."""
         row = saga.member(command_id)
         if row.kind not in (Kind.STEP, Kind.COMPENSATION):
             return None
@@ -117,7 +115,7 @@ class Observer:
         )
 
     async def _observe(self, action: Action[Ports], context: Context, row: Command) -> tuple[int, Sighting]:
-        """When it was asked, and what it showed."""
+        """Return the start time and the result of the lookup."""
         paced = action.paced_as(row.site)
         if not await self._has_turn(paced, row.tenant):
             return self.clock.now_ms(), CannotTell(code="system_closed")

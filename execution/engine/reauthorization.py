@@ -1,9 +1,8 @@
-"""Authority anew, where a grant gives none any more: it lapsed, was revoked, or was judged under other rules.
+"""Lets an operator authorize steps whose grant has expired, was revoked or was issued under another policy.
 
-An operator signs for each step that is left, bound to the command, the step, the article's version, everything that was
-frozen at acceptance, the rules in force and a time. The worker judges that signature before the fence; the fence uses
-the word up, for one request and for a proven resend of the same bytes. What the grant still permits needs none of it,
-a freeze stops all of it, and an approval is needed beside it as ever.
+The operator signs each remaining step. The signature covers the command, the step, the article version, the frozen
+parameters, the policy and an expiry time. The worker verifies it before the fence, and the fence consumes it for one
+request and proven resends of the same bytes. It overrides neither a freeze nor the need for approval.
 """
 
 from __future__ import annotations
@@ -29,7 +28,7 @@ from execution.store.incarnation import judged_ms
 from execution.store.units import FREEZING
 
 IN_WINDOW: Final = "in_window"
-"""The member of a word that holds in a freeze window, too."""
+"""The field that makes an authorization valid during a freeze window."""
 _STANDS_IN_FOR: Final = frozenset(
     {Refusal.HELD, Refusal.REVOKED, Refusal.POLICY_CHANGED, Refusal.GRANT_LAPSED, Refusal.FREEZE_WINDOW}
 )
@@ -37,14 +36,14 @@ _STANDS_IN_FOR: Final = frozenset(
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class SignedAuthorizations:
-    """Acts that give one command authority anew, and the time by which they are judged."""
+    """A command's stored authorizations, and the time against which their expiry is checked."""
 
     acts: tuple[Act, ...]
     now_ms: int
 
 
 def steps_left(saga: Saga, definition: SagaDefinition[Any]) -> tuple[str, ...]:
-    """What may still be sent: the steps ahead, or the undoing of what was done where the saga turns back."""
+    """Return the remaining steps, or the compensations if the saga was aborted."""
     root = saga.root
     if root.phase is Phase.UNWINDING or (root.phase is Phase.PRE_PIVOT and root.ending is not None):
         return tuple(_undoing(saga, definition))
@@ -67,20 +66,20 @@ def _undoing(saga: Saga, definition: SagaDefinition[Any]) -> list[str]:
 def words(
     root: Command, steps: Iterable[str], *, policy_hash: str, until_ms: int, reason: str, in_window: bool = False
 ) -> tuple[dict[str, Any], ...]:
-    """What an operator signs for each of those steps. in_window: it holds in a freeze window, too."""
+    """Return the text to sign for each step. `in_window` makes it valid during a freeze window."""
     bound = (_terms(root, step, policy_hash=policy_hash, in_window=in_window) for step in steps)
     return tuple({"until_ms": until_ms, "reason": reason, **each} for each in bound)
 
 
 def _terms(root: Command, step: str, *, policy_hash: str, in_window: bool) -> dict[str, Any]:
-    """What such a word is bound to, beside its time."""
+    """Return what an authorization is bound to, apart from its expiry."""
     frozen = hashlib.sha256(root.params.encode()).hexdigest()
     terms = {"step": step, "version": root.object_version, "hash": frozen, "policy_hash": policy_hash}
     return {**terms, IN_WINDOW: True} if in_window else terms
 
 
 async def authorized(drive: LeasedSaga, command_id: str, digest: str, refused: FenceRefused) -> Authorization | None:
-    """An operator's word that lets this request through although its grant does not; None when nobody gave one."""
+    """Return an authorization that overrides this refusal, or None."""
     if refused.reason not in _STANDS_IN_FOR or any(scope.startswith(FREEZING) for scope in refused.scopes):
         return None
     saga, now_ms = drive.saga, drive.env.clock.now_ms()
@@ -90,7 +89,7 @@ async def authorized(drive: LeasedSaga, command_id: str, digest: str, refused: F
 
 
 async def let_through(env: WorkerContext, saga: Saga, definition: SagaDefinition[Any]) -> dict[str, Authorization]:
-    """Operators' words for steps that a freeze window holds now, by command id."""
+    """Return the authorizations for steps that a freeze window holds, by command id."""
     windows, now_ms = env.settings.windows.binding(definition), env.clock.now_ms()
     held = [row for row in saga.members if row.state in UNSTARTED and windows.holding(row).closed(now_ms)]
     if not held:
@@ -104,12 +103,12 @@ async def let_through(env: WorkerContext, saga: Saga, definition: SagaDefinition
 
 
 def digests_of(saga: Saga, row: Command) -> frozenset[str]:
-    """Of every request that was made for that row."""
+    """Return the digests of the step's requests."""
     return frozenset(attempt.request_digest for attempt in saga.attempts_of(row.command_id))
 
 
 def load_authorizations(conn: Connection, root_id: str, now_ms: int) -> SignedAuthorizations:
-    """What the journal holds of them, believable or not."""
+    """Load the command's authorizations without verifying them."""
     return SignedAuthorizations(acts=about(conn, root_id, acts.REAUTHORIZE), now_ms=judged_ms(conn, now_ms))
 
 
@@ -122,9 +121,10 @@ def authorization_for(
     *,
     in_window: bool = False,
 ) -> Authorization | None:
-    """Which of them speaks for that row now, and has let nothing through but requests of these digests. Whoever signed
-    meant nothing that was revoked later, whatever the journal says of its use. in_window: it has to hold in a freeze
-    window."""
+    """Return a valid authorization for the step that is unused or was used for one of `digests`.
+
+    An authorization does not override a later revocation. With `in_window` it must be valid during a freeze window.
+    """
     revoked_ms = env.restraints.revoked_ms(scopes_of(root, None))
     policy_hash = env.catalog.policy_hash(root)
     wanted = _terms(root, row.command_type, policy_hash=policy_hash, in_window=in_window).items()

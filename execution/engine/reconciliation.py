@@ -1,4 +1,4 @@
-"""Finding out: verifying a receipt, reconciling a doubt, counting again after quiescence."""
+"""Reads effects back: verifies receipts, resolves unknown outcomes and rechecks for duplicates after quiescence."""
 
 from __future__ import annotations
 
@@ -27,7 +27,7 @@ ANSWERED: Final = Decision(
 
 
 async def verify(drive: LeasedSaga, command_id: str) -> Next:
-    """RUNNING with a receipt on record: success is what a read-back shows, not what the answer said."""
+    """Verify a RUNNING step's receipt. The lookup decides whether the step succeeded, not the response."""
     action = drive.action(command_id)
     receipt = landed_receipt(drive.saga, drive.saga.member(command_id))
     if receipt is None or action.observe is None:
@@ -50,8 +50,10 @@ async def verify(drive: LeasedSaga, command_id: str) -> Next:
 
 
 async def reconcile(drive: LeasedSaga, command_id: str) -> Next:
-    """OUTCOME_UNKNOWN: look, and let the answer decide. Giving up takes two conclusive looks, and no look counts beside
-    a receipt that came in after it."""
+    """Resolve an unknown outcome by lookup.
+
+    Giving up on a lost write takes two conclusive lookups. A receipt that arrives meanwhile overrides the lookup.
+    """
     if drive.saga.member(command_id).state is State.OUTCOME_UNKNOWN:
         await drive.commit(lambda draft: _start_probing(draft, command_id), fold=False)
     decision, asked, sighting = await _lookup(drive, command_id, second=False)
@@ -69,7 +71,7 @@ async def reconcile(drive: LeasedSaga, command_id: str) -> Next:
                 settle_found(draft, command_id, sighting)
         apply(draft, command_id, ANSWERED if answered else decision, drive.horizon(draft.saga))
         row = draft.row(command_id)
-        draft.set(command_id, claim_count=row.attempt_count)  # whoever looked lives
+        draft.set(command_id, claim_count=row.attempt_count)  # the worker survived, so reset the crash count
         if row.state is not State.OUTCOME_UNKNOWN:
             draft.set(command_id, look_count=0)
         elif decision.outage:
@@ -84,7 +86,9 @@ def _start_probing(draft: UnitOfWork, command_id: str) -> None:
 
 
 async def _lookup(drive: LeasedSaga, command_id: str, *, second: bool) -> tuple[Decision, int, Sighting | None]:
-    """One read-back. Quiescence is judged at the moment the read begins."""
+    """Look up once. Quiescence is judged when the read begins, because a slow read can miss a write that lands
+    during it.
+    """
     async with drive.turn(command_id):
         asked = drive.env.clock.now_ms()
         quiet = _quiet_in_s(drive, command_id)
@@ -115,13 +119,13 @@ def _quiet_in_s(drive: LeasedSaga, command_id: str) -> float | None:
 
 
 def _is_over_before(saga: Saga, command_id: str) -> bool:
-    """Whether no earlier step goes on: what one of them did not leave, a look or a request never finds."""
+    """Whether all earlier steps have ended, so that a missing receipt of theirs will never appear."""
     own = saga.member(command_id)
     return all(row.is_terminal for row in saga.members if row.compensates is None and row.position < own.position)
 
 
 async def watch(drive: LeasedSaga, command_ids: tuple[str, ...]) -> Next:
-    """Quiescence passed: count our objects again. After the end that is the last time, and settles the watch list."""
+    """Count the steps' objects again after quiescence. Once the saga has ended, this settles their open attempts."""
     seen: list[tuple[str, int, Sighting | None, Mapping[str, Any], float]] = []
     for command_id in command_ids:
         async with drive.turn(command_id):
@@ -132,13 +136,13 @@ async def watch(drive: LeasedSaga, command_ids: tuple[str, ...]) -> Next:
     def change(draft: UnitOfWork) -> None:
         for command_id, asked, sighting, texts, shown in seen:
             _record_recheck(drive, draft, command_id, asked, sighting, texts, shown)
-        draft.set(draft.root.command_id, claim_count=0)  # whoever counted lives
+        draft.set(draft.root.command_id, claim_count=0)  # the worker survived, so reset the crash count
 
     return await drive.commit(change)
 
 
 def _shown_in_s(drive: LeasedSaga) -> float:
-    """Until then a stale read may lack what landed last, which may be a later step's write to the same object."""
+    """Return the seconds until reads include the saga's latest write, which may be a later step's."""
     saga = drive.saga
     return drive.env.doubts.shown_in_s(a for row in saga.members for a in saga.effective_attempts(row.command_id))
 
@@ -164,7 +168,7 @@ def _record_recheck(
         return
     again_s = _again_in_s(drive, sighting, row.look_count + 1)
     if finding is not None and not isinstance(sighting, CannotTell) and shown_in_s > 0:
-        again_s = shown_in_s  # it may not show yet what landed last, an effect or its undoing
+        again_s = shown_in_s  # the read may be too stale to show the latest write
     if again_s is not None:
         due = draft.now_ms + int(again_s * 1000) + 1
         draft.set(command_id, look_count=row.look_count + 1, next_check_at_ms=due)
@@ -182,7 +186,7 @@ def _record_recheck(
 
 
 def _again_in_s(drive: LeasedSaga, sighting: Sighting | None, looks: int) -> float | None:
-    """Seconds until the next look where this one could not tell and another may; a person is asked after several."""
+    """Return the delay before repeating a failed lookup, or None if it is not repeated."""
     policy = drive.env.settings.looks
     if not isinstance(sighting, CannotTell) or sighting.hopeless or not policy.allows(looks):
         return None
@@ -190,8 +194,7 @@ def _again_in_s(drive: LeasedSaga, sighting: Sighting | None, looks: int) -> flo
 
 
 def _finding(draft: UnitOfWork, row: Command, sighting: Sighting | None) -> tuple[ReviewKind, dict[str, Any]] | None:
-    """What a person is to be asked. What became of the one object is for the last count, and for the steps that go on
-    with it; that there are two is said at once, and once."""
+    """Return the review to open, if any. Duplicates are reported at once, drift only after the saga has ended."""
     over = draft.root.is_terminal
     undone = over and draft.root.state is not State.SUCCESS and row.compensates is None
     found = _leftover(row, sighting) if undone else _drift(row, sighting)
@@ -201,7 +204,7 @@ def _finding(draft: UnitOfWork, row: Command, sighting: Sighting | None) -> tupl
 
 
 def _drift(row: Command, sighting: Sighting | None) -> tuple[ReviewKind, dict[str, Any]] | None:
-    """What is odd about an effect that should exist, once."""
+    """Return the finding for an effect that should exist exactly once."""
     match sighting:
         case Present(rows=rows) if rows > 1:
             return ReviewKind.DUPLICATE, {"code": "several_rows", **_counted(row, sighting)}
@@ -216,10 +219,10 @@ def _drift(row: Command, sighting: Sighting | None) -> tuple[ReviewKind, dict[st
 
 
 def _leftover(row: Command, sighting: Sighting | None) -> tuple[ReviewKind, dict[str, Any]] | None:
-    """What is odd about an effect that was undone or given up: that something of ours is still there."""
+    """Return the finding for an effect that was compensated or abandoned and should be gone."""
     match sighting:
         case Present(rows=1) if row.compensation_state is CompensationState.FAILED:
-            return None  # a person left it there
+            return None  # an operator chose to leave it
         case Present():
             return ReviewKind.DUPLICATE, {"code": "exists_after_undoing", **_counted(row, sighting)}
         case CannotTell(code=code):

@@ -81,6 +81,8 @@ class Environment:
         self.releases: tuple[Catalog, ...] = (Catalog(intents), *((next_release(offered),) if upgraded else ()))
         quotas = QUOTAS if scenario.is_shared else None
         settings = DEFAULT_SETTINGS if scenario.kind is Kind.OUTAGE else SETTINGS
+        if scenario.kind in (Kind.MIXED, Kind.FOCUS) and seeded(f"{scenario.seed} window").random() < 0.3:
+            settings = replace(settings, retry_window_s=0.0)  # exercises what happens after the window has ended
         self.settings = replace(settings, windows=_windows(scenario), quotas=quotas)
 
     @property
