@@ -15,7 +15,7 @@ from execution.proposal import Accepted, CommandView, IntakeRefused, Proposal, P
 from execution.sagas.publishing.params import artifact_ref
 from execution.simulation.fakes.git_cache_webhook import HOOK
 from execution.simulation.fleet import Deployment, Gateway
-from execution.simulation.invariants.status import Asked
+from execution.simulation.monitors.status import Asked
 from execution.simulation.operators import OPERATOR, People
 from execution.simulation.scenario import ARTICLE, BLOG, IMAGE, OTHER, TENANT, Act, Fault, Offer
 from execution.simulation.seeded_machine import EPOCH_MS, seeded

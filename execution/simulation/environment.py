@@ -21,12 +21,12 @@ from execution.simulation.fakes.database_mail import Relay, Table
 from execution.simulation.fakes.git_cache_webhook import HOOK, Branches, Copies, Edge, Receiver
 from execution.simulation.fakes.media import Library
 from execution.simulation.fakes.monitoring import Checks
-from execution.simulation.fakes.network import Limits, Log, Trouble, Wire
 from execution.simulation.fakes.wordpress import Site
 from execution.simulation.fakes.world import World
-from execution.simulation.invariants.online import Witness
 from execution.simulation.journal_io import DiskTrouble
 from execution.simulation.loop import VirtualLoop
+from execution.simulation.monitors.witness import Witness
+from execution.simulation.network import Limits, Log, Trouble, Wire
 from execution.simulation.next_release import next_release
 from execution.simulation.participants import Auditor, Callers
 from execution.simulation.scenario import BLOG, SHOP, Act, Kind, Scenario

@@ -7,7 +7,7 @@ from dataclasses import replace
 from random import Random
 from typing import Final
 
-from execution.simulation.fakes.network import OUTAGE_ERRORS, Limits, Outage, Trouble
+from execution.simulation.network import OUTAGE_ERRORS, Limits, Outage, Trouble
 from execution.simulation.scenario import (
     BLOG,
     OTHER,

@@ -16,9 +16,9 @@ from execution.core.command import Due, Saga
 from execution.engine.after_restore import distrust
 from execution.engine.worker import Worker
 from execution.simulation.environment import Environment
-from execution.simulation.fakes.network import STALLS_S
 from execution.simulation.journal_io import Disk, Side, store_of
 from execution.simulation.loop import Process, VirtualLoop
+from execution.simulation.network import STALLS_S
 from execution.simulation.operators import APPROVERS
 from execution.simulation.participants import Auditor
 from execution.simulation.participants import Gateway as Gateway

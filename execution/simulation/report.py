@@ -15,7 +15,7 @@ from pathlib import Path
 from typing import Any, Final
 
 from execution.simulation.fault_profiles import scenario
-from execution.simulation.invariants.online import Law, Violation
+from execution.simulation.monitors.witness import Law, Violation
 from execution.simulation.run import Bench, run
 from execution.simulation.scenario import Kind, Scenario
 from execution.simulation.shrinker import remaining, smallest

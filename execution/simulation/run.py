@@ -24,8 +24,8 @@ from execution.simulation.fleet import Deployment, Fleet
 from execution.simulation.invariants.final_state import judge
 from execution.simulation.invariants.late_effects import Hunt
 from execution.simulation.invariants.liveness import OVERDUE_MS
-from execution.simulation.invariants.online import Law, Violation
 from execution.simulation.loop import Deadlock, TooManySteps
+from execution.simulation.monitors.witness import Law, Violation
 from execution.simulation.scenario import Scenario
 from execution.store import journal
 from execution.store.connection import Connection

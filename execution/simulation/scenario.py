@@ -7,8 +7,8 @@ from enum import StrEnum
 from random import Random
 from typing import Final
 
-from execution.simulation.fakes.network import Limits, Outage, Trouble
 from execution.simulation.journal_io import Side
+from execution.simulation.network import Limits, Outage, Trouble
 from execution.simulation.seeded_machine import seeded
 
 TENANT: Final = "acme"

@@ -14,8 +14,8 @@ from execution.sagas.publishing.saga import SEO_ARTICLE_PUBLISH_V1
 from execution.sagas.withdrawal.saga import withdrawal_of
 from execution.sagas.withdrawal.steps import UNPUBLISH
 from execution.simulation.environment import Environment
-from execution.simulation.fakes.network import Effect
-from execution.simulation.invariants.online import Law
+from execution.simulation.monitors.witness import Law
+from execution.simulation.network import Effect
 from execution.simulation.scenario import TENANT
 from execution.store import registry
 

@@ -11,7 +11,7 @@ import tomlkit
 import typer.main
 
 from execution.core.transitions import diagram
-from execution.simulation.invariants.online import Law
+from execution.simulation.monitors.witness import Law
 from server.cli.main import app
 from server.configuration.loader import parse_settings
 from tests.repo.tree import ROOT, documents, text

@@ -53,7 +53,7 @@ from execution.policy import fence as engine_authority
 from execution.policy.fence import fence_for, scopes_of
 from execution.sagas.publishing import saga as publish_article
 from execution.simulation import actors, environment
-from execution.simulation.invariants.online import Law
+from execution.simulation.monitors.witness import Law
 from execution.simulation.scenario import Kind as World
 from execution.store import authority, units
 from execution.store.errors import LocksHeld

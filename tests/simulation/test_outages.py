@@ -13,9 +13,9 @@ from execution.core.states import State
 from execution.engine import orchestrator
 from execution.engine.throttle import ThrottleRules
 from execution.simulation.actors import Actors
-from execution.simulation.fakes.network import OUTAGE_ERRORS, Outage, Wire
 from execution.simulation.fault_profiles import with_outage
 from execution.simulation.loop import current_process
+from execution.simulation.network import OUTAGE_ERRORS, Outage, Wire
 from execution.simulation.run import Bench, Schedule
 from execution.simulation.scenario import Answer
 

@@ -8,8 +8,8 @@ from dataclasses import replace
 import pytest
 
 from execution.simulation.fault_profiles import scenario
-from execution.simulation.invariants.online import Law
 from execution.simulation.journal_io import Side
+from execution.simulation.monitors.witness import Law
 from execution.simulation.report import ALL, examine, examine_all, lines, shares, shrunk
 from execution.simulation.run import Bench, Result, run
 from execution.simulation.scenario import Death, Kind, calm

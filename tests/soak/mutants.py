@@ -9,7 +9,7 @@ from typing import Final
 import pytest
 
 from execution.simulation.fault_profiles import scenario
-from execution.simulation.invariants.online import Law
+from execution.simulation.monitors.witness import Law
 from execution.simulation.run import Bench, run
 from tests.simulation.mutants import MUTANTS
 from tests.soak.keeping import Kept

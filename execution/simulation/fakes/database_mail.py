@@ -22,7 +22,7 @@ from execution.core.quiescence import Bounds
 from execution.core.request import Prepared
 from execution.ports import Incident, Message, PublicationRecord
 from execution.simulation.fakes.history import Past
-from execution.simulation.fakes.network import Effect, Request, Wire
+from execution.simulation.network import Effect, Request, Wire
 from execution.store import artifacts
 from execution.store.writer import Store
 

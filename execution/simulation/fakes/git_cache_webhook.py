@@ -14,8 +14,8 @@ from execution.core.request import Prepared
 from execution.ports import ContentVersion, Event, PullRequest
 from execution.simulation.fakes.database_mail import note, note_person
 from execution.simulation.fakes.history import Past
-from execution.simulation.fakes.network import Request, Wire
 from execution.simulation.fakes.pull_requests import Pulls
+from execution.simulation.network import Request, Wire
 
 HOOK: Final = "hook"
 """The list that is a program."""

@@ -28,8 +28,8 @@ from execution.core.request import Prepared
 from execution.ports import Image
 from execution.simulation.fakes.database_mail import note
 from execution.simulation.fakes.history import Past
-from execution.simulation.fakes.network import Request
 from execution.simulation.fakes.wordpress import Site
+from execution.simulation.network import Request
 
 FIRST_ID: Final = 100_001
 """Files are numbered apart from posts, so that the two cannot be taken for each other."""

@@ -15,7 +15,7 @@ from execution.core.request import Prepared
 from execution.ports import Check
 from execution.simulation.fakes.database_mail import note
 from execution.simulation.fakes.history import Past
-from execution.simulation.fakes.network import Request, Wire
+from execution.simulation.network import Request, Wire
 
 LOOKED_S: Final = 0.05
 """How long before it writes the service has looked."""

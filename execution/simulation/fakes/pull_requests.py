@@ -26,7 +26,7 @@ from execution.core.request import Prepared
 from execution.ports import PullRequest
 from execution.simulation.fakes.database_mail import note, note_person
 from execution.simulation.fakes.history import Past
-from execution.simulation.fakes.network import Request, Wire
+from execution.simulation.network import Request, Wire
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)

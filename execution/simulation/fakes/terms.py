@@ -6,7 +6,7 @@ from execution.core.outcomes import Answer, CannotTell, Landed
 from execution.core.request import Prepared
 from execution.ports.terms import TermMatch, tag_receipt
 from execution.simulation.fakes.history import Past
-from execution.simulation.fakes.network import Effect, Request, Wire
+from execution.simulation.network import Effect, Request, Wire
 
 CATEGORIES = ("Uncategorized",)
 

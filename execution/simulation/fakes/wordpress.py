@@ -30,8 +30,8 @@ from execution.core.request import Prepared
 from execution.ports import Article
 from execution.ports.wordpress import PublicPage, Rendering
 from execution.simulation.fakes.history import Past
-from execution.simulation.fakes.network import Effect, Request, Wire
 from execution.simulation.fakes.terms import Taxonomies
+from execution.simulation.network import Effect, Request, Wire
 from execution.simulation.scenario import Act
 
 SYSTEM: Final = "wordpress"

@@ -10,9 +10,9 @@ from execution.simulation.fakes.database_mail import Contents, Relay, Table
 from execution.simulation.fakes.git_cache_webhook import HOOK, Edge
 from execution.simulation.fakes.media import Library
 from execution.simulation.fakes.monitoring import Checks
-from execution.simulation.fakes.network import Effect, Log, Trouble, Wire
 from execution.simulation.fakes.wordpress import Post, Site
 from execution.simulation.loop import Process, VirtualLoop
+from execution.simulation.network import Effect, Log, Trouble, Wire
 from execution.simulation.scenario import BLOG
 from execution.store.writer import Store
 

@@ -16,14 +16,14 @@ from execution.core.states import (
     State,
     Verdict,
 )
-from execution.simulation.fakes.network import HASTE_S, Effect
 from execution.simulation.fleet import Deployment
 from execution.simulation.invariants.late_effects import found_waiting, one_is_left
 from execution.simulation.invariants.late_results import told_by_senders
 from execution.simulation.invariants.liveness import PIVOT, budgets, converged, on_one_definition, quarantined
-from execution.simulation.invariants.online import Law
 from execution.simulation.invariants.secondary_systems import beside_the_site
 from execution.simulation.invariants.tenants import apart
+from execution.simulation.monitors.witness import Law
+from execution.simulation.network import HASTE_S, Effect
 from execution.simulation.next_release import RESERVE
 from execution.simulation.scenario import Act
 from execution.simulation.withdrawals import is_publication, taken_down

@@ -16,8 +16,8 @@ from execution.engine.observer import Looker
 from execution.engine.performer import Performer
 from execution.engine.throttle import Pace
 from execution.simulation.environment import Environment
-from execution.simulation.invariants.online import Law
 from execution.simulation.loop import Process
+from execution.simulation.monitors.witness import Law
 from execution.simulation.scenario import TENANT, Act
 from execution.simulation.seeded_machine import EPOCH_MS, VirtualClock
 from execution.store.writer import Store

@@ -4,8 +4,8 @@ from __future__ import annotations
 
 from execution.core.command import receipt_of
 from execution.simulation.environment import Environment
-from execution.simulation.fakes.network import Request
-from execution.simulation.invariants.online import Law
+from execution.simulation.monitors.witness import Law
+from execution.simulation.network import Request
 
 
 def told_by_senders(at: Environment) -> None:

@@ -21,7 +21,7 @@ from execution.core.states import (
 )
 from execution.core.verdicts import FINDINGS, untried
 from execution.simulation.fleet import Deployment
-from execution.simulation.invariants.online import Law
+from execution.simulation.monitors.witness import Law
 from execution.simulation.next_release import UNRESERVED
 from execution.simulation.operators import RULINGS_MAX
 from execution.simulation.scenario import Answer

@@ -12,7 +12,7 @@ from execution.sagas.withdrawal.steps import INDEX
 from execution.simulation.environment import Environment
 from execution.simulation.fakes.git_cache_webhook import Edge
 from execution.simulation.fakes.world import World
-from execution.simulation.invariants.online import Law
+from execution.simulation.monitors.witness import Law
 
 
 def beside_the_site(at: Environment, saga: Saga) -> None:

@@ -11,7 +11,7 @@ from execution.core.command import Saga
 from execution.core.identity import workflow_id
 from execution.core.states import State
 from execution.simulation.environment import Environment
-from execution.simulation.invariants.online import Law
+from execution.simulation.monitors.witness import Law
 from execution.simulation.scenario import ARTICLE, BLOG, OTHER, SHOP, TENANT
 from execution.store.connection import Connection
 

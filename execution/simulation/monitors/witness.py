@@ -22,11 +22,11 @@ from execution.core.states import ApprovalState, EffectClass, Kind, Phase, Settl
 from execution.core.transitions import Trigger
 from execution.core.unit_of_work import Authorization, Unit
 from execution.proposal import CommandView
-from execution.simulation.fakes.network import Request
 from execution.simulation.fakes.world import World
-from execution.simulation.invariants.status import Asked, untrue
 from execution.simulation.journal_io import Side
 from execution.simulation.loop import Process
+from execution.simulation.monitors.status import Asked, untrue
+from execution.simulation.network import Request
 
 Restrictions = Callable[[], frozenset[str]]
 GrantUntil = Callable[[str], int | None]

@@ -18,8 +18,8 @@ from execution.proposal import CommandView
 from execution.sagas.publishing.git_archive import ARCHIVE, REQUEST
 from execution.sagas.publishing.monitoring import REGISTER
 from execution.sagas.publishing.params import IMAGE
-from execution.simulation.fakes.network import Effect
 from execution.simulation.fakes.world import World
+from execution.simulation.network import Effect
 from execution.simulation.next_release import RESERVE
 
 DRAFT: Final = "CREATE_WORDPRESS_DRAFT"
