@@ -89,7 +89,8 @@ def _decision(definition: Definition) -> Iterator[str]:
         yield definition.decision
     for part in definition.parts:
         if isinstance(part, ApprovalGate):
-            yield f"{part.name}: signed approval of the exact request of {part.guards}, by a second person if possible"
+            what = "the arguments and steps" if part.covers else f"the exact request of {part.guards}"
+            yield f"{part.name}: signed approval of {what}, by a second person if possible"
             yield f"{part.name}: expires after {_long(definition.approval_ttl_s)}"
 
 
@@ -127,7 +128,8 @@ def _look(action: Action[Any]) -> str:
 def _verify(definition: Definition) -> Iterator[str]:
     for name, action in _actions(definition):
         read_back = "; read back after success" if action.observe is not None else ""
-        yield f"{name}: {_lookup(action.lookup)}{read_back}"
+        found = "no lookup, so success is accepted but not verified" if action.unverified else _lookup(action.lookup)
+        yield f"{name}: {found}{read_back}"
 
 
 def _lookup(lookup: LookupContract | None) -> str:
