@@ -110,6 +110,7 @@ def _gate(binding: Binding, check: Check) -> saga.CheckGate[Ports]:
     return saga.CheckGate(
         name=binding.gate_name(check.name),
         check=partial(binding.check, check),
+        mandatory=True,
         ends=frozenset({check.name} if check.on_failure == "fail" else ()),
         summary=_docstring(check.test) or f"test the precondition that fails with {check.name}",
     )

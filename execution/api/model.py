@@ -165,7 +165,7 @@ class Effect(StrEnum):
     RETRYABLE = "RETRYABLE"
     """Follows the pivot and is retried on its own."""
     IRREVERSIBLE = "IRREVERSIBLE"
-    """Runs last and is never resent automatically after a lost response, like an email."""
+    """Runs last, like an email. If it follows the pivot, it is never resent automatically after a lost response."""
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -397,7 +397,8 @@ class Intent:
             _require(
                 order.index(effect) >= order.index(previous) and not effect == previous == Effect.PIVOT,
                 f'{where}: step "{step.name}" is {effect} and cannot follow a {previous} step. Put steps with a '
-                "compensation first, then one PIVOT, then RETRYABLE steps, then IRREVERSIBLE steps.",
+                "compensation first, then one PIVOT, then RETRYABLE steps, then IRREVERSIBLE steps. The first step "
+                "without a compensation is always the PIVOT.",
             )
             _require(
                 effect is not Effect.PIVOT or step.when is None,

@@ -69,6 +69,7 @@ def proposal(intent: Intent, place: str, args: BaseModel) -> Proposal:
     if type(version) is not int or not 1 <= version <= VERSION_MAX:
         detail = f"`{intent.object_version}` must be an integer from 1 to {VERSION_MAX}."
         raise IntakeRefused("invalid_arguments", field=intent.object_version, detail=detail)
+    _reloaded(intent, arguments, original=args)
     return Proposal(
         intent=f"propose_{intent.name}",
         site=place,
@@ -89,14 +90,7 @@ def plan(intent: Intent, places: Mapping[str, Place], proposed: Proposal, sha256
         field = intent.object_version or REVISION
         detail = f'"{proposed.object_id}" was already {intent.past} with {field} {previous.version}. Tell the user.'
         raise IntakeRefused("already_done", field=field, actual=previous.version, detail=detail)
-    with _refusing(intent):
-        args = frozen_arguments(intent, proposed.arguments)
-    if args is None:
-        detail = (
-            f"The arguments of {intent.name} change or fail when they are validated again, so they cannot be stored "
-            "for approval. Its author must make the model's validators repeatable."
-        )
-        raise IntakeRefused("invalid_arguments", detail=detail)
+    args = _reloaded(intent, proposed.arguments)
     with _refusing(intent):
         params = {
             "intent": intent.name,
@@ -108,17 +102,32 @@ def plan(intent: Intent, places: Mapping[str, Place], proposed: Proposal, sha256
             "arguments": _dump(args, set(intent.arguments.model_fields)),
             "steps": [step.name for step in intent.steps if step.when is None or step.when(args)],
         }
+    _reloaded(intent, _dump(args, set(intent.arguments.model_fields)))  # as a worker will, with the defaults
     return Plan(params=params, resources=(resource(params),))
 
 
 def frozen_arguments(intent: Intent, values: Mapping[str, Any]) -> BaseModel | None:
     """Load stored arguments. Returns None if the model rejects or changes them: steps must get what was approved."""
-    try:
-        args = intent.arguments.model_validate_json(canonical(values), by_name=True)
+    defaults = {info.alias or name: info.default for name, info in intent.arguments.model_fields.items()}
+    given = {name: value for name, value in values.items() if value != defaults.get(name, ...)}
+    try:  # pydantic does not validate defaults, so they need not be valid input
+        args = intent.arguments.model_validate_json(canonical(given), by_name=True)
     except ValueError:
         return None
     loaded = _dump(args, set(intent.arguments.model_fields))
     return args if all(name in loaded and loaded[name] == value for name, value in values.items()) else None
+
+
+def _reloaded(intent: Intent, values: Mapping[str, Any], original: BaseModel | None = None) -> BaseModel:
+    with _refusing(intent):
+        args = frozen_arguments(intent, values)
+    if args is None or (original is not None and any(getattr(original, name) != value for name, value in args)):
+        detail = (
+            f"The arguments of {intent.name} change when they are stored as JSON and validated again. Its author must "
+            "remove secret or excluded fields from the model, and validators that change a value twice."
+        )
+        raise IntakeRefused("invalid_arguments", detail=detail)
+    return args
 
 
 def resource(params: Mapping[str, Any]) -> str:

@@ -189,6 +189,8 @@ class CheckGate(Generic[P]):
     compare: Compare[P] | None = None
     compares: frozenset[str] = frozenset()
     ends: frozenset[str] = frozenset()
+    mandatory: bool = False
+    """The ruling `continue` runs the check again instead of waiving it."""
     summary: str = ""
 
 

@@ -22,6 +22,7 @@ from execution.core.apply import (
 )
 from execution.core.command import Command, Review
 from execution.core.compensation import plan_removals
+from execution.core.definition import CheckGate
 from execution.core.duplicates import further, removable, removed_by, ruled_in, stands
 from execution.core.events import Fact
 from execution.core.next_action import Next, ended, open_review, reject_ruling, ruled
@@ -353,7 +354,9 @@ def _abandon(draft: UnitOfWork, command_id: str) -> None:
 
 
 def _continue(drive: LeasedSaga, draft: UnitOfWork, command_id: str) -> None:
-    if draft.row(command_id).kind is Kind.GATE:
+    row = draft.row(command_id)
+    gate = drive.definition.part(row.command_type) if row.kind is Kind.GATE else None
+    if gate is not None and not (isinstance(gate, CheckGate) and gate.mandatory):
         draft.move(command_id, Trigger.RULED_ACCEPT)
         return
     _restart(draft, command_id, Trigger.RULED_CONTINUE, attempt_count=0, next_retry_at_ms=None, error_class=None)

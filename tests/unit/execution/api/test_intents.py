@@ -11,7 +11,7 @@ from decimal import Decimal
 from typing import Annotated
 
 import pytest
-from pydantic import AfterValidator, BaseModel, Field, ValidationError, create_model
+from pydantic import AfterValidator, BaseModel, Field, SecretStr, ValidationError, create_model
 from sqlalchemy import text
 
 import remit
@@ -195,6 +195,17 @@ async def test_checks_run_first_and_before_each_write_up_to_the_pivot(shop, chec
         assert ((await h.run()).state, shop.effects) == (state, effects)
 
 
+async def test_an_operator_can_repeat_a_failed_check_but_not_waive_it(shop):
+    paid = False
+    check = Check("not_paid", lambda ctx: paid and remit.Result("payment"), on_failure="review")
+    async with Harness(intent(PAY, checks=[check]), client=shop) as h:
+        command = (await h.run()).command_id
+        assert (await h.rule(command, "continue")).state == "NEEDS_REVIEW"
+        paid = True
+        await h.rule(command, "continue")
+        assert ((await h.approve(command)).state, shop.effects) == ("SUCCESS", ["pay"])
+
+
 async def test_steps_read_earlier_results_and_the_approver_sees_what_checks_read(shop):
     def pay(ctx):
         return remit.Result(ctx.results["hold"].id, data=ctx.results["no_order"].data)
@@ -258,6 +269,8 @@ async def test_steps_get_typed_arguments_exactly_as_approved(shop):
         amount: Decimal
         day: date = Field(alias="from")
         tags: set[str]
+        note: str = Field(default="", min_length=1)
+        pin: SecretStr | None = None
         doubled: Annotated[int, AfterValidator(lambda value: value * 2)] = 0
 
     given = {"amount": "1.10", "from": "2030-01-02", "tags": list("edcba")}
@@ -266,6 +279,8 @@ async def test_steps_get_typed_arguments_exactly_as_approved(shop):
         assert '["a","b","c","d","e"]' in (await h.saga(out.command_id)).root.params
         with pytest.raises(IntakeRefused, match="invalid_arguments"):
             await h.propose(**given, order="o-2", doubled=1)
+        with pytest.raises(IntakeRefused, match="invalid_arguments"):
+            await h.propose(**given, order="o-2", pin="1234")
     assert shop == [Rich(**given)]
 
 
