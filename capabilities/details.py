@@ -7,6 +7,7 @@ Remit could not enforce it.
 from __future__ import annotations
 
 import hashlib
+from collections.abc import Collection
 from dataclasses import dataclass
 from enum import StrEnum
 from typing import Final, NoReturn
@@ -29,7 +30,7 @@ _CONSTRAINTS: Final = frozenset({"approval", "effect_not_after", "repeat"})
 
 
 class Intent(StrEnum):
-    """What can be asked for. The value is the short name used by people and configuration."""
+    """The built-in intents. The value is the short name used by people and configuration."""
 
     PUBLISH = "publish"
     QUERY = "query"
@@ -54,7 +55,35 @@ _ACTIONS: Final = {
     Intent.ORDER: "propose_order",
 }
 _APPROVALS: Final = {f"human:{count}": count for count in range(1, APPROVERS_MAX + 1)}
-_BY_URN: Final = {intent.urn: intent for intent in Intent}
+
+
+class CustomIntent(str):
+    """The name of an intent that an installation has added. It has the attributes of an `Intent`."""
+
+    __slots__ = ()
+
+    @property
+    def value(self) -> str:
+        """The short name."""
+        return str(self)
+
+    @property
+    def urn(self) -> str:
+        """The `type` of its authorization detail."""
+        return f"urn:remit:intent:{self}:1"
+
+    @property
+    def action(self) -> str:
+        """The tool that proposes it."""
+        return f"propose_{self}"
+
+
+IntentName = Intent | CustomIntent
+
+
+def grant_named(name: str) -> IntentName:
+    """Return the built-in or custom intent with this short name."""
+    return Intent(name) if name in _ACTIONS else CustomIntent(name)
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -85,7 +114,7 @@ class Constraints:
 class AuthorizationDetail:
     """One intent on some resources within limits, at one gateway (`location`)."""
 
-    intent: Intent
+    intent: IntentName
     location: str
     resources: tuple[str, ...]
     limits: Limits
@@ -111,13 +140,13 @@ def encode_details(details: Details) -> bytes:
     return strict_json.canonical([detail.to_json() for detail in details])
 
 
-def decode_details(snapshot: bytes, *, location: str) -> Details:
+def decode_details(snapshot: bytes, *, location: str, custom: Collection[str] = ()) -> Details:
     """Read back `encode_details`, with the same strictness as a token. Raises CredentialError(invalid_details)."""
     try:
         value = strict_json.loads(snapshot)
     except strict_json.StrictJsonError:
         _refuse("authorization_details")
-    return parse_details(value, location=location)
+    return parse_details(value, location=location, custom=custom)
 
 
 def hash_details(details: Details) -> str:
@@ -125,23 +154,24 @@ def hash_details(details: Details) -> str:
     return "sha256:" + hashlib.sha256(encode_details(details)).hexdigest()
 
 
-def parse_details(value: JsonValue, *, location: str) -> Details:
+def parse_details(value: JsonValue, *, location: str, custom: Collection[str] = ()) -> Details:
     """Read the claim `authorization_details`; every detail must be for `location` alone.
+
+    `custom` names the installation's own intents. Any other unknown type is invalid.
 
     Raises CredentialError: invalid_details, unknown_detail_member, or wrong_audience for another location.
     """
     if not isinstance(value, list) or not 0 < len(value) <= DETAILS_MAX:
         _refuse("authorization_details")
-    details = tuple(_parse_detail(item, location) for item in value)
+    details = tuple(_parse_detail(item, location, custom) for item in value)
     if len({detail.intent for detail in details}) != len(details):
         _refuse("type")
     return details
 
 
-def _parse_detail(value: JsonValue, location: str) -> AuthorizationDetail:
+def _parse_detail(value: JsonValue, location: str, custom: Collection[str]) -> AuthorizationDetail:
     members = _closed(value, required=_MEMBERS, allowed=_MEMBERS, field="authorization_details")
-    urn = members["type"]
-    intent = _BY_URN.get(urn) if isinstance(urn, str) else None
+    intent = next((each for each in map(grant_named, (*Intent, *custom)) if each.urn == members["type"]), None)
     if intent is None:
         _refuse("type")
     if members["actions"] != [intent.action]:
@@ -157,7 +187,7 @@ def _parse_detail(value: JsonValue, location: str) -> AuthorizationDetail:
     )
 
 
-def _parse_resources(value: JsonValue, intent: Intent) -> tuple[str, ...]:
+def _parse_resources(value: JsonValue, intent: IntentName) -> tuple[str, ...]:
     if not isinstance(value, list) or not 0 < len(value) <= RESOURCES_MAX:
         _refuse("resources")
     resources = tuple(item for item in value if isinstance(item, str) and _is_grantable(item, intent))
@@ -166,17 +196,17 @@ def _parse_resources(value: JsonValue, intent: Intent) -> tuple[str, ...]:
     return resources
 
 
-def _is_grantable(resource: str, intent: Intent) -> bool:
+def _is_grantable(resource: str, intent: IntentName) -> bool:
     return parse_query_scope(resource) is not None if intent is Intent.QUERY else is_pattern(resource)
 
 
-def _parse_limits(value: JsonValue, intent: Intent) -> Limits:
+def _parse_limits(value: JsonValue, intent: IntentName) -> Limits:
     names = _QUERY_LIMITS if intent is Intent.QUERY else _WRITE_LIMITS
     members = _closed(value, required=names, allowed=names, field="limits")
     return Limits(**{name: _bounded(members[name], 1, LIMIT_MAX, name) for name in sorted(names)})
 
 
-def _parse_constraints(value: JsonValue, intent: Intent) -> Constraints:
+def _parse_constraints(value: JsonValue, intent: IntentName) -> Constraints:
     allowed = frozenset[str]() if intent is Intent.QUERY else _CONSTRAINTS
     members = _closed(value, required=frozenset(), allowed=allowed, field="constraints")
     until, repeat = members.get("effect_not_after"), members.get("repeat", False)

@@ -12,7 +12,7 @@ from dataclasses import dataclass
 from enum import StrEnum
 from typing import Final
 
-from capabilities.details import AuthorizationDetail, Constraints, Details, Intent, Limits
+from capabilities.details import AuthorizationDetail, Constraints, Details, Intent, IntentName, Limits
 from capabilities.errors import CredentialError, IssueCode, IssueError
 from capabilities.jws import TOKEN_CHARS_MAX, sign
 from capabilities.keys import Signer
@@ -42,7 +42,7 @@ class Outcome(StrEnum):
 class Permission:
     """One intent on some resource patterns."""
 
-    intent: Intent
+    intent: IntentName
     resources: tuple[str, ...]
 
 
@@ -139,9 +139,11 @@ class Issuer:
         return raw, claims
 
     def _checked(self, claims: Claims) -> bytes:
-        payload = claims.encode()
+        payload, custom = claims.encode(), [detail.intent for detail in claims.details]
         try:
-            parsed = parse_claims(payload, issuer=self.issuer, audience=self.audience, tenant=self.tenant)
+            parsed = parse_claims(
+                payload, issuer=self.issuer, audience=self.audience, tenant=self.tenant, custom=custom
+            )
         except CredentialError as error:
             raise IssueError(IssueCode.INVALID_REQUEST, field=error.field) from None
         assert parsed == claims, "a payload reads back as the claims it was made from"
@@ -167,7 +169,7 @@ def _check_decision(decision: DecisionRecord, request: TokenRequest, tenant: str
 
 
 def _within(wanted: Permission, decision: DecisionRecord) -> bool:
-    allowed = [have for item in decision.permissions if item.intent is wanted.intent for have in item.resources]
+    allowed = [have for item in decision.permissions if item.intent == wanted.intent for have in item.resources]
     return all(any(covers(have, resource) for have in allowed) for resource in wanted.resources)
 
 

@@ -33,7 +33,7 @@ def narrowed(widest: TokenRequest, asked: Details) -> TokenRequest:
 
 
 def _permission(widest: TokenRequest, detail: AuthorizationDetail) -> Permission:
-    allowed = [have for item in widest.permissions if item.intent is detail.intent for have in item.resources]
+    allowed = [have for item in widest.permissions if item.intent == detail.intent for have in item.resources]
     if not all(any(covers(have, wanted) for have in allowed) for wanted in detail.resources):
         raise IssueError(IssueCode.OUTSIDE_DECISION, field=_FIELD)
     return Permission(intent=detail.intent, resources=detail.resources)

@@ -6,14 +6,14 @@ When a command is accepted, its permissions are stored as its grant. The store c
 from __future__ import annotations
 
 from capabilities import strict_json
-from capabilities.details import AuthorizationDetail, Details, Intent
+from capabilities.details import AuthorizationDetail, Details, Intent, IntentName
 from capabilities.errors import ScopeCode, ScopeError
 from capabilities.resources import QueryScope, is_resource, matches, parse_query_scope
 from capabilities.strict_json import JsonValue
 
 
 def permits(
-    details: Details, intent: Intent, resource: str, *, content_bytes: int = 0, repeat: bool = False
+    details: Details, intent: IntentName, resource: str, *, content_bytes: int = 0, repeat: bool = False
 ) -> AuthorizationDetail:
     """The detail that lets `intent` act on this one `resource` with so much content, possibly as a repetition.
 
@@ -61,9 +61,9 @@ def _texts(detail: dict[str, JsonValue]) -> list[str]:
     return [item for item in found if isinstance(item, str)] if isinstance(found, list) else []
 
 
-def find_detail(details: Details, intent: Intent) -> AuthorizationDetail | None:
+def find_detail(details: Details, intent: IntentName) -> AuthorizationDetail | None:
     """The one detail for this intent, or None."""
-    return next((detail for detail in details if detail.intent is intent), None)
+    return next((detail for detail in details if detail.intent == intent), None)
 
 
 def query_scopes(details: Details) -> tuple[QueryScope, ...]:

@@ -9,6 +9,7 @@ unknown claims are rejected.
 
 from __future__ import annotations
 
+from collections.abc import Collection
 from dataclasses import dataclass
 from typing import Final, NoReturn
 
@@ -112,17 +113,21 @@ class Verifier:
     issuer: str
     audience: str
     tenant: str
+    custom: Collection[str] = ()
+    """The names of the installation's own intents."""
 
     def verify(self, raw: str, now_s: int) -> Capability:
         """Raises CredentialError with a stable code; never anything else, whatever `raw` is."""
         keys = self.keys.current()
         signed = authenticate(raw, keys)
-        claims = parse_claims(signed.payload, issuer=self.issuer, audience=self.audience, tenant=self.tenant)
+        claims = parse_claims(
+            signed.payload, issuer=self.issuer, audience=self.audience, tenant=self.tenant, custom=self.custom
+        )
         check_times(claims, now_s)
         return Capability(claims=claims, kid=signed.kid, key_set=keys.digest)
 
 
-def parse_claims(payload: bytes, *, issuer: str, audience: str, tenant: str) -> Claims:
+def parse_claims(payload: bytes, *, issuer: str, audience: str, tenant: str, custom: Collection[str] = ()) -> Claims:
     """Read a signed payload against the three names it must be made for. Times are only checked against each other."""
     members = _closed(payload)
     if members["ver"] != TOKEN_VERSION or type(members["ver"]) is not int:
@@ -141,7 +146,7 @@ def parse_claims(payload: bytes, *, issuer: str, audience: str, tenant: str) -> 
         exp=_date(members, "exp"),
         jti=_identifier(members, "jti", "tok"),
         dec=_identifier(members, "dec", "dec"),
-        details=parse_details(members["authorization_details"], location=audience),
+        details=parse_details(members["authorization_details"], location=audience, custom=custom),
     )
     _check_lifetime(claims)
     return claims

@@ -8,7 +8,6 @@ version that it started with.
 from __future__ import annotations
 
 from collections.abc import Callable, Iterable, Mapping
-from contextlib import AbstractAsyncContextManager
 from dataclasses import dataclass, field
 from typing import TYPE_CHECKING, Any
 
@@ -105,7 +104,7 @@ class Intent:
     least: the minimum risk class and number of approvals for a plan.
     older: earlier definitions, kept so that their commands can finish.
     grant: the intent's name in tokens.
-    ports: opens its clients. Only workers call it, and they put the result in `Ports.intents`.
+    ports: builds its clients without I/O. Workers put the result in `Ports.intents` and await its `aclose` at exit.
     """
 
     name: str
@@ -121,7 +120,7 @@ class Intent:
     grant: str = ""
     places: Mapping[str, Place] = field(default_factory=dict)
     tool: Tool | None = None
-    ports: Callable[[], AbstractAsyncContextManager[Any]] | None = None
+    ports: Callable[[], Any] | None = None
     wording: Wording | None = None
 
 

@@ -92,7 +92,7 @@ class Installation:
             approvers=AsConfigured(self.config, approvers_of),
             operators=AsConfigured(self.config, known_operators),
             bus=bus,
-            pace=Pace(self.clock, paces(self.config.settings)),
+            pace=Pace(self.clock, paces(self.config.settings, self.catalog)),
         )
 
     def looker(self, ports: Ports, pace: Pace, patience_s: float = 0.0) -> Looker:
@@ -109,8 +109,10 @@ class Installation:
     def verifier(self) -> Verifier:
         """Build the token verifier. Raises KeyFileError."""
         gateway = self.config.settings.gateway
-        keys = KeySource(self.config.path(gateway.jwks))
-        return Verifier(keys=keys, issuer=gateway.issuer, audience=gateway.audience, tenant=gateway.tenant)
+        keys, custom = KeySource(self.config.path(gateway.jwks)), tuple(self.config.settings.intent)
+        return Verifier(
+            keys=keys, issuer=gateway.issuer, audience=gateway.audience, tenant=gateway.tenant, custom=custom
+        )
 
     def token_file(self) -> TokenFile:
         """Return the caller of a stdio gateway, identified by its token file. Raises KeyFileError."""
@@ -120,8 +122,9 @@ class Installation:
 
     def tools(self, wake: Callable[[Due], None] | None = None, stop: asyncio.Event | None = None) -> Tools:
         """Build the MCP tools. `wake` notifies a worker in this process, and `stop` ends all waits."""
-        from capabilities.details import Intent
+        from capabilities.details import grant_named
         from server.agent_api.gateway import Gateway
+        from server.agent_api.offers import offers_of
         from server.agent_api.preview import PlanPreview
         from server.agent_api.records import StoreRecords
         from server.agent_api.tools import Tools
@@ -134,14 +137,19 @@ class Installation:
             records=StoreRecords(self.store, self.clock),
             clock=self.clock,
             lists=frozenset(settings.notify),
-            places={Intent.PUBLISH: settings.site.keys(), Intent.PROVISION: settings.service.keys()},
+            places={grant_named(name): places for name, places in settings.grants().items()},
         )
         return Tools(
-            gateway=gateway, previewer=PlanPreview(intake, self.catalog), clock=self.clock, ids=self.ids, stop=stop
+            gateway=gateway,
+            previewer=PlanPreview(intake, self.catalog),
+            clock=self.clock,
+            ids=self.ids,
+            stop=stop,
+            offers=offers_of(self.catalog, settings.grants()),
         )
 
 
-def paces(settings: Settings) -> dict[str, Rules]:
+def paces(settings: Settings, catalog: Catalog | None = None) -> dict[str, Rules]:
     """Return the rate limits of each external system, by throttle name."""
     systems: dict[str, Paced | None] = {f"wordpress/{name}": site for name, site in settings.site.items()}
     systems |= {f"services/{name}": section for name, section in settings.service.items()}
@@ -155,6 +163,10 @@ def paces(settings: Settings) -> dict[str, Rules]:
         "cloudflare": [site.cloudflare for site in settings.site.values() if site.cloudflare is not None],
         "webhook": [found for found in settings.notify.values() if found.is_webhook],
     }
+    for intent in catalog.intents.values() if catalog else ():
+        for place, limits in settings.intent[intent.grant].places().items() if intent.grant in settings.intent else ():
+            for name in {action.paced_as(place) for action in intent.definition.actions}:
+                shared[name] = [*shared.get(name, ()), limits, *filter(None, [systems.get(name)])]
     paces = {name: _pace(section) for name, section in systems.items() if section is not None}
     return paces | {name: _slowest(sections) for name, sections in shared.items() if sections}
 

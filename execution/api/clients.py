@@ -32,6 +32,10 @@ class Clients:
         return self
 
     async def __aexit__(self, *error: object) -> None:
+        await self.aclose()
+
+    async def aclose(self) -> None:
+        """Close every client that was opened."""
         await asyncio.gather(*(self._close(client) for clients in self._opened.values() for client in clients))
 
     async def get(self, intent: Intent, place: str, settings: Any, *, threads: bool) -> object:

@@ -90,7 +90,7 @@ async def _rule(at: Installation, act: Act, what: dict[str, Any]) -> None:
 def freezable(at: Installation) -> tuple[str, ...]:
     """Return the valid freeze scopes, such as `freeze:all` and `freeze:site:blog`."""
     kinds = {
-        "site": (*at.config.settings.site, *at.config.settings.service),
+        "site": at.config.settings.places(),
         "system": at.catalog.systems,
         "tenant": (at.tenant,),
     }
@@ -110,6 +110,6 @@ def _check_kind(restriction: str) -> str:
     verb, _, scope = restriction.partition(":")
     kind = scope.partition(":")[0]
     if verb != FREEZE or kind not in KINDS:
-        fix = "Use --all, or --scope with site:NAME (a site or service), system:NAME or tenant:NAME."
+        fix = "Use --all, or --scope with site:NAME (a site, service or place), system:NAME or tenant:NAME."
         raise CommandFailed("usage", f'Invalid freeze scope "{scope}".', fix, Exit.USAGE)
     return kind

@@ -13,8 +13,9 @@ from dataclasses import dataclass, replace
 from pathlib import Path
 from typing import Any, Final
 
-from capabilities.details import Intent
+from capabilities.details import Intent, IntentName, grant_named
 from capabilities.errors import IssueCode, IssueError
+from capabilities.identifiers import is_segment
 from capabilities.issuer import (
     Budget,
     DecisionRecord,
@@ -30,15 +31,15 @@ from capabilities.resources import AGENT_PREFIX, QueryScope, parse_query_scope
 from capabilities.revocation import RevocationKind, RevocationScope
 from capabilities.token import EFFECT_S_MAX, Claims
 from execution.core.events import canonical
-from execution.core.identity import ARTICLE, resource_name
+from execution.core.identity import resource_name
 from execution.core.windows import Windows
 from execution.policy import signed_acts
 from execution.policy.approvers import Approvers
-from execution.sagas.provisioning.plan import SERVICE
 from execution.store import authority
 from execution.store.acts import Act, about, find
 from execution.store.connection import Connection
 from execution.store.incarnation import judged_ms
+from server.agent_api.request import TARGETS, target_of
 from server.configuration.loader import ConfigError, load_config
 from server.configuration.roles import Verb
 from server.configuration.settings import Settings
@@ -61,10 +62,10 @@ class AskedTwice(Exception):
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Wanted:
-    """The requested scope of a decision. `site` may name a service and `article` an application; `*` means any."""
+    """The requested scope of a decision. `site` names any kind of place and `article` any object; `*` means any."""
 
     agent: str
-    intents: tuple[Intent, ...] = (Intent.PUBLISH,)
+    intents: tuple[IntentName, ...] = (Intent.PUBLISH,)
     site: str = "*"
     article: str = "*"
     any_query: bool = False
@@ -108,33 +109,40 @@ def particulars(decision: authority.Decision) -> dict[str, Any]:
 
 
 def patterns(at: Installation, wanted: Wanted) -> tuple[str, ...]:
-    """Return resource patterns, one per site or service, because only the last segment may be a wildcard."""
-    kind, known = _kind(wanted), sorted(_configured(at.config.settings, wanted))
+    """Return resource patterns, one per intent and place, because only the last segment may be a wildcard."""
+    return tuple(pattern for intent in wanted.intents for pattern in _patterns(at.config.settings, wanted, intent))
+
+
+def _patterns(settings: Settings, wanted: Wanted, intent: IntentName) -> list[str]:
+    target, known, name = target_of(intent.action), settings.places(intent), wanted.article
     if wanted.site != "*" and known and wanted.site not in known:
+        problem = f"no {target.site_argument} with this name is configured for {intent}"
+        raise ConfigError(f"--{target.site_argument} {wanted.site}", problem, f"Use one of: {', '.join(known)}.")
+    if intent not in settings.grants():
+        section = f"[{target.site_argument}.NAME]" if intent.action in TARGETS else f"[intent.{intent}]"
         raise ConfigError(
-            f"--site {wanted.site}",
-            "no site or service with this name is configured",
-            f"Use one of: {', '.join(known)}.",
+            section, f"no {target.site_argument} is configured", f"Add a {section} section to remit.toml."
         )
-    if kind == SERVICE and not known:
-        raise ConfigError("[service.NAME]", "no service is configured", "Add a [service.NAME] section to remit.toml.")
-    return tuple(resource_name(kind, place, wanted.article) for place in places(at.config.settings, wanted))
+    if intent in settings.intent and name != "*" and not is_segment(name):
+        from execution.api.planning import object_id
+
+        name = object_id(name)
+    return [resource_name(target.kind, place, name) for place in (known if wanted.site == "*" else [wanted.site])]
 
 
 def places(settings: Settings, wanted: Wanted) -> tuple[str, ...]:
-    """Return the sites or services in scope."""
-    return tuple(sorted(_configured(settings, wanted))) if wanted.site == "*" else (wanted.site,)
+    """Return the places in scope."""
+    every = {place for intent in wanted.intents for place in settings.places(intent)}
+    return tuple(sorted(every)) if wanted.site == "*" else (wanted.site,)
 
 
-def _kind(wanted: Wanted) -> str:
-    return SERVICE if Intent.PROVISION in wanted.intents else ARTICLE
+def permission_of(intent: IntentName, resources: Iterable[str]) -> Permission:
+    """Return the permission for those of the resources that belong to the intent."""
+    prefix = resource_name(target_of(intent.action).kind, "", "").removesuffix("/")
+    return Permission(intent=intent, resources=tuple(name for name in resources if name.startswith(prefix)))
 
 
-def _configured(settings: Settings, wanted: Wanted) -> Iterable[str]:
-    return settings.service if _kind(wanted) == SERVICE else settings.site
-
-
-async def allowed_by(at: Installation, decision_id: str) -> tuple[Intent, ...]:
+async def allowed_by(at: Installation, decision_id: str) -> tuple[IntentName, ...]:
     """Return the intents a decision allows. Raises the errors of `believed`."""
     return tuple(permission.intent for permission in (await believed(at, decision_id)).permissions)
 
@@ -179,13 +187,12 @@ def _record_of(decision: authority.Decision) -> DecisionRecord:
     agent = next((scope.agent for scope in queries if scope.agent is not None), None)
     if agent is None:
         raise ValueError("the decision names no agent")
-    targets = tuple(resource for resource in listed if not resource.startswith("command/"))
     return DecisionRecord(
         dec=decision.decision_id,
         tenant=decision.tenant,
         who=decision.opened_by,
         agent=agent,
-        permissions=tuple(Permission(intent=Intent(name), resources=targets) for name in json.loads(decision.intents)),
+        permissions=tuple(permission_of(grant_named(name), listed) for name in json.loads(decision.intents)),
         evidence=tuple(json.loads(decision.evidence)),
         risk_class=RiskClass(decision.risk_class),
         policy_hash=decision.policy_hash,

@@ -11,7 +11,7 @@ import difflib
 import json
 import re
 import unicodedata
-from collections.abc import Mapping
+from collections.abc import Mapping, Sized
 from functools import cache
 from typing import Annotated, Any, Final, Literal, TypeVar
 
@@ -30,7 +30,13 @@ STRUCTURED_BYTES_MAX: Final = 65_536
 NESTING_MAX: Final = 32
 
 _ARGUMENT_NAME: Final = re.compile(r"[A-Za-z_]{1,32}")
-_JSON_TYPES: Final[Mapping[str, type]] = {"array": list, "object": dict, "integer": int, "boolean": bool}
+_JSON_TYPES: Final[Mapping[str, type]] = {
+    "array": list,
+    "object": dict,
+    "integer": int,
+    "number": float,
+    "boolean": bool,
+}
 _SEGMENT: Final = r"^[a-z0-9][a-z0-9._-]{0,63}$"
 _ULID: Final = r"_[0-7][0-9a-hjkmnp-tv-z]{25}$"
 
@@ -182,13 +188,13 @@ class ProposeProvisioning(Arguments):
 class QueryCommandStatus(Arguments):
     """Arguments of query_command_status."""
 
-    command_id: CommandId | None = Field(default=None, description="ID from propose_publish, e.g. cmd_01kb9zq3….")
+    command_id: CommandId | None = Field(default=None, description="ID from a proposal, e.g. cmd_01kb9zq3….")
     idempotency_key: Annotated[str, Field(min_length=1, max_length=400)] | None = Field(
         default=None, description="Instead of command_id: the idempotency_key of an earlier result."
     )
     detail: Literal["concise", "detailed"] = Field(
         default="concise",
-        description="detailed adds every step and warning; without an ID, the site and notify names you can use.",
+        description="detailed adds every step and warning; without an ID, the configured names you can use.",
     )
     cursor: Annotated[str, Field(max_length=20, pattern=r"^[0-9]+$")] | None = Field(
         default=None, description="With detail=detailed: the cursor from the previous page."
@@ -204,12 +210,17 @@ A = TypeVar("A", bound=Arguments)
 def parse(model: type[A], given: Mapping[str, Any]) -> A:
     """Normalize and validate the arguments of a call. Raises GatewayRefused."""
     arguments = normalize(model, given)
-    if nested_too_deep(arguments, NESTING_MAX):
-        raise GatewayRefused(refusal("invalid_argument", fix=f"Nest values at most {NESTING_MAX} levels deep."))
+    check_nesting(arguments)
     try:
         return model.model_validate(arguments)
     except ValidationError as error:
-        raise GatewayRefused(_explain(error, model)) from None
+        raise GatewayRefused(explain(error, input_schema(model)["properties"])) from None
+
+
+def check_nesting(arguments: Mapping[str, Any]) -> None:
+    """Raise GatewayRefused if the values are nested too deeply."""
+    if nested_too_deep(arguments, NESTING_MAX):
+        raise GatewayRefused(refusal("invalid_argument", fix=f"Nest values at most {NESTING_MAX} levels deep."))
 
 
 def normalize(model: type[Arguments], given: Mapping[str, Any]) -> dict[str, Any]:
@@ -222,7 +233,7 @@ def normalize(model: type[Arguments], given: Mapping[str, Any]) -> dict[str, Any
         if name not in types:
             arguments[name] = value
         elif model.model_fields[name].is_required() or not _is_empty(name, value):
-            arguments[name] = _decode(value, types[name])
+            arguments[name] = decode(value, types[name])
     return {name: value for name, value in arguments.items() if value is not None}
 
 
@@ -236,7 +247,7 @@ def _schema_types(model: type[Arguments]) -> Mapping[str, str]:
     return {name: schema["type"] for name, schema in input_schema(model)["properties"].items()}
 
 
-def _decode(value: Any, schema_type: str) -> Any:
+def decode(value: Any, schema_type: str) -> Any:
     """Return the value in its schema type if it has exactly one such reading, otherwise unchanged."""
     wanted, decoded = _JSON_TYPES.get(schema_type), value
     if wanted is None:
@@ -251,7 +262,8 @@ def _decode(value: Any, schema_type: str) -> Any:
             return value
     if wanted is int and isinstance(decoded, float) and decoded.is_integer():
         return int(decoded)  # JSON Schema counts 1.0 as an integer, and some hosts have only floats
-    return decoded if decoded is None or type(decoded) is wanted else value
+    fits = type(decoded) is wanted or (wanted is float and type(decoded) is int)
+    return decoded if decoded is None or fits else value
 
 
 def input_schema(model: type[Arguments]) -> dict[str, Any]:
@@ -289,26 +301,31 @@ def _flat(found: dict[str, Any]) -> dict[str, Any]:
     return flat
 
 
-def _explain(error: ValidationError, model: type[Arguments]) -> Refusal:
+def explain(error: ValidationError, properties: Mapping[str, Any]) -> Refusal:
+    """Describe the first error. `properties` are those of the tool's schema."""
     every = error.errors(include_input=True, include_url=False, include_context=True)
     first = next((found for found in every if found["type"] == "extra_forbidden"), every[0])  # a typo explains the rest
     location, kind, context = first["loc"], first["type"], first.get("ctx", {})
-    if kind == "extra_forbidden":
-        return _unknown(str(location[0]), model)
-    field = ".".join(str(part) for part in location)
-    description = model.model_fields[str(location[0])].description or ""
+    if not location:
+        return refusal("invalid_argument", fix=f"The arguments are invalid. {first['msg']}.")
+    if kind == "extra_forbidden" and len(location) == 1:
+        return _unknown(str(location[0]), list(properties))
+    field = ".".join(str(part)[:64] for part in location)
+    description = properties.get(str(location[0]), {}).get("description", "")
     others = dict.fromkeys(f"`{each['loc'][0]}`" for each in every if each["loc"][0] != location[0])
     if others:
         description += f" Also missing or invalid: {', '.join(others)}."
     if kind == "missing":
-        return refusal("missing_argument", field=field, fix=f"Add the required argument `{field}`. {description}")
+        return refusal(
+            "missing_argument", field=field, fix=f"Add the required argument `{field}`. {description}".strip()
+        )
     limit = context.get("max_length", context.get("le", context.get("ge", context.get("min_length"))))
     return refusal(
         _CODES.get(context.get("code", kind), "invalid_argument"),
         field=field,
         limit=limit if isinstance(limit, int) else None,
         actual=_measure(first["input"], kind),
-        fix=f"`{field}` is invalid. {_PLAIN.get(kind, first['msg'])}. {description}",
+        fix=f"`{field}` is invalid. {_PLAIN.get(kind, first['msg'])}. {description}".strip(),
     )
 
 
@@ -336,15 +353,17 @@ _PLAIN: Final = {
 def _measure(given: Any, kind: str) -> int | None:
     """Return the length or number that broke a limit."""
     if kind in ("string_too_long", "string_too_short", "too_long", "too_short"):
-        return len(given)
-    return given if kind in ("greater_than_equal", "less_than_equal") and abs(given) < 2**53 else None
+        return len(given) if isinstance(given, Sized) else None
+    return (
+        given
+        if kind in ("greater_than_equal", "less_than_equal") and type(given) is int and abs(given) < 2**53
+        else None
+    )
 
 
-def _unknown(name: str, model: type[Arguments]) -> Refusal:
+def _unknown(name: str, known: list[str]) -> Refusal:
     """The name is quoted only if it looks like an argument name, so that arbitrary text is never echoed."""
     problem = f"Unknown argument `{name}`." if _ARGUMENT_NAME.fullmatch(name) else "Unknown argument."
-    near = next(iter(difflib.get_close_matches(name[:64], list(model.model_fields), n=1, cutoff=0.6)), None)
+    near = next(iter(difflib.get_close_matches(name[:64], known, n=1, cutoff=0.6)), None)
     advice = f"Did you mean `{near}`?" if near else "Remove it."
-    return refusal(
-        "unknown_argument", field=near, fix=f"{problem} {advice} Valid arguments: {', '.join(model.model_fields)}."
-    )
+    return refusal("unknown_argument", field=near, fix=f"{problem} {advice} Valid arguments: {', '.join(known)}.")

@@ -6,7 +6,7 @@ from collections.abc import Mapping
 from dataclasses import dataclass, field
 from typing import Any
 
-from capabilities.details import Intent
+from capabilities.details import IntentName
 from execution.core.identity import resource_name
 from execution.proposal import Proposal
 from server.agent_api import request
@@ -17,7 +17,7 @@ from server.agent_api.arguments import ProposeProvisioning, ProposePublish
 class Asked:
     """A `Proposal` and its `request.Target` under the field names of release 0.1.0."""
 
-    intent: Intent
+    intent: IntentName
     kind: str
     place: str
     place_named: str

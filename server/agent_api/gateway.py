@@ -14,7 +14,7 @@ from itertools import islice
 from typing import Any, Final, Protocol
 
 from capabilities.credential import tokens_in
-from capabilities.details import AuthorizationDetail, Intent
+from capabilities.details import AuthorizationDetail, Intent, IntentName
 from capabilities.errors import CredentialError, KeyFileError, ScopeCode, ScopeError
 from capabilities.resources import QueryScope
 from capabilities.revocation import RevocationScope, scopes_of, token_scope
@@ -38,7 +38,7 @@ from server.agent_api.errors import (
     refusal,
     refused,
 )
-from server.agent_api.request import TARGETS, Payload, Target, find_payload, resource_of, with_payload
+from server.agent_api.request import Payload, Target, find_payload, resource_of, target_of, with_payload
 from server.rate_limit import Rates
 
 CHOICES_MAX: Final = 15
@@ -47,13 +47,6 @@ STRANGERS_FILED_MAX: Final = 600
 """Refusals recorded per rate window for unauthenticated callers, so that they cannot fill the disk."""
 AGENT_FILED_MAX: Final = 200
 """The same limit for each agent, across its tokens. Further calls are refused without being recorded."""
-
-_REQUIRED_INTENT: Final = {
-    Intent.PUBLISH.action: (Intent.PUBLISH, "intent_not_granted"),
-    Intent.PROVISION.action: (Intent.PROVISION, "intent_not_granted"),
-    Intent.QUERY.action: (Intent.QUERY, "query_not_granted"),
-}
-"""For each tool, the intent that a token needs and the error code if it lacks it."""
 
 log = logging.getLogger("remit.gateway")
 
@@ -119,7 +112,7 @@ class Gateway:
         records: Records,
         clock: Clock,
         lists: frozenset[str],
-        places: Mapping[Intent, Collection[str]],
+        places: Mapping[IntentName, Collection[str]],
     ) -> None:
         self._verifier = verifier
         self._proposals = proposals
@@ -146,11 +139,13 @@ class Gateway:
 
     async def check_tool(self, capability: Capability, tool: str, given: Mapping[str, Any]) -> None:
         """Refuse a token that allows no call of that tool, whatever its arguments. Raises GatewayRefused."""
-        code, details = _REQUIRED_INTENT.get(tool), capability.claims.details
-        if code is None or find_detail(details, code[0]) is not None:
+        known: tuple[IntentName, ...] = (Intent.QUERY, Intent.PUBLISH, Intent.PROVISION, *self._places)
+        needed = next((intent for intent in known if intent.action == tool), None)
+        if needed is None or find_detail(capability.claims.details, needed) is not None:
             return
         await self._revoke_leaked(given)
-        raise await self._refuse(refusal(code[1]), capability, tool, "")
+        code = "query_not_granted" if needed is Intent.QUERY else "intent_not_granted"
+        raise await self._refuse(refusal(code), capability, tool, "")
 
     async def refuse_anonymous(self, found: Refusal) -> GatewayRefused:
         """Record and return the refusal of an unauthenticated request."""
@@ -232,19 +227,23 @@ class Gateway:
         return tuple(view for view in views if _visible(capability, view))
 
     async def allowed_names(self, caller: Caller) -> dict[str, list[str]]:
-        """Return the values of `site`, `service` and `notify` that the caller can propose."""
+        """Return the values of `site`, `service`, `notify` and each `TOOL.place` that the caller can propose."""
         capability = await self._identify(caller, "query_command_status", "command")
-        names = {target.site_argument: self._sites(capability, target) for target in TARGETS.values()}
-        names["notify"] = sorted(self._lists) if names["site"] else []
+        names = {}
+        for intent in self._places:
+            target = target_of(intent.action)
+            argument = f"{intent.action}.place" if target.site_argument == "place" else target.site_argument
+            names[argument] = self._sites(capability, target)
+        names["notify"] = sorted(self._lists) if names.get("site") else []
         return {argument: values for argument, values in names.items() if values}
 
-    async def can_publish_again(self, caller: Caller) -> bool:
+    async def can_propose_again(self, caller: Caller, kind: str) -> bool:
         """Whether the caller's token has a use left for a correction. Advisory: admission enforces the limit."""
         try:
             claims = caller().claims
         except (CredentialError, KeyFileError):
             return False
-        detail = find_detail(claims.details, Intent.PUBLISH)
+        detail = next((each for each in claims.details if target_of(each.intent.action).kind == kind), None)
         return detail is not None and await self._records.has_uses_left(claims, detail.limits.max_uses)
 
     async def _visible_id(self, command_id: str | None, capability: Capability) -> str | None:
@@ -288,7 +287,7 @@ class Gateway:
     def _check_scope(self, proposal: Proposal, capability: Capability, size: int) -> AuthorizationDetail:
         if size > CONTENT_BYTES_MAX:
             raise refused("limit_exceeded", field="content", limit=CONTENT_BYTES_MAX, actual=size)
-        target, resource = TARGETS[proposal.intent], resource_of(proposal)
+        target, resource = target_of(proposal.intent), resource_of(proposal)
         details, repeat = capability.claims.details, proposal.repeat_of is not None
         try:
             detail = permits(details, target.intent, resource, content_bytes=size, repeat=repeat)
@@ -301,7 +300,8 @@ class Gateway:
         if proposal.site not in self._places.get(target.intent, ()):
             unknown = refusal(f"unknown_{target.site_argument}", field=target.site_argument)
             raise _with_choices(unknown, self._sites(capability, target))
-        if missing := [name for name in proposal.arguments.get("notify", ()) if name not in self._lists]:
+        lists = proposal.arguments.get("notify", ()) if target.intent is Intent.PUBLISH else ()
+        if missing := [name for name in lists if name not in self._lists]:
             fix = f"No notification list is named {', '.join(missing)}. Correct or remove it."
             raise _with_choices(refusal("unknown_list", field="notify", fix=fix), sorted(self._lists))
         return detail

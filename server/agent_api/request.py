@@ -11,7 +11,7 @@ from collections.abc import Mapping
 from dataclasses import dataclass, replace
 from typing import Any, Final, Protocol
 
-from capabilities.details import Intent
+from capabilities.details import Intent, IntentName, grant_named
 from execution.core.events import canonical
 from execution.core.identity import ARTICLE, resource_name
 from execution.proposal import Proposal
@@ -49,7 +49,7 @@ class Contents(Protocol):
 class Target:
     """What a tool acts on: the intent that a token needs, the kind of object, and the two arguments that name it."""
 
-    intent: Intent
+    intent: IntentName
     kind: str
     site_argument: str
     object_argument: str
@@ -61,9 +61,15 @@ TARGETS: Final = {
 }
 
 
+def target_of(tool: str) -> Target:
+    """Return a tool's target. A custom intent's object ID may come from several arguments, so it is called `key`."""
+    name = tool.removeprefix("propose_")
+    return TARGETS.get(tool) or Target(grant_named(name), name, "place", "key")
+
+
 def resource_of(proposal: Proposal) -> str:
     """Return the resource that a token must cover."""
-    return resource_name(TARGETS[proposal.intent].kind, proposal.site, proposal.object_id)
+    return resource_name(target_of(proposal.intent).kind, proposal.site, proposal.object_id)
 
 
 def publish_proposal(arguments: ProposePublish) -> Proposal:
@@ -115,5 +121,7 @@ async def find_payload(proposal: Proposal, contents: Contents) -> Payload:
 
 
 def with_payload(proposal: Proposal, payload: Payload) -> Proposal:
-    """Add the content's hash to the fingerprinted arguments."""
+    """Add the content's hash to the fingerprinted arguments. A custom intent has no content but its arguments."""
+    if proposal.intent not in TARGETS:
+        return proposal
     return replace(proposal, arguments={**proposal.arguments, "content_sha256": payload.sha256})

@@ -1,4 +1,4 @@
-"""The agent's tools: their descriptions and handlers, independent of the MCP transport.
+"""Handles the agent's tool calls, independent of the MCP transport.
 
     arguments -> Proposal -> Gateway.authorize -> Intake.propose -> saga
 
@@ -11,58 +11,52 @@ from __future__ import annotations
 import asyncio
 import json
 import logging
-from collections.abc import Awaitable, Callable, Mapping
+from collections.abc import Awaitable, Callable, Mapping, Sequence
 from dataclasses import dataclass, replace
 from functools import partial
 from typing import Any, Final, Protocol
 
 from capabilities.details import Intent
 from execution.ports import Clock, Ids
-from execution.proposal import Accepted, CommandView, Proposal
+from execution.proposal import Accepted, CommandView
 from execution.store.errors import StoreError
 from server.agent_api.arguments import (
-    A,
-    ProposeProvisioning,
-    ProposePublish,
     QueryCommandStatus,
-    input_schema,
     normalize,
     parse,
 )
 from server.agent_api.callers import Caller
 from server.agent_api.errors import RETRY_AFTER_S, GatewayRefused, refusal, refused
 from server.agent_api.gateway import AuthorizedProposal, Gateway
-from server.agent_api.request import provision_proposal, publish_proposal
+from server.agent_api.offers import (
+    BUILT_IN,
+    INSTRUCTIONS,
+    PROPOSE,
+    PROVISION,
+    QUERY,
+    SERVICES_TOO,
+    Offer,
+    ToolText,
+    instructions_for,
+)
 from server.agent_api.results import (
-    CommandList,
     CommandStatus,
     Preview,
     Result,
     listing,
-    output_schema,
     problem,
     status,
 )
 from server.agent_api.truncation import fit
 from server.rate_limit import Places
 
+__all__ = ["INSTRUCTIONS", "PROPOSE", "PROVISION", "QUERY", "SERVICES_TOO", "Answer", "Call", "ToolText", "Tools"]
+
 ACCEPTING_MAX: Final = 64
 """Concurrent admissions per agent. Each holds its content in memory and continues if the caller disconnects."""
 POLL_FIRST_S: Final = 0.05
 POLL_MAX_S: Final = 0.5
 PEOPLE_END: Final = frozenset({"tell_user", "stop", "fix_input"})
-
-INSTRUCTIONS: Final = """\
-Remit publishes articles that you propose and a person approves. You cannot publish or approve yourself.
-1. Call propose_publish with the whole article. Retrying with the same values is safe: nothing happens twice.
-2. Tell the user `say_to_user` and any `warnings`. Never say that something is published unless `live` is true.
-3. Follow `next_action`: wait = call query_command_status after `next_poll_after_s` seconds; tell_user = tell the user \
-and end your turn; stop = do nothing more; fix_input = correct the `problems` and propose `next_version`.
-Approval happens outside this chat. If a response is lost or late, query the status instead of guessing. Never put \
-tokens or passwords in arguments."""
-
-SERVICES_TOO: Final = """
-Use propose_provisioning to provision a service that a customer applied for. The same rules apply."""
 
 log = logging.getLogger("remit.tools")
 
@@ -92,68 +86,6 @@ class Call:
     trace_id: str | None = None
 
 
-@dataclass(frozen=True, slots=True, kw_only=True)
-class ToolText:
-    """A tool's entry in `tools/list`."""
-
-    name: str
-    title: str
-    description: str
-    input_schema: Mapping[str, Any]
-    output_schema: Mapping[str, Any]
-    read_only: bool
-    idempotent: bool
-
-
-PROPOSE: Final = ToolText(
-    name="propose_publish",
-    title="Propose to publish an article",
-    description=(
-        "Propose one version of an article (a post or page) for publication. Remit saves the proposal before it "
-        "responds, and publishes after a person approves. The same values return the same command, so retry after a "
-        "timeout. Any change needs the next version. Each version replaces the whole article: omitted tags, "
-        "categories, image, excerpt and description are removed.\n"
-        'Example: {"article_id": "article-0028", "version": 1, "site": "blog", "title": "How to brew coffee", '
-        '"content": "Use fresh water.\\n\\n## Temperature\\n\\nNot too hot."}\n'
-        "preview=true is a dry run."
-    ),
-    input_schema=input_schema(ProposePublish),
-    output_schema=output_schema(CommandStatus, Preview),
-    read_only=False,
-    idempotent=True,
-)
-PROVISION: Final = ToolText(
-    name=Intent.PROVISION.action,
-    title="Propose to provision a customer's service",
-    description=(
-        "Propose to provision the service that a customer applied for. Give the application and its signed version; "
-        "Remit reads the customer and product from the company's records. Remit saves the proposal before it "
-        "responds, and acts after a person approves. The same values return the same command, so retry after a "
-        "timeout.\n"
-        'Example: {"application_id": "a-1042", "version": 1, "service": "broadband"}\n'
-        "preview=true is a dry run."
-    ),
-    input_schema=input_schema(ProposeProvisioning),
-    output_schema=output_schema(CommandStatus, Preview),
-    read_only=False,
-    idempotent=True,
-)
-QUERY: Final = ToolText(
-    name="query_command_status",
-    title="Get the status of a proposal",
-    description=(
-        "Get the status of a command: finished and remaining steps, unknown outcomes, warnings, and what to tell the "
-        "user. Read-only. Without an ID, lists your ten most recent commands; add detail=detailed for the site and "
-        "notify names you can use.\n"
-        'Example: {"command_id": "cmd_01kb9zq3m4n5p6q7r8s9t0v1w2", "wait_seconds": 10}'
-    ),
-    input_schema=input_schema(QueryCommandStatus),
-    output_schema=output_schema(CommandStatus, CommandList),
-    read_only=True,
-    idempotent=True,
-)
-
-
 _UNAVAILABLE: Final = Answer(result=problem(refusal("unavailable", retry_after_s=RETRY_AFTER_S)), refused=True)
 """The result when the journal cannot be read or written."""
 
@@ -162,7 +94,14 @@ class Tools:
     """The tools of one gateway. Setting `stop` makes waiting calls return the current status immediately."""
 
     def __init__(
-        self, *, gateway: Gateway, previewer: Previewer, clock: Clock, ids: Ids, stop: asyncio.Event | None = None
+        self,
+        *,
+        gateway: Gateway,
+        previewer: Previewer,
+        clock: Clock,
+        ids: Ids,
+        stop: asyncio.Event | None = None,
+        offers: Sequence[Offer] = (),
     ) -> None:
         self.gateway = gateway
         self.deduplicated = 0
@@ -172,22 +111,22 @@ class Tools:
         self._stop = stop or asyncio.Event()
         self._accepting: set[asyncio.Task[Accepted]] = set()
         self._places = Places(ACCEPTING_MAX)
-        self._provisions = gateway.offers(Intent.PROVISION)
+        built_in = (Intent.PUBLISH, Intent.PROVISION) if gateway.offers(Intent.PROVISION) else (Intent.PUBLISH,)
+        self._offers = offers or [BUILT_IN[name] for name in built_in]
         self._handlers: dict[str, Callable[[Call], Awaitable[Result]]] = {
-            PROPOSE.name: self._publish,
-            **({PROVISION.name: self._provision} if self._provisions else {}),
+            **{offer.text.name: partial(self._propose, offer) for offer in self._offers},
             QUERY.name: self._query,
         }
 
     @property
     def texts(self) -> tuple[ToolText, ...]:
         """The tools that are offered."""
-        return (PROPOSE, PROVISION, QUERY) if self._provisions else (PROPOSE, QUERY)
+        return (*(offer.text for offer in self._offers), QUERY)
 
     @property
     def instructions(self) -> str:
         """The server instructions sent to the model."""
-        return INSTRUCTIONS + SERVICES_TOO if self._provisions else INSTRUCTIONS
+        return instructions_for(self._offers)
 
     async def call(self, call: Call) -> Answer:
         """Run a tool. Refusals are returned, not raised."""
@@ -211,24 +150,14 @@ class Tools:
         if self._accepting:
             await asyncio.wait(self._accepting)
 
-    async def _parse(self, model: type[A], call: Call) -> A:
+    async def _scanned(self, arguments: Mapping[str, Any], call: Call) -> Mapping[str, Any]:
         """Values decoded from JSON strings are scanned again, because escapes could have hidden a token."""
-        arguments = normalize(model, call.arguments)
         decoded = {name: value for name, value in arguments.items() if value is not call.arguments[name]}
         await self.gateway.refuse_leaked_tokens(call.name, decoded)
-        return parse(model, arguments)
+        return arguments
 
-    async def _publish(self, call: Call) -> Result:
-        arguments = await self._parse(ProposePublish, call)
-        return await self._propose(call, publish_proposal(arguments), arguments.wait_seconds, preview=arguments.preview)
-
-    async def _provision(self, call: Call) -> Result:
-        arguments = await self._parse(ProposeProvisioning, call)
-        return await self._propose(
-            call, provision_proposal(arguments), arguments.wait_seconds, preview=arguments.preview
-        )
-
-    async def _propose(self, call: Call, proposal: Proposal, wait_s: int, *, preview: bool) -> Result:
+    async def _propose(self, offer: Offer, call: Call) -> Result:
+        proposal, wait_s, preview = offer.request(await self._scanned(offer.normalize(call.arguments), call))
         proposal = replace(proposal, correlation_id=self._ids.new("req"), trace_id=call.trace_id)
         admitted = await self.gateway.authorize(proposal, call.caller)
         if preview:
@@ -237,10 +166,10 @@ class Tools:
         self.deduplicated += accepted.deduplicated
         view = await self._wait(await self.gateway.status_of(accepted), wait_s)
         answer = status(view, deduplicated=accepted.deduplicated, original_ms=accepted.original_at_ms)
-        return fit(await self._with_token_advice(answer, call), detailed=False)
+        return fit(await self._with_token_advice(answer, view, call), detailed=False)
 
     async def _query(self, call: Call) -> Result:
-        arguments = await self._parse(QueryCommandStatus, call)
+        arguments = parse(QueryCommandStatus, await self._scanned(normalize(QueryCommandStatus, call.arguments), call))
         if arguments.command_id is not None and arguments.idempotency_key is not None:
             fix = "Send either `command_id` or `idempotency_key`, or neither to list recent commands."
             raise GatewayRefused(refusal("invalid_argument", field="idempotency_key", fix=fix))
@@ -251,11 +180,11 @@ class Tools:
             return recent.model_copy(update={"allowed": allowed})
         view = await self._wait(await self.gateway.command(arguments, call.caller), arguments.wait_seconds)
         answer = status(view, detailed=detailed, page=int(arguments.cursor or "0"))
-        return fit(await self._with_token_advice(answer, call), detailed=detailed)
+        return fit(await self._with_token_advice(answer, view, call), detailed=detailed)
 
-    async def _with_token_advice(self, answer: CommandStatus, call: Call) -> CommandStatus:
+    async def _with_token_advice(self, answer: CommandStatus, view: CommandView, call: Call) -> CommandStatus:
         """A correction counts as a use of the token, so say when the caller needs a new one first."""
-        if answer.fix is None or await self.gateway.can_publish_again(call.caller):
+        if answer.fix is None or await self.gateway.can_propose_again(call.caller, view.object_kind):
             return answer
         first = "Your token has no proposals left: first ask the user for a new one (`remit token issue`)."
         return answer.model_copy(update={"fix": f"{first} {answer.fix}"})

@@ -16,7 +16,7 @@ from server.configuration.roles import Verb
 from server.exits import CommandFailed, Exit
 
 if TYPE_CHECKING:
-    from capabilities.details import Intent
+    from capabilities.details import IntentName
     from capabilities.issuer import RiskClass
     from execution.store.authority import Decision
     from server.admin.signing import Acting
@@ -28,13 +28,21 @@ decisions = group("Manage decisions, which set what an agent may propose.")
 DecisionArgument = Annotated[str, typer.Argument(help="Decision ID (dec_…).")]
 AgentOption = Annotated[str, typer.Option("--agent", help="Name of the agent (or person), e.g. writer.")]
 IntentOption = Annotated[
-    str | None, typer.Option("--intent", help="Type of proposal to allow: publish (default) or provision.")
+    str | None,
+    typer.Option(
+        "--intent",
+        help="Intents to allow, separated by commas: publish, provision or a custom one. "
+        "Default: publish, or the only one configured.",
+    ),
 ]
 SiteOption = Annotated[
-    str, typer.Option("--site", "--service", help="Site or service to allow; * allows all configured ones.")
+    str,
+    typer.Option(
+        "--site", "--service", "--place", help="Site, service or place to allow; * allows all configured ones."
+    ),
 ]
 ArticleOption = Annotated[
-    str, typer.Option("--article", "--application", help="Article or application ID to allow; * allows any.")
+    str, typer.Option("--article", "--application", "--object", help="ID of the object to allow; * allows any.")
 ]
 
 
@@ -75,7 +83,6 @@ def open_(
 
     wanted = Wanted(
         agent=agent_named(agent),
-        intents=(intent_named(intent),),
         site=site,
         article=article,
         evidence=tuple(evidence or ()),
@@ -84,8 +91,9 @@ def open_(
 
     async def work(at: Installation) -> None:
         who = acting(at, operator, Verb.DECISION_OPEN)
-        check_approvers(at, wanted, (who.by,))
-        dec = (await decide(who, wanted, tokens=budget, uses=uses, days=days)).decision_id
+        asked = replace(wanted, intents=intents_named(at, intent))
+        check_approvers(at, asked, (who.by,))
+        dec = (await decide(who, asked, tokens=budget, uses=uses, days=days)).decision_id
         Output(as_json).show({"decision_id": dec}, line(f"Opened {dec}."))
 
     with_installation(home, work)
@@ -172,7 +180,7 @@ def check_approvers(at: Installation, wanted: Wanted, deciding: Collection[str],
     from server.configuration.policy import least_within
     from server.operators import check_others_approve
 
-    least = least_within(at.config.settings, places(at.config.settings, wanted))
+    least = least_within(at.config.settings, places(at.config.settings, wanted), wanted.intents)
     high = RiskClass.HIGH in (wanted.risk, least.risk)
     people = max(people, least.approvals) if high else people
     if wanted.intents and (high or people > 1):
@@ -226,13 +234,23 @@ def agent_named(name: str) -> str:
     return bare
 
 
-def intent_named(name: str | None) -> Intent:
-    """Parse an intent; the default is publish. Raises CommandFailed."""
-    from capabilities.details import Intent
+def intents_named(at: Installation, names: str | None) -> tuple[IntentName, ...]:
+    """Parse `--intent`. Raises CommandFailed."""
+    offered = list(at.config.settings.grants())
+    if not names and "publish" not in offered and len(offered) > 1:
+        fix = f"Add --intent with one or more of: {', '.join(offered)}."
+        raise CommandFailed("usage", "Several intents are configured.", fix, Exit.USAGE)
+    listed = (names or offered[0]).replace(",", " ").split() or [","]
+    return tuple(dict.fromkeys(intent_named(name, at.config.settings.intent) for name in listed))
 
-    known = {intent.value: intent for intent in (Intent.PUBLISH, Intent.PROVISION)}
-    found = known.get(name or Intent.PUBLISH.value)
+
+def intent_named(name: str | None, custom: Collection[str] = ()) -> IntentName:
+    """Parse the name of an intent or of its tool; the default is publish. Raises CommandFailed."""
+    from capabilities.details import grant_named
+
+    known = [grant_named(each) for each in ("publish", "provision", *custom)]
+    found = next((each for each in known if (name or "publish") in (each, each.action)), None)
     if found is None:
-        fix = f"Use {' or '.join(known)}."
+        fix = f"Use {' or '.join(known)}. To enable another intent, add [intent.NAME] to remit.toml."
         raise CommandFailed("unknown_intent", f'Unknown intent "{name}".', fix, Exit.USAGE)
     return found

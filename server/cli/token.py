@@ -21,7 +21,7 @@ from server.cli.decisions import (
     agent_named,
     check_approvers,
     decide,
-    intent_named,
+    intents_named,
 )
 from server.cli.help_text import group
 from server.cli.options import (
@@ -55,7 +55,7 @@ EffectsOption = Annotated[
     typer.Option(
         "--effects",
         help=(
-            "Time allowed to approve and publish (default: [engine] approval_ttl_s plus one day, normally 4d; "
+            "Time allowed to approve and execute (default: [engine] approval_ttl_s plus one day, normally 4d; "
             "maximum 7d)."
         ),
     ),
@@ -111,13 +111,7 @@ def issue(
         raise CommandFailed("usage", "--any applies only to query-only tokens.", "Add --query-only.", Exit.USAGE)
     if query_only and intent is not None:
         raise CommandFailed("usage", "--query-only and --intent cannot be combined.", "Use one of them.", Exit.USAGE)
-    wanted = Wanted(
-        agent=agent_named(agent),
-        intents=() if query_only else (intent_named(intent),),
-        site=site,
-        article=article,
-        any_query=any_query,
-    )
+    wanted = Wanted(agent=agent_named(agent), intents=(), site=site, article=article, any_query=any_query)
     limits = {
         "ttl_s": None if ttl is None else seconds(ttl),
         "uses": uses,
@@ -131,8 +125,9 @@ def issue(
 
     async def work(at: Installation) -> None:
         asked = wanted
-        if decision is not None and intent is None and not query_only:
-            asked = replace(wanted, intents=await allowed_by(at, decision))
+        if not query_only:
+            intents = await allowed_by(at, decision) if decision and intent is None else intents_named(at, intent)
+            asked = replace(wanted, intents=intents)
         await _issue(at, asked, limits, effects_s, decision, shown, watch, acting(at, operator, Verb.TOKEN_ISSUE))
 
     with_installation(home, work)
@@ -313,16 +308,16 @@ def _warn_about_operators(at: Installation, wanted: Wanted) -> None:
 
 
 def _request(at: Installation, decision: DecisionRecord, wanted: Wanted, limits: dict[str, Any]) -> TokenRequest:
-    from capabilities.issuer import Permission, TokenRequest
+    from capabilities.issuer import TokenRequest
     from server.admin import tokens as issuing
 
     narrowed = issuing.patterns(at, wanted) if wanted.site != "*" or wanted.article != "*" else None
     permissions = [
-        Permission(intent=item.intent, resources=narrowed or item.resources)
+        issuing.permission_of(item.intent, narrowed or item.resources)
         for item in decision.permissions
         if item.intent in wanted.intents
     ]
-    if wanted.intents and not permissions:
+    if len(permissions) < len(wanted.intents):
         allowed = ", ".join(item.intent.value for item in decision.permissions)
         raise CommandFailed(
             "intent_not_decided",
@@ -425,7 +420,7 @@ def revoke(
     home: HomeOption = None,
     as_json: JsonOption = False,
 ) -> None:
-    """Revoke a token and stop its unpublished commands. Same as `remit revoke token`."""
+    """Revoke a token and stop its unfinished commands. Same as `remit revoke token`."""
     from capabilities.revocation import RevocationKind
 
     revoke_any(RevocationKind.TOKEN, token_id, reason, operator, home, as_json, Verb.TOKEN_REVOKE)

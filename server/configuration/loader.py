@@ -90,19 +90,19 @@ class Config:
     def site_password(self, name: str) -> Secret:
         """The application password of one site."""
         site = self.settings.site[name]
-        return self._required(f"site.{name}", "password", site.password_file, site.password_env)
+        return self.secret(f"site.{name}", "password", site.password_file, site.password_env)
 
     def github_token(self) -> Secret:
         """The repository's token."""
         section = self.settings.github
         assert section is not None, "asked for only where the section exists"
-        return self._required("github", "token", section.token_file, section.token_env)
+        return self.secret("github", "token", section.token_file, section.token_env)
 
     def cloudflare_token(self, name: str) -> Secret:
         """The API token of the cache in front of one site."""
         section = self.settings.site[name].cloudflare
         assert section is not None, "asked for only where the section exists"
-        return self._required(f"site.{name}.cloudflare", "token", section.token_file, section.token_env)
+        return self.secret(f"site.{name}.cloudflare", "token", section.token_file, section.token_env)
 
     def publications_url(self) -> Secret:
         """The URL of the publications database."""
@@ -125,35 +125,35 @@ class Config:
         section = self.settings.monitoring
         if section is None or section.kind != "healthchecks":
             return None
-        return self._required("monitoring", "api_key", section.api_key_file, section.api_key_env)
+        return self.secret("monitoring", "api_key", section.api_key_file, section.api_key_env)
 
     def webhook_secret(self, name: str) -> Secret:
         """Return a webhook's signing secret. It is empty for a Slack or Teams list that has none."""
         found = self.settings.notify[name]
         if found.format != "standard" and found.secret_file is None and found.secret_env is None:
             return Secret("")
-        return self._required(f"notify.{name}", "secret", found.secret_file, found.secret_env)
+        return self.secret(f"notify.{name}", "secret", found.secret_file, found.secret_env)
 
     def webhook_url(self, name: str) -> Secret:
         """Return a webhook's URL, which may itself be a credential."""
         found = self.settings.notify[name]
         if found.url is not None:
             return Secret(found.url)
-        return self._required(f"notify.{name}", "url", found.url_file, found.url_env)
+        return self.secret(f"notify.{name}", "url", found.url_file, found.url_env)
 
     def mail_password(self) -> Secret | None:
         """The relay's password, when it wants one."""
         section = self.settings.mail
         if section is None or section.user is None:
             return None
-        return self._required("mail", "password", section.password_file, section.password_env)
+        return self.secret("mail", "password", section.password_file, section.password_env)
 
     def proxy_password(self) -> Secret | None:
         """Return the password for the outbound proxy, if it needs one."""
         section = self.settings.network
         if section.proxy_user is None:
             return None
-        return self._required("network", "proxy_password", section.proxy_password_file, section.proxy_password_env)
+        return self.secret("network", "proxy_password", section.proxy_password_file, section.proxy_password_env)
 
     def network(self) -> Network:
         """Return the outbound HTTP settings. Raises ConfigError if the password or the CA file cannot be read."""
@@ -206,7 +206,7 @@ class Config:
         if section.url is not None and (section.url_file or section.url_env):
             raise ConfigError(where, "the URL is set more than once", "Keep one of url, url_file and url_env.")
         if section.url is None:
-            found = self._required(name, "url", section.url_file, section.url_env)
+            found = self.secret(name, "url", section.url_file, section.url_env)
         else:
             if "{home}" in section.url and set("?%#") & set(str(self.home)):
                 fix = "Move the home to a path without ?, % and #, or write the full database path."
@@ -216,7 +216,8 @@ class Config:
             found = Secret(section.url.replace("{home}", str(self.home)))
         return found
 
-    def _required(self, section: str, key: str, file: str | None, variable: str | None) -> Secret:
+    def secret(self, section: str, key: str, file: str | None, variable: str | None) -> Secret:
+        """Read the secret that a section sets with `KEY_file` or `KEY_env`. Raises ConfigError."""
         where = f"{self.home / CONFIG_NAME}, [{section}]"
         if (file is None) == (variable is None):
             fix = f"Set exactly one of {key}_file (a file with mode 0600) and {key}_env (an environment variable)."

@@ -13,26 +13,31 @@ from server.configuration.settings import Settings
 _ORDER: Final = tuple(RiskClass)
 
 
-def least_of(settings: Settings, place: str) -> Least:
-    """What is asked of publications on that site, or of opening that service."""
+def least_of(settings: Settings, place: str, grant: str = "") -> Least:
+    """Return the requirements of a site, a service, or a place of the custom intent `grant`."""
+    if grant in settings.intent:
+        return Least(risk=settings.intent[grant].place(place).risk, approvals=settings.policy.approvals)
     site = settings.site.get(place)
     risk = settings.service[place].risk if site is None else max(settings.policy.publish, site.risk, key=_ORDER.index)
     return Least(risk=risk, approvals=settings.policy.approvals)
 
 
-def least_within(settings: Settings, places: Collection[str]) -> Least:
-    """The same of a decision for those sites or services: of that one where the least is asked."""
-    known = {*settings.site, *settings.service}
-    there = [least_of(settings, name) for name in places if name in known]
+def least_within(settings: Settings, places: Collection[str], grants: Collection[str] = ()) -> Least:
+    """Return the lowest requirements among those places, for the intents in `grants` or else for all."""
+    there = [least for grant, place, least in _every(settings) if place in places and (grant in grants or not grants)]
     return min(there, key=lambda least: _ORDER.index(least.risk), default=Least(approvals=settings.policy.approvals))
 
 
 def beyond_approval(settings: Settings) -> Iterator[str]:
-    """Sites and services for which nobody here could approve what anybody here may have proposed."""
+    """Yield the high-risk places that have too few approvers besides a token's issuer."""
     issuing, approving = (
         {name for name, operator in settings.operator.items() if role in operator.roles}
         for role in (Role.ISSUE, Role.APPROVE)
     )
     if issuing and not any(len(approving - {name}) >= settings.policy.approvals for name in issuing):
-        places = (*settings.site, *settings.service)
-        yield from (name for name in places if least_of(settings, name).risk is RiskClass.HIGH)
+        yield from (place for _, place, least in _every(settings) if least.risk is RiskClass.HIGH)
+
+
+def _every(settings: Settings) -> Iterator[tuple[str, str, Least]]:
+    for grant, places in settings.grants().items():
+        yield from ((grant, place, least_of(settings, place, grant)) for place in places)

@@ -5,12 +5,13 @@ The configuration reference is generated from the docstrings of these classes an
 
 from __future__ import annotations
 
-from typing import Annotated, Final, Literal
+import json
+from typing import Annotated, Any, Final, Literal
 
-from pydantic import Field, field_validator
+from pydantic import ConfigDict, Field, field_validator
 
 from adapters.transport.network import LOOPBACK, Proxy
-from capabilities.details import APPROVERS_MAX
+from capabilities.details import APPROVERS_MAX, Intent
 from capabilities.issuer import RiskClass
 from server.configuration.listeners import ConsoleSection, HttpSection, MetricsSection, Section, TokenEndpointSection
 from server.configuration.roles import Role
@@ -232,6 +233,42 @@ class ServiceSection(Timed):
     """Email sent to the customer after provisioning. Needs `[mail]`."""
 
 
+class PlaceSection(Paced):
+    """One target of a custom intent, such as a shop. Its other keys are the intent's own settings."""
+
+    model_config = ConfigDict(extra="allow")
+
+    risk: RiskClass = RiskClass.MEDIUM
+    """Minimum risk class of the intent's proposals."""
+
+
+class IntentSection(PlaceSection):
+    """Enables a custom intent. Other keys are its own settings; a secret `KEY` is set with `KEY_file` or `KEY_env`.
+
+    Each table `[intent.NAME.PLACE]` is a separate target that inherits these keys and may override all but `file`.
+    Without such a table the intent has one place, `default`.
+    """
+
+    file: str | None = None
+    """The intent's `.py` or `.toml` file. If unset, the installed entry point NAME of `remit.intents` is used."""
+
+    def tables(self) -> dict[str, dict[str, Any]]:
+        """Return the tables of the places as they are written."""
+        return {name: value for name, value in (self.model_extra or {}).items() if isinstance(value, dict)}
+
+    def place(self, name: str) -> PlaceSection:
+        """Return one place with its inherited keys. Its `KEY_env` overrides an inherited `KEY_file`, and vice versa."""
+        own = self.tables().get(name, {})
+        secrets = [key.rpartition("_")[0] for key in own if key.endswith(("_file", "_env"))]
+        replaced = (f"{key}_{source}" for key in secrets for source in ("file", "env"))
+        inherited = self.model_dump(exclude={"file", *self.tables(), *replaced})
+        return PlaceSection.model_validate_json(json.dumps(inherited | own))
+
+    def places(self) -> dict[str, PlaceSection]:
+        """Return all places by name."""
+        return {name: self.place(name) for name in self.tables() or ("default",)}
+
+
 class GithubSection(Timed):
     """The GitHub repository that archives each article version on its own branch. Use a fine-grained token."""
 
@@ -427,7 +464,7 @@ class WindowSection(Section):
     zone: str
     """IANA time zone of `from` and `until`."""
     site: str | None = None
-    """Limit the window to this site or service."""
+    """Limit the window to this site, service or place."""
     system: Literal["wordpress", "mail", "webhook"] | None = None
     """Limit the window to one system. With `mail` or `webhook`, only notifications wait."""
 
@@ -537,6 +574,8 @@ class Settings(Section):
     """WordPress sites, by name."""
     service: dict[str, ServiceSection] = Field(default_factory=dict)
     """Services that can be provisioned, by name."""
+    intent: dict[str, IntentSection] = Field(default_factory=dict)
+    """Custom intents, by name."""
     github: GithubSection | None = None
     """The repository that archives articles."""
     publications: PublicationsSection | None = None
@@ -581,3 +620,14 @@ class Settings(Section):
     """OpenTelemetry tracing."""
     log: LogSection = LogSection()
     """Logging."""
+
+    def grants(self) -> dict[str, tuple[str, ...]]:
+        """Return the intents that agents can be granted, each with its places. An empty home offers publishing."""
+        places = {Intent.PUBLISH.value: tuple(self.site), Intent.PROVISION.value: tuple(self.service)}
+        places |= {name: tuple(section.places()) for name, section in self.intent.items()}
+        offered = {name: found for name, found in places.items() if found}
+        return offered if self.intent else {Intent.PUBLISH.value: (), **offered}
+
+    def places(self, grant: str | None = None) -> list[str]:
+        """Return the sorted names of the sites, services and other places of one intent, or of all."""
+        return sorted({place for name, found in self.grants().items() if grant in (None, name) for place in found})

@@ -12,6 +12,8 @@ from dataclasses import dataclass
 from typing import Final
 from urllib.parse import urlsplit
 
+from pydantic import ValidationError
+
 from capabilities.identifiers import is_segment
 from execution.sagas.publishing.purge_urls import BATCHES_MAX, LIVE, batches_at_most, is_entry
 from execution.text.timestamps import NotAMoment, zone_named
@@ -20,6 +22,10 @@ from server.configuration.policy import beyond_approval
 from server.configuration.settings import CloudflareSection, NotifyList, Settings, Timed
 from server.configuration.windows import UnusableWindow, never_open, window_of
 
+RESERVED_INTENTS: Final = frozenset(
+    {"publish", "withdraw", "provision", "provisioning", "query", "article", "site", "slug", "service", "command"}
+)
+"""An intent's name is used in its tool, keys and resources, where these words already have a meaning."""
 _PASSWORD_IN_URL: Final = re.compile(r"://[^/@:\s]*:[^/@\s]+@")
 
 
@@ -35,18 +41,20 @@ class Problem:
 def problems(settings: Settings) -> Iterator[Problem]:
     """Everything wrong, the most general first."""
     yield from _names(settings)
+    if invalid := list(_intents(settings)):
+        yield from invalid
+        return  # the other rules read the places
     for name, site in settings.site.items():
         if site.timezone:
             yield from _zone(site.timezone, f"site.{name}.timezone")
+        if site.public_url and "{slug}" not in site.public_url:
+            fix = "Put {slug} where the article's slug goes, or remove public_url."
+            yield Problem(f"site.{name}.public_url", "the URL has no {slug} placeholder", fix)
     if settings.engine.time_scale != 1.0 and not settings.sandbox.start:
         fix = "Remove time_scale, or set [sandbox] start = true: it is for demonstrations only."
         yield Problem("engine.time_scale", "allowed only with the sandbox", fix)
     if settings.engine.renew_s >= settings.engine.lease_s:
         yield Problem("engine.renew_s", "must be less than lease_s", "Set it to a third of lease_s.")
-    for name, site in settings.site.items():
-        if site.public_url and "{slug}" not in site.public_url:
-            fix = "Put {slug} where the article's slug goes, or remove public_url."
-            yield Problem(f"site.{name}.public_url", "the URL has no {slug} placeholder", fix)
     yield from _http(settings.http)
     yield from _listener(settings.metrics, "metrics")
     yield from _console(settings.console)
@@ -70,11 +78,28 @@ def _names(settings: Settings) -> Iterator[Problem]:
     named = [("gateway.tenant", settings.gateway.tenant)]
     named += [(f"site.{name}", name) for name in settings.site]
     named += [(f"service.{name}", name) for name in settings.service]
+    named += [(f"intent.{name}.{place}", place) for name, found in settings.intent.items() for place in found.tables()]
     named += [(f"notify.{name}", name) for name in settings.notify]
     named += [(f"operator.{name}", name) for name in settings.operator]
     named += [(f"client.{name}", name) for name in settings.client]
     fix = "Use 1 to 64 characters from a-z, 0-9, '.', '_' and '-', starting with a letter or digit."
     yield from (Problem(where, "invalid name", fix) for where, name in named if not is_segment(name))
+
+
+def _intents(settings: Settings) -> Iterator[Problem]:
+    for name, section in settings.intent.items():
+        if name in RESERVED_INTENTS:
+            fix = "Rename the intent. Publishing is enabled by [site.NAME] and SQL provisioning by [service.NAME]."
+            yield Problem(f"intent.{name}", "this name is reserved", fix)
+        for place in section.tables():
+            try:
+                section.place(place)
+            except ValidationError as error:
+                first = error.errors()[0]
+                yield Problem(f"intent.{name}.{place}.{first['loc'][0]}", first["msg"], "Correct the value.")
+        if _PASSWORD_IN_URL.search(section.model_dump_json(indent=0)):
+            fix = "Declare that setting as a secret, and set it with KEY_file or KEY_env."
+            yield Problem(f"intent.{name}", "a URL contains a password", fix)
 
 
 def _services(settings: Settings) -> Iterator[Problem]:
@@ -114,7 +139,7 @@ def _policy(settings: Settings) -> Iterator[Problem]:
 
 
 def _unusable(settings: Settings) -> Iterator[Problem]:
-    places = {*settings.site, *settings.service}
+    places = settings.places()
     known = ", ".join(sorted(places)) or "(none is configured)"
     for number, section in enumerate(settings.window):
         if section.site is not None and section.site not in places:

@@ -63,8 +63,9 @@ def window_of(section: WindowSection) -> Window:
 def never_open(settings: Settings) -> Iterator[str]:
     """Sites on which nothing would ever go live, whatever is dated. Every window must be usable."""
     every = [window for window in windows_of(settings).every if isinstance(window.when, Recurring)]
-    for name in settings.site:
-        there = Windows(tuple(one for one in every if one.site in ("", name) and one.system in ("", "wordpress")))
+    for name in (name for name in settings.places() if name not in settings.service):
+        systems = ("", "wordpress") if name in settings.site else ("",)
+        there = Windows(tuple(one for one in every if one.site in ("", name) and one.system in systems))
         closed = there.closed(_SOME_MONDAY)
         if closed is not None and closed.until_ms > _SOME_MONDAY + _WEEK_MS:
             yield name

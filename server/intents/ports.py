@@ -35,6 +35,7 @@ from server.configuration.loader import CONFIG_NAME, Config, ConfigError, Secret
 from server.configuration.sandbox_timings import time_scale_of
 from server.configuration.settings import CloudflareSection, MailSection, Timed
 from server.installation import Installation
+from server.intents.places import secret_sources
 from server.intents.rotation import SecretReader, part_of, rotating
 
 A = TypeVar("A")
@@ -114,6 +115,7 @@ def adapters_of(at: Installation) -> Outside:
         publications = current(partial(_publications, config), config.publications_url)
     if settings.monitoring:
         monitoring = current(partial(_monitoring, config), config.monitoring_url, config.monitoring_key)
+    intents = {name: intent.ports() for name, intent in at.catalog.intents.items() if intent.ports}
     ports = Ports(
         artifacts=StoredArtifacts(at.store),
         wordpress=MappingProxyType(sites),
@@ -127,8 +129,9 @@ def adapters_of(at: Installation) -> Outside:
         webhooks=MappingProxyType(webhooks),
         links=current(lambda: PublicLinks(network=config.network())) if config.settings.links.check else None,
         services=MappingProxyType(services),
+        intents=MappingProxyType(intents),
     )
-    single = [system for system in (repository, publications, monitoring) if system is not None]
+    single = [system for system in (repository, publications, monitoring, *intents.values()) if system is not None]
     return Outside(ports, (*sites.values(), *caches.values(), *webhooks.values(), *services.values(), *single))
 
 
@@ -140,7 +143,8 @@ def page_status_of(config: Config) -> PageStatus:
 
 def secrets_of(config: Config) -> tuple[Secret, ...]:
     """Return all configured secrets, so that logs can redact them. Raises ConfigError."""
-    return tuple(secret for read in config.secret_readers() if (secret := read()) is not None)
+    readers = (*config.secret_readers(), *(source.read for source in secret_sources(config)))
+    return tuple(secret for read in readers if (secret := read()) is not None)
 
 
 def bounds_of(timed: Timed, scale: float = 1.0) -> Bounds:

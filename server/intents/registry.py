@@ -7,14 +7,17 @@ import json
 from dataclasses import asdict
 from typing import Final
 
-from execution.catalog import Catalog
+from pydantic import PydanticUserError
+
+from execution.catalog import Catalog, Intent
+from execution.core.definition import UnsafeDefinition
 from execution.policy.risk import Least
 from execution.sagas.provisioning import saga as provision_service
 from execution.sagas.provisioning.plan import ProvisionSettings, ServiceRules
 from execution.sagas.publishing import saga as publish_article
 from execution.sagas.publishing.plan import PublishSettings, SiteRules
 from execution.sagas.withdrawal import saga as withdraw_article
-from server.configuration.loader import Config
+from server.configuration.loader import CONFIG_NAME, Config, ConfigError
 from server.configuration.policy import least_of
 from server.configuration.settings import Require, Site
 
@@ -22,10 +25,35 @@ MAIL_DOMAIN: Final = "remit.invalid"
 
 
 def catalog_of(config: Config) -> Catalog:
-    """Every definition that this process can execute."""
+    """Return the built-in intents and those that remit.toml enables. Reads no secret. Raises ConfigError."""
     settings = publish_settings(config)
     services = provision_service.intent(provision_settings(config))
-    return Catalog([publish_article.intent(settings), withdraw_article.intent(settings), services])
+    intents = [publish_article.intent(settings), withdraw_article.intent(settings), services]
+    for name in config.settings.intent:
+        intents.append(_custom(config, name, intents))
+    return Catalog(intents)
+
+
+def _custom(config: Config, name: str, others: list[Intent]) -> Intent:
+    from execution.api.compiler import compile_intent
+    from server.intents.loading import load_intent
+    from server.intents.places import places_of
+
+    intent, engine = load_intent(config, name), config.settings.engine
+    where, places = f"{config.home / CONFIG_NAME}, [intent.{name}]", places_of(config, intent)
+    try:
+        intent.arguments.model_json_schema()
+        compiled = compile_intent(
+            intent, places, approval_ttl_s=engine.approval_ttl_s, deadline_s=engine.saga_deadline_s
+        )
+    except PydanticUserError as error:
+        raise ConfigError(where, error.message, "Give every argument a type that JSON can represent.") from None
+    except UnsafeDefinition as error:
+        raise ConfigError(where, str(error), "Correct the intent.") from None
+    for other in others:
+        if other.operation == compiled.operation or other.definition.name == compiled.definition.name:
+            raise ConfigError(where, f"{other.name} already uses this name", "Rename the intent.")
+    return compiled
 
 
 def policy_hash(config: Config) -> str:
@@ -33,6 +61,8 @@ def policy_hash(config: Config) -> str:
     rules = {**asdict(publish_settings(config)), "windows": [one.model_dump() for one in config.settings.window]}
     if config.settings.service:
         rules |= {"services": asdict(provision_settings(config))["services"]}
+    if config.settings.intent:
+        rules |= {"intents": {name: section.model_dump() for name, section in config.settings.intent.items()}}
     return hashlib.sha256(json.dumps(rules, sort_keys=True, default=sorted).encode()).hexdigest()
 
 

@@ -21,7 +21,7 @@ from starlette.types import ASGIApp
 
 from capabilities import strict_json
 from capabilities.assertion import Assertion, AssertionVerifier
-from capabilities.details import Intent, parse_details
+from capabilities.details import Intent, grant_named, parse_details
 from capabilities.errors import CredentialError, IssueCode, IssueError, KeyFileError
 from capabilities.issuer import DecisionRecord, TokenRequest
 from capabilities.keys import VerificationKey, load_client_key
@@ -76,9 +76,8 @@ def resource_metadata(config: Config) -> Mapping[str, Any]:
 
 
 def types(config: Config) -> list[str]:
-    """Of authorization details that mean something here."""
-    opening = (Intent.PROVISION,) if config.settings.service else ()
-    return [intent.urn for intent in (Intent.PUBLISH, *opening, Intent.QUERY)]
+    """Return the types of authorization details that this installation supports."""
+    return [grant_named(name).urn for name in (*config.settings.grants(), Intent.QUERY)]
 
 
 def issuer_metadata(config: Config) -> Mapping[str, Any]:
@@ -220,8 +219,8 @@ class Endpoint:
         if details is None:
             return widest
         try:
-            value = strict_json.loads(details.encode())
-            return narrowed(widest, parse_details(value, location=self._at.config.settings.gateway.audience))
+            value, settings = strict_json.loads(details.encode()), self._at.config.settings
+            return narrowed(widest, parse_details(value, location=settings.gateway.audience, custom=settings.intent))
         except (StrictJsonError, UnicodeEncodeError):
             raise Refused(error="invalid_authorization_details", code="not_json") from None
         except (CredentialError, IssueError) as error:

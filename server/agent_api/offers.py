@@ -1,0 +1,174 @@
+"""What a gateway offers to agents: one `propose_*` tool per intent, the status tool, and the server instructions."""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Iterable, Mapping, Sequence
+from dataclasses import dataclass, replace
+from functools import partial
+from typing import Any, Final, NamedTuple, TypeVar
+
+from capabilities.details import Intent, grant_named
+from execution import catalog
+from execution.proposal import IntakeRefused, Proposal
+from server.agent_api.arguments import (
+    ProposeProvisioning,
+    ProposePublish,
+    QueryCommandStatus,
+    input_schema,
+    normalize,
+    parse,
+)
+from server.agent_api.custom_arguments import CustomArguments
+from server.agent_api.errors import GatewayRefused, from_intake
+from server.agent_api.request import provision_proposal, publish_proposal
+from server.agent_api.results import CommandList, CommandStatus, Preview, output_schema
+
+A = TypeVar("A", ProposePublish, ProposeProvisioning)
+
+INSTRUCTIONS: Final = """\
+Remit publishes articles that you propose and a person approves. You cannot publish or approve yourself.
+1. Call propose_publish with the whole article. Retrying with the same values is safe: nothing happens twice.
+2. Tell the user `say_to_user` and any `warnings`. Never say that something is published unless `live` is true.
+3. Follow `next_action`: wait = call query_command_status after `next_poll_after_s` seconds; tell_user = tell the user \
+and end your turn; stop = do nothing more; fix_input = correct the `problems` and propose `next_version`.
+Approval happens outside this chat. If a response is lost or late, query the status instead of guessing. Never put \
+tokens or passwords in arguments."""
+
+SERVICES_TOO: Final = """
+Use propose_provisioning to provision a service that a customer applied for. The same rules apply."""
+
+GENERAL_INSTRUCTIONS: Final = """\
+Remit makes the changes that you propose, once they are approved. You cannot make or approve them yourself.
+1. Call a propose_* tool. Retrying with the same values is safe: nothing happens twice.
+2. Tell the user `say_to_user` and any `warnings`. Never claim more than it says; a change is confirmed only if `live` \
+is true.
+""" + INSTRUCTIONS[INSTRUCTIONS.index("3. Follow") :]
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class ToolText:
+    """A tool's entry in `tools/list`."""
+
+    name: str
+    title: str
+    description: str
+    input_schema: Mapping[str, Any]
+    output_schema: Mapping[str, Any]
+    read_only: bool
+    idempotent: bool
+
+
+PROPOSE: Final = ToolText(
+    name="propose_publish",
+    title="Propose to publish an article",
+    description=(
+        "Propose one version of an article (a post or page) for publication. Remit saves the proposal before it "
+        "responds, and publishes after a person approves. The same values return the same command, so retry after a "
+        "timeout. Any change needs the next version. Each version replaces the whole article: omitted tags, "
+        "categories, image, excerpt and description are removed.\n"
+        'Example: {"article_id": "article-0028", "version": 1, "site": "blog", "title": "How to brew coffee", '
+        '"content": "Use fresh water.\\n\\n## Temperature\\n\\nNot too hot."}\n'
+        "preview=true is a dry run."
+    ),
+    input_schema=input_schema(ProposePublish),
+    output_schema=output_schema(CommandStatus, Preview),
+    read_only=False,
+    idempotent=True,
+)
+PROVISION: Final = ToolText(
+    name=Intent.PROVISION.action,
+    title="Propose to provision a customer's service",
+    description=(
+        "Propose to provision the service that a customer applied for. Give the application and its signed version; "
+        "Remit reads the customer and product from the company's records. Remit saves the proposal before it "
+        "responds, and acts after a person approves. The same values return the same command, so retry after a "
+        "timeout.\n"
+        'Example: {"application_id": "a-1042", "version": 1, "service": "broadband"}\n'
+        "preview=true is a dry run."
+    ),
+    input_schema=input_schema(ProposeProvisioning),
+    output_schema=output_schema(CommandStatus, Preview),
+    read_only=False,
+    idempotent=True,
+)
+QUERY: Final = ToolText(
+    name="query_command_status",
+    title="Get the status of a proposal",
+    description=(
+        "Get the status of a command: finished and remaining steps, unknown outcomes, warnings, and what to tell the "
+        "user. Read-only. Without an ID, lists your ten most recent commands; add detail=detailed for the configured "
+        "names you can use.\n"
+        'Example: {"command_id": "cmd_01kb9zq3m4n5p6q7r8s9t0v1w2", "wait_seconds": 10}'
+    ),
+    input_schema=input_schema(QueryCommandStatus),
+    output_schema=output_schema(CommandStatus, CommandList),
+    read_only=True,
+    idempotent=True,
+)
+
+
+class Request(NamedTuple):
+    """A validated call of a `propose_*` tool."""
+
+    proposal: Proposal
+    wait_s: int
+    preview: bool
+
+
+@dataclass(frozen=True, slots=True)
+class Offer:
+    """An intent's tool. `request` takes what `normalize` returned and raises GatewayRefused."""
+
+    text: ToolText
+    normalize: Callable[[Mapping[str, Any]], Mapping[str, Any]]
+    request: Callable[[Mapping[str, Any]], Request]
+
+
+def _built_in(text: ToolText, model: type[A], proposal: Callable[[A], Proposal]) -> Offer:
+    def request(given: Mapping[str, Any]) -> Request:
+        arguments = parse(model, given)
+        return Request(proposal(arguments), arguments.wait_seconds, arguments.preview)
+
+    return Offer(text, partial(normalize, model), request)
+
+
+BUILT_IN: Final[Mapping[str, Offer]] = {
+    Intent.PUBLISH: _built_in(PROPOSE, ProposePublish, publish_proposal),
+    Intent.PROVISION: _built_in(PROVISION, ProposeProvisioning, provision_proposal),
+}
+
+
+def offers_of(known: catalog.Catalog, grants: Iterable[str]) -> tuple[Offer, ...]:
+    """Return the tools of the intents with those short names."""
+    return tuple(BUILT_IN.get(name) or _custom(known.intents[grant_named(name).action]) for name in grants)
+
+
+def _custom(intent: catalog.Intent) -> Offer:
+    tool = intent.tool
+    assert tool is not None, "every intent in remit.toml has a tool"
+    arguments = CustomArguments(tool.arguments, intent.places)
+
+    def request(given: Mapping[str, Any]) -> Request:
+        options, own = arguments.parse(given)
+        try:
+            proposal = tool.proposal(options.place, own)
+        except IntakeRefused as error:
+            raise GatewayRefused(from_intake(error)) from None
+        return Request(replace(proposal, repeat_of=options.repeat_of), options.wait_seconds, options.preview)
+
+    description = (
+        f"{tool.description.strip()}\nThis tool only proposes it. Remit saves the proposal before it responds, and "
+        "acts after approval. The same values return the same command, so retry after a timeout. preview=true is a "
+        "dry run."
+    )
+    title = f"Propose: {intent.grant.replace('_', ' ')}"
+    text = replace(PROPOSE, name=intent.name, title=title, description=description, input_schema=arguments.schema)
+    return Offer(text, arguments.normalize, request)
+
+
+def instructions_for(offers: Sequence[Offer]) -> str:
+    """Return the server instructions sent to the model."""
+    names = [offer.text.name for offer in offers]
+    if set(names) <= {PROPOSE.name, PROVISION.name}:
+        return INSTRUCTIONS + SERVICES_TOO * (PROVISION.name in names)
+    return f"{GENERAL_INSTRUCTIONS}\nTools for proposals: {', '.join(names)}."

@@ -1,0 +1,113 @@
+"""Loads the intents that remit.toml enables. They are trusted code, so an installed package alone enables nothing."""
+
+from __future__ import annotations
+
+import hashlib
+import os
+import shlex
+import stat
+import sys
+import traceback
+from collections.abc import Callable, Iterator
+from contextlib import contextmanager, redirect_stdout
+from functools import lru_cache
+from importlib.metadata import EntryPoint, entry_points
+from pathlib import Path
+from types import ModuleType
+from typing import Final
+
+from execution.api.model import DefinitionError, Intent
+from remit import _files
+from server.configuration.loader import CONFIG_BYTES_MAX, CONFIG_NAME, Config, ConfigError
+
+GROUP: Final = "remit.intents"
+BUNDLED: Final[dict[str, str]] = {}
+"""Intents that ship with Remit, in the syntax of entry points."""
+MODULES_KEPT_MAX: Final = 256
+
+
+def load_intent(config: Config, name: str) -> Intent:
+    """Load the intent that `[intent.NAME]` enables. Raises ConfigError."""
+    where, file = f"{config.home / CONFIG_NAME}, [intent.{name}]", config.settings.intent[name].file
+    found = _installed(name, where) if file is None else config.path(file)
+    intent = load_file(config, name, found) if isinstance(found, Path) else found
+    if intent.name != name:
+        fix = f"Rename the section to [intent.{intent.name}], or rename the intent."
+        raise ConfigError(where, f'the intent is named "{intent.name}"', fix)
+    return intent
+
+
+def load_file(config: Config, name: str, path: Path) -> Intent:
+    """Load an intent from a file of any type in FILE_LOADERS. Raises ConfigError."""
+    if path.suffix not in FILE_LOADERS:
+        raise ConfigError(str(path), "unsupported type of intent file", f"Use a {' or '.join(FILE_LOADERS)} file.")
+    try:
+        if path.stat().st_mode & stat.S_IWOTH:
+            problem = "writable by other users, who could control what Remit sends"
+            raise ConfigError(str(path), problem, f"Run `chmod o-w {shlex.quote(str(path))}`.")
+        return FILE_LOADERS[path.suffix](config, name, path)
+    except _files.FileError as error:
+        raise ConfigError(str(path), f"the file {error.problem}", error.fix) from None
+    except OSError as error:
+        fix = f"Check `file` under [intent.{name}] in {CONFIG_NAME}. A relative path starts at the home."
+        raise ConfigError(str(error.filename or path), error.strerror or "unreadable", fix) from None
+    except DefinitionError as error:
+        raise ConfigError(str(path), "the intent is invalid", str(error)) from None
+
+
+def _installed(name: str, where: str) -> Intent | Path:
+    """An installed package takes precedence, so that a newly bundled intent never replaces somebody's own."""
+    installed = entry_points(group=GROUP)
+    values = sorted({point.value for point in installed.select(name=name)})
+    if len(values) > 1:
+        raise ConfigError(where, f"several packages provide this intent: {', '.join(values)}", "Uninstall all but one.")
+    if not values and name not in BUNDLED:
+        known = ", ".join(sorted({*installed.names, *BUNDLED})) or "none"
+        fix = f'Install its package in Remit\'s environment, or set file = "PATH". Installed intents: {known}.'
+        raise ConfigError(where, f'no package provides the entry point "{name}" in the group {GROUP}', fix)
+    point = EntryPoint(name, values[0] if values else BUNDLED[name], GROUP)
+    with _importing(where, point.value.partition(":")[0].replace(".", os.sep)):
+        found = point.load()
+    if not isinstance(found, Intent | Path):
+        fix = 'Make the entry point name the object, for example "my_package:intent".'
+        raise ConfigError(where, f"the entry point {point.value} is not a remit.Intent", fix)
+    return found
+
+
+def _python_file(config: Config, name: str, path: Path) -> Intent:
+    variables = vars(_module(path, _files.read_text(path, bytes_max=CONFIG_BYTES_MAX)))
+    intents = [each for each in (variables.get("intent"), *reversed(variables.values())) if isinstance(each, Intent)]
+    if not intents:
+        raise ConfigError(str(path), "the file defines no intent", f'Add intent = remit.Intent("{name}", ...).')
+    return next((intent for intent in intents if intent.name == name), intents[0])
+
+
+@lru_cache(maxsize=MODULES_KEPT_MAX)
+def _module(path: Path, source: str) -> ModuleType:
+    """Run the file once, as a package: `from . import client` works, and its folder cannot shadow other imports."""
+    name = f"remit_intent_{hashlib.sha256(bytes(path)).hexdigest()[:16]}"
+    module = sys.modules[name] = ModuleType(name)
+    vars(module).update(__file__=str(path), __package__=name, __path__=[str(path.parent)])
+    with _importing(str(path), str(path.parent)):
+        exec(compile(source, path, "exec", dont_inherit=True), vars(module))  # noqa: S102  # named in remit.toml
+    return module
+
+
+@contextmanager
+def _importing(where: str, authors_path: str) -> Iterator[None]:
+    """Report a failed import at the author's last line. Prints go to stderr, because stdout carries MCP or JSON."""
+    try:
+        with redirect_stdout(sys.stderr):
+            yield
+    except (Exception, SystemExit) as error:  # noqa: BLE001  # importing runs arbitrary code
+        frames = [frame for frame in traceback.extract_tb(error.__traceback__) if authors_path in frame.filename]
+        line = f" ({Path(frames[-1].filename).name}, line {frames[-1].lineno})" if frames else ""
+        if isinstance(error, DefinitionError):
+            raise ConfigError(where, f"the intent is invalid{line}", str(error)) from None
+        fix = "Correct the intent's code."
+        if isinstance(error, ModuleNotFoundError):
+            fix = "Install it in Remit's environment. Import a file in the same folder with `from . import NAME`."
+        raise ConfigError(where, f"the import raised {type(error).__name__}: {error}{line}", fix) from None
+
+
+FILE_LOADERS: Final[dict[str, Callable[[Config, str, Path], Intent]]] = {".py": _python_file}

@@ -1,0 +1,132 @@
+"""Validates `[intent.NAME.PLACE]` with the intent's settings model. Secrets stay unread until a worker uses them."""
+
+from __future__ import annotations
+
+import difflib
+from collections.abc import Iterator, Mapping
+from dataclasses import dataclass
+from pathlib import Path
+from typing import Any, Final, get_args
+
+from pydantic import BaseModel, ValidationError
+
+from execution.api import model as api
+from execution.api.user_code import UserCodeError, guarded
+from execution.catalog import Place
+from server.configuration.loader import CONFIG_NAME, Config, ConfigError, Secret
+from server.configuration.policy import least_of
+from server.configuration.settings import PlaceSection
+from server.intents.loading import load_intent
+from server.observability.logs import hide_in_logs
+
+_SOURCES: Final = ("file", "env")
+
+
+@dataclass(frozen=True, slots=True)
+class SecretSource:
+    """Where one secret of a place is stored."""
+
+    config: Config
+    section: str
+    key: str
+    file: str | None
+    variable: str | None
+
+    def read(self) -> Secret:
+        """Read the current value. Raises ConfigError."""
+        return self.config.secret(self.section, self.key, self.file, self.variable)
+
+
+class _CurrentValue:
+    """Rereads a secret on each call, and keeps the last value while its file is being replaced."""
+
+    def __init__(self, source: SecretSource) -> None:
+        self._source = source
+        self._last: Secret | None = None
+
+    def __call__(self) -> str:
+        try:
+            self._last = self._source.read()
+        except ConfigError:
+            if self._last is None:
+                raise
+        hide_in_logs([self._last])
+        return self._last.value
+
+
+def places_of(config: Config, intent: api.Intent) -> dict[str, Place]:
+    """Return the intent's places with validated settings. Raises ConfigError."""
+    return {
+        place: Place(
+            settings=_settings(config, intent.settings, section, values),
+            least=least_of(config.settings, place, intent.name),
+        )
+        for place, section, values in _sections(config, intent.name)
+    }
+
+
+def secret_sources(config: Config) -> Iterator[SecretSource]:
+    """Yield the secrets of all enabled intents, without reading them. Raises ConfigError."""
+    for name in config.settings.intent:
+        model = load_intent(config, name).settings
+        for _, section, values in _sections(config, name):
+            yield from _sources(config, model, section, values) if model else ()
+
+
+def _sections(config: Config, name: str) -> Iterator[tuple[str, str, Mapping[str, Any]]]:
+    enabled = config.settings.intent[name]
+    for place, section in enabled.places().items():
+        yield place, f"intent.{name}.{place}" if enabled.tables() else f"intent.{name}", section.model_extra or {}
+
+
+def _sources(config: Config, model: type[BaseModel], section: str, values: Mapping[str, Any]) -> Iterator[SecretSource]:
+    for key in api.secret_fields(model):
+        where = f"{config.home / CONFIG_NAME}, {section}.{key}"
+        fix = f"Set exactly one of {key}_file (a file with mode 0600) and {key}_env (an environment variable)."
+        if key in values:
+            raise ConfigError(where, f"a secret cannot be written in {CONFIG_NAME}", fix)
+        file, variable = (values.get(f"{key}_{source}") for source in _SOURCES)
+        given = [each for each in (file, variable) if each is not None]
+        if len(given) == 1 and isinstance(given[0], str):
+            yield SecretSource(config, section, key, file, variable)
+        elif given or model.model_fields[key].is_required():
+            raise ConfigError(where, "the secret needs one path or variable name" if given else "missing secret", fix)
+
+
+def _settings(config: Config, model: type[BaseModel] | None, section: str, values: Mapping[str, Any]) -> object:
+    where = f"{config.home / CONFIG_NAME}, {section}"
+    references = {f"{key}_{source}" for key in api.secret_fields(model) for source in _SOURCES}
+    plain = {key: value for key, value in values.items() if key not in references}
+    _check_keys(where, model, plain, references)
+    if model is None:
+        return None
+    for key, field in model.model_fields.items():
+        if Path in (field.annotation, *get_args(field.annotation)) and isinstance(plain.get(key), str):
+            plain[key] = config.path(plain[key]).resolve()
+    secrets = {source.key: api.Secret(_CurrentValue(source)) for source in _sources(config, model, section, values)}
+    try:
+        with guarded(f"validating [{section}]"):
+            try:
+                return model.model_validate(plain | secrets, by_name=True)
+            except ValidationError as error:
+                first = error.errors(include_input=False)[0]
+    except UserCodeError:
+        raise ConfigError(where, "a validator of the settings crashed", "Make it raise ValueError instead.") from None
+    where = ".".join((where, *map(str, first["loc"])))
+    if first["type"] == "missing":
+        raise ConfigError(where, "this key is missing", f"Add `{first['loc'][-1]}` to [{section}].")
+    raise ConfigError(where, first["msg"], "Correct the value.")
+
+
+def _check_keys(where: str, model: type[BaseModel] | None, values: Mapping[str, Any], references: set[str]) -> None:
+    fields = {} if model is None else model.model_fields
+    keys = {field.alias or name for name, field in fields.items()}
+    for key in sorted(keys & PlaceSection.model_fields.keys()):
+        raise ConfigError(where, f"Remit uses the key `{key}` itself", "Rename that field of the intent's settings.")
+    if model is not None and model.model_config.get("extra") == "allow":
+        return
+    valid = sorted({*keys, *references, *PlaceSection.model_fields} - set(api.secret_fields(model)))
+    for key in sorted(values.keys() - keys - fields.keys()):
+        near = difflib.get_close_matches(key, valid, n=1)
+        fix = f"Did you mean `{near[0]}`?" if near else f"Valid keys: {', '.join(valid)}."
+        raise ConfigError(f"{where}.{key}", "unknown key", fix)

@@ -1,0 +1,159 @@
+"""Custom intents as an operator and an agent use them: remit.toml, tokens, tools, approval and status."""
+
+import asyncio
+import contextlib
+import json
+import shutil
+
+import pytest
+
+from execution.bus.memory import MemoryBus
+from server.agent_api.tools import Call
+from server.app import opened
+from server.configuration.loader import load_config
+from server.intents.ports import adapters_of
+from tests.desk import furnish
+from tests.e2e.world import Home, agent, answer
+from tests.repo.tree import ROOT
+
+REFUND = {"order_id": "o-1", "cents": 500}
+SECTIONS = """
+[engine]
+sweep_s = 0.05
+[intent.refund]
+file = "ledger_intent.py"
+ledger = "ledger"
+api_key_file = "secrets/shop"
+[intent.credit]
+file = "ledger_intent.py"
+api_key_file = "secrets/shop"
+[intent.credit.eu]
+ledger = "ledger"
+[intent.credit.us]
+ledger = "us-ledger"
+"""
+
+
+@pytest.fixture
+def desk(tmp_path):
+    made = furnish(tmp_path, installation="test", url="", smtp_port=1)
+    made.settings.write_text(made.settings.read_text().partition("[site.blog]")[0] + SECTIONS)
+    shutil.copy(ROOT / "tests/testbeds/ledger_intent.py", tmp_path)
+    (tmp_path / "ledger").touch()
+    (tmp_path / "secrets/shop").touch(mode=0o600)
+    (tmp_path / "secrets/shop").write_text("first-secret\n")
+    assert made.remit("migrate").code == 0
+    return made
+
+
+def ledger(desk):
+    return [json.loads(line) for line in (desk.home / "ledger").read_text().splitlines()]
+
+
+async def issue(desk, *options):
+    limits = ("--uses", "9", "--open", "9", "--out", str(desk.home / "tokens/writer"))
+    issued = await desk.asks("token", "issue", "--agent", "writer", *limits, *options)
+    assert issued.code == 0, issued.stdout
+
+
+async def approve(desk, command):
+    shown = (await desk.asks("approve", command, "--show")).document
+    key = str(desk.home / "operators/olivia.pem")
+    assert (await desk.asks("approve", command, "--hash", shown["content_hash"], "--operator-key", key)).code == 0
+
+
+@contextlib.asynccontextmanager
+async def serving(desk, *scope):
+    """Yield a function that calls a tool. The gateway and a worker run in this process."""
+    await issue(desk, *(scope or ("--intent", "refund,credit")))
+    async with opened(load_config(desk.home, token_file=desk.home / "tokens/writer")) as at:
+        tools, outside, stop = at.tools(), adapters_of(at), asyncio.Event()
+
+        async def call(name, **arguments):
+            given = {"wait_seconds": 20, **arguments}
+            done = await tools.call(Call(name=name, arguments=given, caller=at.token_file(), envelope=given))
+            return done.result.model_dump(exclude_none=True)
+
+        worker = asyncio.create_task(at.worker(outside.ports, MemoryBus()).run(stop, grace_s=1))
+        try:
+            yield call
+        finally:
+            stop.set()
+            await worker
+            await outside.aclose()
+
+
+async def finished(desk, call, tool="propose_refund", **changes):
+    command = (await call(tool, **REFUND | changes))["command_id"]
+    await approve(desk, command)
+    return await call("query_command_status", command_id=command)
+
+
+async def test_a_gateway_without_the_secret_offers_only_the_configured_tools(desk):
+    (desk.home / "secrets/shop").unlink()
+    await issue(desk, "--intent", "refund")
+    async with agent(Home(desk.home), "--no-worker") as client:
+        tools = {tool.name: tool.input_schema for tool in (await client.client.list_tools()).tools}
+        assert answer(await client.call("propose_refund", **REFUND, wait_seconds=0))["state"] == "QUEUED"
+    assert list(tools) == ["propose_refund", "propose_credit", "query_command_status"]
+    assert tools["propose_refund"]["required"] == ["order_id", "cents"]
+    assert "place" in tools["propose_credit"]["required"]
+    assert tools["propose_refund"]["properties"]["lines"]["items"]["required"] == ["sku"]
+
+
+async def test_a_refund_is_paid_once_with_the_current_secret(desk):
+    async with serving(desk) as call:
+        first = await finished(desk, call, lines=[{"sku": "a"}], notify=True)
+        again = await call(
+            "propose_refund", order_id="o-1", cents="500", lines='[{"sku": "a"}]', notify="true", place=""
+        )
+        (desk.home / "secrets/shop").write_text("second-secret\n")
+        await finished(desk, call, order_id="o-2")
+    assert (first["state"], first["live"]) == ("SUCCESS", True)
+    assert (again["command_id"], again["deduplicated"]) == (first["command_id"], True)
+    assert [entry["key"] for entry in ledger(desk)] == ["first-secret", "second-secret"]
+
+
+async def test_arguments_and_scope_are_enforced(desk):
+    allowed = {"order_id": "Ch_1", "cents": 5, "place": "eu"}
+    async with serving(desk, "--intent", "credit", "--place", "eu", "--object", "Ch_1") as call:
+        for change, code, field in [
+            ({"place": "us"}, "resource_not_granted", "place"),
+            ({"order_id": "ch_1"}, "resource_not_granted", "key"),
+            ({"place": None}, "missing_argument", "place"),
+            ({"cents": True}, "invalid_argument", "cents"),
+            ({"cents": 0}, "invalid_argument", "cents"),
+            ({"cent": 1}, "unknown_argument", "cents"),
+            ({"lines": [{}]}, "missing_argument", "lines.0.sku"),
+        ]:
+            refusal = await call("propose_credit", **allowed | change)
+            assert (refusal["code"], refusal["field"]) == (code, field)
+        assert (await call("propose_refund", **REFUND))["code"] == "intent_not_granted"
+        assert (await call("propose_credit", **allowed, preview=True))["pivot"] == "PAY"
+        listed = await call("query_command_status", detail="detailed")
+        assert listed == {"commands": [], "allowed": {"propose_credit.place": ["eu"]}}
+        assert (await desk.asks("freeze", "on", "--scope", "site:eu", "--reason", "audit")).code == 0
+        assert (await call("propose_credit", **allowed))["code"] == "frozen"
+
+
+def test_configuration_errors_name_the_cause(desk):
+    (desk.home / "broken.py").write_text("print('noise')\nimport missing_sdk\n")
+    valid = desk.settings.read_text()
+    for before, after, expected in [
+        ('ledger = "ledger"', 'legder = "ledger"', "Did you mean `ledger`?"),
+        ('ledger = "us-ledger"', "", "intent.credit.us.ledger"),
+        ('ledger = "us-ledger"', 'risk = "none"', "intent.credit.us.risk"),
+        ('api_key_file = "secrets/shop"', 'api_key = "hunter2"', "api_key_env"),
+        ('api_key_file = "secrets/shop"', "", "missing secret"),
+        ('"us-ledger"', '"https://me:hunter2@shop.invalid"', "contains a password"),
+        ('refund]\nfile = "ledger_intent.py"', "uninstalled]", "remit.intents"),
+        ("ledger_intent.py", "absent.py", "absent.py"),
+        ("ledger_intent.py", "broken.py", "broken.py, line 2"),
+        ("[intent.refund]", "[intent.refunds]", "[intent.refund]"),
+        ("[intent.refund]", "[intent.site]", "reserved"),
+    ]:
+        desk.settings.write_text(valid.replace(before, after))
+        result = desk.remit("ls")
+        assert result.error == "config_invalid"
+        assert expected in result.stdout
+        assert "hunter2" not in result.stdout
