@@ -200,7 +200,7 @@ def _continue(review: Review, row: Command) -> str:
     if review.kind in FINDINGS and (row.is_root or row.state is not State.NEEDS_REVIEW):
         return "Acknowledge and close this review. The ruling itself sends nothing; steps waiting for it continue."
     if row.kind is Kind.GATE:
-        return f"Accept the findings of {row.command_type} and continue the command."
+        return f"Accept the findings of {row.command_type} and continue. A precondition is tested again instead."
     if row.kind is Kind.COMPENSATION:
         return f"Reset the retry limit and retry {row.command_type}."
     if review.kind is ReviewKind.CONFLICT:
