@@ -9,40 +9,28 @@ GET    /__effects                      list all recorded effects
 
 from __future__ import annotations
 
-import asyncio
 import json
 from collections.abc import Callable
-from dataclasses import dataclass, replace
+from dataclasses import dataclass
 from pathlib import Path
 from typing import Final, Protocol
 
 from adapters.sandbox import cloudflare, healthchecks, webhooks
 from adapters.sandbox.accounts import ACCOUNTS, Account
 from adapters.sandbox.cloudflare import CachingFront
-from adapters.sandbox.faults import Fault, FaultBook, FaultKind, MalformedFault, parse_fault
+from adapters.sandbox.faults import MalformedFault, parse_fault
 from adapters.sandbox.github import PREFIX as GITHUB
 from adapters.sandbox.github import GitHub
+from adapters.sandbox.injection import FaultInjector
 from adapters.sandbox.rest import Circumstances
 from adapters.sandbox.site import Site
 from adapters.sandbox.smtp import MailRelay
 from adapters.sandbox.state import SandboxState
-from adapters.sandbox.wire import HttpServer, Manner, Request, Response
+from adapters.sandbox.wire import HttpServer, Request, Response
 from execution.core.quiescence import Bounds
 
 INCOMPLETE_S: Final = 3.0
 MAX_RUN_S: Final = 5.0
-_BEFORE: Final = (FaultKind.DROP_BEFORE, FaultKind.RESET_BEFORE, FaultKind.STATUS_BEFORE, FaultKind.HANG)
-_AFTER: Final = {
-    FaultKind.DROP_AFTER: Manner.DROP,
-    FaultKind.RESET_AFTER: Manner.RESET,
-    FaultKind.HANG_AFTER: Manner.HANG,
-    FaultKind.STALL: Manner.STALL,
-    FaultKind.TRUNCATE: Manner.TRUNCATE,
-    FaultKind.ENDLESS: Manner.ENDLESS,
-    FaultKind.STATUS_AFTER: Manner.WHOLE,
-    FaultKind.DELAY: Manner.WHOLE,
-    FaultKind.PAUSE_AFTER_COMMIT: Manner.WHOLE,
-}
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -85,7 +73,8 @@ class Sandbox:
 
     def __init__(self, state: Path, now: Callable[[], float], settings: SandboxSettings | None = None) -> None:
         self.settings = settings or SandboxSettings()
-        self.faults = FaultBook()
+        self._injector = FaultInjector(self._answer)
+        self.faults = self._injector.faults
         self._state = SandboxState(state)
         self._site = Site(self._state, self.settings.accounts, now, plugin=self.settings.plugin)
         h, m = self.settings.incomplete_s * self.settings.scale, self.settings.max_run_s * self.settings.scale
@@ -130,30 +119,7 @@ class Sandbox:
     async def _handle(self, request: Request) -> Response:
         if request.path.startswith("/__"):
             return await self._control(request)
-        if fault := await self.faults.take(request.line, *_BEFORE):
-            return _before(fault)
-        response = await self._process(request)
-        if fault := await self.faults.take(request.line, *_AFTER):
-            return await self._after(fault, response)
-        return response
-
-    async def _process(self, request: Request) -> Response:
-        if fault := await self.faults.take(request.line, FaultKind.LATE_COMMIT):
-            await asyncio.sleep(fault.seconds)
-        stale = await self.faults.take(request.line, FaultKind.STALE)
-        renamed = await self.faults.take(request.line, FaultKind.RENAME)
-        ignored = await self.faults.take(request.line, FaultKind.IGNORE)
-        dies = await self.faults.take(request.line, FaultKind.DIE)
-        at = Circumstances(
-            stale_s=stale.seconds if stale else 0.0,
-            rename=renamed is not None,
-            ignore=ignored is not None,
-            dies=dies is not None,
-        )
-        response = self._answer(request, at)
-        if await self.faults.take(request.line, FaultKind.REPLAY):
-            self._answer(request, at)
-        return response
+        return await self._injector.handle(request)
 
     def _answer(self, request: Request, at: Circumstances) -> Response:
         """By the path's prefix; what has none is the site's."""
@@ -163,17 +129,6 @@ class Sandbox:
         if self.settings.front and not request.path.startswith("/wp-json"):
             return self._front.page(request, lambda: self._site.answer(request, at))
         return self._site.answer(request, at)
-
-    async def _after(self, fault: Fault, response: Response) -> Response:
-        if fault.kind is FaultKind.STATUS_AFTER:
-            return Response(status=fault.status, headers=fault.headers, body=fault.body.encode())
-        if fault.kind is FaultKind.DELAY:
-            await asyncio.sleep(fault.seconds)
-        if fault.kind is FaultKind.PAUSE_AFTER_COMMIT:
-            if fault.signal:
-                await asyncio.to_thread(Path(fault.signal).touch)
-            await self.faults.wait_until_cleared()
-        return replace(response, manner=_AFTER[fault.kind])
 
     async def _control(self, request: Request) -> Response:
         match request.method, request.path:
@@ -194,16 +149,6 @@ class Sandbox:
             case _:
                 return _json(404, {"error": "unknown_control"})
         return _json(200, dict(self.faults.shown()))
-
-
-def _before(fault: Fault) -> Response:
-    manner = {FaultKind.DROP_BEFORE: Manner.DROP, FaultKind.RESET_BEFORE: Manner.RESET, FaultKind.HANG: Manner.HANG}
-    return Response(
-        status=fault.status,
-        headers=fault.headers,
-        body=fault.body.encode(),
-        manner=manner.get(fault.kind, Manner.WHOLE),
-    )
 
 
 def _json(status: int, value: dict[str, object]) -> Response:

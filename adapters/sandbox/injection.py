@@ -1,0 +1,96 @@
+"""Applies the faults of `adapters.sandbox.faults` to the requests of any fake HTTP service."""
+
+from __future__ import annotations
+
+import asyncio
+from collections.abc import Callable
+from dataclasses import replace
+from pathlib import Path
+from typing import Final, Self
+
+from adapters.sandbox.faults import Fault, FaultBook, FaultKind
+from adapters.sandbox.rest import Circumstances
+from adapters.sandbox.wire import HttpServer, Manner, Request, Response
+
+Service = Callable[[Request, Circumstances], Response]
+REQUEST_MAX_S: Final = 30.0
+_BEFORE: Final = (FaultKind.DROP_BEFORE, FaultKind.RESET_BEFORE, FaultKind.STATUS_BEFORE, FaultKind.HANG)
+_AFTER: Final = {
+    FaultKind.DROP_AFTER: Manner.DROP,
+    FaultKind.RESET_AFTER: Manner.RESET,
+    FaultKind.HANG_AFTER: Manner.HANG,
+    FaultKind.STALL: Manner.STALL,
+    FaultKind.TRUNCATE: Manner.TRUNCATE,
+    FaultKind.ENDLESS: Manner.ENDLESS,
+    FaultKind.STATUS_AFTER: Manner.WHOLE,
+    FaultKind.DELAY: Manner.WHOLE,
+    FaultKind.PAUSE_AFTER_COMMIT: Manner.WHOLE,
+}
+
+
+class FaultInjector:
+    """Passes requests to a service, subject to the faults armed in `faults`."""
+
+    def __init__(self, service: Service) -> None:
+        self.faults = FaultBook()
+        self._answer = service
+
+    async def handle(self, request: Request) -> Response:
+        if fault := await self.faults.take(request.line, *_BEFORE):
+            return _before(fault)
+        response = await self._process(request)
+        if fault := await self.faults.take(request.line, *_AFTER):
+            return await self._after(fault, response)
+        return response
+
+    async def _process(self, request: Request) -> Response:
+        if fault := await self.faults.take(request.line, FaultKind.LATE_COMMIT):
+            await asyncio.sleep(fault.seconds)
+        stale = await self.faults.take(request.line, FaultKind.STALE)
+        renamed = await self.faults.take(request.line, FaultKind.RENAME)
+        ignored = await self.faults.take(request.line, FaultKind.IGNORE)
+        dies = await self.faults.take(request.line, FaultKind.DIE)
+        at = Circumstances(
+            stale_s=stale.seconds if stale else 0.0,
+            rename=renamed is not None,
+            ignore=ignored is not None,
+            dies=dies is not None,
+        )
+        response = self._answer(request, at)
+        if await self.faults.take(request.line, FaultKind.REPLAY):
+            self._answer(request, at)
+        return response
+
+    async def _after(self, fault: Fault, response: Response) -> Response:
+        if fault.kind is FaultKind.STATUS_AFTER:
+            return Response(status=fault.status, headers=fault.headers, body=fault.body.encode())
+        if fault.kind is FaultKind.DELAY:
+            await asyncio.sleep(fault.seconds)
+        if fault.kind is FaultKind.PAUSE_AFTER_COMMIT:
+            if fault.signal:
+                await asyncio.to_thread(Path(fault.signal).touch)
+            await self.faults.wait_until_cleared()
+        return replace(response, manner=_AFTER[fault.kind])
+
+
+class FakeServer(FaultInjector):
+    """Serves one service on its own loopback port. Use it with `async with`."""
+
+    async def __aenter__(self) -> Self:
+        self._http = HttpServer(self.handle, incomplete_s=REQUEST_MAX_S, max_run_s=REQUEST_MAX_S)
+        await self._http.start("127.0.0.1", 0)
+        self.url = f"http://127.0.0.1:{self._http.port}"
+        return self
+
+    async def __aexit__(self, *error: object) -> None:
+        await self._http.stop()
+
+
+def _before(fault: Fault) -> Response:
+    manner = {FaultKind.DROP_BEFORE: Manner.DROP, FaultKind.RESET_BEFORE: Manner.RESET, FaultKind.HANG: Manner.HANG}
+    return Response(
+        status=fault.status,
+        headers=fault.headers,
+        body=fault.body.encode(),
+        manner=manner.get(fault.kind, Manner.WHOLE),
+    )
