@@ -10,6 +10,7 @@ from __future__ import annotations
 from dataclasses import replace
 from typing import Final
 
+from execution.core import nested
 from execution.core.apply import landed_receipt
 from execution.core.command import Attempt, Command, Saga
 from execution.core.events import Fact
@@ -98,7 +99,7 @@ def _resume_step(work: UnitOfWork, row: Command) -> None:
     work.set(step_id, next_check_at_ms=None, next_retry_at_ms=None, error_class=None, error_code=None)
     if row.effect_class is EffectClass.PIVOT and work.root.phase is Phase.POST_PIVOT:
         work.phase(Phase.PRE_PIVOT)
-        if any(step.state is State.FAILED and step.position < row.position for step in work.saga.members):
+        if any(nested.blocks_pivot(work.saga, step) and step.position < row.position for step in work.saga.members):
             work.set(row.root_id, ending=work.root.ending or "abandoned")  # the pivot cannot follow an abandoned step
 
 

@@ -164,6 +164,7 @@ class Binding:
             key=self.key(context, name),
             key_of=partial(self.key, context),
             results=self.results(context),
+            failed_sagas=context.failed_sagas,
             command_id=context.root_id,
             attempt=context.attempt_number,
             accepted_at_ms=context.accepted_at_ms,

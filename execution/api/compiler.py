@@ -19,6 +19,7 @@ from execution.api.clients import Clients
 from execution.api.model import Check, Compensation, Effect, Intent, Step
 from execution.catalog import Place, Tool, Wording
 from execution.core import definition as saga
+from execution.core import nested
 from execution.core.command import Context
 from execution.core.states import EffectClass, Repeat
 from execution.ports import Ports
@@ -80,7 +81,7 @@ def compile_intent(
 def _definition(binding: Binding) -> saga.SagaDefinition[Ports]:
     intent = binding.intent
     steps, checks = [], list(intent.checks)
-    for step in intent.steps:
+    for step in intent.all_steps:
         effect = intent.effects[step.name]
         steps.append(_step(binding, step, effect, checks))
         checks = [check for check in checks if check.until != step.name and effect is not Effect.PIVOT]
@@ -169,7 +170,7 @@ def _docstring(function: object) -> str:
 
 
 def _planned(params: Mapping[str, Any]) -> dict[str, Any]:
-    return {name: params[name] for name in _SHOWN}
+    return {name: params[name] for name in (*_SHOWN, nested.PLAN_KEY) if name in params}
 
 
 async def _subject(

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import json
 import re
-from collections.abc import Awaitable, Callable, Mapping, Sequence
+from collections.abc import Awaitable, Callable, Iterator, Mapping, Sequence
 from copy import deepcopy
 from dataclasses import KW_ONLY, dataclass, field
 from enum import StrEnum
@@ -136,6 +136,7 @@ class Context(Generic[ArgsT, ClientT]):
         attempt: 1 for the first attempt.
         accepted_at_ms: When the proposal was accepted. Unlike the clock, it is the same on every attempt.
         expected_version: The version that an operator rebased on or, in a compensation, that its step left.
+        failed_sagas: The names of the nested sagas that the command continues without.
     """
 
     args: ArgsT
@@ -150,6 +151,7 @@ class Context(Generic[ArgsT, ClientT]):
     attempt: int = 1
     accepted_at_ms: int = 0
     expected_version: str | None = None
+    failed_sagas: frozenset[str] = frozenset()
 
 
 Function = Callable[[Context[Any, Any]], object]
@@ -275,6 +277,61 @@ class Step(Operation):
 
 
 @dataclass(frozen=True)
+class Saga:
+    """A nested saga: steps that succeed or fail together. Use it in place of a step.
+
+    If one of its steps fails, its finished steps are compensated in reverse and then `on_failure` applies. If the
+    parent fails later, it compensates them.
+
+    Args:
+        name: A lower-case identifier. It and its steps' names must be unique in the intent.
+        steps: Steps and further nested sagas.
+        on_failure: "fail" fails the parent, "continue" goes on without this saga, and "ask" opens a review. It may be a
+            function that takes the settings and returns one of these. Unless it is "fail", every step needs a
+            compensation and must come before the pivot.
+        when: Takes the arguments and returns whether the saga runs.
+
+    Example:
+        >>> Saga("shipping", [create_shipment, book_pickup], on_failure="ask")
+    """
+
+    name: str
+    steps: Sequence[Step | Saga]
+    _: KW_ONLY
+    on_failure: Literal["fail", "continue", "ask"] | Callable[[Any], str] = "fail"
+    when: Callable[[Any], bool] | None = None
+
+    def __post_init__(self) -> None:
+        where = f'Saga "{self.name}"'
+        _require_name("Saga", self.name, 56)
+        _require_steps(where, self.steps)
+        _require(
+            callable(self.on_failure) or self.on_failure in ("fail", "continue", "ask"),
+            f'{where}: on_failure must be "fail", "continue" or "ask".',
+        )
+
+    def _validate_effects(self, effects: Mapping[str, Effect]) -> None:
+        for step in (part for part in _walk(self.steps) if isinstance(part, Step)):
+            problem = f'Saga "{self.name}": step "{step.name}" is {effects[step.name]}'
+            _require(
+                self.on_failure == "fail" or effects[step.name] is Effect.COMPENSABLE,
+                f"{problem}, so the saga cannot be rolled back on its own. Give each of its steps a compensation and "
+                'put the pivot after it, or use on_failure="fail".',
+            )
+            _require(
+                self.when is None or effects[step.name] is not Effect.PIVOT,
+                f"{problem} and always runs. Remove the saga's condition.",
+            )
+
+
+def _walk(parts: Sequence[Step | Saga]) -> Iterator[Step | Saga]:
+    for part in parts:
+        yield part
+        if isinstance(part, Saga):
+            yield from _walk(part.steps)
+
+
+@dataclass(frozen=True)
 class Check:
     """A read-only precondition, tested before the approval and again before each write up to the pivot.
 
@@ -310,7 +367,7 @@ class Intent:
         arguments: The pydantic model of the tool's arguments.
         key: The argument or arguments that identify the business object, or a function of the arguments that returns
             its ID. Proposals with the same key are one command.
-        steps: The writes, in order.
+        steps: The writes and nested sagas, in order.
         checks: The preconditions.
         settings: The pydantic model of `[intent.NAME.PLACE]` in remit.toml. Use `Secret` for credentials.
         connect: Takes the settings and returns `ctx.client`. A worker calls it on first use and after a secret changes,
@@ -335,7 +392,7 @@ class Intent:
     summary: str
     arguments: type[BaseModel]
     key: str | tuple[str, ...] | Callable[[Any], str]
-    steps: Sequence[Step]
+    steps: Sequence[Step | Saga]
     checks: Sequence[Check] = ()
     settings: type[BaseModel] | None = None
     connect: Callable[[Any], object] | None = None
@@ -360,9 +417,14 @@ class Intent:
         )
 
     @property
+    def all_steps(self) -> tuple[Step, ...]:
+        """Every step in order, including those of nested sagas."""
+        return tuple(part for part in _walk(self.steps) if isinstance(part, Step))
+
+    @property
     def effects(self) -> dict[str, Effect]:
         """Each step's effect class by name, as declared or inferred. Exactly one step is the pivot."""
-        steps = self.steps
+        steps = self.all_steps
         pivot = next((index for index, step in enumerate(steps) if step.compensation is None), len(steps) - 1)
         effects = {step.name: Effect.COMPENSABLE for step in steps[:pivot]} | {steps[pivot].name: Effect.PIVOT}
         for index, step in enumerate(steps[pivot + 1 :], start=pivot + 1):
@@ -384,15 +446,16 @@ class Intent:
         _require(self.object_version in (None, *fields), f"{where}: object_version must name an integer argument.")
 
     def _validate_steps(self, where: str) -> None:
-        _require(self.steps and all(isinstance(s, Step) for s in self.steps), f"{where} needs a list of remit.Step.")
+        _require_steps(where, self.steps)
         _require(all(isinstance(c, Check) for c in self.checks), f"{where}: checks must be a list of remit.Check.")
         gates = [check.name for check in self.checks]
-        names = [*gates, *(f"{self.name}_{gate}" for gate in (*gates, "approval")), *(s.name for s in self.steps)]
-        names += [f"undo_{step.name}" for step in self.steps if step.compensation]
+        names = [*gates, *(f"{self.name}_{gate}" for gate in (*gates, "approval"))]
+        names += [part.name for part in _walk(self.steps)]
+        names += [f"undo_{step.name}" for step in self.all_steps if step.compensation]
         for name in names:
             _require(names.count(name) == 1, f'{where}: the name "{name}" is already used. Rename the step or check.')
         effects, order, previous = self.effects, list(Effect), Effect.COMPENSABLE
-        for step in self.steps:
+        for step in self.all_steps:
             effect = effects[step.name]
             _require(
                 order.index(effect) >= order.index(previous) and not effect == previous == Effect.PIVOT,
@@ -405,6 +468,9 @@ class Intent:
                 f'{where}: step "{step.name}" is the pivot and always runs. Remove its condition.',
             )
             previous = effect
+        for part in _walk(self.steps):
+            if isinstance(part, Saga):
+                part._validate_effects(effects)
         for check in self.checks:
             _require(
                 check.until is None or effects.get(check.until) in (Effect.COMPENSABLE, Effect.PIVOT),
@@ -423,6 +489,11 @@ def _is_model(model: object) -> bool:
 def _require(condition: object, message: str) -> None:
     if not condition:
         raise DefinitionError(message)
+
+
+def _require_steps(where: str, steps: object) -> None:
+    valid = isinstance(steps, Sequence) and steps and all(isinstance(step, Step | Saga) for step in steps)
+    _require(valid, f"{where} needs a list of remit.Step.")
 
 
 def _require_name(kind: str, name: object, chars_max: int) -> None:

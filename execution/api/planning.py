@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import hashlib
 import re
-from collections.abc import Iterator, Mapping
+from collections.abc import Iterator, Mapping, Sequence
 from contextlib import contextmanager
 from typing import Any, Final
 
@@ -12,9 +12,10 @@ from pydantic import BaseModel, Field, create_model
 from pydantic.fields import FieldInfo
 
 from capabilities.identifiers import is_segment
-from execution.api.model import REVISION, Intent, secret_fields
+from execution.api.model import REVISION, Intent, Saga, Step, secret_fields
 from execution.api.user_code import UserCodeError, guarded
 from execution.catalog import Place, Plan, Previous
+from execution.core import nested
 from execution.core.events import canonical
 from execution.core.identity import resource_name
 from execution.proposal import IntakeRefused, Proposal
@@ -28,7 +29,7 @@ def definition_version(intent: Intent) -> int:
 
     It covers the step layout, so a command never runs on different steps even if the author forgot to change `version`.
     """
-    steps = [[step.name, step.system] for step in intent.steps]
+    steps = [[step.name, step.system] for step in intent.all_steps]
     layout = [intent.version, steps, intent.effects, [check.name for check in intent.checks]]
     return int(_sha256(layout), 16) % VERSION_MAX + 1
 
@@ -92,6 +93,7 @@ def plan(intent: Intent, places: Mapping[str, Place], proposed: Proposal, sha256
         raise IntakeRefused("already_done", field=field, actual=previous.version, detail=detail)
     args = _reloaded(intent, proposed.arguments)
     with _refusing(intent):
+        steps, sagas = _planned_steps(intent.steps, args, places[proposed.site].settings)
         params = {
             "intent": intent.name,
             "definition": definition_version(intent),
@@ -100,10 +102,27 @@ def plan(intent: Intent, places: Mapping[str, Place], proposed: Proposal, sha256
             "version": proposed.version,
             "title": str(intent.title(args)) if intent.title else intent.summary.strip().splitlines()[0],
             "arguments": _dump(args, set(intent.arguments.model_fields)),
-            "steps": [step.name for step in intent.steps if step.when is None or step.when(args)],
+            "steps": steps,
+            **({nested.PLAN_KEY: sagas} if sagas else {}),
         }
     _reloaded(intent, _dump(args, set(intent.arguments.model_fields)))  # as a worker will, with the defaults
     return Plan(params=params, resources=(resource(params),))
+
+
+def _planned_steps(
+    parts: Sequence[Step | Saga], args: BaseModel, settings: BaseModel | None
+) -> tuple[list[str], list[dict[str, Any]]]:
+    """Return the names of the steps that will run, and their nested sagas in the form that `nested.children` reads."""
+    steps, sagas = [], []
+    for part in (part for part in parts if part.when is None or part.when(args)):
+        if isinstance(part, Step):
+            steps.append(part.name)
+            continue
+        own, inner = _planned_steps(part.steps, args, settings)
+        policy = nested.OnFailure(part.on_failure(settings) if callable(part.on_failure) else part.on_failure)
+        steps += own
+        sagas += [{"name": part.name, "on_failure": policy.value, "steps": own}, *inner] if own else []
+    return steps, sagas
 
 
 def frozen_arguments(intent: Intent, values: Mapping[str, Any]) -> BaseModel | None:

@@ -5,6 +5,7 @@ from __future__ import annotations
 from dataclasses import replace
 from typing import Any, Final
 
+from execution.core import nested
 from execution.core.command import Approval, Attempt, Command, Saga, params_of, receipt_json, receipt_of
 from execution.core.decide import Decision, StepState
 from execution.core.definition import Action, ApprovalGate, CheckGate, OnRefused, P, SagaDefinition, Step
@@ -233,7 +234,7 @@ def apply(draft: UnitOfWork, command_id: str, decision: Decision, at: DecisionCo
         open_review(draft, command_id, decision.finding, facts, at)
         draft.note(command_id, Fact.FINDING_ADDED, {"kind": decision.finding, **facts})
         draft.block(Blocker.FINDING_OPEN)
-    if decision.unwind and draft.root.ending is None:
+    if decision.unwind and draft.root.ending is None and nested.boundary(draft.saga, row) is None:
         draft.set(draft.root.command_id, ending="failed", error_code=decision.code)
 
 

@@ -394,3 +394,5 @@ class Context:
     """The request digests of this step's earlier attempts."""
     generation: str = ""
     """The key suffix of a deliberate repeat."""
+    failed_sagas: frozenset[str] = frozenset()
+    """The nested sagas that the command continues without."""

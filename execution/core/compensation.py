@@ -1,4 +1,4 @@
-"""Aborts a saga before its pivot and compensates its completed steps, newest first.
+"""Aborts a saga or nested saga before the pivot and compensates its completed steps, newest first.
 
 A step that may have taken effect is reconciled first, and nothing is compensated while an attempt can still land. A
 failed compensation goes to review and is never reported as done. Independent compensations continue.
@@ -6,9 +6,11 @@ failed compensation goes to review and is never reported as done. Independent co
 
 from __future__ import annotations
 
+from collections.abc import Iterable
 from dataclasses import replace
 from typing import Any
 
+from execution.core import nested
 from execution.core.apply import action_of, is_refusal_unconfirmed, landed_receipt, void_approvals
 from execution.core.command import Command, Review, evolved
 from execution.core.definition import Action, SagaDefinition, Step
@@ -34,6 +36,7 @@ from execution.core.next_action import (
 )
 from execution.core.quiescence import terms_of
 from execution.core.recheck import watch
+from execution.core.stale_gates import pivot_done
 from execution.core.states import (
     IN_DOUBT,
     Blocker,
@@ -58,6 +61,9 @@ def start_compensation(draft: UnitOfWork, reason: str, at: DecisionContext) -> N
     for blocker in (Blocker.AWAITING_APPROVAL, Blocker.SCHEDULED, Blocker.AWAITING_AUTHORIZATION):
         draft.unblock(blocker)
     void_approvals(draft, reason)
+    for review in draft.saga.reviews:
+        if review.kind is ReviewKind.NESTED_SAGA_FAILED and review.closed_at_ms is None:
+            close_reviews(draft, review.command_id, reason)
     if not to_compensate(draft.saga):
         draft.phase(Phase.UNWOUND)
         ended(draft)
@@ -65,9 +71,13 @@ def start_compensation(draft: UnitOfWork, reason: str, at: DecisionContext) -> N
         return
     draft.move(root_id, Trigger.UNWIND_STARTED, {"reason": reason}, completed_at_ms=None)
     draft.phase(Phase.UNWINDING)
-    for row in to_compensate(draft.saga):
-        draft.set(row.command_id, compensation_state=CompensationState.PENDING)
-        draft.note(row.command_id, Fact.COMPENSATION_STATE, {"to": CompensationState.PENDING})
+    _mark_pending(draft, to_compensate(draft.saga))
+
+
+def _mark_pending(draft: UnitOfWork, rows: Iterable[Command]) -> None:
+    for row in rows:
+        if row.compensation_state is CompensationState.NOT_NEEDED:
+            _compensation_state(draft, row, CompensationState.PENDING)
 
 
 def abandon(draft: UnitOfWork, definition: SagaDefinition[Any], at: DecisionContext) -> Next:
@@ -134,24 +144,10 @@ def _abandon_one(draft: UnitOfWork, row: Command, at: DecisionContext) -> Next |
 
 def unwind(draft: UnitOfWork, definition: SagaDefinition[Any], at: DecisionContext) -> Next:
     """Return the next compensation action, or end the saga if none is left."""
-    due: list[int | None] = []
-    failed = False
-    for step in to_compensate(draft.saga):
-        outcome = _compensate(draft, definition, step, at)
-        if outcome is None:
-            continue
-        if not isinstance(outcome, Wait):
-            return outcome
-        row = draft.row(step.command_id)
-        if row.compensation_state is CompensationState.FAILED:
-            failed = True
-            continue
-        due.append(outcome.until_ms)
-        break
-    if due:
-        return Wait(until_ms=earliest(due))
+    if (following := _compensate_each(draft, definition, to_compensate(draft.saga), at)) is not None:
+        return following
     root_id = draft.root.command_id
-    if failed:
+    if any(row.compensation_state is CompensationState.FAILED for row in to_compensate(draft.saga)):
         draft.move(root_id, Trigger.PERSON_NEEDED, {"code": "compensation_failed"})
         if not any(review.closed_at_ms is None for review in draft.saga.reviews):
             draft.move(root_id, Trigger.RULED_ABANDON, {"code": "not_compensated"})
@@ -162,6 +158,67 @@ def unwind(draft: UnitOfWork, definition: SagaDefinition[Any], at: DecisionConte
     draft.phase(Phase.UNWOUND)
     ended(draft)
     return watch(draft, at)
+
+
+def _compensate_each(
+    draft: UnitOfWork, definition: SagaDefinition[Any], rows: Iterable[Command], at: DecisionContext
+) -> Next | None:
+    """Return what the first unfinished compensation needs, or None if each is done or has failed."""
+    for row in rows:
+        following = _compensate(draft, definition, row, at)
+        if following is not None and draft.row(row.command_id).compensation_state is not CompensationState.FAILED:
+            return following
+    return None
+
+
+def unwind_children(draft: UnitOfWork, definition: SagaDefinition[Any], at: DecisionContext) -> Next | None:
+    """Compensate failed nested sagas and apply their policies. Return None once the parent may go on."""
+    for child, cause in nested.failures(draft.saga).items():
+        following = _stop_child(draft, child, cause, at) or _unwind_child(draft, definition, child, at)
+        if following is None and child.on_failure is nested.OnFailure.ASK and not pivot_done(draft.saga):
+            following = _await_ruling(draft, child, cause, at)
+        if following is not None:
+            return following
+    return None
+
+
+def _stop_child(draft: UnitOfWork, child: nested.Child, cause: Command, at: DecisionContext) -> Wait | None:
+    """Skip the child's remaining steps and schedule its compensations."""
+    if draft.root.phase is not Phase.PRE_PIVOT:
+        return None
+    remaining = [row for row in child.rows(draft.saga) if not row.is_terminal]
+    if any(row.state not in UNSTARTED or _may_exist(draft, row) for row in remaining):
+        # After a restore, later steps may have run. Aborting the whole command reconciles them.
+        draft.set(draft.root.command_id, ending="failed", error_code=cause.error_code)
+        return Wait(until_ms=at.now_ms)
+    for row in remaining:
+        draft.move(row.command_id, Trigger.GIVEN_UP, {"reason": "nested_saga_failed", "saga": child.name})
+    _mark_pending(draft, [row for row in to_compensate(draft.saga) if row.command_type in child.steps])
+    return None
+
+
+def _unwind_child(
+    draft: UnitOfWork, definition: SagaDefinition[Any], child: nested.Child, at: DecisionContext
+) -> Next | None:
+    """Run the scheduled compensations. One that failed holds the parent until an operator has ruled on it."""
+    rows = child.rows(draft.saga)
+    due = [
+        row for row in reversed(rows) if row.compensation_command or row.compensation_state is CompensationState.PENDING
+    ]
+    if (following := _compensate_each(draft, definition, due, at)) is not None:
+        return following
+    in_review = {review.command_id for review in draft.saga.reviews if review.closed_at_ms is None}
+    failed = (row for row in child.rows(draft.saga) if row.compensation_state is CompensationState.FAILED)
+    held = any((row.compensation_command or row.command_id) in in_review for row in failed)
+    return Wait(until_ms=None) if held else None
+
+
+def _await_ruling(draft: UnitOfWork, child: nested.Child, cause: Command, at: DecisionContext) -> Wait | None:
+    kind = ReviewKind.NESTED_SAGA_FAILED
+    if any(r.kind is kind and r.command_id == cause.command_id and r.closed_at_ms for r in draft.saga.reviews):
+        return None
+    open_review(draft, cause.command_id, kind, {"code": cause.error_code, "saga": child.name}, at)
+    return Wait(until_ms=None)
 
 
 def _compensation_row(draft: UnitOfWork, step: Step[Any], row: Command, at: DecisionContext, **own: Any) -> Command:

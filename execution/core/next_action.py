@@ -255,6 +255,7 @@ VERDICTS: Final[dict[ReviewKind, tuple[str, ...]]] = {
     ReviewKind.STUCK: ("continue", "abandon"),
     ReviewKind.GHOST_RUNNING: ("continue", "abandon"),
     ReviewKind.LATE_FACT: ("continue",),
+    ReviewKind.NESTED_SAGA_FAILED: ("continue", "abandon"),
     ReviewKind.REVOKED_AFTER_PIVOT: ("continue", "abandon"),
 }
 

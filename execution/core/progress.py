@@ -10,9 +10,10 @@ from __future__ import annotations
 from dataclasses import replace
 from typing import Any, Final
 
+from execution.core import nested
 from execution.core.apply import gate_of, landed_receipt, pace_of
 from execution.core.command import Command, Saga
-from execution.core.compensation import abandon, remove, unwind
+from execution.core.compensation import abandon, remove, unwind, unwind_children
 from execution.core.definition import ApprovalGate, CheckGate, SagaDefinition, Step
 from execution.core.events import Fact
 from execution.core.next_action import (
@@ -109,7 +110,7 @@ def _advance_saga(draft: UnitOfWork, definition: SagaDefinition[Any], at: Decisi
         return Wait(until_ms=None)
     if root.ending is not None and root.phase is Phase.PRE_PIVOT:
         return abandon(draft, definition, at)
-    following = _forward(draft, definition, at)
+    following = unwind_children(draft, definition, at) or _forward(draft, definition, at)
     if not isinstance(following, Wait) or (following.until_ms is not None and following.until_ms <= at.now_ms):
         return following
     return _sooner(following, _unless_paused(draft, definition, watch_waiting(draft, at), at))
@@ -140,7 +141,7 @@ def _requirements_met(saga: Saga, definition: SagaDefinition[Any], row: Command)
         needed = saga.named(name)
         if needed is None:
             continue
-        ruled_off = needed.state is State.FAILED and saga.root.phase is Phase.POST_PIVOT
+        ruled_off = given_up(needed) and (saga.root.phase is Phase.POST_PIVOT or not nested.blocks_pivot(saga, needed))
         if needed.state is not State.SUCCESS and not ruled_off:
             return False
     return True

@@ -10,6 +10,7 @@ from collections.abc import Mapping
 from types import MappingProxyType
 from typing import Final, assert_never
 
+from execution.core import nested
 from execution.core.command import Command, Review, Saga
 from execution.core.duplicates import removable, stands
 from execution.core.next_action import to_compensate
@@ -24,7 +25,14 @@ from execution.core.states import (
 )
 
 FINDINGS: Final = frozenset(
-    {ReviewKind.DRIFT, ReviewKind.DUPLICATE, ReviewKind.LATE_FACT, ReviewKind.STUCK, ReviewKind.GHOST_RUNNING}
+    {
+        ReviewKind.DRIFT,
+        ReviewKind.DUPLICATE,
+        ReviewKind.LATE_FACT,
+        ReviewKind.STUCK,
+        ReviewKind.GHOST_RUNNING,
+        ReviewKind.NESTED_SAGA_FAILED,
+    }
 )
 """Review kinds that report on an effect without changing its recorded outcome."""
 PERSON: Final = "operator:"
@@ -63,6 +71,9 @@ _ASKS: Final[Mapping[ReviewKind, str]] = MappingProxyType(
         ReviewKind.LATE_FACT: (
             "New information about step {step} arrived after the step had finished. Check the target system, then "
             "acknowledge."
+        ),
+        ReviewKind.NESTED_SAGA_FAILED: (
+            'The nested saga "{child}" failed at step {step}. Continue without it, or abandon the whole command.'
         ),
         ReviewKind.REVOKED_AFTER_PIVOT: (
             "Authorization for step {step} was revoked after the main change went live. Decide whether the step "
@@ -106,7 +117,7 @@ def asks(saga: Saga, review: Review) -> str:
     facts = json.loads(review.facts)
     cause, source = str(facts.get("code")), str(facts.get("source", "Someone")).removeprefix(PERSON)
     words = _ASKS_ABOUT.get((review.kind, cause)) or _ASKS[review.kind]
-    return words.format(source=source, step=saga.member(review.command_id).command_type)
+    return words.format(source=source, child=facts.get("saga"), step=saga.member(review.command_id).command_type)
 
 
 def would(saga: Saga, review: Review, verdict: Verdict) -> str:
@@ -181,20 +192,25 @@ def _abandon(saga: Saga, row: Command) -> str:
     if row.kind is Kind.COMPENSATION:
         return f"Skip the rollback step {row.command_type}. The change stays, and the final status reports that."
     if saga.root.phase is Phase.PRE_PIVOT:
-        return _undone(saga)
+        child = nested.boundary(saga, row) if row.state is State.NEEDS_REVIEW else None
+        if child is None:
+            return _undone(saga)
+        return f'Roll back the nested saga "{child.name}", then apply its failure policy: {child.on_failure}.'
     if row.kind is Kind.GATE:
         return "Skip the notifications and keep the completed steps. The final status reports what was skipped."
     return f"Skip {row.command_type} only. The other steps continue, and the final status reports the skipped step."
 
 
 def _undone(saga: Saga) -> str:
-    steps = [step.command_type for step in to_compensate(saga)]
+    steps = [step.command_type for step in to_compensate(saga) if step.compensation_state is not CompensationState.DONE]
     if not steps:
         return "End the command. There is nothing to roll back."
     return f"End the command and roll back these steps, newest first: {', '.join(steps)}."
 
 
 def _continue(review: Review, row: Command) -> str:
+    if review.kind is ReviewKind.NESTED_SAGA_FAILED:
+        return "Run the remaining steps without the nested saga. It is not retried."
     if review.kind is ReviewKind.STUCK and not row.is_root and row.state is not State.NEEDS_REVIEW:
         return f"Retry {row.command_type}. The usual authorization checks still apply before anything is sent."
     if review.kind in FINDINGS and (row.is_root or row.state is not State.NEEDS_REVIEW):

@@ -9,6 +9,7 @@ import asyncio
 from dataclasses import dataclass
 from typing import Any
 
+from execution.core import nested
 from execution.core.apply import action_of, landed_receipt, step_of
 from execution.core.command import Command, Context, Saga, receipt_of
 from execution.core.definition import Action, SagaDefinition
@@ -40,6 +41,7 @@ def context_of(
         generation=row.generation,
         accepted_at_ms=saga.root.created_at_ms,
         receipts=receipts,
+        failed_sagas=nested.failed_names(saga),
         expected_version=row.expected_version,
         attempt_number=row.attempt_count + 1,
         unproven=len(saga.open_attempts(command_id)),

@@ -196,7 +196,7 @@ def _again_in_s(drive: LeasedSaga, sighting: Sighting | None, looks: int) -> flo
 def _finding(draft: UnitOfWork, row: Command, sighting: Sighting | None) -> tuple[ReviewKind, dict[str, Any]] | None:
     """Return the review to open, if any. Duplicates are reported at once, drift only after the saga has ended."""
     over = draft.root.is_terminal
-    undone = over and draft.root.state is not State.SUCCESS and row.compensates is None
+    undone = over and row.compensates is None and (draft.root.state is not State.SUCCESS or not stands(row))
     found = _leftover(row, sighting) if undone else _drift(row, sighting)
     if found is not None and found[0] is ReviewKind.DUPLICATE:
         return None if told(draft.saga.reviews, row, found[1]) else found

@@ -11,6 +11,7 @@ import logging
 from dataclasses import replace
 from typing import Any, Final
 
+from execution.core import nested
 from execution.core.apply import (
     REBASED,
     RULED_ABSENT,
@@ -276,9 +277,10 @@ def _remove(drive: LeasedSaga, draft: UnitOfWork, review: Review, sighting: Sigh
 
 
 def _ends_the_saga(row: Command, review: Review) -> bool:
-    """Whether the ruling abandons the root, or a step that could not start."""
+    """Whether the ruling abandons the root, the parent of a failed nested saga, or a step that could not start."""
     begun = row.state is State.NEEDS_REVIEW
-    return review.verdict == Verdict.ABANDON and (row.is_root or (review.kind is ReviewKind.STUCK and not begun))
+    whole = row.is_root or review.kind is ReviewKind.NESTED_SAGA_FAILED
+    return review.verdict == Verdict.ABANDON and (whole or (review.kind is ReviewKind.STUCK and not begun))
 
 
 def _end(draft: UnitOfWork, row: Command) -> None:
@@ -335,12 +337,12 @@ def _back_before_pivot(draft: UnitOfWork, command_id: str) -> None:
     if draft.row(command_id).effect_class is not EffectClass.PIVOT or draft.root.phase is not Phase.POST_PIVOT:
         return
     draft.phase(Phase.PRE_PIVOT)
-    if any(row.kind in (Kind.STEP, Kind.GATE) and row.state is State.FAILED for row in draft.saga.members):
+    if any(row.kind in (Kind.STEP, Kind.GATE) and nested.blocks_pivot(draft.saga, row) for row in draft.saga.members):
         draft.set(draft.root.command_id, ending=draft.root.ending or "abandoned")
 
 
 def _abandon(draft: UnitOfWork, command_id: str) -> None:
-    """Before the pivot the saga unwinds; after it only this step is given up, and the ending says so."""
+    """Fail the step. Before the pivot this also fails its saga or nested saga."""
     _close_attempts(draft, command_id)
     draft.move(command_id, Trigger.RULED_ABANDON)
     _back_before_pivot(draft, command_id)
@@ -349,7 +351,7 @@ def _abandon(draft: UnitOfWork, command_id: str) -> None:
         if not row.removes:
             draft.set(row.compensates, compensation_state=CompensationState.FAILED)
         return
-    if draft.root.phase is Phase.PRE_PIVOT:
+    if draft.root.phase is Phase.PRE_PIVOT and nested.blocks_pivot(draft.saga, row):
         draft.set(draft.root.command_id, ending=draft.root.ending or "abandoned")
 
 
