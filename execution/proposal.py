@@ -244,6 +244,7 @@ class CommandView:
 
     state: a summary of all steps; unknown outcomes take precedence, then blockers.
     live: the pivot's effect was read back from the external system at `verified_at_ms`.
+    verified: once the pivot has succeeded, whether a lookup confirmed it.
     page_verified: whether the public page was seen to serve the approved article. None unless an article is live.
     done: no automatic work remains and no person has to act.
     next_action: wait, tell_user, stop or fix_input.
@@ -300,3 +301,4 @@ class CommandView:
     warnings: tuple[str, ...] = ()
     next_version: int | None = None
     page_verified: bool | None = None
+    verified: bool | None = None

@@ -248,6 +248,7 @@ RENAMED: Final[Mapping[str, Mapping[str, str]]] = {
         "Judged": "execution.admission.compat:Judged",
         "opening": "admission_unit",
     },
+    "execution.sentences": {name: f"execution.views.articles:{name}" for name in ("CACHE_UNKNOWN", "PUBLIC", "gaps")},
     "execution.quotas": {"taken_by": "check_quotas"},
     "server.asked": {
         "Asked": "server.agent_api.compat:Asked",

@@ -1,16 +1,19 @@
-"""The `say_to_user` and `next_action` of a status. No sentence implies an unproven publication."""
+"""The `say_to_user` and `next_action` of a status. No sentence implies an unproven effect."""
 
 from __future__ import annotations
 
 from dataclasses import dataclass
 from typing import Final
 
-from execution.core.command import Command, Saga, params_of
+from execution.catalog import Wording
+from execution.core.command import Saga
+from execution.core.identity import ARTICLE
 from execution.core.states import IN_DOUBT, Because, Blocker, EffectClass, Phase, State
 from execution.policy.approvers import awaited
 from execution.text.timestamps import spelt
-from execution.views import notices
+from execution.views.articles import CORRECTABLE, ArticlePresenter
 from execution.views.follow_ups import left_behind
+from execution.views.presenter import Presenter
 
 _SOON: Final = frozenset(
     {
@@ -32,7 +35,7 @@ _ENDINGS: Final = {
     "approval_expired": "Nobody approved it in time.",
     "cancelled": "It was cancelled.",
     "superseded": "A later version was proposed in its place.",
-    "withdrawn": "An operator requested the article's withdrawal.",
+    "withdrawn": "An operator requested its withdrawal.",
     "revoked": "Its authorization was revoked.",
     "abandoned": "An operator abandoned it.",
 }
@@ -47,24 +50,7 @@ _REJECTIONS: Final = {
 }
 """By error code. The approver's own words are returned separately, in `approval.rejection`."""
 
-PUBLIC: Final = "live"
-"""The error code of a compensation that found its draft published by someone else."""
-_LOSSES: Final = "the site drops or changes part of it (see the warnings)"
 _LOOK: Final = "An operator must review a finding: `remit review ls`."
-
-_FAILURES: Final = {
-    "cannot_edit_pages": "The WordPress account may not edit pages. An operator must give it the Editor role.",
-}
-
-
-CACHE_UNKNOWN: Final = "cache state unknown"
-_GAPS: Final = {
-    "PURGE_CLOUDFLARE_CACHE": CACHE_UNKNOWN,
-    "REGISTER_MONITORING": "monitoring unknown",
-    "INDEX_MONITORING": "monitoring unknown",
-}
-"""The caveat to report while a step of each kind is not verified."""
-_OPEN: Final = frozenset({*IN_DOUBT, State.NEEDS_REVIEW, State.CONFLICT, State.FAILED})
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -88,42 +74,45 @@ class Told:
     overtaken: tuple[str, ...]
     problems: tuple[str, ...] = ()
     outage: str = ""
+    wording: Wording | None = None
+
+
+def presenter_of(saga: Saga, wording: Wording | None = None) -> Presenter:
+    """Return the presenter for the saga's kind of object."""
+    return (ArticlePresenter if saga.root.object_kind == ARTICLE else Presenter)(saga, wording)
 
 
 def say_to_user(saga: Saga, told: Told) -> str:
     """Describe the command in sentences that are each true on their own."""
-    what, past = f"{saga.root.object_id} version {saga.root.object_version}", told.past
+    presenter = presenter_of(saga, told.wording)
+    what, past = presenter.name(), told.past
     if saga.root.is_terminal:
-        return _ended(saga, what, told)
+        return _ended(presenter, told)
+    if presenter.is_only_accepted():
+        return f"{_accepted(what, told)} {_still(presenter, told)}"
     if told.proven:
-        return f"{_has_become(saga, what, told)} {_still(saga, told)} {_seen(saga, told)}"
+        return f"{_has_become(presenter, told)} {_still(presenter, told)} {_seen(saga, told)}"
     if _landed(saga):
         return f"{what} was {past}, but no longer matches what was approved. {_LOOK}"
-    if _unfinished(saga):
-        return f"{what} is on the site, but some fields are missing. Remit is adding them."
+    if special := presenter.special_case(past):
+        return special
     if told.unproven:
         checking = told.outage or _finding_out(told.word)
         return f"It is not known yet whether {what} was {past}. {checking} Do not propose it elsewhere."
-    if _repeats_live_version(saga):
-        return f"{what} will be published again only if its post was deleted. {_still(saga, told)}"
-    return f"{what} is not {past}. {_still(saga, told)}"
+    if condition := presenter.repeat_condition():
+        return f"{condition} {_still(presenter, told)}"
+    return f"{what} is not {past}. {_still(presenter, told)}"
 
 
-def _repeats_live_version(saga: Saga) -> bool:
-    """Whether an earlier command published this version, so that it may be public whatever this command does."""
-    return saga.root.repeat_of is not None and bool(params_of(saga.root.params)["plan"].get("only_if_deleted"))
+def _accepted(what: str, told: Told) -> str:
+    return f"{what} was accepted by the external system. Remit has no lookup to confirm that it was {told.past}."
 
 
-def _has_become(saga: Saga, what: str, told: Told) -> str:
+def _has_become(presenter: Presenter, told: Told) -> str:
+    what = presenter.name()
     if told.later is not None:
         return f"{what} was {told.past}. {told.later}"
-    return f"{what} is {told.past}{_caveat(saga)}{_gaps(saga)}."
-
-
-def _caveat(saga: Saga) -> str:
-    """Return why a publication cannot be called verified, or an empty string."""
-    clauses = list(filter(None, (notices.page_gap(saga), _LOSSES if notices.losses(saga) else "")))
-    return f", but {' and '.join(clauses)}" if clauses else ""
+    return f"{what} is {told.past}{presenter.caveat()}{_gaps(presenter)}."
 
 
 def _seen(saga: Saga, told: Told) -> str:
@@ -133,28 +122,13 @@ def _seen(saga: Saga, told: Told) -> str:
     return f"Last checked at {spelt(pivot.verified_at_ms)}."
 
 
-def _gaps(saga: Saga) -> str:
-    return "".join(f", {words}" for words in gaps(saga))
-
-
-def gaps(saga: Saga) -> tuple[str, ...]:
-    """Return caveats for steps after the pivot that failed, have an unknown outcome or are unverified."""
-    rows = [
-        row for row in saga.members if row.state in _OPEN or (row.state is State.SUCCESS and not row.verified_at_ms)
-    ]
-    said = [words for row in rows for name, words in _GAPS.items() if row.command_type.startswith(name)]
-    return tuple(dict.fromkeys(said))
+def _gaps(presenter: Presenter) -> str:
+    return "".join(f", {words}" for words in presenter.gaps())
 
 
 def _landed(saga: Saga) -> bool:
     """The pivot succeeded, whatever was seen there since."""
     return any(row.effect_class is EffectClass.PIVOT and row.state is State.SUCCESS for row in saga.members)
-
-
-def _unfinished(saga: Saga) -> bool:
-    """Whether the pivot took effect with some fields missing."""
-    pivot = next((row for row in saga.members if row.effect_class is EffectClass.PIVOT), None)
-    return pivot is not None and pivot.state is not State.SUCCESS and pivot.error_code == "incomplete"
 
 
 def _finding_out(word: str) -> str:
@@ -163,35 +137,33 @@ def _finding_out(word: str) -> str:
     return "Remit is checking." if word in IN_DOUBT else "The request has no recorded response yet."
 
 
-def _ended(saga: Saga, what: str, told: Told) -> str:
+def _ended(presenter: Presenter, told: Told) -> str:
+    saga, what = presenter.saga, presenter.name()
     root, past = saga.root, told.past
     found = f" {_LOOK}" if any(review.closed_at_ms is None for review in saga.reviews) else ""
     if root.state is State.SUCCESS:
         gaps = (f" An operator skipped these steps: {', '.join(told.given_up)}." if told.given_up else "") + found
         if told.overtaken:
             gaps = f" No {' and no '.join(told.overtaken)} is on record: it was {past} already.{gaps}"
+        if presenter.is_only_accepted():
+            return _accepted(what, told) + gaps
         if told.proven and told.later is None:
-            verified = _caveat(saga) or " and verified"
-            return f"{what} is {past}{verified}{_gaps(saga)}.{gaps} {_seen(saga, told)}"
+            verified = presenter.caveat() or " and verified"
+            return f"{what} is {past}{verified}{_gaps(presenter)}.{gaps} {_seen(saga, told)}"
         if told.proven:
-            return f"{_has_become(saga, what, told)}{gaps}"
+            return f"{_has_become(presenter, told)}{gaps}"
         if _landed(saga):
             return f"{what} was {past}, but no longer matches what was approved.{gaps}"
-        return f"{what} is done{_gaps(saga)}.{gaps}"
-    if root.error_code == "still_published":
-        return f"{what} was not repeated, because its post still exists. To change it, propose the next version."
-    if any(row.compensates is not None and _is_left_public(row) for row in saga.members):
-        return f"{what} was not {past} by this command, but someone else made the article public.{found}"
+        return f"{what} is done{_gaps(presenter)}.{gaps}"
+    if special := presenter.special_case(past):
+        return special + found
     why = _ENDINGS.get(root.ending or "", f"It failed before it could be {past}.")
     if root.ending == "failed" and root.error_code:
         why = f"It failed with the error {root.error_code}; see `remit why {root.command_id}`."
-    why = told.problems[0] if told.problems else {**_REJECTIONS, **_FAILURES}.get(root.error_code or "", why)
+    explained = _REJECTIONS.get(root.error_code or "") or presenter.explain(root.error_code)
+    why = told.problems[0] if told.problems else explained or why
     left = " Its preparation was undone." if root.state is State.COMPENSATED else _left_behind(saga)
-    return f"{what} was not {'repeated' if _repeats_live_version(saga) else past}. {why}{left}{found}"
-
-
-def _is_left_public(row: Command) -> bool:
-    return row.state is State.FAILED and row.error_code == PUBLIC
+    return f"{what} was not {'repeated' if presenter.repeat_condition() else past}. {why}{left}{found}"
 
 
 def _left_behind(saga: Saga) -> str:
@@ -200,16 +172,19 @@ def _left_behind(saga: Saga) -> str:
     return f" The effect of {', '.join(left)} was not undone and remains." if left else ""
 
 
-def _still(saga: Saga, told: Told) -> str:
+def _still(presenter: Presenter, told: Told) -> str:
+    saga = presenter.saga
     if told.unknown:
         return f"The outcome of {', '.join(told.unknown)} is not known yet; Remit is checking. {told.outage}".strip()
     if told.problems:
         return f"It needs a correction or an operator's review. {told.problems[0]}"
     if told.review:
-        return f"An operator must review step {', '.join(told.review)}: `remit review ls`."
+        causes = (presenter.explain(review.cause) for review in saga.reviews if review.closed_at_ms is None)
+        why = next(filter(None, causes), "")
+        return f"An operator must review step {', '.join(told.review)}: `remit review ls`. {why}".strip()
     it, waits = ("The remaining work", "The remaining work is waiting") if told.proven else ("It", "It is waiting")
     command = saga.root.command_id
-    lost = f" {_LOSSES.capitalize()}." if notices.losses(saga) else ""
+    lost = f" {presenter.approval_note()}".rstrip()
     waiting: dict[str, str] = {
         Blocker.AWAITING_APPROVAL: f"{waits} for {awaited(saga)}.{lost} The approver runs `remit approve {command}`.",
         Blocker.HELD: f"{it} is paused by an operator.",
@@ -225,9 +200,7 @@ def _still(saga: Saga, told: Told) -> str:
 def next_action(word: str, done: bool, ruled: bool, error_code: str | None = None) -> str:
     """wait | tell_user | stop | fix_input: what an agent should do with this answer."""
     if done:
-        return (
-            "fix_input" if word in (State.FAILED, State.COMPENSATED) and error_code in notices.CORRECTABLE else "stop"
-        )
+        return "fix_input" if word in (State.FAILED, State.COMPENSATED) and error_code in CORRECTABLE else "stop"
     return "wait" if ruled or word in _SOON else "tell_user"
 
 

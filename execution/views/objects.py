@@ -17,7 +17,7 @@ from execution.core.identity import ARTICLE, workflow_id
 from execution.core.states import TERMINAL, Blocker
 from execution.store import objects, registry
 from execution.store.connection import Connection
-from execution.views.messages import CACHE_UNKNOWN, gaps
+from execution.views.articles import CACHE_UNKNOWN, gaps
 from execution.views.summary import fold
 
 

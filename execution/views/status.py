@@ -1,6 +1,6 @@
 """Builds a command's status from the journal alone, claiming only what the journal proves.
 
-`summary` reduces the saga's rows to one state, `messages` words it, and `notices` lists problems and warnings. `live`
+`summary` reduces the saga's rows to one state, `messages` words it, and `presenter` adds the intent's terms. `live`
 requires a verified pivot. `done` requires a terminal saga with no open review.
 """
 
@@ -15,10 +15,9 @@ from typing import Final
 from execution.admission.history import Standing, standing_of
 from execution.admission.precedence import next_version
 from execution.admission.repeat import proposed_by
-from execution.catalog import Catalog
+from execution.catalog import Catalog, Wording
 from execution.core.command import Command, Saga, receipt_of
 from execution.core.definition import SagaDefinition
-from execution.core.identity import ARTICLE
 from execution.core.states import (
     ApprovalState,
     Blocker,
@@ -43,18 +42,17 @@ from execution.store import registry
 from execution.store.connection import Connection
 from execution.store.writer import Store
 from execution.tracing import trace_id
-from execution.views import notices
 from execution.views.deadline import approve_by_ms
 from execution.views.follow_ups import follow_ups
-from execution.views.messages import Told, next_action, poll_after_s, say_to_user
+from execution.views.messages import Told, next_action, poll_after_s, presenter_of, say_to_user
 from execution.views.objects import Article, Content, articles, content_of
 from execution.views.outages import with_outage_advice
+from execution.views.presenter import Findings
 from execution.views.summary import Folded, fold, is_replaced, later, shown_state
 from execution.views.wait_reason import Raised, blocked, updated_ms, waiting_for
 
 _DIVERGED: Final = frozenset({ReviewKind.DRIFT, ReviewKind.DUPLICATE, ReviewKind.CONFLICT})
 PUBLISHED: Final = "published"
-"""The verb for success when this process does not have the saga's definition."""
 NOTHING_KNOWN: Final[Mapping[Blocker, Raised]] = MappingProxyType({})
 
 
@@ -122,13 +120,15 @@ class StatusReader:
         definition = self._catalog.like(root.command_type, root.definition_version)
         standing = standing_of(conn, root.tenant, root.workflow_id)
         content = content_of(conn, saga, standing)
-        view = view_of(saga, definition, standing, content, blocked(conn, root), notices.ending_findings(conn, saga))
+        presenter = presenter_of(saga, self._catalog.intents[definition.intent].wording if definition else None)
+        findings = presenter.ending_findings(conn)
+        view = view_of(saga, definition, standing, content, blocked(conn, root), findings, presenter.wording)
         if view.approval.state == ApprovalState.PENDING:
             deadline_ms = approve_by_ms(conn, saga, saga.approvals[-1])
             view = replace(view, approval=replace(view.approval, expires_at_ms=deadline_ms))
         if view.state == Blocker.LOCKED and _lock_ends_soon(conn, root):
             return replace(view, next_action="wait", next_poll_after_s=poll_after_s(State.QUEUED, False, False))
-        if root.object_kind == ARTICLE and (view.done or view.problems):
+        if presenter.suggests_version and (view.done or view.problems):
             return replace(view, next_version=next_version(conn, root.tenant, root.workflow_id))
         return view
 
@@ -153,15 +153,16 @@ def view_of(
     standing: Standing | None = None,
     content: Content | None = None,
     raised: Mapping[Blocker, Raised] = NOTHING_KNOWN,
-    findings: notices.Findings = (),
+    findings: Findings = (),
+    wording: Wording | None = None,
 ) -> CommandView:
     """Build a saga's status. `standing` and `content` describe its object now; `raised` holds its blockers."""
     root, folded = saga.root, fold(saga, definition, standing)
-    pivot = folded.pivot
+    pivot, presenter = folded.pivot, presenter_of(saga, wording)
     waiting = waiting_for(saga, folded, raised, definition)
     takes_down = definition is not None and definition.takes_down
-    problems = () if takes_down else notices.problems(saga, findings)
-    page = notices.page_check(saga) if folded.live else None
+    problems = () if takes_down else presenter.problems(findings)
+    told = replace(_told(saga, folded, definition, standing, waiting, problems), wording=wording)
     view = CommandView(
         command_id=root.command_id,
         workflow_id=root.workflow_id,
@@ -173,8 +174,9 @@ def view_of(
         repeat_of=root.repeat_of,
         takes_down=takes_down,
         problems=problems,
-        warnings=tuple(warning for warning in notices.warnings(saga) if warning not in problems),
-        page_verified=None if page is None else page == notices.PAGE_VERIFIED,
+        warnings=tuple(warning for warning in presenter.warnings() if warning not in problems),
+        page_verified=presenter.page_verified() if folded.live else None,
+        verified=folded.proven and not presenter.is_only_accepted() if _executed(folded) == "yes" else None,
         title=_title(root),
         tenant=root.tenant,
         intent=root.command_type,
@@ -193,13 +195,13 @@ def view_of(
         trace_id=trace_id(root.trace_id),
         publish_at_ms=root.not_before_ms,
         publish_at_local=_local_schedule(root),
-        say_to_user=say_to_user(saga, _told(saga, folded, definition, standing, waiting, problems)),
+        say_to_user=say_to_user(saga, told),
         next_action="fix_input" if folded.done and problems else next_action(folded.word, folded.done, folded.ruled),
         next_poll_after_s=poll_after_s(folded.word, folded.done, folded.ruled),
         external_version=pivot.external_version
         if folded.proven and pivot and not is_replaced(saga, standing)
         else None,
-        reference=pivot.result_reference if pivot is not None and folded.live else None,
+        reference=pivot.result_reference if pivot and (folded.live or presenter.is_only_accepted()) else None,
         error_code=root.error_code or next((row.error_code for row in saga.members if row.error_code), None),
         blockers=tuple(sorted(root.blocked_by)),
         approval=approval_of(saga),
@@ -221,14 +223,15 @@ def _told(
     waiting: WaitingFor | None,
     problems: tuple[str, ...],
 ) -> Told:
+    past = definition.past if definition is not None else presenter_of(saga).past
     return Told(
         word=folded.word,
         awaited="" if waiting is None else waiting.what,
         outage=f"Remit is waiting for {waiting.what}. {waiting.advice}" if waiting and waiting.system else "",
-        past=definition.past if definition is not None else PUBLISHED,
+        past=past,
         proven=folded.proven,
         live=folded.live,
-        later=later(saga, standing),
+        later=later(saga, standing, presenter_of(saga).past if definition and definition.takes_down else past),
         unproven=folded.unproven,
         unknown=folded.unknown,
         review=folded.review,

@@ -95,14 +95,14 @@ def is_replaced(saga: Saga, standing: Standing | None) -> bool:
     return standing is not None and standing.root_id != saga.root.command_id
 
 
-def later(saga: Saga, standing: Standing | None) -> str | None:
+def later(saga: Saga, standing: Standing | None, past: str = "published") -> str | None:
     """Describe what another command has since done to the object."""
     if standing is None or not is_replaced(saga, standing):
         return None
     if not standing.live:
         return "It was withdrawn since."
     again = standing.version == saga.root.object_version
-    return "It was published again since." if again else f"Version {standing.version} was published since."
+    return f"It was {past} again since." if again else f"Version {standing.version} was {past} since."
 
 
 def _unproven(saga: Saga, row: Command) -> bool:

@@ -7,6 +7,7 @@ names one request and one hash. Its signature is verified against the configured
 from __future__ import annotations
 
 import json
+import re
 from collections.abc import AsyncIterator, Collection, Iterator, Mapping
 from contextlib import asynccontextmanager
 from dataclasses import dataclass, replace
@@ -23,6 +24,7 @@ from execution.policy.approvers import approval_statement
 from execution.proposal import ApprovalView
 from execution.sagas.publishing.inline_images import InlineImage, inline_images
 from execution.sagas.publishing.params import artifact_ref
+from execution.text.invisible_chars import visible
 from execution.views.deadline import approve_by_ms
 from execution.views.status import approval_of
 from server.admin.blockers import authorization_problem, blockers_of
@@ -124,6 +126,9 @@ _NAMES: Final = {
     "customer": "customer",
     "product": "product",
     "message": "message",
+    "intent": "intent",
+    "place": "place",
+    "object_id": "object",
     "article_id": "article",
     "application_id": "application",
     "version": "version",
@@ -133,6 +138,12 @@ _NAMES: Final = {
     "approvals": "approvals required",
 }
 """Labels, in display order. Other fields follow under their own names."""
+_EFFECTS: Final = {
+    "COMPENSABLE": "can be compensated",
+    "PIVOT": "point of no return",
+    "RETRYABLE": "retried if it fails",
+    "IRREVERSIBLE": "cannot be undone",
+}
 _AUTH: Final = frozenset(
     {"proposer_cannot_approve", "unknown_approver", "bad_signature", "not_what_was_shown", "same_person"}
 )
@@ -232,6 +243,10 @@ class Shown:
         """Return a labelled row for each signed field not in `without`. Unknown fields are included too."""
         return _facts(self.subject, without)
 
+    def sections(self) -> dict[str, list[tuple[str, str]]]:
+        """Return the rows, by heading, of signed fields that `facts` leaves out."""
+        return {}
+
     def diff(self, *, whole: bool) -> list[str]:
         """Return the diff from the live source to the proposed source."""
         return unified(self.live.content if self.live else "", self.proposed, _SIDES, whole=whole)
@@ -297,6 +312,48 @@ class Shown:
             *(self.difference(name, whole=False) for name in self.changes()),
         ]
         return any(len(lines) > LINES_MAX for lines in every)
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class CustomShown(Shown):
+    """The request of a custom intent. Values are shown as JSON, so that empty ones and their types are visible."""
+
+    @property
+    def slug(self) -> str:
+        """The object's ID without the hash that some keys need."""
+        return re.sub(r"--[0-9a-f]{24}$", "", self.saga.root.object_id)
+
+    def facts(self, without: Collection[str] = ()) -> list[tuple[str, str]]:
+        return _facts(self.subject, {*without, "arguments", "facts", "steps"})
+
+    def sections(self) -> dict[str, list[tuple[str, str]]]:
+        found = {"Arguments": list(_exact_rows(self.subject["arguments"]))}
+        for check, result in self.subject["facts"].items():
+            identity = {name: value for name, value in result.items() if value and name != "data"}
+            found[f"Read by the check {check}"] = [*_exact_rows(identity), *_exact_rows(result["data"])]
+        return found | {"Steps": [(step["name"], _step_text(step)) for step in self.subject["steps"]]}
+
+    def cautions(self) -> dict[str, list[str]]:
+        found, arguments = {}, _exact_rows(self.subject["arguments"])
+        if earlier := self.saga.root.repeat_of:
+            found["Deliberate repeat"] = [f"Every step runs again, even if it succeeded in {earlier}."]
+        if hidden := [f"in {name}" for name, text in arguments if visible(text) != text]:
+            found[_CAUTIONS["hidden"]] = hidden
+        return found
+
+
+def _exact_rows(values: Mapping[str, Any]) -> Iterator[tuple[str, str]]:
+    for name, value in values.items():
+        listed = value if isinstance(value, list) else ()
+        for label, each in ({f"{name}[{index}]": item for index, item in enumerate(listed)} or {name: value}).items():
+            yield label, collapse_whitespace(json.dumps(each, ensure_ascii=False))
+
+
+def _step_text(step: Mapping[str, Any]) -> str:
+    notes = [step["system"], _EFFECTS[step["effect"]], *([] if step["verified"] else ["cannot be verified"])]
+    known = ("name", "summary", "system", "effect", "verified")
+    notes += [f"{name}: {text}" for name, text in _facts(dict(step), known)]
+    return f"{step['summary']} ({'; '.join(notes)})"
 
 
 def _same_term(first: str, second: str) -> bool:
@@ -405,7 +462,7 @@ async def pending(at: Installation, command_id: str) -> Shown:
     async with operating():
         saga, approval = await at.operations().pending(command_id)
     subject = subject_of(approval)
-    return Shown(
+    return (CustomShown if "arguments" in subject else Shown)(
         approval=approval,
         subject=subject,
         proposed=await _text(at, subject.get("content_ref")),

@@ -6,6 +6,7 @@ from collections.abc import Mapping
 from dataclasses import replace
 from typing import Any
 
+from capabilities.details import Intent
 from execution.admission.repeat import repetition_of
 from execution.proposal import IntakeRefused, Proposal, Proposer
 from execution.sagas.withdrawal.saga import withdrawal_of
@@ -13,8 +14,8 @@ from execution.text.timestamps import instant
 from server.admin.lookup import find, saga_of
 from server.admin.proposals import is_for_another_reason, own_proposer, published_by, refusals_said
 from server.agent_api import request
-from server.agent_api.arguments import ProposePublish, parse
 from server.agent_api.errors import GatewayRefused
+from server.agent_api.offers import offers_of
 from server.agent_api.preview import plan_of_command, plan_of_proposal, preview_of
 from server.agent_api.records import StoreRecords
 from server.agent_api.results import Preview
@@ -24,9 +25,14 @@ from server.installation import Installation
 
 async def publication(at: Installation, given: Mapping[str, Any], operator: str) -> Preview:
     """Preview `propose_publish` with these arguments. Raises CommandFailed."""
+    return await of_arguments(at, Intent.PUBLISH, given, operator)
+
+
+async def of_arguments(at: Installation, grant: str, given: Mapping[str, Any], operator: str) -> Preview:
+    """Preview a call of an intent's tool. Raises CommandFailed."""
+    (offer,) = offers_of(at.catalog, [grant])
     try:
-        arguments = parse(ProposePublish, given)
-        wanted = request.publish_proposal(arguments)
+        wanted = offer.request(offer.normalize(given)).proposal
         payload = await request.find_payload(wanted, StoreRecords(at.store, at.clock))
     except GatewayRefused as error:
         found = error.refusal
@@ -35,15 +41,16 @@ async def publication(at: Installation, given: Mapping[str, Any], operator: str)
         )
         raise CommandFailed(found.code, said, found.fix, Exit.USAGE) from None
     proposal = request.with_payload(wanted, payload)
-    return await _dry_run(at, proposal, _assumed_proposer(at, operator, arguments), content_bytes=payload.size)
+    publish_at = proposal.arguments.get("publish_at") if grant == Intent.PUBLISH else None
+    return await _dry_run(at, proposal, _assumed_proposer(at, operator, publish_at), content_bytes=payload.size)
 
 
-def _assumed_proposer(at: Installation, operator: str, arguments: ProposePublish) -> Proposer:
+def _assumed_proposer(at: Installation, operator: str, publish_at: str | None) -> Proposer:
     """Return a proposer whose authorization is assumed to last until `publish_at`."""
     proposer = own_proposer(at, operator, "")
-    if arguments.publish_at is None:
+    if publish_at is None:
         return proposer
-    lasts_until_s = int(instant(arguments.publish_at).timestamp()) + 1
+    lasts_until_s = int(instant(publish_at).timestamp()) + 1
     return replace(proposer, grant_until_s=max(proposer.grant_until_s or 0, lasts_until_s))
 
 

@@ -60,11 +60,11 @@ _FIXES: Final[Mapping[str, str]] = MappingProxyType(
         "version.",
         "stale_version": "The same or a higher version already exists. A change needs a higher version.",
         "already_opened": "This service was already opened for the application version in `actual`. Tell the user.",
-        "earlier_version_in_doubt": "It is not known yet whether the previous version was published. Query its "
+        "earlier_version_in_doubt": "It is not known yet whether the previous version took effect. Query its "
         "status and retry after it finishes.",
         "withdrawal_under_way": "An operator is withdrawing this article. Stop and tell the user.",
         "not_live": "Only the live version of an article can be withdrawn.",
-        "frozen": "An operator has frozen publishing, so the proposal was not accepted. Tell the user.",
+        "frozen": "An operator has frozen changes, so the proposal was not accepted. Tell the user.",
         "repeat_of_unknown": "`repeat_of` is not a command of this version. Remove it, or use query_command_status "
         "to find the ID.",
         "repeat_of_not_newest": "`repeat_of` must be the newest command of this version. query_command_status lists "
@@ -96,6 +96,9 @@ _FIXES: Final[Mapping[str, str]] = MappingProxyType(
         "Query its status.",
         "unknown_site": "`site` is not the name of a configured site.",
         "unknown_service": "`service` is not the name of a configured service.",
+        "unknown_place": "`place` is not configured for this tool.",
+        "already_done": "An earlier command already did this. Tell the user.",
+        "invalid_arguments": "The intent cannot process these arguments. Correct them and retry.",
         "unknown_list": "`notify` contains a list that is not configured. Correct or remove it.",
         "schedule_missed": "`publish_at` is in the past. Use a future time, or remove it to publish on approval.",
         "too_many_webhooks": "`notify` may contain only one webhook list. Remove the others.",

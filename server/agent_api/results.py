@@ -12,6 +12,7 @@ from typing import Any, Final
 from pydantic import BaseModel, ConfigDict, Field
 from pydantic.json_schema import GenerateJsonSchema
 
+from execution.core.identity import ARTICLE
 from execution.proposal import CommandView, StepView
 from execution.text.timestamps import spelt
 from execution.views.summary import CANCELLED, NOT_RUN
@@ -102,6 +103,15 @@ class FollowUp(Result):
     what: str
 
 
+class Object(Result):
+    """What the command acts on."""
+
+    kind: str
+    place: str
+    id: str
+    version: int
+
+
 class CommandStatus(Result):
     """The status of a command. `done`: no work remains. Tell the user `say_to_user`, then follow `next_action`."""
 
@@ -116,7 +126,9 @@ class CommandStatus(Result):
     state: str
     phase: str | None = None
     done: bool
-    live: bool = Field(description="true: the site confirmed that this version is published")
+    live: bool = Field(description="true: the external system confirmed that this version is in effect")
+    verified: bool | None = Field(default=None, description="false: accepted, but not confirmed by a lookup")
+    object: Object | None = None
     verified_at: str | None = None
     page_verified: bool | None = Field(default=None, description="true: the public page served the approved article")
     content: str | None = Field(default=None, description="state of the article across all commands")
@@ -149,7 +161,8 @@ class CommandLine(Result):
     """One command in a list."""
 
     command_id: str
-    article: str
+    kind: str | None = Field(default=None, description="set if the object is not an article")
+    article: str = Field(description="the object's ID")
     version: int
     site: str
     state: str
@@ -163,7 +176,7 @@ class CommandList(Result):
     """Your latest commands, newest first."""
 
     commands: list[CommandLine]
-    allowed: dict[str, list[str]] | None = Field(default=None, description="valid values of site, service and notify")
+    allowed: dict[str, list[str]] | None = Field(default=None, description="valid values by argument")
     truncated: str | None = None
 
 
@@ -293,7 +306,7 @@ def _to_repeat(view: CommandView) -> str | None:
     """An identical proposal returns the finished command, so explain how to run it again."""
     if not view.done or view.next_action == "fix_input":
         return None
-    if view.live:
+    if view.live or (view.verified is not None and view.object_kind != ARTICLE):
         return f"if the post was deleted, propose version {view.next_version}" if view.next_version else None
     return f"same values and repeat_of={view.command_id}, if your token allows it; only when the user wants that"
 
@@ -312,6 +325,8 @@ def full(view: CommandView) -> CommandStatus:
         next_version=view.next_version,
         warnings=list(view.warnings) or None,
         page_verified=view.page_verified,
+        verified=None if view.object_kind == ARTICLE else view.verified,
+        object=_object(view),
         done=view.done,
         live=view.live,
         verified_at=moment(view.verified_at_ms),
@@ -342,6 +357,7 @@ def listing(views: Iterable[CommandView]) -> CommandList:
     lines = [
         CommandLine(
             command_id=view.command_id,
+            kind=None if view.object_kind == ARTICLE else view.object_kind,
             article=view.object_id,
             version=view.object_version,
             site=view.site,
@@ -414,6 +430,12 @@ def _step(step: StepView, detailed: bool) -> Step:
         next_check_at=moment(step.next_check_at_ms),
         key_strategy=step.key_strategy,
     )
+
+
+def _object(view: CommandView) -> Object | None:
+    if view.object_kind == ARTICLE:
+        return None
+    return Object(kind=view.object_kind, place=view.site, id=view.object_id, version=view.object_version)
 
 
 def _approval(view: CommandView) -> Approval:

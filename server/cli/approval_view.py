@@ -48,6 +48,8 @@ def rendered(shown: Shown, *, whole: bool, now_ms: int, held: str | None = None)
         ("hash", approval.content_hash),
     ]
     told = [part for name in shown.changes() for part in _changed(shown, name, whole=whole)]
+    for heading, rows in shown.sections().items():
+        told += [line(f"\n{heading}:", "bold"), fields((f"  {name}", value) for name, value in rows)]
     return [
         line(f"{proposed_by(shown.saga.root)} asks {_ASKS.get(does, f'for {does}')}:\n", "bold"),
         fields(facts),
@@ -73,7 +75,7 @@ def _article(subject: Mapping[str, Any]) -> str | None:
 
 def answers(shown: Shown, options: Iterable[str], *, whole: bool) -> list[RenderableType]:
     """Render the approve and reject commands. `options` are appended to both."""
-    approval = shown.approval
+    approval, source = shown.approval, "the HTML and " if shown.proposed else ""
     approve = [f"remit approve {approval.root_id}", f"--hash {approval.content_hash}", *options]
     reject = [f"remit reject {approval.root_id}", "--because other --reason 'what is wrong'", *options]
     folded = [" \\\n    ".join(words) for words in (approve, reject)]
@@ -82,7 +84,7 @@ def answers(shown: Shown, options: Iterable[str], *, whole: bool) -> list[Render
         line(f"  {folded[0]}"),
         line("To reject (`remit reject --help` lists the reasons):", "bold"),
         line(f"  {folded[1]}"),
-        *([] if whole else [line("Use --full to see the HTML and all signed fields.", "dim")]),
+        *([] if whole else [line(f"Use --full to see {source}all signed fields.", "dim")]),
     ]
 
 

@@ -64,7 +64,7 @@ def approve(
     many: Annotated[bool, typer.Option("--many", help="Approve several low-risk proposals at once.")] = False,
     decision: Annotated[str | None, typer.Option("--decision", help="With --many: filter by decision ID.")] = None,
     agent: Annotated[str | None, typer.Option("--agent", help="With --many: filter by agent.")] = None,
-    site: Annotated[str | None, typer.Option("--site", help="With --many: filter by site.")] = None,
+    site: Annotated[str | None, typer.Option("--site", "--place", help="With --many: filter by site or place.")] = None,
     limit: Annotated[
         int, typer.Option("--limit", min=1, max=50, help="With --many: maximum number, oldest first.")
     ] = 10,
@@ -85,7 +85,7 @@ def approve(
         from server.cli.bulk_approvals import approve_many
         from server.cli.decisions import decision_of
 
-        if site is not None and site not in {*at.config.settings.site, *at.config.settings.service}:
+        if site is not None and site not in at.config.settings.places():
             raise CommandFailed(
                 "unknown_site", f'Unknown site "{site}".', "Use a site name from remit.toml.", Exit.USAGE
             )
@@ -240,7 +240,7 @@ def cancel(
     home: HomeOption = None,
     as_json: JsonOption = False,
 ) -> None:
-    """Cancel a command before it publishes, and roll it back."""
+    """Cancel a command before its point of no return, and roll it back."""
 
     async def work(at: Installation) -> None:
         await does(acting(at, operator, Verb.CANCEL), command, reason=reason)

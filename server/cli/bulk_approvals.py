@@ -49,7 +49,7 @@ class Item:
     def document(self) -> dict[str, Any]:
         """Return the summary shown in the list."""
         subject, changed = self.shown.subject, self.shown.diff(whole=True)[2:]
-        target = subject["target"]
+        target = subject.get("target") or {"mode": subject["intent"], "url": subject["place"]}
         return {
             "command_id": self.shown.approval.root_id,
             "article": self.shown.about,
@@ -63,6 +63,7 @@ class Item:
             "stored_differently": subject.get("difference") or [],
             "content_hash": self.content_hash,
             "by_itself": self.apart,
+            "details": [row for rows in self.shown.sections().values() for row in rows],
         }
 
 
@@ -167,7 +168,7 @@ def _one(place: int, count: int, each: dict[str, Any]) -> tuple[RenderableType, 
         ("title", each["title"]),
         ("action", f"{each['does']}: {each['address']}"),
         ("bytes", each["bytes"]),
-        ("changes", changes),
+        *([(f"  {name}", value) for name, value in each["details"]] or [("changes", changes)]),
         ("stored differently", ", ".join(each["stored_differently"]) or None),
         ("hash", each["content_hash"]),
         ("excluded because", _WHY.get(each["by_itself"] or "")),

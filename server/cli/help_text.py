@@ -74,6 +74,7 @@ watch --all
 journal COMMAND
 acts --limit 20
 plan publish proposal.json --content article.md
+plan propose refund arguments.json
 plan withdraw COMMAND
 plan repeat COMMAND
 plan show COMMAND

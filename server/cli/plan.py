@@ -11,6 +11,7 @@ import typer
 from rich.console import RenderableType
 
 from remit import _files
+from server.cli.decisions import intent_named
 from server.cli.help_text import group
 from server.cli.options import HomeOption, JsonOption, with_installation
 from server.cli.output import Output, fields, line, table
@@ -45,7 +46,8 @@ def publish(
     as_json: JsonOption = False,
 ) -> None:
     """Preview a publication (dry run)."""
-    given = _arguments(file)
+    fix = 'For example {"article_id": "article-0028", "version": 1, "site": "blog", "title": "…", "content": "…"}.'
+    given = _arguments(file, fix)
     if content is not None:
         from server.agent_api.arguments import CONTENT_BYTES_MAX
 
@@ -56,6 +58,26 @@ def publish(
         from server.admin import plans
 
         return await plans.publication(at, given, _whoever(at, operator))
+
+    _show(home, as_json, work)
+
+
+@plan.command("propose")
+def propose(
+    intent: Annotated[str, typer.Argument(help="Name of the intent, such as provision or refund.")],
+    file: Annotated[Path, typer.Argument(help="JSON file with the tool's arguments, or - for stdin.")],
+    operator: NameOption = None,
+    home: HomeOption = None,
+    as_json: JsonOption = False,
+) -> None:
+    """Preview a proposal of any intent (dry run)."""
+    given = _arguments(file, 'Write the arguments as {"name": value, …}.')
+
+    async def work(at: Installation) -> Preview:
+        from server.admin import plans
+
+        grant = intent_named(intent, at.config.settings.intent)
+        return await plans.of_arguments(at, grant, given, _whoever(at, operator))
 
     _show(home, as_json, work)
 
@@ -129,7 +151,7 @@ def card(
             known = [{"name": n, "version": v, "intent": i, "summary": s} for n, v, i, s in rows]
             Output(as_json).show({"definitions": known}, table(("workflow", "version", "intent", "purpose"), rows))
             return
-        found = next((each for each in definitions if name in (each.name, each.intent)), None)
+        found = next((each for each in definitions if name in (each.name, each.intent, each.operation)), None)
         if found is None:
             names = ", ".join(f"{each.name} ({each.intent})" for each in definitions)
             raise CommandFailed("unknown_definition", f'Unknown workflow "{name}".', f"Use one of: {names}.")
@@ -150,8 +172,7 @@ def _show(home: Path | None, as_json: bool, work: Callable[[Installation], Await
     with_installation(home, shown)
 
 
-def _arguments(file: Path) -> dict[str, Any]:
-    fix = 'For example {"article_id": "article-0028", "version": 1, "site": "blog", "title": "…", "content": "…"}.'
+def _arguments(file: Path, fix: str) -> dict[str, Any]:
     name = "Standard input" if str(file) == "-" else str(file)
     if str(file) == "-":
         text = _files.decode(_files.read_stream(sys.stdin.buffer, name, bytes_max=ARGUMENTS_BYTES_MAX), name)

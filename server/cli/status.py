@@ -317,7 +317,7 @@ def next_for(view: CommandView, stops: Sequence[Restriction] = ()) -> str:
     if view.waiting_for.advice:
         return view.waiting_for.advice
     yours = "" if view.waiting_for.needs_person else "No action needed. "
-    sooner = f" To publish during the freeze window, run `remit reauthorize {view.command_id} --in-window`." * (
+    sooner = f" To run it during the freeze window, run `remit reauthorize {view.command_id} --in-window`." * (
         view.waiting_for.window_ends_ms is not None
     )
     return f"{yours}Waiting for {view.waiting_for.what} (`remit serve` or `remit worker` must be running).{sooner}"
@@ -340,6 +340,9 @@ def _brief(view: CommandView) -> dict[str, Any]:
         "intent": view.intent,
         "site": view.site,
         "article_id": view.object_id,
+        "object_kind": view.object_kind,
+        "object_id": view.object_id,
+        "verified": view.verified,
         "version": view.object_version,
         "state": view.state,
         "approvals_needed": view.approval.needed,
@@ -363,7 +366,9 @@ def _public(view: CommandView) -> str | None:
     """Describe whether this version is live. Return None for a withdrawal."""
     from server.agent_api.results import moment
 
-    if view.takes_down:
+    if view.object_kind != "article" and view.verified is not None:
+        return "verified" if view.verified else "accepted, not verified"
+    if view.takes_down or view.object_kind != "article":
         return None
     return f"live, last seen {moment(view.verified_at_ms)}" if view.live else "not live"
 

@@ -71,8 +71,7 @@ async def commands(visit: Visit) -> Response:
     shown = [view for view in views if state in ("", "open", view.state)]
     last = views[-1] if len(views) == LISTED_MAX else None
     older = urlencode({**chosen, "after": f"{last.created_at_ms}.{last.command_id}"}) if last else ""
-    settings = visit.at.config.settings
-    sites = sorted((*settings.site, *settings.service))
+    sites = visit.at.config.settings.places()
     return rendered("commands.html", visit, views=shown, chosen=chosen, sites=sites, states=STATES, older=older)
 
 
@@ -102,7 +101,7 @@ async def approval(visit: Visit) -> Response:
     view = await find(visit.at, shown.approval.root_id)
     statement = approvals.statement(shown, visit.operator)
     return rendered(
-        "approval.html",
+        "approval_custom.html" if shown.sections() else "approval.html",
         visit,
         shown=shown,
         view=view,
@@ -111,6 +110,7 @@ async def approval(visit: Visit) -> Response:
         stops=await stopping(visit.at, shown.saga),
         whole="full" in visit.request.query_params,
         named=approvals.named,
+        technical=approvals.FOR_MACHINES,
         statement=statement.decode(),
         message=signing.approval_message(statement),
         may=_may(visit),

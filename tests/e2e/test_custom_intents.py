@@ -157,3 +157,39 @@ def test_configuration_errors_name_the_cause(desk):
         assert result.error == "config_invalid"
         assert expected in result.stdout
         assert "hunter2" not in result.stdout
+
+
+async def test_status_distinguishes_verified_accepted_and_failed(desk):
+    async with serving(desk) as call:
+        verified = await finished(desk, call)
+        accepted = await finished(desk, call, "propose_credit", place="eu")
+        unpaid = await call("propose_refund", order_id="unpaid", cents=1)
+    assert verified["verified"]
+    assert "Refund o-1 is paid and verified" in verified["say_to_user"]
+    assert (accepted["done"], accepted["verified"], accepted["live"]) == (True, False, False)
+    assert "accepted" in accepted["say_to_user"]
+    assert "The order was never paid." in unpaid["say_to_user"]
+    assert (await desk.asks("audit", "--pace", "0")).document["findings"] == []
+    (desk.home / "ledger").write_text("")
+    assert [each["kind"] for each in (await desk.asks("audit", "--pace", "0")).document["findings"]] == ["DRIFT"]
+    desk.rewrite(SECTIONS, "")
+    assert "accepted" in (await desk.asks("status", accepted["command_id"])).document["say_to_user"]
+
+
+async def test_the_approver_sees_every_argument_and_is_warned_of_a_repeat(desk):
+    async with serving(desk) as call:
+        first = (await finished(desk, call, note="", lines=[{"sku": "a\u202eb"}]))["command_id"]
+        repeat = (await desk.asks("repeat", first, "--reason", "bounced")).document["command_id"]
+        await call("query_command_status", command_id=repeat)
+        for words in ([repeat], ["--many"]):
+            screen = " ".join((await desk.asks("approve", *words, "--show", as_json=False)).stdout.split())
+            for row in ("cents 500", 'note ""', "notify false", '"count": 1', "U+202E", "Pay the money back."):
+                assert row in screen
+        assert first in str((await desk.asks("approve", repeat, "--show")).document["cautions"])
+    assert len(ledger(desk)) == 1
+
+
+def test_an_operator_previews_a_proposal(desk):
+    (desk.home / "arguments.json").write_text(json.dumps(REFUND))
+    assert desk.remit("plan", "propose", "refund", str(desk.home / "arguments.json")).document["pivot"] == "PAY"
+    assert desk.remit("plan", "propose", "credit", str(desk.home / "arguments.json")).error == "missing_argument"

@@ -1,4 +1,4 @@
-"""The problems and warnings of a command, as sentences that name the value at fault.
+"""The status wording of publishing: problems, warnings and caveats that name the value at fault.
 
 A problem stops a command and can be corrected in the next version. A warning does not stop it: it says where readers
 get something other than what was proposed.
@@ -11,16 +11,13 @@ from collections.abc import Iterator, Mapping
 from typing import Any, Final
 
 from execution.admission.history import check_take_over
-from execution.core.command import Saga, params_of, receipt_of
+from execution.core.command import Command, Saga, params_of, receipt_of
 from execution.core.events import Fact
-from execution.core.identity import ARTICLE
-from execution.core.states import Kind, Phase, State
+from execution.core.states import IN_DOUBT, EffectClass, Kind, Phase, State
 from execution.proposal import IntakeRefused
 from execution.store import journal
 from execution.store.connection import Connection
-
-Findings = tuple[Mapping[str, str], ...]
-"""Gate findings as the journal stores them: `code`, `where` and `detail`."""
+from execution.views.presenter import Findings, Presenter
 
 _PROBLEMS: Final = {
     "unknown_category": "A category does not exist on the site: {categories}. Remove it, or create it in WordPress.",
@@ -58,6 +55,82 @@ _PAGE_GAPS: Final = {
     "cached": "a cache still served an old copy of its page",
     "differs": "its public page differs from the approved article",
 }
+PUBLIC: Final = "live"
+"""The error code of a compensation that found its draft published by someone else."""
+_LOSSES: Final = "the site drops or changes part of it (see the warnings)"
+_FAILURES: Final = {
+    "cannot_edit_pages": "The WordPress account may not edit pages. An operator must give it the Editor role.",
+}
+
+
+CACHE_UNKNOWN: Final = "cache state unknown"
+_GAPS: Final = {
+    "PURGE_CLOUDFLARE_CACHE": CACHE_UNKNOWN,
+    "REGISTER_MONITORING": "monitoring unknown",
+    "INDEX_MONITORING": "monitoring unknown",
+}
+"""The caveat to report while a step of each kind is not verified."""
+_OPEN: Final = frozenset({*IN_DOUBT, State.NEEDS_REVIEW, State.CONFLICT, State.FAILED})
+
+
+class ArticlePresenter(Presenter):
+    """Describes a publication or a withdrawal."""
+
+    past = "published"
+    suggests_version = True
+
+    def explain(self, code: str | None) -> str:
+        return _FAILURES.get(code or "", "")
+
+    def accepted_steps(self) -> list[Command]:
+        return []
+
+    def gaps(self) -> tuple[str, ...]:
+        return gaps(self.saga)
+
+    def caveat(self) -> str:
+        clauses = list(filter(None, (page_gap(self.saga), _LOSSES if losses(self.saga) else "")))
+        return f", but {' and '.join(clauses)}" if clauses else ""
+
+    def approval_note(self) -> str:
+        return f"{_LOSSES.capitalize()}." if losses(self.saga) else ""
+
+    def special_case(self, past: str) -> str:
+        root, rows, what = self.saga.root, self.saga.members, self.name()
+        if not root.is_terminal:
+            incomplete = any(row.effect_class is EffectClass.PIVOT and row.error_code == "incomplete" for row in rows)
+            return f"{what} is on the site, but some fields are missing. Remit is adding them." if incomplete else ""
+        if root.error_code == "still_published":
+            return f"{what} was not repeated, because its post still exists. To change it, propose the next version."
+        if any(row.compensates and row.state is State.FAILED and row.error_code == PUBLIC for row in rows):
+            return f"{what} was not {past} by this command, but someone else made the article public."
+        return ""
+
+    def repeat_condition(self) -> str:
+        conditional = self.saga.root.repeat_of is not None and _plan(self.saga).get("only_if_deleted")
+        return f"{self.name()} will be published again only if its post was deleted." if conditional else ""
+
+    def ending_findings(self, conn: Connection) -> Findings:
+        return ending_findings(conn, self.saga)
+
+    def problems(self, ending: Findings) -> tuple[str, ...]:
+        return problems(self.saga, ending)
+
+    def warnings(self) -> tuple[str, ...]:
+        return warnings(self.saga)
+
+    def page_verified(self) -> bool | None:
+        result = page_check(self.saga)
+        return None if result is None else result == PAGE_VERIFIED
+
+
+def gaps(saga: Saga) -> tuple[str, ...]:
+    """Return caveats for steps after the pivot that failed, have an unknown outcome or are unverified."""
+    rows = [
+        row for row in saga.members if row.state in _OPEN or (row.state is State.SUCCESS and not row.verified_at_ms)
+    ]
+    said = [words for row in rows for name, words in _GAPS.items() if row.command_type.startswith(name)]
+    return tuple(dict.fromkeys(said))
 
 
 def ending_findings(conn: Connection, saga: Saga) -> Findings:
@@ -84,7 +157,7 @@ def _slug_advice(conn: Connection, saga: Saga, finding: Mapping[str, str]) -> Ma
 def problems(saga: Saga, ending: Findings = ()) -> tuple[str, ...]:
     """Describe what the proposer can correct. `ending` comes from `ending_findings`."""
     root = saga.root
-    if root.object_kind != ARTICLE or root.state is State.SUCCESS or root.phase is Phase.POST_PIVOT:
+    if root.state is State.SUCCESS or root.phase is Phase.POST_PIVOT:
         return ()
     failure = {"code": root.error_code or "", "subject": _failed_upload(saga)}
     findings = (ending or (failure,)) if root.ending == "failed" else _in_review(saga)

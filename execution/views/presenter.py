@@ -1,0 +1,85 @@
+"""The parts of a status that depend on the kind of object. `articles` overrides them for publishing."""
+
+from __future__ import annotations
+
+import json
+from collections.abc import Mapping
+
+from execution.catalog import Wording
+from execution.core.command import Command, Saga
+from execution.core.states import EffectClass, State
+from execution.store.connection import Connection
+
+Findings = tuple[Mapping[str, str], ...]
+"""Gate findings as the journal stores them: `code`, `where` and `detail`."""
+
+
+class Presenter:
+    """Describes one saga in its intent's wording. It also works after the intent was removed from remit.toml."""
+
+    past = "completed"
+    """The verb for success when this process does not have the saga's definition."""
+    suggests_version = False
+
+    def __init__(self, saga: Saga, wording: Wording | None = None) -> None:
+        self.saga = saga
+        self.wording = wording
+
+    def name(self) -> str:
+        """Name the object at the start of a sentence."""
+        root = self.saga.root
+        if self.wording is None:
+            return f"{root.object_id} version {root.object_version}"
+        noun, version = self.wording.noun, f" (version {root.object_version})" * (root.object_version > 1)
+        return f"{noun[:1].upper()}{noun[1:]} {root.object_id}{version}"
+
+    def explain(self, code: str | None) -> str:
+        """Return the intent's sentence for an error code, or an empty string."""
+        return self.wording.messages.get(code or "", "") if self.wording else ""
+
+    def accepted_steps(self) -> list[Command]:
+        """Return the successful steps that were approved as having no lookup."""
+        steps = json.loads(self.saga.approvals[-1].subject).get("steps", ()) if self.saga.approvals else ()
+        names = {step["name"].upper() for step in steps if not step["verified"]}
+        return [row for row in self.saga.members if row.command_type in names and row.state is State.SUCCESS]
+
+    def is_only_accepted(self) -> bool:
+        """Whether the pivot succeeded but cannot be verified."""
+        return any(row.effect_class is EffectClass.PIVOT for row in self.accepted_steps())
+
+    def gaps(self) -> tuple[str, ...]:
+        """Return clauses about other steps that qualify a verified success."""
+        names = ", ".join(row.command_type for row in self.accepted_steps())
+        return (f"except for {names} (accepted, not verified)",) if names else ()
+
+    def caveat(self) -> str:
+        """Return the clause that replaces "and verified", or an empty string."""
+        return ""
+
+    def approval_note(self) -> str:
+        """Return a sentence that the user should hear before the approval, or an empty string."""
+        return ""
+
+    def special_case(self, past: str) -> str:
+        """Return a sentence that replaces the usual description of an unsuccessful command, or an empty string."""
+        return ""
+
+    def repeat_condition(self) -> str:
+        """If an earlier command's effect may still stand, say when this one repeats it."""
+        return ""
+
+    def ending_findings(self, conn: Connection) -> Findings:
+        """Read what `problems` needs from the journal."""
+        return ()
+
+    def problems(self, ending: Findings) -> tuple[str, ...]:
+        """Describe what the proposer should correct."""
+        return ()
+
+    def warnings(self) -> tuple[str, ...]:
+        """Describe where the result differs from the proposal."""
+        return ()
+
+    def page_verified(self) -> bool | None:
+        """Whether a public page was seen to show the result. None if there is no such page."""
+        return None
