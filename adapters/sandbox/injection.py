@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import asyncio
-from collections.abc import Callable
+from collections.abc import Awaitable, Callable
 from dataclasses import replace
 from pathlib import Path
 from typing import Final, Self
@@ -12,7 +12,7 @@ from adapters.sandbox.faults import Fault, FaultBook, FaultKind
 from adapters.sandbox.rest import Circumstances
 from adapters.sandbox.wire import HttpServer, Manner, Request, Response
 
-Service = Callable[[Request, Circumstances], Response]
+Service = Callable[[Request, Circumstances], Response | Awaitable[Response]]
 REQUEST_MAX_S: Final = 30.0
 _BEFORE: Final = (FaultKind.DROP_BEFORE, FaultKind.RESET_BEFORE, FaultKind.STATUS_BEFORE, FaultKind.HANG)
 _AFTER: Final = {
@@ -33,7 +33,7 @@ class FaultInjector:
 
     def __init__(self, service: Service) -> None:
         self.faults = FaultBook()
-        self._answer = service
+        self._service = service
 
     async def handle(self, request: Request) -> Response:
         if fault := await self.faults.take(request.line, *_BEFORE):
@@ -56,10 +56,14 @@ class FaultInjector:
             ignore=ignored is not None,
             dies=dies is not None,
         )
-        response = self._answer(request, at)
+        response = await self._answer(request, at)
         if await self.faults.take(request.line, FaultKind.REPLAY):
-            self._answer(request, at)
+            await self._answer(request, at)
         return response
+
+    async def _answer(self, request: Request, at: Circumstances) -> Response:
+        response = self._service(request, at)
+        return response if isinstance(response, Response) else await response
 
     async def _after(self, fault: Fault, response: Response) -> Response:
         if fault.kind is FaultKind.STATUS_AFTER:

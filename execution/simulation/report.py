@@ -15,6 +15,8 @@ from pathlib import Path
 from typing import Any, Final
 
 from execution.simulation.fault_profiles import scenario
+from execution.simulation.intents.schedule import IntentSchedule
+from execution.simulation.intents.world import IntentWorld
 from execution.simulation.monitors.witness import Law, Violation
 from execution.simulation.run import Bench, run
 from execution.simulation.scenario import Kind, Scenario
@@ -31,7 +33,9 @@ COLLECT_EVERY: Final = 20
 """Schedules after which what they left is collected; collecting all the time costs a tenth of everything."""
 SLICE: Final = 250
 """Seeds that one process runs at a stretch."""
-Part = tuple[int, int, Kind]
+AnyWorld = Kind | type[IntentWorld]
+"""A fault profile of publishing, or the world of an intent."""
+Part = tuple[int, int, AnyWorld]
 """A slice: its first seed, how many, and their world."""
 
 
@@ -39,7 +43,7 @@ Part = tuple[int, int, Kind]
 class Found:
     """A violation, and which schedule shows it."""
 
-    kind: Kind
+    kind: str
     seed: int
     violation: Violation
 
@@ -48,7 +52,7 @@ class Found:
 class Report:
     """What came of ranges of seeds; schedules are counted by world."""
 
-    schedules: Counter[Kind] = field(default_factory=Counter)
+    schedules: Counter[str] = field(default_factory=Counter)
     commits: int = 0
     kills: int = 0
     steps: int = 0
@@ -69,7 +73,12 @@ class Report:
         self.failed += other.failed
 
 
-def examine(first: int, count: int, kind: Kind = Kind.MIXED) -> Report:
+def name_of(world: AnyWorld) -> str:
+    """Return the world's value for `--world`."""
+    return world if isinstance(world, Kind) else world.name
+
+
+def examine(first: int, count: int, kind: AnyWorld = Kind.MIXED) -> Report:
     """Run these seeds in this process."""
     gc.collect()
     gc.freeze()
@@ -81,38 +90,40 @@ def examine(first: int, count: int, kind: Kind = Kind.MIXED) -> Report:
         gc.unfreeze()
 
 
-def _examine(first: int, count: int, kind: Kind) -> Report:
+def _examine(first: int, count: int, kind: AnyWorld) -> Report:
     report, bench = Report(), Bench()
     started = time.process_time()
     for number, seed in enumerate(range(first, first + count), start=1):
-        result = run(scenario(seed, kind), bench)
+        result = run(scenario(seed, kind), bench) if isinstance(kind, Kind) else IntentSchedule(bench, kind, seed).run()
         if number % COLLECT_EVERY == 0:
             gc.collect()
-        report.schedules[kind] += 1
+        report.schedules[name_of(kind)] += 1
         report.commits += result.commits
         report.kills += result.kills
         report.steps += result.steps
         report.checked += result.checked
         report.endings.update(result.endings)
-        report.failed += [Found(kind=kind, seed=seed, violation=violation) for violation in result.violations]
+        report.failed += [Found(kind=name_of(kind), seed=seed, violation=violation) for violation in result.violations]
     report.cpu_s = time.process_time() - started
     return report
 
 
-def shares(seeds: int, world: str) -> Mapping[Kind, int]:
+def shares(seeds: int, world: str, intents: Sequence[type[IntentWorld]] = ()) -> Mapping[AnyWorld, int]:
     """How many schedules each world gets. ValueError: there is no such world."""
     if world != ALL:
-        return {Kind(world): seeds}
-    others = [kind for kind in Kind if kind not in (Kind.MIXED, Kind.CALM)]
+        return {next((each for each in intents if each.name == world), None) or Kind(world): seeds}
+    others: list[AnyWorld] = [*(kind for kind in Kind if kind not in (Kind.MIXED, Kind.CALM)), *intents]
     each = int(seeds * (1 - MIXED_SHARE) / len(others))
     return {Kind.MIXED: seeds - each * len(others), **(dict.fromkeys(others, each) if each else {})}
 
 
-def parts(seeds: int, first_seed: int = 0, world: str = Kind.MIXED) -> list[Part]:
+def parts(
+    seeds: int, first_seed: int = 0, world: str = Kind.MIXED, intents: Sequence[type[IntentWorld]] = ()
+) -> list[Part]:
     """That many schedules in slices, each world's from that seed on."""
     return [
         (first, min(SLICE, first_seed + count - first), kind)
-        for kind, count in shares(seeds, world).items()
+        for kind, count in shares(seeds, world, intents).items()
         for first in range(first_seed, first_seed + count, SLICE)
     ]
 
@@ -130,10 +141,12 @@ def _examine_part(part: Part) -> Report:
     return examine(*part)
 
 
-def examine_all(seeds: int, first_seed: int = 0, jobs: int = 1, world: str = Kind.MIXED) -> Report:
+def examine_all(
+    seeds: int, first_seed: int = 0, jobs: int = 1, world: str = Kind.MIXED, intents: Sequence[type[IntentWorld]] = ()
+) -> Report:
     """Run that many schedules and add up what came of them."""
     report = Report()
-    for found in examined(parts(seeds, first_seed, world), jobs):
+    for found in examined(parts(seeds, first_seed, world, intents), jobs):
         report.add(found)
     return report
 
@@ -171,7 +184,7 @@ def _told(failed: list[Found]) -> Iterator[str]:
     for number, found in enumerate(failed[:SHOWN_MAX]):
         yield f"  {found.kind} {found.seed}: {found.violation.law}: {found.violation.what}"
         yield f"    remit simulate --seeds 1 --first-seed {found.seed} --world {found.kind}"
-        if number < SHRUNK_MAX:
+        if number < SHRUNK_MAX and isinstance(found.kind, Kind):
             yield from (f"    it takes {part}" for part in remaining(shrunk(found)))
 
 
@@ -182,7 +195,7 @@ def shrunk(found: Found) -> Scenario:
     def breaks(candidate: Scenario) -> bool:
         return found.violation.law in _laws(run(candidate, bench).violations)
 
-    return smallest(scenario(found.seed, found.kind), breaks)
+    return smallest(scenario(found.seed, Kind(found.kind)), breaks)
 
 
 def _laws(violations: Iterable[Violation]) -> set[Law]:

@@ -141,7 +141,9 @@ def simulate(
     first_seed: Annotated[
         int, typer.Option("--first-seed", min=0, help="First random seed for each fault profile.")
     ] = 0,
-    world: Annotated[str, typer.Option("--world", help="Fault profile to simulate, or `all`.")] = "mixed",
+    world: Annotated[
+        str, typer.Option("--world", help="Fault profile or workflow (such as `orders`) to simulate, or `all`.")
+    ] = "mixed",
     jobs: Annotated[int, typer.Option("--jobs", min=1, help="Number of parallel processes.")] = 1,
     home: HomeOption = None,
     as_json: JsonOption = False,
@@ -152,12 +154,14 @@ def simulate(
     """
     from execution.simulation.report import ALL, document, examine_all, lines
     from execution.simulation.scenario import Kind
+    from server.intents.worlds import WORLDS
 
-    if world not in (ALL, *Kind):
+    known = (ALL, *Kind, *(each.name for each in WORLDS))
+    if world not in known:
         raise CommandFailed(
-            "unknown_world", f'Unknown fault profile "{world}".', f"Use one of: {ALL}, {', '.join(Kind)}.", Exit.USAGE
+            "unknown_world", f'Unknown fault profile "{world}".', f"Use one of: {', '.join(known)}.", Exit.USAGE
         )
-    report = examine_all(seeds, first_seed, jobs, world)
+    report = examine_all(seeds, first_seed, jobs, world, WORLDS)
     Output(as_json).show(document(report, first_seed), *(line(text) for text in lines(report, first_seed)))
     raise typer.Exit(Exit.FAILED if report.failed else Exit.OK)
 

@@ -15,6 +15,7 @@ from execution.simulation.run import Bench, Result, run
 from execution.simulation.scenario import Death, Kind, calm
 from execution.simulation.shrinker import remaining
 from tests.simulation.mutants import MUTANTS
+from tests.simulation.test_intent_worlds import INTENT_MUTANTS
 
 SCHEDULES = 360
 SLICES = 4
@@ -210,7 +211,8 @@ def test_a_process_that_dies_at_any_commit_of_two_versions_changes_nothing() -> 
 
 
 def test_each_law_has_a_mutant_that_nothing_else_notices_in_its_place() -> None:
-    assert {law for mutant in MUTANTS.values() if len(mutant.laws) == 1 for law in mutant.laws} == set(Law)
+    publishing = {law for mutant in MUTANTS.values() if len(mutant.laws) == 1 for law in mutant.laws}
+    assert publishing | {law for _, _, law in INTENT_MUTANTS} == set(Law)
 
 
 @pytest.mark.parametrize("name", QUICK)

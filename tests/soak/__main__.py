@@ -23,6 +23,7 @@ from pathlib import Path
 from typing import Final
 
 from execution.simulation.report import ALL, Report, lines, parts, release
+from server.intents.worlds import WORLDS
 from tests.crash.child import Place, Trap
 from tests.crash.power import cut, lived, scratch
 from tests.crash.rounds import COMMITS, Act, killed_at, killed_at_random, killed_while_unwinding, play, stopped_at
@@ -101,7 +102,7 @@ def crashed(chosen: argparse.Namespace) -> bool:
 
 def simulated(chosen: argparse.Namespace) -> bool:
     """Whether every law held in every schedule."""
-    wanted = parts(chosen.seeds, chosen.first_seed, chosen.world)
+    wanted = parts(chosen.seeds, chosen.first_seed, chosen.world, WORLDS)
     report = examine_kept(wanted, chosen.jobs, Kept(chosen.keep, "laws", Report))
     print("\n".join(lines(report, chosen.first_seed)))
     return not report.failed

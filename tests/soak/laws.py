@@ -1,6 +1,6 @@
 """Seeded schedules of every simulated world, each under every law: told and kept part by part."""
 
-from execution.simulation.report import Part, Report, examined
+from execution.simulation.report import Part, Report, examined, name_of
 from tests.soak.keeping import Kept
 
 
@@ -23,4 +23,4 @@ def examine_kept(wanted: list[Part], jobs: int, kept: Kept[Report]) -> Report:
 
 def _name(part: Part) -> str:
     first, count, kind = part
-    return f"{kind} {first} to {first + count - 1}"
+    return f"{name_of(kind)} {first} to {first + count - 1}"

@@ -67,6 +67,7 @@ class Law(StrEnum):
     ONE_IS_LEFT = "of what a person had removed as too many nothing is left, and the receipt's object stays"
     FOUND_WAITING = "what came late is asked about while its command still waits"
     FORWARD_ONLY = "once its pivot succeeded a saga goes forward only"
+    CONSISTENT = "the data in an intent's systems matches how its commands ended"
     NOTHING_BREAKS = "no callback ends in an exception that nobody expected"
 
 

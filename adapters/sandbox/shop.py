@@ -1,0 +1,41 @@
+"""Serves a `MemoryShop` over the HTTP contract in docs/orders.md: `FakeServer(shop_service(shop))`."""
+
+from __future__ import annotations
+
+import remit
+from adapters.sandbox.injection import Service
+from adapters.sandbox.rest import Circumstances
+from adapters.sandbox.wire import Request, Response
+from adapters.transport.responses import parse_object
+from execution.core.events import canonical
+from remit.orders.memory import MemoryShop
+
+
+def shop_service(shop: MemoryShop) -> Service:
+    """Return the request handler. It has no authentication."""
+
+    async def handle(request: Request, at: Circumstances) -> Response:
+        try:
+            status, body = await _route(shop, request)
+        except remit.Rejected as error:
+            status, body = 422, {"error": error.code}
+        except remit.Unavailable:
+            status, body = 429, {"error": "busy"}
+        except ConnectionError:
+            status, body = 502, {"error": "upstream_failed"}
+        return Response(status=status, body=canonical(body).encode(), headers={"Content-Type": "application/json"})
+
+    return handle
+
+
+async def _route(shop: MemoryShop, request: Request) -> tuple[int, object]:
+    match request.method, request.path.split("/")[1:]:
+        case "PUT", [collection, key] if collection in shop.records:
+            return 200, await shop.create(collection, key, parse_object(request.body))
+        case "POST", [collection, key, "cancel"] if collection in shop.records:
+            return 200, await shop.cancel(collection, key)
+        case "GET", [collection, key] if collection in shop.records:
+            record = await shop.find(collection, key)
+            return (404, {"error": "not_found"}) if record is None else (200, record)
+        case _:
+            return 404, {"error": "unknown_route"}

@@ -1,0 +1,80 @@
+"""The client for a shop that implements the HTTP contract in docs/orders.md.
+
+Only a documented response proves anything. For example, a proxy's 404 page does not mean that a record is absent.
+"""
+
+from __future__ import annotations
+
+import json
+from contextlib import suppress
+from typing import Final
+
+import remit
+from adapters.transport.http import HttpSystem
+from adapters.transport.network import DIRECT, Network
+from adapters.transport.responses import NoReply, Reply, Unreadable, integer, parse_object, text, undocumented
+from execution.core.outcomes import Answer
+from remit.orders import Record
+
+MAX_RUN_S: Final = 30.0
+"""The contract requires a shop to commit or abort a request within this time."""
+DEADLINE_S: Final = 20.0
+ID_CHARS_MAX: Final = 200
+_DENIED: Final = {401: "not_authenticated", 403: "not_authorised"}
+
+
+class HttpShop:
+    """A `remit.orders.Shop`. Raises ValueError for an invalid or unencrypted remote URL."""
+
+    def __init__(self, url: str, token: str | None = None, *, network: Network = DIRECT) -> None:
+        headers = {"Authorization": f"Bearer {token}"} if token else {}
+        self._system = HttpSystem(url, bounds=remit.Bounds(), headers=headers, network=network)
+
+    async def create(self, collection: str, key: str, fields: Record) -> Answer:
+        return await self._write("PUT", f"/{collection}/{key}", json.dumps(fields).encode())
+
+    async def cancel(self, collection: str, key: str) -> Answer:
+        return await self._write("POST", f"/{collection}/{key}/cancel", b"{}")
+
+    async def find(self, collection: str, key: str) -> Record | None:
+        reply = await self._system.get(f"/{collection}/{key}")
+        if isinstance(reply, NoReply):
+            raise remit.Unprepared(remit.FailureClass.TRANSIENT, reply.code)
+        with suppress(Unreadable):
+            if reply.status == 200:
+                return _record(reply)
+            if reply.status == 404 and text(parse_object(reply.body), "error") == "not_found":
+                return None
+        code = {200: "unreadable_answer", **_DENIED}.get(reply.status, f"http_{reply.status}")
+        raise remit.Unprepared(remit.FailureClass.TRANSIENT, code, reply.retry_after_s)
+
+    async def aclose(self) -> None:
+        await self._system.aclose()
+
+    async def _write(self, method: str, path: str, body: bytes) -> Answer:
+        write = self._system.write(method, path, body, judge=_outcome)
+        try:
+            return await write.connect() or await write.send(DEADLINE_S)
+        finally:
+            await write.close()
+
+
+def _outcome(reply: Reply) -> Answer:
+    if reply.status in (200, 201):
+        return remit.Landed(receipt=remit.Result(_record(reply)["id"]).receipt())
+    if reply.status in _DENIED:
+        return remit.Refused(failure=remit.FailureClass.PERMANENT, code=_DENIED[reply.status])
+    if reply.status == 422:
+        code = "rejected"
+        with suppress(Unreadable):
+            code = remit.Rejected(text(parse_object(reply.body), "error")).code
+        return remit.Refused(failure=remit.FailureClass.BUSINESS, code=code)
+    return undocumented(reply)
+
+
+def _record(reply: Reply) -> Record:
+    body = parse_object(reply.body)
+    record_id = text(body, "id") if isinstance(body.get("id"), str) else str(integer(body, "id"))
+    if text(body, "state") not in ("active", "cancelled") or not 0 < len(record_id) <= ID_CHARS_MAX:
+        raise Unreadable
+    return {"id": record_id, "state": body["state"]}

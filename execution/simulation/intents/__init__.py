@@ -1,0 +1,1 @@
+"""Simulation of intents that are built on the public API. A new one needs only an `IntentWorld`."""

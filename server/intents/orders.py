@@ -1,0 +1,33 @@
+"""Connects the bundled order intent to the HTTP shop that `[intent.order]` names."""
+
+from __future__ import annotations
+
+from pydantic import field_validator
+
+import remit
+from adapters.shop import MAX_RUN_S, HttpShop
+from remit import orders
+from server.configuration.loader import Config
+
+
+class HttpSettings(orders.Settings):
+    """The shop's base URL and optional bearer token."""
+
+    url: str
+    token: remit.Secret | None = None
+
+    @field_validator("url")
+    @classmethod
+    def _usable(cls, url: str) -> str:
+        HttpShop(url)  # validates without connecting
+        return url
+
+
+def intent(config: Config) -> remit.Intent:
+    """Return the intent. Its requests use the installation's proxy and certificates."""
+
+    def connect(settings: HttpSettings) -> HttpShop:
+        token = None if settings.token is None else settings.token.get()
+        return HttpShop(settings.url, token, network=config.network())
+
+    return orders.build(connect, settings=HttpSettings, max_run_s=MAX_RUN_S, lag_s=0)

@@ -1,0 +1,11 @@
+"""The intent worlds that `remit simulate --world` offers."""
+
+from __future__ import annotations
+
+from typing import Final
+
+from execution.simulation.intents.nested import NestedWorld
+from execution.simulation.intents.orders import OrderWorld
+from execution.simulation.intents.world import IntentWorld
+
+WORLDS: Final[tuple[type[IntentWorld], ...]] = (OrderWorld, NestedWorld)

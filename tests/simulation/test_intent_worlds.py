@@ -1,0 +1,68 @@
+"""Orders and nested sagas stay consistent in the simulation, and the simulation notices when they are broken."""
+
+import pytest
+
+from execution.core import compensation, nested
+from execution.core.quiescence import Bounds
+from execution.simulation.bench import Bench
+from execution.simulation.intents.nested import NestedWorld
+from execution.simulation.intents.orders import OrderWorld
+from execution.simulation.intents.schedule import IntentSchedule
+from execution.simulation.monitors.witness import Law
+from execution.simulation.report import examine_all
+from remit.orders.memory import MemoryShop
+from server.intents.worlds import WORLDS
+
+
+def leaves_a_failed_child_uncompensated(patch):
+    patch.setattr(compensation, "_unwind_child", lambda *_: None)
+
+
+def continues_without_asking(patch):
+    patch.setattr(compensation, "_await_ruling", lambda *_: None)
+
+
+def always_fails_the_parent(patch):
+    patch.setattr(nested, "boundary", lambda *_: None)
+
+
+def ignores_late_requests(patch):
+    patch.setattr(Bounds, "quiescent_after_s", lambda _: 0.0)
+
+
+def restocks_on_every_cancellation(patch):
+    cancel = MemoryShop.cancel
+
+    def again(shop, collection, key):
+        shop.records[collection][key]["state"] = "active"
+        return cancel(shop, collection, key)
+
+    patch.setattr(MemoryShop, "cancel", again)
+
+
+INTENT_MUTANTS = [
+    (leaves_a_failed_child_uncompensated, NestedWorld, Law.CONSISTENT),
+    (continues_without_asking, NestedWorld, Law.CONSISTENT),
+    (always_fails_the_parent, NestedWorld, Law.CONSISTENT),
+    (ignores_late_requests, NestedWorld, Law.CONSISTENT),
+    (restocks_on_every_cancellation, OrderWorld, Law.CONSISTENT),
+]
+
+
+@pytest.mark.parametrize("world", ["orders", "nested"])
+def test_every_schedule_ends_consistent(world):
+    report = examine_all(12, world=world, intents=WORLDS)
+    assert report.failed == []
+    assert report.kills > 0
+    assert {"SUCCESS", "COMPENSATED"} <= {ending.split()[0] for ending in report.endings}
+
+
+def test_a_seed_replays_exactly():
+    assert IntentSchedule(Bench(), OrderWorld, 1).run() == IntentSchedule(Bench(), OrderWorld, 1).run()
+
+
+@pytest.mark.parametrize(("mutate", "world", "law"), INTENT_MUTANTS, ids=[m[0].__name__ for m in INTENT_MUTANTS])
+def test_a_mutant_is_noticed(mutate, world, law, monkeypatch):
+    mutate(monkeypatch)
+    bench = Bench()
+    assert any(found.law is law for seed in range(100) for found in IntentSchedule(bench, world, seed).run().violations)
