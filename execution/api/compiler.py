@@ -32,6 +32,7 @@ _MESSAGES: Final = {
         f"{kind}_raised": f"The intent's {kind} code raised an exception. The worker's log has its type and location."
         for kind in ("action", "lookup", "check", "prepare", "client")
     },
+    "pivot_landed_late": "The main step took effect after it was given up, so Remit stopped the rollback.",
     "action_returned_false": "The action returned False. To report a refusal it must raise remit.Rejected.",
     "action_still_running": "The action timed out but is still running, so it may yet take effect.",
     "lookup_result_invalid": "The lookup must return None, a boolean, a Result, an object with an id, or a list.",
@@ -157,6 +158,7 @@ def _action(
         lookup=contract if observable else None,
         looks_first=observable,
         unverified=not observable,
+        rechecked=observable,
         repeat=Repeat.BY_KEY if operation.idempotent else Repeat.NEVER,
         retry=operation.retry,
         deadline_s=operation.timeout_s,

@@ -106,6 +106,8 @@ class Action(Generic[P]):
     instance_param: str = ""
     unverified: bool = False
     """It has no lookup, and its success is reported as accepted. A pivot or compensation must opt in to that."""
+    rechecked: bool = False
+    """If it is the pivot and fails after being sent, it is looked up before each compensation and after the saga."""
 
     def read_back(self, ports: P, context: Context, receipt: Receipt) -> Awaitable[Sighting]:
         """Run the lookup that verifies the receipt."""

@@ -99,6 +99,7 @@ class DecisionContext:
     evidence: Callable[[str], Mapping[str, str]] = no_evidence
     expects: Callable[[str], bool] = bool
     shared: Callable[[str], bool] = bool
+    rechecked: Callable[[str], bool] = lambda command_id: False
 
     def paused_until(self, pace: str | None, *, new: bool) -> int | None:
         """Return when the system can take new work (or a lookup, unless `new`), or None if it can now."""

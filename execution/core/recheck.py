@@ -1,19 +1,24 @@
 """Schedules rechecks of steps with open attempts, to detect writes that landed late.
 
 A recheck runs once after the saga ends, and at growing intervals while it waits. A duplicate is thus found before
-anyone approves one of the two objects.
+anyone approves one of the two objects. A pivot that was given up without a response is rechecked for longer, because a
+system that overruns its declared time limit would leave that effect without the steps before it.
 """
 
 from __future__ import annotations
 
 from collections.abc import Mapping
 from dataclasses import replace
+from typing import Final
 
 from execution.core.command import Attempt, Command, Saga
 from execution.core.duplicates import stands
 from execution.core.next_action import DecisionContext, Next, Wait, Watch, earliest, open_review
 from execution.core.states import Blocker, Cause, EffectClass, ReviewKind, Settlement, State
 from execution.core.unit_of_work import UnitOfWork
+
+PIVOT_RECHECK_FIRST_MS: Final = 60_000
+PIVOT_RECHECK_LAST_MS: Final = 3_600_000
 
 
 def watch(draft: UnitOfWork, at: DecisionContext) -> Next:
@@ -24,7 +29,7 @@ def watch(draft: UnitOfWork, at: DecisionContext) -> Next:
     doubtful = [row for row in draft.saga.members if draft.saga.open_attempts(row.command_id)]
     if not doubtful:
         draft.free_locks()
-        return Wait(until_ms=None)
+        return _watch_failed_pivot(draft, at)
     times = {row.command_id: _due(at.quiet_at_ms.get(row.command_id, at.now_ms), row) for row in doubtful}
     for command_id, time in times.items():
         if time is None:
@@ -32,6 +37,29 @@ def watch(draft: UnitOfWork, at: DecisionContext) -> Next:
             open_review(draft, command_id, ReviewKind.LATE_FACT, facts, at)
             draft.block(Blocker.FINDING_OPEN)
     return _counted_at(times, at)
+
+
+def failed_pivot(saga: Saga) -> Command | None:
+    """Return the pivot if it failed after a request may have reached its system."""
+    pivot = next((row for row in saga.members if row.effect_class is EffectClass.PIVOT), None)
+    if pivot is None or pivot.state is not State.FAILED:
+        return None
+    return pivot if any(a.settlement is not Settlement.UNSENT for a in saga.attempts_of(pivot.command_id)) else None
+
+
+def _watch_failed_pivot(draft: UnitOfWork, at: DecisionContext) -> Next:
+    """Recheck at doubling intervals until something is reported or the time is up. This holds no lock."""
+    saga, ended_ms = draft.saga, draft.root.completed_at_ms or 0
+    pivot = failed_pivot(saga)
+    if pivot is None or not at.rechecked(pivot.command_id):
+        return Wait(until_ms=None)
+    due_ms, last_ms = pivot.next_check_at_ms, ended_ms + PIVOT_RECHECK_LAST_MS
+    unanswered = any(a.settlement is Settlement.QUIET for a in saga.attempts_of(pivot.command_id))
+    reported = any(r.command_id == pivot.command_id and r.opened_at_ms >= ended_ms for r in saga.reviews)
+    if due_ms is None and unanswered and not reported and at.now_ms < last_ms:
+        due_ms = min(last_ms, at.now_ms + max(PIVOT_RECHECK_FIRST_MS, at.now_ms - ended_ms))
+        draft.set(pivot.command_id, next_check_at_ms=due_ms)
+    return _counted_at({pivot.command_id: due_ms}, at)
 
 
 def _stands_under_its_key(saga: Saga, row: Command) -> bool:

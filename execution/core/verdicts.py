@@ -106,6 +106,14 @@ _ASKS_ABOUT: Final[Mapping[tuple[ReviewKind, str], str]] = MappingProxyType(
             "{source} reported that the result of step {step} exists, although the journal says it should not. "
             "Check the target system, then acknowledge."
         ),
+        (ReviewKind.CONFLICT, "pivot_landed_late"): (
+            "The main step took effect after it was given up, so {step} was stopped. To keep its effect, abandon "
+            "the rollback and do any later steps by hand. Otherwise remove the effect, then continue."
+        ),
+        (ReviewKind.DUPLICATE, "exists_after_undoing"): (
+            "The result of step {step} exists although the step was given up or rolled back. A slow request may "
+            "have completed late. Decide whether to keep or remove it."
+        ),
         (ReviewKind.STUCK, "too_late"): "Step {step} missed its scheduled time. Decide whether it should still run.",
     }
 )

@@ -28,12 +28,13 @@ from execution.core.decide import Decision
 from execution.core.definition import Action, Forward
 from execution.core.events import Fact
 from execution.core.next_action import Next
-from execution.core.outage import is_unavailable
-from execution.core.outcomes import Answer, FailureClass, Lost, Refused, Sighting, Unsent
+from execution.core.outage import is_outage, is_unavailable
+from execution.core.outcomes import Answer, CannotTell, FailureClass, Foreign, Lost, Present, Refused, Sighting, Unsent
 from execution.core.progress import too_late
 from execution.core.quiescence import SEND_BUDGET_S, seen_after_s, terms_of, terms_text
+from execution.core.recheck import failed_pivot
 from execution.core.request import Prepared, asks_to_write, tells_writing
-from execution.core.states import Blocker, Cause, EffectClass, Phase, Repeat, Settlement
+from execution.core.states import Blocker, Cause, EffectClass, Phase, Repeat, Settlement, State
 from execution.core.transitions import Trigger
 from execution.core.unit_of_work import Authorization, UnitOfWork
 from execution.engine.conflict_diff import conflict_facts, with_facts
@@ -118,6 +119,8 @@ async def _prepare_and_send(drive: LeasedSaga, command_id: str) -> Next:
         mends, forward = _has_landed(drive.saga, command_id), _to_send(drive, command_id)
         if forward is None:
             return await _record_decision(drive, command_id, _reconcile_again("receipt_on_record"), None)
+        if (objection := await _recheck_pivot(drive, command_id)) is not None:
+            return await _record_decision(drive, command_id, objection, None)
         prepared = await drive.with_heartbeat(drive.env.performer.prepare(forward, drive.context(command_id)))
         if isinstance(prepared, Refused):
             if prepared.retry_after_s is not None or is_unavailable(prepared.code):
@@ -130,6 +133,32 @@ async def _prepare_and_send(drive: LeasedSaga, command_id: str) -> Next:
         if following is not None:
             return following
     return await _record_unsent(drive, command_id, Unsent(code="send_budget"), None)
+
+
+async def _recheck_pivot(drive: LeasedSaga, command_id: str) -> Decision | None:
+    """Before a compensation, confirm that the failed pivot has not landed since. Return a decision if it must wait.
+
+    The last lookup can be days old, for example when an operator retries a failed compensation.
+    """
+    row = drive.saga.member(command_id)
+    pivot = None if row.compensates is None or row.removes else failed_pivot(drive.saga)
+    if pivot is None or not drive.action(pivot.command_id).rechecked:
+        return None
+    asked = drive.env.clock.now_ms()
+    seen = await drive.observe(pivot.command_id)
+    if seen is None:
+        return None
+    body = sighting_body(seen, source=pivot.target_system, asked_at_ms=asked, purpose="before_compensating")
+    await drive.commit(lambda draft: draft.note(pivot.command_id, Fact.OBSERVED, body), fold=False)
+    known = drive.standing(drive.saga, command_id)
+    at = replace(known, attempts=known.attempts + 1, fresh_in_s=0.0, repeat=Repeat.NEVER)
+    if isinstance(seen, Present):
+        return decide.after_pre_send_lookup(at, Foreign(code="pivot_landed_late"), drive.jitter())
+    # An earlier compensation may have removed the object under which the pivot is looked up.
+    partly_undone = any(each.compensates and each.state is State.SUCCESS for each in drive.saga.members)
+    if isinstance(seen, CannotTell) and (is_outage(seen.code) or not partly_undone):
+        return decide.after_pre_send_lookup(at, seen, drive.jitter())
+    return None
 
 
 def _to_send(drive: LeasedSaga, command_id: str) -> Forward[Ports] | None:

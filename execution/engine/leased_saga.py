@@ -92,6 +92,7 @@ class WorkerContext:
             evidence=evidence,
             expects=lambda command_id: action_of(definition, saga, saga.member(command_id)).expects,
             shared=lambda command_id: action_of(definition, saga, saga.member(command_id)).shared,
+            rechecked=lambda command_id: action_of(definition, saga, saga.member(command_id)).rechecked,
         )
 
     def _spread(self, paused: dict[str, int]) -> dict[str, int]:
