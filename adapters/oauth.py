@@ -1,10 +1,11 @@
-"""Fetches and renews OAuth 2.0 access tokens with the client credentials grant (RFC 6749 §4.4), for SMTP XOAUTH2."""
+"""Fetches and renews OAuth 2.0 access tokens with the client credentials grant (RFC 6749 §4.4)."""
 
 from __future__ import annotations
 
+import base64
 from collections.abc import Callable
 from typing import Final
-from urllib.parse import urlencode, urlsplit
+from urllib.parse import quote_plus, urlencode, urlsplit
 
 from adapters.transport.addresses import below
 from adapters.transport.http import HttpSystem
@@ -19,14 +20,29 @@ RENEW_EARLY_S: Final = 300
 
 
 class AccessTokens:
-    """The access token of one OAuth client. `now` returns seconds."""
+    """The access token of one OAuth client. `now` returns seconds. `basic` sends the credentials in a header."""
 
     def __init__(
-        self, url: str, client_id: str, secret: str, scope: str, now: Callable[[], float], *, network: Network = DIRECT
+        self,
+        url: str,
+        client_id: str,
+        secret: str,
+        scope: str,
+        now: Callable[[], float],
+        *,
+        network: Network = DIRECT,
+        audience: str = "",
+        basic: bool = False,
+        plain_http: bool = False,
     ) -> None:
         parts = urlsplit(url)
-        self._system = HttpSystem(f"{parts.scheme}://{parts.netloc}", bounds=Bounds(), headers={}, network=network)
-        form = {"grant_type": "client_credentials", "client_id": client_id, "client_secret": secret, "scope": scope}
+        login = base64.b64encode(f"{quote_plus(client_id)}:{quote_plus(secret)}".encode()).decode()
+        origin, headers = f"{parts.scheme}://{parts.netloc}", {"Authorization": f"Basic {login}"} if basic else {}
+        self._system = HttpSystem(origin, bounds=Bounds(), headers=headers, plain_http=plain_http, network=network)
+        form = {"grant_type": "client_credentials"} | (
+            {} if basic else {"client_id": client_id, "client_secret": secret}
+        )
+        form |= {name: value for name, value in (("scope", scope), ("audience", audience)) if value}
         self._path, self._body, self._now = below(url), urlencode(form).encode(), now
         self._token, self._renew_at_s = "", 0.0
 
@@ -49,5 +65,6 @@ class AccessTokens:
             return Unsent(code="not_authenticated" if reply.status in (400, 401) else f"http_{reply.status}")
         granted = parse_object(reply.body)
         self._token, lifetime_s = text(granted, "access_token"), granted.get("expires_in")
-        self._renew_at_s = self._now() + lifetime_s - RENEW_EARLY_S if isinstance(lifetime_s, int) else 0.0
+        usable_s = max(lifetime_s - RENEW_EARLY_S, lifetime_s / 2) if isinstance(lifetime_s, int) else 0.0
+        self._renew_at_s = self._now() + usable_s
         return Landed(receipt=Receipt(resource_id="access_token"))

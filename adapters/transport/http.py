@@ -109,6 +109,13 @@ class HttpSystem:
         request.headers["Cache-Control"] = "no-cache, no-store"
         return await self._exchange(reader, request, self._read_s)
 
+    async def read(self, method: str, path: str, body: bytes, headers: Mapping[str, str]) -> Reply | NoReply:
+        """Like `get`, for a request that changes nothing but needs another method, a body or headers."""
+        reader = self._read_client()
+        request = reader.build_request(method, self.url + path, content=body, headers=headers)
+        request.headers["Cache-Control"] = "no-cache, no-store"
+        return await self._exchange(reader, request, self._read_s)
+
     async def try_request(self, method: str, path: str, body: bytes, content_type: str) -> Reply | NoReply:
         """Check whether a request gets through. There is no fence, so `path` must name an object that cannot exist."""
         reader, headers = self._read_client(), {"Content-Type": content_type}

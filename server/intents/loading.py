@@ -74,6 +74,13 @@ def _installed(name: str, where: str) -> Intent | Path:
     return found
 
 
+def _toml_file(config: Config, name: str, path: Path) -> Intent:
+    from server.intents.declared.loader import HISTORY_FOLDER, load  # only homes that use it pay for the import
+    from server.intents.declared.runtime import Runtime
+
+    return load(path, Runtime(history=config.home / HISTORY_FOLDER, network=config.network))
+
+
 def _python_file(config: Config, name: str, path: Path) -> Intent:
     variables = vars(_module(path, _files.read_text(path, bytes_max=CONFIG_BYTES_MAX)))
     intents = [each for each in (variables.get("intent"), *reversed(variables.values())) if isinstance(each, Intent)]
@@ -110,4 +117,4 @@ def _importing(where: str, authors_path: str) -> Iterator[None]:
         raise ConfigError(where, f"the import raised {type(error).__name__}: {error}{line}", fix) from None
 
 
-FILE_LOADERS: Final[dict[str, Callable[[Config, str, Path], Intent]]] = {".py": _python_file}
+FILE_LOADERS: Final[dict[str, Callable[[Config, str, Path], Intent]]] = {".py": _python_file, ".toml": _toml_file}

@@ -1,0 +1,1 @@
+"""Declared intents: a TOML file, compiled to the public API, whose steps call HTTP APIs and MCP tools."""

@@ -1,0 +1,76 @@
+"""Builds an HTTP request from templates. Each value is encoded for its position, and refused if it could leave it."""
+
+from __future__ import annotations
+
+import json
+import re
+from collections.abc import Iterator, Mapping
+from typing import Any
+from urllib.parse import quote, urlencode
+
+from server.intents.declared.expressions import BadValue, Scope, as_text, parts, render
+from server.intents.declared.runtime import Request
+from server.intents.declared.schema import Call, System
+
+
+def build_request(call: Call, system: System, scope: Scope) -> Request:
+    """Raises BadValue."""
+    method, _, template = (call.request or "").partition(" ")
+    target, headers, body = _target(template, system, scope), {}, b""
+    if query := _urlencode(render(call.query, scope)):
+        target += ("&" if "?" in target else "?") + query
+    if call.form is not None:
+        headers["content-type"] = "application/x-www-form-urlencoded"
+        body = _urlencode(render(call.form, scope)).encode()
+    elif call.json_body is not None:
+        headers["content-type"] = "application/json"
+        body = json.dumps(render(call.json_body, scope), separators=(",", ":"), allow_nan=False).encode()
+    return Request(method, target, headers | render_headers(call.headers, scope), body)
+
+
+def render_headers(templates: Mapping[str, str], scope: Scope) -> dict[str, str]:
+    """Return headers by lower-case name. Raises BadValue."""
+    headers = {}
+    for name, value in render(dict(templates), scope).items():
+        text = as_text(value, templates[name])
+        if not (text.isascii() and text.isprintable()):
+            raise BadValue("unsafe_value", f"the value of the header {name} must be one line of ASCII text")
+        headers[name.lower()] = text.strip()
+    return headers
+
+
+def path_segment(text: str, source: str, system: System) -> str:
+    """Encode a value for a path. Many servers decode `%2F` before routing, and some ignore what follows a `;`."""
+    pieces = [piece.partition(";")[0] for piece in re.split(r"[/\\]", text)]
+    if {"", ".", ".."}.intersection(pieces) or (len(pieces) > 1 and not system.encoded_slashes):
+        reason = f'{source} is part of a URL path, so it cannot be empty, "." or "..", or contain a slash'
+        raise BadValue("unsafe_value", reason)
+    return quote(text, safe="")
+
+
+def _target(template: str, system: System, scope: Scope) -> str:
+    target = ""
+    for part in parts(template):
+        if isinstance(part, str):
+            target += quote(part, safe="/?&=%:@!$'()*+,;[]")
+        else:
+            text = as_text(part.value(scope), part.source)
+            target += quote(text, safe="") if "?" in target else path_segment(text, part.source, system)
+    return target
+
+
+def _urlencode(fields: Mapping[str, Any]) -> str:
+    return urlencode([pair for name, value in fields.items() for pair in _pairs(name, value)], quote_via=quote)
+
+
+def _pairs(name: str, value: object) -> Iterator[tuple[str, str]]:
+    if isinstance(value, dict):
+        for key, member in value.items():
+            if not re.fullmatch(r"[^\[\]]+(\[\])?", key):
+                raise BadValue("unsafe_value", "the name of a nested form field cannot be empty or contain brackets")
+            yield from _pairs(f"{name}[{key[:-2]}][]" if key.endswith("[]") else f"{name}[{key}]", member)
+    elif isinstance(value, list):
+        for index, member in enumerate(value):
+            yield from _pairs(f"{name}[{index}]" if isinstance(member, dict | list) else name, member)
+    else:
+        yield name, "" if value is None else as_text(value, name)

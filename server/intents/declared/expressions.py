@@ -1,0 +1,252 @@
+"""JMESPath expressions and the `${...}` templates that contain them. Only text from the declaration is ever parsed."""
+
+from __future__ import annotations
+
+import logging
+import re
+from collections.abc import Callable, Iterator, Mapping
+from contextlib import suppress
+from decimal import ROUND_HALF_UP, Decimal
+from functools import cache
+from typing import Any, Final
+
+import jmespath
+from jmespath.functions import Functions, signature
+from jmespath.parser import ParsedResult
+
+from execution.core.outcomes import FailureClass, Unprepared
+
+Scope = Mapping[str, Any]
+Reference = tuple[str, ...]
+_LOG: Final = logging.getLogger("remit.intents")
+_CHAINS: Final = {"subexpression", "index_expression", "projection", "value_projection", "filter_projection", "pipe"}
+
+
+class BadValue(Unprepared):
+    """A value cannot be used where the declaration puts it. `reason` quotes the declaration, never the value."""
+
+    def __init__(self, code: str, reason: str) -> None:
+        super().__init__(FailureClass.PERMANENT, code)
+        self.reason = reason
+        _LOG.warning("%s: %s", code, reason)
+
+
+def number(value: Decimal) -> int | float:
+    """Convert for JMESPath and JSON. A float reproduces up to 15 digits exactly."""
+    return int(value) if value == value.to_integral_value() else float(value)
+
+
+class _Functions(Functions):
+    def call_function(self, function_name: str, resolved_args: Any) -> Any:
+        """Pass nulls through, so that one record without a description does not fail a whole search."""
+        subject = -1 if function_name == "join" else 0
+        if function_name not in ("not_null", "type", "to_array") and resolved_args[subject] is None:
+            return None
+        return super().call_function(function_name, resolved_args)
+
+    @signature({"types": ["string"]})
+    def _func_lower(self, text: str) -> str:
+        return text.lower()
+
+    @signature({"types": ["string"]})
+    def _func_trim(self, text: str) -> str:
+        return text.strip()
+
+    @signature({"types": ["string"]}, {"types": ["string"]})
+    def _func_split(self, text: str, separator: str) -> list[str]:
+        return text.split(separator)
+
+    @signature({"types": ["string"]})
+    def _func_lines(self, text: str) -> list[str]:
+        return text.splitlines()
+
+    @signature({"types": ["string"]}, {"types": ["string"]})
+    def _func_capture(self, text: str, pattern: str) -> str | None:
+        found = re.search(pattern, text)
+        return found[min(1, found.re.groups)] if found else None
+
+    @signature({"types": ["number"]}, {"types": ["number"]})
+    def _func_fixed(self, value: float, places: int) -> str:
+        return f"{Decimal(str(value)).quantize(Decimal(10) ** -places, ROUND_HALF_UP):f}"
+
+    @signature({"types": ["number"]}, {"types": ["number"]})
+    def _func_multiply(self, left: float, right: float) -> float:
+        return number(Decimal(str(left)) * Decimal(str(right)))
+
+    @signature({"types": ["array-number"]})
+    def _func_sum(self, values: list[float]) -> float:
+        return number(sum((Decimal(str(value)) for value in values), Decimal()))
+
+
+_OPTIONS: Final = jmespath.Options(custom_functions=_Functions())
+
+
+class Expression:
+    """A compiled expression. Raises ValueError if its syntax is invalid."""
+
+    def __init__(self, source: str) -> None:
+        self.source = source.strip()
+        try:
+            self._tree = _syntax_tree(self.source)
+        except ValueError:
+            raise ValueError(f'"{self.source}" is not valid JMESPath') from None
+
+    def references(self) -> list[Reference]:
+        """Return the names it reads, such as ("args", "amount"). Raises ValueError if it could never work."""
+        return list(_references(self._tree, at_root=True))
+
+    @property
+    def is_literal(self) -> bool:
+        return bool(self._tree["type"] == "literal")
+
+    def value(self, scope: Scope) -> Any:
+        """Evaluate it. A missing result or setting is an error: dropping its field would change the request."""
+        try:
+            value = ParsedResult(self.source, self._tree).search(scope, _OPTIONS)
+        except (ValueError, TypeError, ArithmeticError, re.error):
+            raise BadValue("expression_failed", f'"{self.source}" got a value of the wrong type') from None
+        if value is None and _path(self._tree)[:1] in (("results",), ("settings",), ("secrets",)):
+            raise BadValue("value_missing", f'"{self.source}" has no value')
+        return value
+
+
+@cache
+def _syntax_tree(source: str) -> Any:
+    return _negate_whole_paths(jmespath.compile(source).parsed)
+
+
+def _negate_whole_paths(node: Any) -> Any:
+    """The library reads `!body.ok` as `(!body).ok`, which is always null. Read it as `!(body.ok)`."""
+    children = [_negate_whole_paths(child) if isinstance(child, dict) else child for child in node["children"]]
+    if node["type"] in _CHAINS - {"pipe"} | {"flatten"} and children[0]["type"] == "not_expression":
+        path = _negate_whole_paths({**node, "children": [*children[0]["children"], *children[1:]]})
+        return {"type": "not_expression", "children": [path]}
+    return {**node, "children": children}
+
+
+def _path(node: Any) -> Reference:
+    """Return the names in `a.b.c`, or nothing for any other kind of node."""
+    if node["type"] == "field":
+        return (node["value"],)
+    paths = [_path(child) for child in node["children"]] if node["type"] == "subexpression" else []
+    return tuple(name for path in paths for name in path) if all(paths) else ()
+
+
+def _references(node: Any, *, at_root: bool) -> Iterator[Reference]:
+    kind, children = node["type"], [child for child in node["children"] if isinstance(child, dict)]
+    if at_root and (path := _path(node)):
+        yield path
+        return
+    if kind == "function_expression":
+        _check_call(node["value"], children)
+    compared = _path(children[-1]) if kind in ("comparator", "function_expression") and len(children) > 1 else ()
+    if not at_root and (compared == ("key",) or (compared[1:] and compared[0] in ("args", "results", "keys"))):
+        raise ValueError(f"JMESPath cannot read {'.'.join(compared)} inside a filter; use items with match instead")
+    if kind == "subexpression" and len(children) > 2:
+        children = [{"type": kind, "children": children[:-1]}, children[-1]]
+    for index, child in enumerate(children):
+        yield from _references(child, at_root=at_root and kind != "expref" and not (index and kind in _CHAINS))
+
+
+def _check_call(name: str, arguments: list[Any]) -> None:
+    known: Any = _Functions.FUNCTION_TABLE.get(name)
+    if known is None:
+        raise ValueError(f"there is no function {name}()")
+    count = len(known["signature"])
+    if len(arguments) < count or (len(arguments) > count and not known["signature"][-1].get("variadic")):
+        raise ValueError(f"{name}() takes {count} argument(s)")
+    if name == "capture" and arguments[1]["type"] == "literal":
+        try:
+            re.compile(str(arguments[1]["value"]))
+        except re.error as error:
+            raise ValueError(f"the regular expression in capture() is invalid: {error}") from None
+
+
+def evaluate(source: str, scope: Scope) -> Any:
+    """Return an expression's value. Raises BadValue."""
+    return Expression(source).value(scope)
+
+
+def holds(source: str, scope: Scope) -> bool:
+    """Whether a condition is true. Raises BadValue."""
+    return bool(evaluate(source, scope))
+
+
+@cache
+def parts(template: str) -> tuple[str | Expression, ...]:
+    """Split a template into text and expressions. Raises ValueError."""
+    text, opened, rest = template.partition("${")
+    before = (text,) if text else ()
+    if not opened:
+        return before
+    for brace in re.finditer("}", rest):  # an expression can itself contain braces
+        with suppress(ValueError):
+            expression = Expression(rest[: brace.start()])
+            break
+    else:
+        raise ValueError(f'"${{{rest[:60]}" is not a JMESPath expression followed by "}}"')
+    return (*before, expression, *parts(rest[brace.end() :]))
+
+
+def strings(value: object, key: str = "") -> Iterator[tuple[str, str]]:
+    """Yield every string in nested tables and lists, with its dotted key."""
+    if isinstance(value, str):
+        yield key, value
+    elif isinstance(value, dict | list):
+        for name, member in value.items() if isinstance(value, dict) else enumerate(value, 1):
+            yield from strings(member, f"{key}.{name}")
+
+
+def references(templates: object) -> list[Reference]:
+    """Return the names that nested templates read. Raises ValueError."""
+    expressions = (part for _, text in strings(templates) for part in parts(text) if isinstance(part, Expression))
+    return [reference for expression in expressions for reference in expression.references()]
+
+
+def roots(templates: object) -> set[str]:
+    """Return the top-level names that nested templates read."""
+    return {reference[0] for reference in references(templates)}
+
+
+def reads(source: str, *names: str) -> bool:
+    """Whether an expression reads one of these top-level names."""
+    return any(reference[0] in names for reference in Expression(source).references())
+
+
+def as_text(value: object, source: str) -> str:
+    """Spell a scalar as JSON does, but without an exponent. Raises BadValue for anything else."""
+    if value is None:
+        raise BadValue("value_missing", f'"{source}" has no value')
+    if isinstance(value, list | dict):
+        raise BadValue("expression_failed", f'"{source}" is a list or object, but text is needed')
+    if isinstance(value, float):
+        return f"{Decimal(str(value)):f}"
+    return str(value).lower() if isinstance(value, bool) else str(value)
+
+
+def render_text(template: str, scope: Scope, escape: Callable[[str, str], str] = lambda text, source: text) -> str:
+    """Fill in a template as text. `escape` gets each inserted value and its expression."""
+    return "".join(
+        part if isinstance(part, str) else escape(as_text(part.value(scope), part.source), part.source)
+        for part in parts(template)
+    )
+
+
+def render(template: Any, scope: Scope) -> Any:
+    """Fill in nested templates. A lone `${...}` keeps its type, and is left out of its table or list if it is null."""
+    if isinstance(template, list):
+        return list(render(dict(enumerate(template)), scope).values())
+    if isinstance(template, dict):
+        values = {name: render(member, scope) for name, member in template.items()}
+        return {name: value for name, value in values.items() if value is not None or _is_literal(template[name])}
+    if not isinstance(template, str):
+        return template
+    match parts(template):
+        case (Expression() as expression,):
+            return expression.value(scope)
+        case _:
+            return render_text(template, scope)
+
+
+def _is_literal(template: str) -> bool:
+    return all(isinstance(part, Expression) and part.is_literal for part in parts(template))

@@ -1,0 +1,34 @@
+"""Write-once files that outlive edits and restarts: every version of a declaration, and tool schema digests."""
+
+from __future__ import annotations
+
+import hashlib
+import os
+import tempfile
+from contextlib import suppress
+from pathlib import Path
+
+
+def digest(text: str) -> str:
+    """Return the name under which a text is kept."""
+    return hashlib.sha256(text.encode()).hexdigest()
+
+
+def keep(file: Path, text: str) -> str:
+    """Durably store the text unless the file exists, and return what the file holds. Raises OSError."""
+    if not file.exists():
+        for folder in (file.parent.parent, file.parent):
+            folder.mkdir(mode=0o700, exist_ok=True)
+        with tempfile.NamedTemporaryFile(dir=file.parent) as temporary:
+            temporary.write(text.encode())
+            temporary.flush()
+            os.fsync(temporary.fileno())
+            with suppress(FileExistsError):  # another process was first
+                os.link(temporary.name, file)
+        for folder in file.parents[:3]:
+            descriptor = os.open(folder, os.O_RDONLY)
+            try:
+                os.fsync(descriptor)
+            finally:
+                os.close(descriptor)
+    return file.read_bytes().decode()

@@ -1,0 +1,180 @@
+"""Compiles a TOML declaration to a public `Intent`. Every error names the file, the key and a fix.
+
+An intent's version is the hash of its text. Each loaded text is kept and compiled again as an older version, so an
+unfinished command keeps its requests, lookups and compensations after the file is edited.
+"""
+
+from __future__ import annotations
+
+import logging
+import re
+import tomllib
+from collections.abc import Iterator, Sequence
+from contextlib import contextmanager
+from dataclasses import replace
+from functools import partial
+from pathlib import Path
+from typing import Any, Final
+
+from pydantic import BaseModel, ValidationError
+
+from execution.api.model import Check, Compensation, DefinitionError, Effect, Intent, Step, secret_fields
+from remit import _files
+from server.configuration.loader import ConfigError
+from server.intents.declared import history, schema
+from server.intents.declared.expressions import BadValue, holds, render_text
+from server.intents.declared.models import arguments_model, arguments_scope, field_name, settings_model
+from server.intents.declared.operations import Operation, run_check, tools_unchanged
+from server.intents.declared.runtime import Runtime
+from server.intents.declared.schema import Declaration, Invalid
+from server.intents.declared.systems import SCHEMA_CHANGED, Systems
+from server.intents.declared.validation import validate
+
+HISTORY_FOLDER: Final = "intent-versions"
+FILE_BYTES_MAX: Final = 256 * 1024
+_STANDALONE: Final = Runtime()
+_LOG: Final = logging.getLogger("remit.intents")
+
+
+def load(file: Path, runtime: Runtime = _STANDALONE) -> Intent:
+    """Compile a file, with its earlier versions from `runtime.history`, and add it to them. Raises ConfigError."""
+    runtime = replace(runtime, directory=file.absolute().parent)
+    text = _read(file)
+    intent = parse(text, runtime, source=str(file))
+    if runtime.history is None:
+        return intent
+    folder, older = runtime.history / intent.name, []
+    try:
+        history.keep(folder / f"{intent.version}.toml", text)
+    except OSError as error:
+        problem = f"cannot keep a copy of {file.name} for unfinished commands: {error.strerror}"
+        raise ConfigError(str(folder), problem, "Make this folder writable for Remit.") from None
+    for copy in sorted(set(folder.glob("*.toml")) - {folder / f"{intent.version}.toml"}):
+        try:
+            earlier = parse(_read(copy), runtime, source=str(copy))
+        except ConfigError:
+            earlier = None
+        if earlier and earlier.version == copy.stem:
+            older.append(earlier)
+        else:
+            _LOG.warning("%s is damaged. Commands that started on it wait until it is restored.", copy)
+    return parse(text, runtime, source=str(file), older=older) if older else intent
+
+
+def parse(
+    text: str, runtime: Runtime = _STANDALONE, *, source: str = "intent.toml", older: Sequence[Intent] = ()
+) -> Intent:
+    """Compile a declaration without any I/O. Raises ConfigError."""
+    try:
+        return _intent(_declaration(tomllib.loads(text)), history.digest(text), runtime, older)
+    except tomllib.TOMLDecodeError as error:
+        raise ConfigError(source, f"invalid TOML: {error}", "Correct the syntax.") from None
+    except RecursionError:
+        raise ConfigError(source, "a value is nested too deeply", "Simplify it.") from None
+    except Invalid as error:
+        raise ConfigError(f"{source}, {error.key}", error.problem, error.fix) from None
+
+
+def _read(file: Path) -> str:
+    try:
+        return _files.read_text(file, bytes_max=FILE_BYTES_MAX)
+    except _files.FileError as error:
+        raise ConfigError(str(file), f"the file {error.problem}", error.fix) from None
+    except OSError as error:
+        raise ConfigError(str(file), error.strerror or "unreadable", "Check the path and permissions.") from None
+
+
+def _declaration(data: dict[str, Any]) -> Declaration:
+    try:
+        return Declaration.model_validate(data)
+    except ValidationError as failure:
+        error = failure.errors()[0]
+    path = list(error["loc"])
+    if len(path) > 1 and isinstance(index := path[1], int):
+        table = data[str(path[0])][index]
+        path[1] = table.get("name", index + 1) if isinstance(table, dict) else index + 1
+    key = ".".join(str(part) for part in path if part not in ("dict", "list"))
+    if isinstance(cause := error.get("ctx", {}).get("error"), Invalid):
+        raise Invalid(f"{key}.{cause.key}".strip("."), cause.problem, cause.fix)
+    if error["type"] == "missing":
+        raise Invalid(key, "is required", f"Add {path[-1]}.")
+    if key in ("steps", "checks"):
+        raise Invalid(key, "must be a list of tables", f"Start each one with [[{key}]].")
+    if error["type"] == "invalid-json-value":
+        raise Invalid(key, "dates and times are not JSON values", "Put the value in quotes.")
+    raise Invalid(key, "invalid value", f"{error['msg'].replace('Input', 'It').replace('dictionary', 'table')}.")
+
+
+@contextmanager
+def _at(key: str) -> Iterator[None]:
+    """Give the public API's errors a key."""
+    try:
+        yield
+    except DefinitionError as error:
+        problem, _, fix = str(error).partition(". ")
+        if named := re.search(r'\b(step|check|argument) "(\w+)"', problem):
+            key = f"{named[1]}s.{named[2]}"
+        key = "name" if problem.startswith("Intent name") else key
+        raise Invalid(key, problem.rstrip("."), fix or "Correct it.") from None
+
+
+def _intent(declaration: Declaration, version: str, runtime: Runtime, older: Sequence[Intent]) -> Intent:
+    schema.require(declaration.summary.strip(), "summary", "is empty", "Say what the intent does.")
+    used = validate(declaration)
+    retired = [
+        ("secrets" if name in secret_fields(model) else "settings", name)
+        for model in filter(None, (each.settings for each in older))
+        for name in model.model_fields
+    ]
+    with _at("steps"):
+        return Intent(
+            declaration.name,
+            summary=declaration.summary,
+            arguments=arguments_model(declaration),
+            key=tuple(map(field_name, declaration.key)),
+            steps=[_step(declaration, step) for step in declaration.steps],
+            checks=list(_checks(declaration)),
+            settings=settings_model(declaration, used, retired),
+            connect=partial(Systems, declaration, runtime),
+            object_version=declaration.object_version and field_name(declaration.object_version),
+            title=partial(_title, declaration) if declaration.title else None,
+            noun=declaration.noun,
+            past=declaration.past,
+            version=version,
+            older=tuple(older),
+        )
+
+
+def _title(declaration: Declaration, args: BaseModel) -> str:
+    try:
+        return render_text(declaration.title or "", arguments_scope(args))
+    except BadValue:
+        return declaration.summary
+
+
+def _step(declaration: Declaration, step: schema.Step) -> Step:
+    undo, when = step.compensation, step.when
+    with _at(f"steps.{step.name}"):
+        return Step(
+            step.name,
+            **Operation(declaration, step, step).options(),
+            compensation=Compensation(**Operation(declaration, step, undo).options()) if undo else None,
+            effect=Effect(step.effect.upper()) if step.effect else None,
+            when=(lambda args: holds(when, arguments_scope(args))) if when else None,
+            on_rejected=step.on_rejected,
+            on_exhausted=step.on_exhausted,
+            system=declaration.system_of(step),
+            summary=step.summary or step.request or f"call the tool {step.tool}",
+            manual=step.manual,
+        )
+
+
+def _checks(declaration: Declaration) -> Iterator[Check]:
+    if any(call.tool for call, _, _ in declaration.calls()):
+        message = "An MCP tool that this intent calls is missing or its schema has changed. See the worker's log."
+        first = declaration.steps[0].name
+        yield Check(SCHEMA_CHANGED, partial(tools_unchanged, declaration), message=message, until=first)
+    for check in declaration.checks:
+        test = partial(run_check, declaration, check)
+        with _at(f"checks.{check.name}"):
+            yield Check(check.name, test, message=check.message, on_failure=check.on_failure, until=check.until)

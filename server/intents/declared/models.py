@@ -1,0 +1,211 @@
+"""Builds a declaration's pydantic models: the tool's arguments, and the settings of `[intent.NAME.PLACE]`."""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Collection
+from decimal import Decimal
+from functools import partial
+from typing import Annotated, Any, Final, Literal
+from urllib.parse import urlsplit
+
+from pydantic import AfterValidator, BaseModel, ConfigDict, Field, JsonValue, TypeAdapter, create_model, model_validator
+
+from adapters.transport.network import LOOPBACK
+from execution.api.model import RESERVED_ARGUMENTS, Secret
+from server.intents.declared.encoding import path_segment, render_headers
+from server.intents.declared.expressions import (
+    BadValue,
+    Expression,
+    Reference,
+    Scope,
+    as_text,
+    holds,
+    number,
+    parts,
+    render_text,
+    roots,
+    strings,
+)
+from server.intents.declared.schema import Argument, Arguments, Call, Declaration, Invalid, System, require, suggest
+
+DIGITS_MAX: Final = 15
+_CONFIG: Final = ConfigDict(extra="forbid", allow_inf_nan=False, protected_namespaces=(), regex_engine="python-re")
+_NAME: Final = re.compile(r"[A-Za-z][A-Za-z0-9_]*")
+_RESERVED_SETTINGS: Final = ("file", "risk", "concurrent", "per_minute", "burst")
+_OPTIONS: Final = {
+    "string": {"choices", "pattern", "min", "max"},
+    "integer": {"choices", "min", "max"},
+    "decimal": {"min", "max", "places"},
+    "number": {"min", "max"},
+    "boolean": set(),
+    "object": {"fields"},
+}
+
+
+def field_name(name: str) -> str:
+    """Avoid names that pydantic uses, such as `schema`. Callers still see the declared name, which is the alias."""
+    return f"{name}_" if name in dir(BaseModel) else name
+
+
+def arguments_model(declaration: Declaration) -> type[BaseModel]:
+    """Raises Invalid. The model refuses values that a request would refuse, so that the agent hears of it at once."""
+    for name in declaration.arguments:
+        require(name not in RESERVED_ARGUMENTS, f"arguments.{name}", "Remit adds this argument itself", "Rename it.")
+
+    def fits_requests(args: BaseModel) -> BaseModel:
+        scope = arguments_scope(args)
+        try:
+            for call, system, step in declaration.calls():
+                if step is None or step.when is None or holds(step.when, scope):
+                    _try_arguments(call, declaration.systems[system], scope)
+        except BadValue as error:
+            raise ValueError(error.reason) from None
+        return args
+
+    return _model(declaration.name, _fields("arguments", declaration.arguments), fits_requests)
+
+
+def arguments_scope(args: BaseModel) -> Scope:
+    """Return the arguments as expressions see them."""
+    return {"args": _plain(args.model_dump(by_alias=True, exclude_none=True))}
+
+
+def _plain(value: Any) -> Any:
+    if isinstance(value, dict):
+        return {name: _plain(member) for name, member in value.items()}
+    if isinstance(value, list):
+        return list(map(_plain, value))
+    return number(value) if isinstance(value, Decimal) else value
+
+
+def _try_arguments(call: Call, system: System, scope: Scope) -> None:
+    """Evaluate the parts of a call that depend on nothing but the arguments."""
+    render_headers({name: text for name, text in call.headers.items() if roots(text) == {"args"}}, scope)
+    for key, template in strings(call.templates()):
+        in_path = key == ".request"
+        for part in parts(template):
+            if not isinstance(part, Expression):
+                in_path = in_path and "?" not in part
+            elif {reference[0] for reference in part.references()} == {"args"}:
+                value = part.value(scope)
+                text = as_text(value, part.source) if len(parts(template)) > 1 else ""
+                if in_path:
+                    path_segment(text, part.source, system)
+
+
+def _model(name: str, fields: dict[str, Any], check: Any = None) -> type[BaseModel]:
+    validators: dict[str, Any] = {"_check": model_validator(mode="after")(check)} if check else {}
+    return create_model(name, __config__=_CONFIG, __validators__=validators, **fields)
+
+
+def _fields(key: str, arguments: Arguments) -> dict[str, Any]:
+    return {field_name(name): _field(f"{key}.{name}", name, argument) for name, argument in arguments.items()}
+
+
+def _field(key: str, name: str, argument: Argument) -> tuple[Any, Any]:
+    require(_NAME.fullmatch(name), key, "invalid name", "Use letters, digits and _, and start with a letter.")
+    base, is_list = argument.type.removesuffix("?").removesuffix("[]"), "[]" in argument.type
+    fix = f'{suggest(base, _OPTIONS)} Append "[]" for a list, then "?" if it is optional.'
+    require(base in _OPTIONS, key, f'unknown type "{argument.type}"', fix)
+    allowed = {"type", "description", "default", *_OPTIONS[base], *(("min_items", "max_items") if is_list else ())}
+    for option in sorted(argument.model_fields_set):
+        require(option in allowed, f"{key}.{option}", f"does not apply to the type {argument.type}", "Remove it.")
+    kind = _type(key, base, argument)
+    if argument.choices:
+        kind = Literal[tuple(_valid(f"{key}.choices", kind, choice) for choice in argument.choices)]
+    if is_list:
+        kind = Annotated[list[kind], Field(min_length=argument.min_items, max_length=argument.max_items)]  # type: ignore[valid-type]
+    default: Any = ...
+    if argument.default is not None:
+        default = _valid(f"{key}.default", kind, argument.default)
+    elif argument.type.endswith("?"):
+        kind, default = kind | None, None
+    return kind, Field(default, alias=name, description=argument.description)
+
+
+def _valid(key: str, kind: Any, value: object) -> Any:
+    try:
+        return TypeAdapter(kind).validate_python(value)
+    except ValueError:
+        raise Invalid(key, f"{value!r} does not fit the argument's type and limits", "Correct it.") from None
+
+
+def _type(key: str, base: str, argument: Argument) -> Any:
+    low, high = (None if limit is None else Decimal(str(limit)) for limit in (argument.min, argument.max))
+    require(low is None or high is None or low <= high, key, "min is greater than max", "Correct the limits.")
+    if base == "object":
+        require(argument.fields, key, "an object needs fields", 'List them, as in fields = { sku = "string" }.')
+        return _model(key.replace(".", "_"), _fields(f"{key}.fields", argument.fields or {}))
+    if base == "decimal":
+        limits = Field(ge=low, le=high, max_digits=DIGITS_MAX, decimal_places=argument.places)
+        return Annotated[Decimal, limits, AfterValidator(partial(_normalized, argument.places))]
+    if base == "number":
+        return Annotated[float, Field(strict=True, ge=argument.min, le=argument.max)]
+    if base == "boolean":
+        return Annotated[bool, Field(strict=True)]
+    least, most = (None if limit is None else int(limit) for limit in (low, high))
+    require((least, most) == (low, high), key, "min and max must be whole numbers", "Correct the limits.")
+    if base == "integer":
+        return Annotated[int, Field(strict=True, ge=least, le=most)]
+    require(min(least or 0, most or 0) >= 0, key, "a length cannot be negative", "Correct min and max.")
+    try:
+        pattern = re.compile(rf"^(?:{argument.pattern})$(?!\n)") if argument.pattern else None
+    except re.error as error:
+        raise Invalid(f"{key}.pattern", f"invalid regular expression: {error.msg}", "Correct it.") from None
+    return Annotated[str, Field(min_length=least, max_length=most, pattern=pattern)]
+
+
+def _normalized(places: int | None, value: Decimal) -> Decimal:
+    """Give equal amounts one spelling, so that proposals with 10.5 and "10.50" are the same command."""
+    return Decimal(f"{value.normalize():f}" if places is None else f"{value:.{places}f}")
+
+
+def settings_model(
+    declaration: Declaration, used: Collection[Reference], older: Collection[Reference] = ()
+) -> type[BaseModel]:
+    """Settings that only older versions use stay allowed. Each version applies its own defaults when it runs."""
+    fields: dict[str, Any] = {name: (Secret | None if root == "secrets" else JsonValue, None) for root, name in older}
+    for root, name in sorted(used):
+        key, secret, has_default = f"{root}.{name}", root == "secrets", name in declaration.settings
+        usable = _NAME.fullmatch(name) and field_name(name) == name and name not in _RESERVED_SETTINGS
+        require(usable, key, "this name is reserved or invalid", "Choose another, of letters, digits and _.")
+        require(not secret or not (has_default or ("settings", name) in used), key, "is also a setting", "Rename one.")
+        fields[name] = (Secret if secret else JsonValue, None if has_default else ...)
+    _check_urls(declaration, {})
+
+    def has_valid_urls(settings: BaseModel) -> BaseModel:
+        try:
+            _check_urls(declaration, settings_scope(declaration, settings))
+        except Invalid as error:
+            raise ValueError(f"{error.key} {error.problem}. {error.fix}") from None
+        except BadValue as error:
+            raise ValueError(error.reason) from None
+        return settings
+
+    return _model(f"{declaration.name}_settings", fields, has_valid_urls)
+
+
+def settings_scope(declaration: Declaration, settings: BaseModel | None) -> Scope:
+    """Return the settings as expressions see them, without secrets."""
+    given = {name: value for name, value in settings or () if not isinstance(value, Secret | None)}
+    return {"settings": declaration.settings | given}
+
+
+def _check_urls(declaration: Declaration, scope: Scope) -> None:
+    for name, system in declaration.systems.items():
+        for key, url in (("url", system.url), ("oauth.token_url", system.oauth.token_url if system.oauth else None)):
+            if url and roots(url) <= set(scope):
+                check_url(f"systems.{name}.{key}", render_text(url, scope), plain_http=system.plain_http)
+
+
+def check_url(key: str, url: str, *, plain_http: bool) -> None:
+    """Raise Invalid unless credentials may be sent to this URL. The message omits it, because it can be a secret."""
+    try:
+        split = urlsplit(url)
+        valid = re.fullmatch(r"https?://[^\s@/?#]+(/[^\s?#]*)?", url) and split.hostname and split.port != 0
+    except ValueError:
+        valid = False
+    require(valid, key, "is not a valid URL", "Use https://HOST[:PORT][/PATH], without a login or query.")
+    secure = split.scheme == "https" or split.hostname in LOOPBACK or plain_http
+    require(secure, key, "is not encrypted", "Use https://, or set plain_http = true for the system.")

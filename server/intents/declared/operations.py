@@ -1,0 +1,175 @@
+"""The functions that a declaration gives the public API: preparing a write, looking it up, and testing a check."""
+
+from __future__ import annotations
+
+from dataclasses import dataclass
+from datetime import UTC, datetime
+from functools import partial
+from typing import Any, Final
+
+from execution.api.calls import LAG_S, WrappedRequest
+from execution.api.model import Context, Result
+from execution.core.outcomes import Absent, CannotTell, FailureClass, Foreign, Unprepared
+from execution.core.quiescence import SEND_BUDGET_S, Bounds
+from execution.core.request import Prepared
+from execution.core.retry import RetryPolicy
+from server.intents.declared.expressions import BadValue, Scope, as_text, evaluate, holds, reads, render, roots
+from server.intents.declared.models import arguments_scope, settings_scope
+from server.intents.declared.outcomes import is_found, judge, result_of
+from server.intents.declared.paging import candidates
+from server.intents.declared.schema import Check, Declaration, Lookup, Step, Write
+from server.intents.declared.systems import Systems
+
+TIMEOUT_S: Final = 20.0
+DeclaredContext = Context[Any, Systems]
+
+
+def _scope(declaration: Declaration, ctx: DeclaredContext) -> Scope:
+    return {
+        **arguments_scope(ctx.args),
+        **settings_scope(declaration, ctx.settings),
+        "key": ctx.key,
+        "keys": {step.name: ctx.key_of(step.name) for step in declaration.steps},
+        "results": {name: dict(result.data) for name, result in ctx.results.items()},
+        "command_id": ctx.command_id,
+        "place": ctx.place,
+        "accepted_at": f"{datetime.fromtimestamp(ctx.accepted_at_ms // 1000, UTC):%Y-%m-%dT%H:%M:%SZ}",
+    }
+
+
+@dataclass(frozen=True)
+class Operation:
+    """A write: `step` itself, or its compensation."""
+
+    declaration: Declaration
+    step: Step
+    write: Write
+
+    def options(self) -> dict[str, Any]:
+        """Return the arguments for `remit.Step` or `remit.Compensation`."""
+        write = self.write
+        return {
+            "prepare": self.prepare,
+            "lookup": self.lookup if write.lookup else None,
+            "idempotent": bool(write.idempotency_header) if write.idempotent is None else write.idempotent,
+            "lag_s": self._limit("lag_s", LAG_S),
+            "timeout_s": self._limit("timeout_s", TIMEOUT_S),
+            "retry": RetryPolicy(attempts_max=write.attempts),
+            "expects_version": bool(write.expected_version),
+        }
+
+    async def prepare(self, ctx: DeclaredContext) -> Prepared:
+        write, scope = self.write, self._scope(ctx)
+        connection = ctx.client[self.declaration.system_of(write, self.step)]
+        headers = dict(write.headers)
+        if write.idempotency_header:
+            headers[write.idempotency_header] = "${key}"
+        if write.expected_version and "expected_version" not in roots(write.templates()):
+            headers["If-Match"] = "${expected_version}"
+        call = write.model_copy(update={"headers": headers})
+        request = WrappedRequest(await connection.prepare(call, scope, partial(judge, write, connection.system, scope)))
+        request.bounds = Bounds(
+            max_run_s=self._limit("max_run_s", None),
+            max_run_source="declared by the intent",
+            stale_s=self._limit("lag_s", LAG_S),
+            transit_s=connection.system.transit_s,
+            # The MCP SDK can send at any time before the timeout.
+            budget_s=SEND_BUDGET_S + (self._limit("timeout_s", TIMEOUT_S) if write.tool else 0),
+        )
+        return request
+
+    async def lookup(self, ctx: DeclaredContext) -> object:
+        assert self.write.lookup is not None
+        try:
+            return await self._lookup(ctx, self.write.lookup, self._scope(ctx))
+        except Unprepared as error:
+            if error.failure is not FailureClass.TRANSIENT:
+                raise
+            return CannotTell(code=error.code, retry_after_s=error.retry_after_s)
+
+    async def _lookup(self, ctx: DeclaredContext, lookup: Lookup, scope: Scope) -> object:
+        owner = self.write if lookup.is_remote else self.step
+        known_id = ctx.results[ctx.step].id if ctx.step in ctx.results else ctx.key
+        result = partial(result_of, owner.recoverable_fields, fallback_id=known_id)
+        examined, matches = await self._search(ctx, lookup, owner, scope)
+        for item in examined:
+            if lookup.conflict and holds(lookup.conflict, item):
+                return Foreign(code="conflict", receipt=result(item).receipt())
+        if lookup.gone and not matches:
+            return True
+        if matches and not lookup.gone:  # an item can appear on two pages if the list grows during the search
+            results = enumerate(map(result, matches))
+            return list({found.id if "id" in found.data else index: found for index, found in results}.values())
+        if not examined or scope["expected_version"] is None:
+            return Absent()
+        current = result(examined[0])
+        if current.version and current.version != as_text(scope["expected_version"], "expected_version"):
+            return Foreign(code="version_differs", receipt=current.receipt())
+        return Absent(receipt=current.receipt() if current.version else None)
+
+    async def _search(
+        self, ctx: DeclaredContext, lookup: Lookup, owner: Write, scope: Scope
+    ) -> tuple[list[Scope], list[Scope]]:
+        """Return the objects that the write concerns, and those of them that meet the lookup's condition."""
+        source = owner.lookup
+        assert source is not None
+        connection = ctx.client[self.declaration.system_of(source, owner, self.step)]
+        inherited = source is not lookup
+        created = scope["results"].get(self.step.name, {}).get("id") if inherited else None
+        id_field = owner.recoverable_fields.get("id") if created is not None else None
+        examined, matches = [], []
+        key = ctx.key_of(self.step.name) if inherited else ctx.key
+        async for item in candidates(source, connection, {**scope, "key": key}):
+            matched = source.match is None or holds(source.match, item)
+            if matched or not source.items or (id_field and evaluate(id_field, item) == created):
+                examined.append(item)
+                if holds(lookup.match, {**item, "key": ctx.key}) if inherited and lookup.match else matched:
+                    matches.append(item)
+        return examined, matches
+
+    def _scope(self, ctx: DeclaredContext) -> Scope:
+        """The declared version applies until an operator rebases the write on another."""
+        scope = _scope(self.declaration, ctx)
+        expected, rebased = render(self.write.expected_version, scope), ctx.expected_version
+        left = ctx.results.get(self.step.name) if self.write is not self.step else None
+        if self.write.expected_version and rebased and not (left and left.version == rebased):
+            expected = int(rebased) if isinstance(expected, int) and rebased.isdecimal() else rebased
+        return {**scope, "expected_version": expected}
+
+    def _limit(self, name: str, default: float | None) -> Any:
+        system = self.declaration.systems[self.declaration.system_of(self.write, self.step)]
+        return next((value for table in (self.write, system) if (value := getattr(table, name)) is not None), default)
+
+
+async def run_check(declaration: Declaration, check: Check, ctx: DeclaredContext) -> bool | Result:
+    """Test a precondition. Raises Unprepared if the system gives no usable response."""
+    scope = _scope(declaration, ctx)
+    if check.is_remote:
+        connection = ctx.client[declaration.system_of(check)]
+        response = await connection.read(check, scope)
+        scope = response.added_to(scope)
+        found = is_found(check, connection.system, scope, response, one_object=True)
+        if not found and not reads(check.require, "status", "is_error"):
+            return False
+        scope = {**scope, "item": evaluate(check.item, scope)}
+    value = evaluate(check.require, scope)
+    if value and value is not True:  # a value such as "unpaid" must not pass
+        raise BadValue("check_not_boolean", f'"{check.require}" must be true or false; compare the value with == or !=')
+    return result_of(check.result, scope, check.name) if value and check.result else bool(value)
+
+
+async def tools_unchanged(declaration: Declaration, ctx: DeclaredContext) -> bool:
+    """Compare all tools before the first write, so that a saga does not start if it could not finish or compensate."""
+    scope = arguments_scope(ctx.args)
+    needed = [
+        (call, system)
+        for call, system, step in declaration.calls()
+        if call.tool and (step is None or step.when is None or holds(step.when, scope))
+    ]
+    for name in dict.fromkeys(system for _, system in needed):
+        connection = ctx.client[name]
+        try:
+            await connection.check_tools([call for call, system in needed if system == name], ctx.place)
+        except BadValue:
+            return False
+    return True

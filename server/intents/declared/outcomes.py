@@ -1,0 +1,147 @@
+"""Decides what an HTTP response or tool result proves. Whatever no rule or default covers proves nothing."""
+
+from __future__ import annotations
+
+import json
+import re
+from collections.abc import Mapping
+from dataclasses import dataclass, field
+from typing import Any, Final
+
+from adapters.transport.responses import Reply
+from execution.api.model import Result
+from execution.core.outcomes import Answer, FailureClass, Landed, Lost, Refused, Unprepared
+from server.intents.declared.expressions import BadValue, Scope, as_text, evaluate, holds, reads
+from server.intents.declared.schema import OUTCOMES, Read, Rule, System, Write
+
+_RETRY_CODES: Final[Mapping[int | None, str]] = {401: "not_authenticated", 403: "not_authorised", 429: "rate_limited"}
+_DEFAULTS: Final[Mapping[int | None, str]] = {
+    **dict.fromkeys(_RETRY_CODES, "retry"),
+    **dict.fromkeys((409, 412), "conflict"),
+    **dict.fromkeys((400, 402, 404, 405, 406, 410, 411, 413, 414, 415, 422, 428), "rejected"),
+}
+
+
+@dataclass(frozen=True, kw_only=True)
+class Response:
+    """An HTTP response or, without a `status`, a tool's result. `body` is None unless it is JSON."""
+
+    text: str
+    body: Any
+    is_error: bool
+    status: int | None = None
+    headers: Mapping[str, str] = field(default_factory=dict)
+    retry_after_s: float | None = None
+
+    @classmethod
+    def of(cls, reply: Reply) -> Response:
+        text = reply.body.decode("utf-8-sig", "replace")
+        return cls(
+            text=text,
+            body=parse_json(text),
+            is_error=not 200 <= reply.status < 300,
+            status=reply.status,
+            headers=reply.headers,
+            retry_after_s=reply.retry_after_s,
+        )
+
+    def added_to(self, scope: Scope) -> Scope:
+        return {**scope, **vars(self)}
+
+    @property
+    def problem(self) -> str | None:
+        """The error code if this does not look like a success."""
+        if self.is_error:
+            return "tool_error" if self.status is None else f"http_{self.status}"
+        if self.status and self.body is None and re.match(r"\s*[<{\[]", self.text):
+            return "unreadable_answer"
+        body = self.body if isinstance(self.body, dict) else {}
+        failed = body.get("error") or body.get("errors") or body.get("ok") is False or body.get("success") is False
+        return "error_in_response" if failed else None
+
+
+def parse_json(text: str) -> Any:
+    """Return None for anything but JSON. The strict parser is not used, because it refuses 64-bit IDs."""
+    try:
+        return json.loads(text, parse_constant=lambda name: None)
+    except (ValueError, RecursionError):
+        return None
+
+
+def judge(write: Write, system: System, scope: Scope, response: Response) -> Answer:
+    """Classify the response to a write."""
+    scope = response.added_to(scope)
+    try:
+        outcome = _outcome(write, system, scope, response)
+        if outcome == "success" or (outcome == "exists" and write.lookup is None):
+            fields = write.result_fields if outcome == "success" else write.result
+            result = result_of(fields, {**scope, "item": evaluate(write.item, scope)}, scope["key"])
+            return Landed(receipt=result.receipt())
+        if outcome == "exists":  # the engine checks a refusal with the lookup, and adopts the object if it is ours
+            return Refused(failure=FailureClass.BUSINESS, code="already_exists")
+        if outcome == "retry":
+            code = _RETRY_CODES.get(response.status, "busy")
+            return Refused(failure=FailureClass.TRANSIENT, code=code, retry_after_s=response.retry_after_s)
+        if outcome == "unknown":
+            return Lost(code=response.problem or "unexpected_response")
+        failure = FailureClass.CONFLICT if outcome == "conflict" else FailureClass.BUSINESS
+        declared = _error_code(write.error_code or system.error_code, scope)
+        return Refused(failure=failure, code=declared or response.problem or outcome)
+    except BadValue as error:
+        return Lost(code=error.code)
+
+
+def is_found(read: Read, system: System, scope: Scope, response: Response, *, one_object: bool) -> bool:
+    """Return True for a valid response to a read, and False for "not found". Raises Unprepared for any other."""
+    absent = [404, 410] if read.absent is None and one_object else read.absent
+    if _may_decide("absent", absent, response) and _applies(absent, scope):
+        return False
+    outcome = _outcome(read, system, scope, response)
+    if outcome == "success":
+        return True
+    code = _RETRY_CODES.get(response.status, "busy") if outcome == "retry" else response.problem
+    raise Unprepared(FailureClass.TRANSIENT, code or "unexpected_response", response.retry_after_s)
+
+
+def result_of(fields: Mapping[str, str], scope: Scope, fallback_id: str) -> Result:
+    """Evaluate result fields. `data` has them with their JSON types, and never has the fallback ID. Raises BadValue."""
+    data = {name: value for name, source in fields.items() if (value := evaluate(source, scope)) is not None}
+    found, url, version = (as_text(data.get(name, ""), f"result.{name}") for name in ("id", "url", "version"))
+    result = Result(found or fallback_id, url=url, version=version, data=data)
+    try:
+        result.receipt()
+    except ValueError:
+        raise BadValue("result_too_large", f"the result fields {', '.join(fields)} cannot be stored") from None
+    return result
+
+
+def _outcome(call: Write | Read, system: System, scope: Scope, response: Response) -> str:
+    rules = [(name, getattr(call, name)) for name in (OUTCOMES if isinstance(call, Write) else ("success",))]
+    rules += [(name, getattr(system, name)) for name in OUTCOMES if name != "success" or call.success is None]
+    for name, rule in rules:
+        if _may_decide(name, rule, response) and _applies(rule, scope):
+            return name
+    if call.success is None and system.success is None and response.problem is None:
+        return "success"
+    return _DEFAULTS.get(response.status, "unknown")
+
+
+def _may_decide(name: str, rule: Rule | None, response: Response) -> bool:
+    """A condition like `!body.ok` is also true of a proxy's error page. It must ask for such responses to get them."""
+    if not isinstance(rule, str) or name == "unknown":
+        return True
+    if name == "success" and response.is_error:
+        return reads(rule, "status", "is_error")
+    if (response.status or 0) >= 500 or response.status in (401, 408, 429):
+        return reads(rule, "status")
+    return response.body is not None or not reads(rule, "body") or reads(rule, "status", "is_error", "text")
+
+
+def _applies(rule: Rule | None, scope: Scope) -> bool:
+    return holds(rule, scope) if isinstance(rule, str) else scope["status"] in (rule or ())
+
+
+def _error_code(source: str | None, scope: Scope) -> str | None:
+    """Agents see the code, so free text from the system is not accepted."""
+    code = evaluate(source, scope) if source else None
+    return str(code).lower() if code and re.fullmatch(r"[\w.-]{1,64}", str(code), re.ASCII) else None

@@ -1,0 +1,230 @@
+"""The tables and keys of a declaration. docs/declared-intents.md explains them."""
+
+from __future__ import annotations
+
+from collections.abc import Iterable, Iterator
+from difflib import get_close_matches
+from typing import Annotated, Any, Final, Literal
+
+from pydantic import BaseModel, BeforeValidator, ConfigDict, Field, JsonValue, PlainValidator, model_validator
+
+from server.intents.declared.expressions import reads
+
+OUTCOMES: Final = ("unknown", "retry", "exists", "conflict", "rejected", "success")
+
+
+class Invalid(ValueError):
+    """A mistake in a declaration, at the dotted `key`."""
+
+    def __init__(self, key: str, problem: str, fix: str) -> None:
+        super().__init__(problem)
+        self.key, self.problem, self.fix = key, problem, fix
+
+
+def require(condition: object, key: str, problem: str, fix: str) -> None:
+    """Raise Invalid unless the condition holds."""
+    if not condition:
+        raise Invalid(key, problem, fix)
+
+
+def suggest(name: str, known: Iterable[str]) -> str:
+    """Return the fix for a misspelt name."""
+    names = sorted(known)
+    if close := get_close_matches(name, names, 1, 0.7):
+        return f'Did you mean "{close[0]}"?'
+    return f"Use one of: {', '.join(names)}." if names else "None is available here."
+
+
+def _rule(value: Any) -> list[int] | str:
+    codes = value if isinstance(value, list) else [value]
+    valid = isinstance(value, str) or all(isinstance(code, int) and 100 <= code <= 599 for code in codes)
+    require(valid, "", "must be status codes or a condition", 'Write, for example, [402, 422] or "body.declined".')
+    return value if isinstance(value, str) else codes
+
+
+Rule = Annotated[list[int] | str, PlainValidator(_rule)]
+Seconds = Annotated[float, Field(ge=0, le=86_400)]
+Values = dict[str, JsonValue]
+
+
+class Table(BaseModel):
+    model_config = ConfigDict(frozen=True, strict=True, allow_inf_nan=False, defer_build=True)
+
+    @model_validator(mode="before")
+    @classmethod
+    def _known_keys(cls, data: Any) -> Any:
+        require(isinstance(data, dict), "", "must be a table", "Write it as { key = value }.")
+        known = {info.alias or name for name, info in cls.model_fields.items()}
+        for key in data:
+            if key not in known:
+                raise Invalid(key, "unknown key", suggest(key, known))
+        return data
+
+
+class Argument(Table):
+    type: str = "string"
+    description: str | None = None
+    default: JsonValue = None
+    choices: list[JsonValue] | None = Field(None, min_length=1)
+    pattern: str | None = None
+    min: float | None = None
+    max: float | None = None
+    places: int | None = Field(None, ge=0, le=12)
+    min_items: int | None = Field(None, ge=0)
+    max_items: int | None = Field(None, ge=1)
+    fields: Arguments | None = None
+
+
+Arguments = dict[str, Annotated[Argument, BeforeValidator(lambda it: {"type": it} if isinstance(it, str) else it)]]
+
+
+class Behaviour(Table):
+    """The keys of a write for which its system can set defaults."""
+
+    timeout_s: float | None = Field(None, gt=0, le=300)
+    max_run_s: Seconds | None = None
+    lag_s: Seconds | None = None
+    error_code: str | None = None
+    unknown: Rule | None = None
+    retry: Rule | None = None
+    exists: Rule | None = None
+    conflict: Rule | None = None
+    rejected: Rule | None = None
+    success: Rule | None = None
+
+
+class Basic(Table):
+    user: str
+    password: str = ""
+
+
+class OAuth(Table):
+    token_url: str
+    client_id: str
+    client_secret: str
+    scope: str = ""
+    audience: str = ""
+    basic: bool = False
+
+
+class System(Behaviour):
+    url: str | None = None
+    plain_http: bool = False
+    encoded_slashes: bool = False
+    bearer: str | None = None
+    basic: Basic | None = None
+    oauth: OAuth | None = None
+    headers: dict[str, str] = Field(default_factory=dict)
+    command: list[str] | None = Field(None, min_length=1)
+    env: dict[str, str] = Field(default_factory=dict)
+    transit_s: Seconds = 60.0
+
+    def templates(self) -> dict[str, Any]:
+        return self.model_dump(include={"url", "bearer", "basic", "oauth", "headers", "command", "env"})
+
+
+class Call(Table):
+    """An HTTP request or a tool call."""
+
+    system: str | None = None
+    request: str | None = None
+    query: Values = Field(default_factory=dict)
+    headers: dict[str, str] = Field(default_factory=dict)
+    json_body: JsonValue = Field(None, alias="json")
+    form: Values | None = None
+    tool: str | None = None
+    arguments: Values = Field(default_factory=dict)
+    schema_digest: str | None = Field(None, alias="schema")
+    item: str = "body"
+    result: dict[str, str] = Field(default_factory=dict)
+
+    @property
+    def is_remote(self) -> bool:
+        return bool(self.request or self.tool)
+
+    def templates(self) -> dict[str, Any]:
+        named = {name: getattr(self, name) for name in ("request", "query", "headers", "form", "arguments")}
+        return {**named, "json": self.json_body}
+
+
+class Read(Call):
+    success: Rule | None = None
+    absent: Rule | None = None
+
+
+class Lookup(Read):
+    items: str | None = None
+    match: str | None = None
+    conflict: str | None = None
+    gone: bool = False
+    next_url: str | None = None
+    cursor: str | None = None
+    more: str | None = None
+    first_page: int = Field(1, ge=0)
+    pages_max: int = Field(100, ge=1, le=10_000)
+
+
+class Check(Read):
+    name: str
+    require: str
+    message: str = ""
+    on_failure: Literal["fail", "review"] = "fail"
+    until: str | None = None
+
+
+class Write(Call, Behaviour):
+    lookup: Lookup | None = None
+    idempotency_header: str | None = None
+    idempotent: bool | None = None
+    attempts: int = Field(3, ge=1, le=1000)
+    expected_version: str | None = None
+
+    @property
+    def result_fields(self) -> dict[str, str]:
+        return {"id": "item.id", **self.result}
+
+    @property
+    def recoverable_fields(self) -> dict[str, str]:
+        """The result fields that the lookup can supply. A page's body and headers do not describe one of its items."""
+        fields, lookup = self.result_fields, self.lookup
+        if lookup and lookup.items:
+            fields = {name: source for name, source in fields.items() if not reads(source, "body", "text", "headers")}
+        return fields | (lookup.result if lookup else {})
+
+
+class Step(Write):
+    name: str
+    compensation: Write | None = None
+    when: str | None = None
+    effect: Literal["compensable", "pivot", "retryable", "irreversible"] | None = None
+    on_rejected: Literal["compensate", "review"] = "compensate"
+    on_exhausted: Literal["compensate", "review"] = "compensate"
+    summary: str = ""
+    manual: str = ""
+
+
+class Declaration(Table):
+    name: str
+    summary: str
+    key: Annotated[list[str], BeforeValidator(lambda it: [it] if isinstance(it, str) else it), Field(min_length=1)]
+    title: str | None = None
+    noun: str = ""
+    past: str = "completed"
+    object_version: str | None = None
+    arguments: Arguments
+    settings: Values = Field(default_factory=dict)
+    systems: dict[str, System] = Field(min_length=1)
+    checks: list[Check] = Field(default_factory=list)
+    steps: list[Step] = Field(min_length=1)
+
+    def system_of(self, *calls: Call) -> str:
+        """Return the system that the first of these calls names, or else the only one."""
+        return next((call.system for call in calls if call.system), next(iter(self.systems)))
+
+    def calls(self) -> Iterator[tuple[Call, str, Step | None]]:
+        """Yield every call with its system and its step."""
+        yield from ((check, self.system_of(check), None) for check in self.checks)
+        for step in self.steps:
+            for write in filter(None, (step, step.compensation)):
+                for call in filter(None, (write, write.lookup)):
+                    yield call, self.system_of(call, write, step), step

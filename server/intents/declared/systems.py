@@ -1,0 +1,164 @@
+"""A worker's connections for one version of a declaration in one place. Only this module reads their secrets.
+
+The clients are imported on first use, so that gateways and the CLI do not load them.
+"""
+
+from __future__ import annotations
+
+import asyncio
+from collections.abc import Callable
+from dataclasses import replace
+from typing import TYPE_CHECKING, Final
+from urllib.parse import urljoin, urlsplit
+
+from pydantic import BaseModel
+
+from adapters.transport.addresses import below
+from adapters.transport.responses import NoReply
+from execution.api.model import Secret
+from execution.core.outcomes import Answer, FailureClass, Lost, Unprepared
+from execution.core.request import Prepared
+from server.intents.declared import history
+from server.intents.declared.encoding import build_request
+from server.intents.declared.expressions import BadValue, Scope, references, render, render_text
+from server.intents.declared.models import check_url, settings_scope
+from server.intents.declared.outcomes import Response
+from server.intents.declared.runtime import Exchange, Runtime
+from server.intents.declared.schema import Call, Declaration, Invalid
+
+if TYPE_CHECKING:
+    from mcp_types import Tool
+
+    from server.intents.declared.mcp_client import McpServer, ToolCall
+
+SCHEMA_CHANGED: Final = "tool_schema_changed"
+
+
+class Connection:
+    """Makes calls to one system. Its methods raise Unprepared."""
+
+    def __init__(self, name: str, declaration: Declaration, settings: BaseModel | None, runtime: Runtime) -> None:
+        self.name, self.system = name, declaration.systems[name]
+        self._runtime, self._intent, self.network = runtime, declaration.name, runtime.network()
+        secrets = {key: value.get() for key, value in settings or () if isinstance(value, Secret)}
+        self._scope = {**settings_scope(declaration, settings), "secrets": secrets}
+        for root, key, *_ in references(self.system.templates()):
+            if key not in self._scope[root]:
+                raise BadValue("setting_not_configured", f"an unfinished {self._intent} command needs {root}.{key}")
+        self._url = render_text(self.system.url or "", self._scope)
+        try:
+            if self.system.url:
+                check_url(f"systems.{name}.url", self._url, plain_http=self.system.plain_http)
+        except Invalid as error:
+            raise BadValue("url_not_configured", f"{error.key} {error.problem}. {error.fix}") from None
+        self._exchange: Exchange | None = runtime.exchange(name) if runtime.exchange else None
+        self._server: McpServer | None = None
+        self._digests: dict[str, str] = {}
+
+    async def read(self, call: Call, scope: Scope, target: str | None = None) -> Response:
+        """Make a read-only call. `target` replaces the declared path and query, to fetch a later page."""
+        if call.tool:
+            result = await (await self._tool_call(call, scope)).run()
+            if isinstance(result, Lost):
+                raise Unprepared(FailureClass.TRANSIENT, result.code)
+            return result
+        request = build_request(call, self.system, scope)
+        reply = await self._http().read(replace(request, target=target or request.target))
+        if isinstance(reply, NoReply):
+            raise Unprepared(FailureClass.TRANSIENT, reply.code)
+        return Response.of(reply)
+
+    async def prepare(self, call: Call, scope: Scope, judge: Callable[[Response], Answer]) -> Prepared:
+        """Build a write without sending it."""
+        if call.tool:
+            return replace(await self._tool_call(call, scope), judge=judge)
+        request = build_request(call, self.system, scope)
+        return await self._http().write(request, lambda reply: judge(Response.of(reply)))
+
+    def target_of(self, link: str, call: Call, scope: Scope) -> str:
+        """Resolve a link to the next page. Its host is ignored: a server behind a proxy often reports a wrong one."""
+        base = self._url.rstrip("/")
+        prefix = urlsplit(base).path
+        target = below(urljoin(base + build_request(call, self.system, scope).target, link))
+        if not target.startswith((f"{prefix}/", f"{prefix}?")) or "/../" in target:
+            raise Unprepared(FailureClass.TRANSIENT, "next_page_outside_url")
+        return target.removeprefix(prefix)
+
+    async def check_tools(self, calls: list[Call], place: str) -> None:
+        """Compare these calls' tools with their recorded schemas."""
+        _, tools = await self._mcp().tools()
+        for call in calls:
+            self._unchanged_tool(call, tools, place)
+
+    async def aclose(self) -> None:
+        for client in (self._exchange, self._server):
+            if client is not None:
+                await client.aclose()
+
+    async def _tool_call(self, call: Call, scope: Scope) -> ToolCall:
+        from server.intents.declared.mcp_client import ToolCall
+
+        arguments = render(call.arguments, scope)
+        session, tools = await self._mcp().tools()
+        tool = self._unchanged_tool(call, tools, scope["place"])
+        if missing := sorted(set(tool.input_schema.get("required", ())) - set(arguments)):
+            raise BadValue("tool_argument_missing", f'tool "{tool.name}" requires {", ".join(missing)}')
+        return ToolCall(self._mcp(), session, tool.name, arguments)
+
+    def _unchanged_tool(self, call: Call, tools: list[Tool], place: str) -> Tool:
+        from server.intents.declared.mcp_client import schema_digest
+
+        tool = next((tool for tool in tools if tool.name == call.tool), None)
+        if tool is None:
+            raise BadValue("tool_not_found", f'MCP server "{self.name}" has no tool "{call.tool}"')
+        current = schema_digest(tool)
+        if current != (call.schema_digest or self._first_digest(f"{place}/{self.name}/{tool.name}", current)):
+            fix = f'Review it, then set schema = "{current}" next to the tool in intent "{self._intent}".'
+            raise BadValue(SCHEMA_CHANGED, f'the schema of tool "{tool.name}" has changed. {fix}')
+        return tool
+
+    def _first_digest(self, tool: str, current: str) -> str:
+        if self._runtime.history is None:
+            return self._digests.setdefault(tool, current)
+        return history.keep(self._runtime.history / self._intent / f"{history.digest(tool)}.schema", current)
+
+    def _http(self) -> Exchange:
+        if self._exchange is None:
+            from server.intents.declared.http_client import Credentials, HttpExchange
+
+            credentials = Credentials(self.system, self._scope, self.network)
+            self._exchange = HttpExchange(self._url, credentials, self.network, plain_http=self.system.plain_http)
+        return self._exchange
+
+    def _mcp(self) -> McpServer:
+        if self._server is None:
+            from server.intents.declared.http_client import Credentials
+            from server.intents.declared.mcp_client import McpServer
+
+            self._server = McpServer(
+                name=self.name,
+                command=[render_text(word, self._scope) for word in self.system.command or ()],
+                env={name: render_text(value, self._scope) for name, value in self.system.env.items()},
+                directory=self._runtime.directory,
+                url=self._url,
+                credentials=Credentials(self.system, self._scope, self.network),
+                network=self.network,
+            )
+        return self._server
+
+
+class Systems:
+    """The intent's client. The API replaces it when one of the intent's secrets changes."""
+
+    def __init__(self, declaration: Declaration, runtime: Runtime, settings: BaseModel | None) -> None:
+        self._declaration, self._runtime, self._settings = declaration, runtime, settings
+        self._connections: dict[tuple[str, object], Connection] = {}
+
+    def __getitem__(self, name: str) -> Connection:
+        key = name, self._runtime.network()  # the proxy's password can rotate too
+        if key not in self._connections:
+            self._connections[key] = Connection(name, self._declaration, self._settings, self._runtime)
+        return self._connections[key]
+
+    async def aclose(self) -> None:
+        await asyncio.gather(*(connection.aclose() for connection in self._connections.values()))

@@ -1,0 +1,186 @@
+"""Finds the mistakes that types cannot: unknown names in expressions, and keys that contradict each other."""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Iterable, Mapping
+from typing import Any, Final
+
+from server.intents.declared import schema
+from server.intents.declared.expressions import Expression, Reference, reads, references, roots, strings
+from server.intents.declared.schema import OUTCOMES, Invalid, require, suggest
+
+Names = Mapping[str, Any]
+"""The names in scope, as a tree. Anything may follow a name whose value is None."""
+_RESPONSE: Final = dict.fromkeys(("status", "headers", "body", "text", "is_error"))
+_PAGING: Final = dict.fromkeys(("page", "offset", "cursor"))
+_SYNTAX: Final = "Correct the expression. Write strings as 'text', and numbers and booleans in backticks, as in `5`."
+_HINTS: Final = {
+    "secrets": "Only [systems] can use secrets. Move the credential there.",
+    "results": "Only earlier steps and checks have results, so a step's lookup must search by key or args. A field "
+    "must be in the step's result and, if its lookup has items, be read from item or repeated in lookup.result.",
+    **dict.fromkeys(("true", "false", "null"), "Write it in backticks, as in `true`."),
+}
+
+
+def validate(declaration: schema.Declaration) -> set[Reference]:
+    """Return the settings and secrets that the declaration uses. Raises Invalid."""
+    validator = _Validator(declaration)
+    validator.run()
+    return validator.used
+
+
+class _Validator:
+    def __init__(self, declaration: schema.Declaration) -> None:
+        self.declaration = declaration
+        self.used: set[Reference] = set()
+
+    def run(self) -> None:
+        declaration = self.declaration
+        arguments = {"args": _argument_names(declaration.arguments)}
+        for name in declaration.key:
+            require(name in arguments["args"], "key", f'"{name}" is not an argument', suggest(name, arguments["args"]))
+        if name := declaration.object_version or "":
+            valid = name in declaration.arguments and declaration.arguments[name].type == "integer"
+            require(valid, "object_version", f'"{name}" is not an integer argument', "Name one that is.")
+        self.templates("title", declaration.title, arguments)
+        for name, system in declaration.systems.items():
+            self.system(name, system)
+        results: dict[str, Any] = {}
+        names: dict[str, Any] = dict.fromkeys(("settings", "key", "command_id", "place", "accepted_at"))
+        names |= {**arguments, "results": results, "keys": dict.fromkeys(step.name for step in declaration.steps)}
+        for check in declaration.checks:
+            key = f"checks.{check.name}"
+            self.call(key, check, names)
+            response = {**_RESPONSE, "item": None} if check.is_remote else {}
+            self.expressions(key, check, ("require",), names | response)
+            results[check.name] = dict.fromkeys(check.result)
+        for step in declaration.steps:
+            key = f"steps.{step.name}"
+            self.expressions(key, step, ("when",), arguments)
+            self.write(key, step, step, names)
+            results[step.name] = dict.fromkeys(step.recoverable_fields)
+            if step.compensation:
+                self.write(f"{key}.compensation", step.compensation, step, names)
+
+    def system(self, name: str, system: schema.System) -> None:
+        key = f"systems.{name}"
+        require(re.fullmatch(r"[a-z0-9_-]{1,64}", name), key, "invalid name", "Use only a-z, 0-9, _ and -.")
+        require(bool(system.url) != bool(system.command), key, "needs either url or command", "Set exactly one.")
+        logins = [system.bearer, system.basic, system.oauth]
+        require(logins.count(None) >= 2, key, "has several logins", "Keep one of bearer, basic and oauth.")
+        _only_with(key, system, "url", ("bearer", "basic", "oauth", "headers"))
+        _only_with(key, system, "command", ("env",))
+        _header_names(f"{key}.headers", system.headers)
+        self.templates(key, system.templates(), {"settings": None, "secrets": None})
+        self.expressions(key, system, (*OUTCOMES, "error_code"), _RESPONSE)
+        credentials = {
+            "bearer": system.bearer,
+            "basic.password": system.basic and system.basic.user + system.basic.password,
+            "oauth.client_secret": system.oauth and system.oauth.client_secret,
+        }
+        fix = 'Write "${secrets.NAME}", and set NAME_file or NAME_env in remit.toml.'
+        for field, template in credentials.items():
+            require(template is None or "secrets" in roots(template), f"{key}.{field}", "must be a secret", fix)
+
+    def write(self, key: str, write: schema.Write, step: schema.Step, names: Names) -> None:
+        require(write.is_remote, key, "has nothing to call", 'Add request = "POST /path" or tool = "NAME".')
+        self.templates(f"{key}.expected_version", write.expected_version, names)
+        self.call(key, write, {**names, "expected_version": None} if write.expected_version else names, step)
+        _header_names(f"{key}.idempotency_header", filter(None, [write.idempotency_header]))
+        if write.tool and write.expected_version:
+            sent = "expected_version" in roots(write.arguments)
+            require(sent, f"{key}.expected_version", "is never sent", "Use ${expected_version} in arguments.")
+        lookup, key = write.lookup, f"{key}.lookup"
+        if lookup is None:
+            return
+        self.call(key, lookup, {**names, **_PAGING} if lookup.items else names, write, step)
+        self.expressions(key, lookup, ("items", "next_url", "cursor", "more"), {**names, **_RESPONSE, **_PAGING})
+        self.expressions(key, lookup, ("match", "conflict"), {**names, **_RESPONSE, "item": None})
+        if not lookup.is_remote:
+            inherits = write is not step and step.lookup and lookup.model_fields_set <= {"match", "gone", "conflict"}
+            require(inherits, key, "has nothing to call", 'Add request = "GET /path" or tool = "NAME".')
+            require(lookup.match or lookup.gone, key, "cannot tell what was compensated", "Add match or gone = true.")
+        _only_with(key, lookup, "items", ("next_url", "cursor", "more", "first_page", "pages_max"))
+        fix = 'Add a condition that only this effect meets, such as match = "item.reference == key".'
+        require(not lookup.items or reads(lookup.match or "@", "item"), f"{key}.match", "must test each item", fix)
+        paired = bool(lookup.cursor) == ("cursor" in roots(lookup.templates()))
+        require(paired, f"{key}.cursor", "paging is incomplete", "Set cursor, and use ${cursor} in the request.")
+
+    def call(self, key: str, call: schema.Call, names: Names, *parents: schema.Call) -> None:
+        require(not (call.request and call.tool), key, "has both request and tool", "Remove one.")
+        require(call.json_body is None or call.form is None, key, "has both json and form", "Remove one.")
+        _only_with(key, call, "request", ("query", "headers", "json_body", "form", "idempotency_header", "next_url"))
+        _only_with(key, call, "tool", ("arguments", "schema_digest"))
+        _header_names(f"{key}.headers", call.headers)
+        self.templates(key, call.templates(), names)
+        rules = (*OUTCOMES, "error_code") if isinstance(call, schema.Write) else ("success", "absent")
+        self.expressions(key, call, (*rules, "item"), {**names, **_RESPONSE})
+        self.expressions(key, call, ("result",), {**names, **_RESPONSE, "item": None})
+        if not call.is_remote:
+            return
+        systems, name = self.declaration.systems, self.declaration.system_of(call, *parents)
+        named = len(systems) == 1 or any(each.system for each in (call, *parents))
+        require(named, f"{key}.system", "is required if there are several systems", suggest("", systems))
+        require(name in systems, f"{key}.system", f'there is no system "{name}"', suggest(name, systems))
+        if call.request:
+            require(systems[name].url, f"{key}.request", f'system "{name}" has no url', "Use tool instead.")
+            methods = "POST|PUT|PATCH|DELETE|GET" if isinstance(call, schema.Write) else "GET|HEAD|POST"
+            fix = f'Write "METHOD /path", relative to the system\'s url. METHOD is {methods.replace("|", " or ")}.'
+            require(re.fullmatch(f"({methods})( /[^#\n]*)?", call.request), f"{key}.request", "invalid request", fix)
+        for rule in rules if call.tool else ():
+            fix = "Use a condition on is_error, text or body."
+            require(not isinstance(getattr(call, rule), list), f"{key}.{rule}", "tools have no status codes", fix)
+
+    def templates(self, key: str, templates: object, names: Names) -> None:
+        _literal_keys(key, templates)
+        for at, text in strings(templates, key):
+            self.resolve(at, text, names, template=True)
+
+    def expressions(self, key: str, table: schema.Table, fields: Iterable[str], names: Names) -> None:
+        for at, source in strings({field: getattr(table, field) for field in fields}, key):
+            require(not source.startswith("${"), at, "is an expression, not a template", 'Remove the "${" and "}".')
+            self.resolve(at, source, names, template=False)
+
+    def resolve(self, key: str, text: str, names: Names, *, template: bool) -> None:
+        try:
+            found = references(text) if template else Expression(text).references()
+        except ValueError as error:
+            raise Invalid(key, str(error), _SYNTAX) from None
+        for reference in found:
+            known, root, dotted = names, reference[0], ".".join(reference)
+            for name in reference:
+                if name not in known:
+                    raise Invalid(key, f'"{dotted}" is not available here', _HINTS.get(root) or suggest(name, known))
+                if known[name] is None:
+                    break
+                known = known[name]
+            if root == "headers":
+                require(dotted.islower(), key, "header names are in lower case", f"Write {dotted.lower()}.")
+            if root in ("settings", "secrets"):
+                require(reference[1:], key, f"{root} needs a name", f"Write {root}.NAME.")
+                self.used.add(reference[:2])
+
+
+def _argument_names(arguments: schema.Arguments) -> Names:
+    return {name: _argument_names(each.fields) if each.fields else None for name, each in arguments.items()}
+
+
+def _only_with(key: str, table: schema.Table, needed: str, fields: Iterable[str]) -> None:
+    for field in sorted(table.model_fields_set.intersection(fields)):
+        at = f"{key}.{type(table).model_fields[field].alias or field}"
+        require(getattr(table, needed), at, f"applies only together with {needed}", f"Remove it or set {needed}.")
+
+
+def _header_names(key: str, names: Iterable[str]) -> None:
+    for name in names:
+        require(re.fullmatch(r"[\w.-]+", name, re.ASCII), key, f'"{name}" is not a header name', "Correct it.")
+        framing = name.lower() in ("host", "content-length", "transfer-encoding", "connection")
+        require(not framing, key, f"Remit sets the {name} header", "Remove it.")
+
+
+def _literal_keys(key: str, value: object) -> None:
+    if isinstance(value, dict | list):
+        for name, member in value.items() if isinstance(value, dict) else enumerate(value, 1):
+            require("${" not in str(name), key, f'the name "{name}" is a template', "Use ${...} only in values.")
+            _literal_keys(f"{key}.{name}", member)
