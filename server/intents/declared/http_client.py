@@ -2,8 +2,8 @@
 
 from __future__ import annotations
 
+import asyncio
 import base64
-import time
 from collections.abc import Callable
 from functools import partial
 
@@ -37,7 +37,7 @@ class Credentials:
                 text(oauth.client_id),
                 text(oauth.client_secret),
                 text(oauth.scope),
-                time.monotonic,
+                asyncio.get_running_loop().time,
                 network=network,
                 audience=text(oauth.audience),
                 basic=oauth.basic,

@@ -10,7 +10,6 @@ import asyncio
 import logging
 import math
 import os
-import time
 from collections.abc import AsyncIterator, Callable, Mapping, Sequence
 from contextlib import AsyncExitStack, asynccontextmanager
 from dataclasses import dataclass, field
@@ -70,7 +69,7 @@ class McpServer:
             try:
                 return session, await asyncio.wait_for(_list(session), READ_S)
             except TimeoutError:
-                if self.url or time.monotonic() - self.wrote_at_s > BUSY_S:
+                if self.url or asyncio.get_running_loop().time() - self.wrote_at_s > BUSY_S:
                     stop.set()
                 raise Unprepared(FailureClass.TRANSIENT, "no_answer_in_time") from None
             except (MCPError, ValueError):
@@ -115,7 +114,7 @@ class McpServer:
                 program, *arguments = self.command
                 env = dict(self.env or {})
                 server = StdioServerParameters(command=program, args=arguments, env=env, cwd=self.directory)
-                discarded = stack.enter_context(open(os.devnull, "w"))  # noqa: ASYNC230, SIM115
+                discarded = stack.enter_context(open(os.devnull, "w"))  # noqa: ASYNC230, SIM115  # does not block
                 yield await stack.enter_async_context(stdio_client(server, errlog=discarded))
             else:
                 http = await stack.enter_async_context(self._http_client())
@@ -181,7 +180,7 @@ class ToolCall:
 
     async def send(self, deadline_s: float) -> Answer:
         assert self.judge is not None
-        self.server.wrote_at_s = time.monotonic()
+        self.server.wrote_at_s = asyncio.get_running_loop().time()
         response = await self.run(deadline_s)
         return response if isinstance(response, Lost) else self.judge(response)
 

@@ -9,7 +9,17 @@ from functools import partial
 from typing import Annotated, Any, Final, Literal
 from urllib.parse import urlsplit
 
-from pydantic import AfterValidator, BaseModel, ConfigDict, Field, JsonValue, TypeAdapter, create_model, model_validator
+from pydantic import (
+    AfterValidator,
+    BaseModel,
+    ConfigDict,
+    Field,
+    JsonValue,
+    TypeAdapter,
+    conlist,
+    create_model,
+    model_validator,
+)
 
 from adapters.transport.network import LOOPBACK
 from execution.api.model import RESERVED_ARGUMENTS, Secret
@@ -115,7 +125,7 @@ def _field(key: str, name: str, argument: Argument) -> tuple[Any, Any]:
     if argument.choices:
         kind = Literal[tuple(_valid(f"{key}.choices", kind, choice) for choice in argument.choices)]
     if is_list:
-        kind = Annotated[list[kind], Field(min_length=argument.min_items, max_length=argument.max_items)]  # type: ignore[valid-type]
+        kind = conlist(kind, min_length=argument.min_items, max_length=argument.max_items)
     default: Any = ...
     if argument.default is not None:
         default = _valid(f"{key}.default", kind, argument.default)
