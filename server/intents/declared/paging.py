@@ -49,12 +49,7 @@ async def candidates(lookup: Lookup, connection: Connection, scope: Scope) -> As
 
 def _one_object(lookup: Lookup, page: Scope) -> Scope:
     item = evaluate(lookup.item, page)
-    if lookup.match is None:
-        bodiless = page["status"] == 204 or (lookup.request or "").startswith("HEAD")
-        _require(bodiless or (isinstance(item, dict) and item), "lookup_needs_match")
-        is_search = lookup.tool or lookup.query or "?" in (lookup.request or "") or lookup.json_body or lookup.form
-        _require(bodiless or not is_search or "id" in item, "lookup_needs_match")
-    elif reads(lookup.match, "item", "body"):
+    if lookup.match and reads(lookup.match, "item", "body"):
         _require(page["body"] is not None or item is not None or page["text"].strip() == "null", "unexpected_response")
         by_field = any(name[0] == "item" and name[1:] for name in Expression(lookup.match).references())
         _require(not (by_field and isinstance(item, list)), "lookup_needs_items")
@@ -75,8 +70,19 @@ def _following(lookup: Lookup, page: Scope, items: list[Any]) -> object:
         return True if items or lookup.more else None
     else:
         following = link[1] if (link := _NEXT_LINK.search(page["headers"].get("link", ""))) else None
+        _require(following or _total(page) <= page["offset"] + len(items), "lookup_incomplete")
     _require(following or not (lookup.more or _announces_more(page["body"])), "lookup_incomplete")
     return following or None
+
+
+def _total(page: Scope) -> int:
+    """Return the number of items that the response says exist. A `total` without paging fields may be a price."""
+    body = page["body"] if isinstance(page["body"], dict) else {}
+    totals = [page["headers"].get(name) for name in ("x-total-count", "x-total")]
+    for table in (body, *(body[name] for name in _ENVELOPES if isinstance(body.get(name), dict))):
+        paged = table is not body or table.keys() & {"page", "offset", "limit", "startAt"}
+        totals += [table.get(name) for name in ("total_count", "totalCount", *(("total",) if paged else ()))]
+    return max((int(total) for total in map(str, totals) if total.isdecimal()), default=0)
 
 
 def _announces_more(body: object) -> bool:

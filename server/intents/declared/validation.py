@@ -100,9 +100,9 @@ class _Validator:
         if not lookup.is_remote:
             inherits = write is not step and step.lookup and lookup.model_fields_set <= {"match", "gone", "conflict"}
             require(inherits, key, "has nothing to call", 'Add request = "GET /path" or tool = "NAME".')
-            require(lookup.match or lookup.gone, key, "cannot tell what was compensated", "Add match or gone = true.")
         _only_with(key, lookup, "items", ("next_url", "cursor", "more", "first_page", "pages_max"))
         fix = 'Add a condition that only this effect meets, such as match = "item.reference == key".'
+        require(lookup.match or lookup.gone, f"{key}.match", "is required: a response alone proves nothing", fix)
         require(not lookup.items or reads(lookup.match or "@", "item"), f"{key}.match", "must test each item", fix)
         paired = bool(lookup.cursor) == ("cursor" in roots(lookup.templates()))
         require(paired, f"{key}.cursor", "paging is incomplete", "Set cursor, and use ${cursor} in the request.")

@@ -14,6 +14,7 @@ from remit.testing import Harness
 from server.configuration.loader import ConfigError
 from server.intents.declared.loader import load, parse
 from server.intents.declared.runtime import Runtime
+from tests.unit.adapters.raw_server import self_signed
 
 DOCS = (Path(__file__).parents[3] / "docs/declared-intents.md").read_text()
 BRANCH, REFUND = re.findall(r'```toml title="(?:branch|refund).toml"\n(.*?)```', DOCS, re.DOTALL)
@@ -101,6 +102,7 @@ async def test_a_command_finishes_on_the_file_it_started_with(shop, tmp_path):
         ("", (200, {"ok": False}), "NEEDS_REVIEW", "cannot_be_asked"),
         ('rejected = "!(body.ok)"\nerror_code = "body.why"', (200, {"ok": False, "why": "full"}), "FAILED", "full"),
         ('rejected = "!body.ok"', (200, {"ok": False}), "FAILED", "error_in_response"),
+        ('rejected = "!body.rows[0].ok"', (200, {"rows": [{}]}), "FAILED", "rejected"),
         ('rejected = "!body.ok"', (504, {"message": "timeout"}), "NEEDS_REVIEW", "cannot_be_asked"),
         ('success = "!body.error"', (500, {}), "NEEDS_REVIEW", "cannot_be_asked"),
     ],
@@ -159,7 +161,14 @@ async def test_a_lookup_reads_every_page(api, paging):
 
 
 @pytest.mark.parametrize(
-    "response", [(404, {}), (200, {}), (200, {"data": [], "has_more": True}), (200, {"data": [], "errors": ["x"]})]
+    "response",
+    [
+        (404, {}),
+        (200, {}),
+        (200, {"data": [], "page": 1, "total": 9}),
+        (200, {"data": [], "has_more": True}),
+        (200, {"data": [], "errors": ["x"]}),
+    ],
 )
 async def test_an_unusable_list_does_not_prove_absence(api, response):
     api.routes["GET /things"] = lambda _: response if api.sent("POST /things") else (200, {"data": []})
@@ -219,7 +228,7 @@ async def test_a_missing_result_stops_the_request_that_needs_it(api):
     ],
 )
 async def test_authentication(api, system, expected):
-    async with one_step(api, POST + 'lookup.request = "GET /things/a"', system=system) as h:
+    async with one_step(api, POST + 'lookup = { request = "GET /things/a", match = "item.id" }', system=system) as h:
         await h.run(ref="a")
     assert {request.headers["Authorization"] for request in api.requests} == {expected}
 
@@ -243,6 +252,17 @@ async def test_requests_use_the_configured_proxy(api, step):
             await h.approve(out.command_id)
     proxied = f"CONNECT 127.0.0.1:{api.server_port}" if step == POST else f"POST {api.url}/"
     assert {request.line for request in api.requests} == {proxied}
+
+
+@pytest.mark.parametrize("trusted", [True, False])
+@pytest.mark.parametrize("call", ['request = "GET /things"', 'tool = "things"'])
+async def test_requests_trust_only_the_configured_authority(api, tmp_path, call, trusted):
+    tls, ca_file = self_signed(tmp_path)
+    api.socket, api.url = tls.wrap_socket(api.socket, server_side=True), api.url.replace("http:", "https:")
+    step = f'{POST}[[checks]]\nname = "closed"\nrequire = "body.open"\n{call}'
+    async with one_step(api, step, network=lambda: Network(ca_file=ca_file if trusted else None)) as h:
+        await h.settle(await h.propose(ref="a"), within_s=0)
+    assert bool(api.requests) == trusted
 
 
 @pytest.mark.parametrize(
