@@ -13,10 +13,11 @@ from typing import TYPE_CHECKING, Any
 
 from execution.core.command import Command, params_of
 from execution.core.definition import SagaDefinition, UnsafeDefinition
-from execution.core.identity import ARTICLE
+from execution.core.kinds import kind_of
 from execution.policy.risk import NOTHING, Least
 from execution.ports import Ports
 from execution.proposal import Proposal
+from execution.store.connection import Connection
 
 if TYPE_CHECKING:
     from pydantic import BaseModel
@@ -103,6 +104,8 @@ class Intent:
     policy: hashes the configuration that affects a plan. If the hash changes, effects wait for reauthorization.
     least: the minimum risk class and number of approvals for a plan.
     older: earlier definitions, kept so that their commands can finish.
+    admit: `admit(conn, tenant, params)` checks a plan in the admission transaction and raises IntakeRefused.
+    revised_by: the argument that a proposer increases to make a correction. Empty if another system sets versions.
     grant: the intent's name in tokens.
     ports: builds its clients without I/O. Workers put the result in `Ports.intents` and await its `aclose` at exit.
     """
@@ -117,6 +120,8 @@ class Intent:
     policy: Callable[[Mapping[str, Any]], str] = _indifferent
     least: Callable[[Mapping[str, Any]], Least] = _nothing
     older: tuple[SagaDefinition[Ports], ...] = ()
+    admit: Callable[[Connection, str, Mapping[str, Any]], None] | None = None
+    revised_by: str = ""
     grant: str = ""
     places: Mapping[str, Place] = field(default_factory=dict)
     tool: Tool | None = None
@@ -135,8 +140,9 @@ class Catalog:
             raise UnsafeDefinition("a definition that changes needs a version of its own")
         if any(intent.name != intent.definition.intent for intent in self.intents.values()):
             raise UnsafeDefinition("an intent and its definition must use one name")
-        if any(intent.definition.takes_down and intent.object_kind != ARTICLE for intent in self.intents.values()):
-            raise UnsafeDefinition("withdrawal is supported for articles only (see execution.admission.history)")
+        for intent in self.intents.values():
+            if intent.definition.takes_down and kind_of(intent.object_kind).live_status is None:
+                raise UnsafeDefinition(f"{intent.object_kind} cannot be withdrawn (see execution.core.kinds)")
 
     @property
     def known(self) -> frozenset[tuple[str, int]]:

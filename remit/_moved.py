@@ -214,7 +214,7 @@ MOVED: Final[Mapping[str, str]] = {
     "server.lookup": "server.admin.lookup",
     "server.mcp_http": "server.transport.mcp_http",
     "server.mcp_stdio": "server.transport.mcp_stdio",
-    "server.metrics": "server.observability.metrics",
+    "server.metrics": "server.transport.metrics",
     "server.outside": "server.intents.ports",
     "server.planning": "server.admin.plans",
     "server.policy": "server.configuration.policy",
@@ -243,6 +243,10 @@ MOVED: Final[Mapping[str, str]] = {
 
 # Definitions of a moved module that were renamed ("name") or are now defined elsewhere ("module:name").
 RENAMED: Final[Mapping[str, Mapping[str, str]]] = {
+    "execution.history": {
+        "LIVE": "execution.core.kinds:ARTICLE_LIVE",
+        "NOT_THERE": "execution.core.kinds:ARTICLE_GONE",
+    },
     "execution.opening": {
         "Incoming": "PlannedProposal",
         "Judged": "execution.admission.compat:Judged",

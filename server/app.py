@@ -44,28 +44,28 @@ Identify = Callable[[Config, Store, SystemClock, Ulids], Awaitable[Identity]]
 
 
 @asynccontextmanager
-async def opened(config: Config) -> AsyncIterator[Installation]:
+async def opened(config: Config, *, skip_invalid_intents: bool = False) -> AsyncIterator[Installation]:
     """Open a home. A copied or restored journal is frozen first. Raises StoreError."""
-    async with _joined(config, _identity) as at:
+    async with _joined(config, _identity, skip_invalid_intents) as at:
         yield at
 
 
 @asynccontextmanager
 async def looked_into(config: Config) -> AsyncIterator[Installation]:
     """Open a home without reacting to a copied or restored journal. Raises StoreError."""
-    async with _joined(config, _identity_as_stored) as at:
+    async with _joined(config, _identity_as_stored, skip_invalid_intents=True) as at:
         yield at
 
 
 @asynccontextmanager
-async def _joined(config: Config, identify: Identify) -> AsyncIterator[Installation]:
+async def _joined(config: Config, identify: Identify, skip_invalid_intents: bool) -> AsyncIterator[Installation]:
     from server.intents.registry import catalog_of
 
     clock, ids = SystemClock(), Ulids()
     store = open_store(config.database)
     try:
         identity = await identify(config, store, clock, ids)
-        catalog = catalog_of(config)
+        catalog = catalog_of(config, skip_invalid=skip_invalid_intents)
         yield Installation(
             config=config,
             clock=clock,

@@ -91,8 +91,8 @@ def over_http(listener: socket.socket, version: str, *, with_worker: bool, metri
 
 
 async def _figures(at: Installation, tools: Tools) -> ASGIApp:
-    from server.observability.metrics import Metrics, metrics_app
     from server.transport.http_guard import Guard, security_of
+    from server.transport.metrics import Metrics, metrics_app
 
     metrics = Metrics(at.store, at.clock, at.tenant, lambda: tools.deduplicated)
     await metrics.begin()
@@ -115,13 +115,14 @@ async def run_connect(
     url: str, token_file: Path, wire: Wire, version: str, ca: Path | None, proxy: Proxy | None = None
 ) -> None:
     """Offer a gateway elsewhere to one agent over stdio, until EOF or a signal."""
+    from server.agent_api.offers import GENERAL_INSTRUCTIONS
     from server.transport.mcp_server import server_of
     from server.transport.mcp_stdio import serve
     from server.transport.stdio_proxy import remote
 
     stop = stop_on_signals()
     async with remote(url, token_file, version, ca, proxy) as gateway:
-        await serve(server_of(version, gateway.listing, gateway.calling), wire, stop)
+        await serve(server_of(version, gateway.listing, gateway.calling, GENERAL_INSTRUCTIONS), wire, stop)
 
 
 async def run_issuer(config: Config, listener: socket.socket) -> None:

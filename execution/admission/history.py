@@ -7,25 +7,17 @@ Nothing else is stored about an object.
 from __future__ import annotations
 
 import json
-from collections.abc import Iterable, Mapping
+from collections.abc import Iterable
 from dataclasses import dataclass, replace
-from typing import Any, Final
-from urllib.parse import quote
+from typing import Any
 
 from execution.catalog import Previous
 from execution.core.command import Command, receipt_of
-from execution.core.identity import ARTICLE
+from execution.core.kinds import kind_of
 from execution.core.outcomes import VERSION_SET_BY
 from execution.core.states import TERMINAL, State
-from execution.proposal import IntakeRefused
 from execution.store import registry
 from execution.store.connection import Connection
-
-LIVE: Final = "publish"
-"""What the receipt of a pivot says under `status` while its article is public. What is no article stands from its pivot
-on, whatever its receipt says."""
-NOT_THERE: Final = frozenset({"gone", "trash"})
-"""Statuses of a post that is no place to publish to any more."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -69,7 +61,7 @@ def _writes_again(conn: Connection, root: Command) -> bool:
 
 
 def standing_of(conn: Connection, tenant: str, workflow: str) -> Standing | None:
-    """What stands there; None when nothing was ever published."""
+    """Return the object's current state, or None if no pivot has succeeded."""
     newest = max(registry.landed_pivots(conn, tenant, workflow), key=_order, default=None)
     if newest is None:
         return None
@@ -81,29 +73,18 @@ def standing_of(conn: Connection, tenant: str, workflow: str) -> Standing | None
     )
 
 
-def check_take_over(conn: Connection, tenant: str, plan: Mapping[str, Any]) -> None:
-    """Refuse to take over another article's post, which would bypass that article's token scope and versions."""
-    if not plan.get("take_over"):
-        return
-    slug = quote(plan["slug"].lower()).lower()  # as WordPress stores it
-    for workflow in registry.workflows_with_slug(conn, tenant, plan["site"], slug):
-        other = history_of(conn, tenant, workflow).previous
-        same_place = other.slug == slug and other.plan.get("post_type", "post") == plan["post_type"]
-        if same_place and other.post_id is not None and other.plan["article_id"] != plan["article_id"]:
-            raise IntakeRefused("post_already_managed", field="take_over")
-
-
 def _order(row: Command) -> tuple[int, int, str]:
     return row.object_version, row.created_at_ms, row.command_id
 
 
 def _status(pivot: Command) -> str:
     receipt: dict[str, Any] = json.loads(pivot.receipt or "{}")
-    return str(receipt.get("data", {}).get("status") or LIVE)
+    return str(receipt.get("data", {}).get("status") or "")
 
 
 def _is_live(pivot: Command) -> bool:
-    return pivot.object_kind != ARTICLE or _status(pivot) == LIVE
+    live = kind_of(pivot.object_kind).live_status
+    return live is None or _status(pivot) in ("", live)
 
 
 def _previous(pivots: Iterable[Command], roots: Iterable[Command]) -> Previous:
@@ -117,7 +98,7 @@ def _previous(pivots: Iterable[Command], roots: Iterable[Command]) -> Previous:
     return Previous(
         version=published.object_version,
         generation=published.generation,
-        post_id=None if _status(newest) in NOT_THERE else newest.external_resource_id,
+        post_id=None if _status(newest) in kind_of(newest.object_kind).gone_statuses else newest.external_resource_id,
         external_version=newest.external_version,
         url=receipt.get("reference") or None,
         slug=receipt.get("data", {}).get("slug") or None,

@@ -21,7 +21,7 @@ from typing import Any, Final
 from weakref import WeakValueDictionary
 
 from execution.admission.compat import Judged
-from execution.admission.history import History, check_take_over, history_of
+from execution.admission.history import History, history_of, standing_of
 from execution.admission.new_saga import (
     ARTIFACT,
     PlannedProposal,
@@ -36,7 +36,7 @@ from execution.admission.quotas import check_quotas
 from execution.catalog import Catalog, Intent, Plan, Previous
 from execution.core.command import Command, Due
 from execution.core.events import Fact
-from execution.core.identity import ARTICLE, BusinessKey, differing, fingerprint, generation_suffix, workflow_id
+from execution.core.identity import BusinessKey, differing, fingerprint, generation_suffix, workflow_id
 from execution.core.states import Settlement
 from execution.core.unit_of_work import Draft
 from execution.core.windows import Closed
@@ -118,13 +118,13 @@ class Intake:
 
     @asynccontextmanager
     async def _suggesting_version(self, intent: Intent, proposal: Proposal, tenant: str) -> AsyncIterator[None]:
-        """Add the next free version to a version conflict. Only a publication's version is the proposer's choice."""
+        """Add the next free version to a version conflict, if the proposer may choose one."""
         try:
             yield
         except IntakeRefused as error:
-            if error.code in _VERSION_CONFLICTS and intent.object_kind == ARTICLE and not intent.definition.takes_down:
-                workflow = workflow_id(tenant, ARTICLE, proposal.site, proposal.object_id)
-                error.next_version = await self._store.hot(lambda conn: next_version(conn, tenant, workflow))
+            if error.code in _VERSION_CONFLICTS and intent.revised_by:
+                workflow = workflow_id(tenant, intent.object_kind, proposal.site, proposal.object_id)
+                await self._store.hot(partial(_suggest_version, error, intent.revised_by, tenant, workflow))
             raise
 
     def _intent(self, proposal: Proposal) -> Intent:
@@ -271,7 +271,8 @@ class Intake:
         history = self._history(conn, incoming.intent, proposer.tenant, proposal)
         if history.previous != incoming.previous:
             return None
-        check_take_over(conn, proposer.tenant, incoming.plan.params)
+        if incoming.intent.admit is not None:
+            incoming.intent.admit(conn, proposer.tenant, incoming.plan.params)
         superseded = giving_way(history, incoming.intent, proposal.version, self._catalog)
         closed = self._check_schedule(incoming)
         self._check_open(conn, proposer, superseded)
@@ -414,6 +415,17 @@ class Intake:
             deduplicated=False,
             original_at_ms=now,
         )
+
+
+def _suggest_version(error: IntakeRefused, argument: str, tenant: str, workflow: str, conn: Connection) -> None:
+    """A version can follow a successful one. A revision only corrects a proposal that has not succeeded."""
+    if argument != "version":
+        error.field = argument
+        if standing_of(conn, tenant, workflow) is not None:
+            error.detail = "A proposal with this key has already succeeded and cannot be changed. Tell the user."
+            return
+        error.detail = f"This key was already proposed. A higher `{argument}` replaces that proposal."
+    error.next_version = next_version(conn, tenant, workflow)
 
 
 def _check_uses_left(conn: Connection, proposer: Proposer) -> None:

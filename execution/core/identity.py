@@ -14,13 +14,13 @@ from dataclasses import dataclass
 from functools import lru_cache
 from typing import Any, Final
 
+from execution.core import kinds
 from execution.core.events import canonical, length_prefixed
 
 FINGERPRINT_ALGORITHM: Final = "f1"
 """Prefix of every fingerprint; a new way of computing them gets a new prefix, so that old ones stay comparable."""
 GENERATION_CHARS: Final = 16
-ARTICLE: Final = "article"
-"""The default object kind, which is omitted from names."""
+ARTICLE: Final = kinds.ARTICLE
 
 
 def _digest(*parts: str) -> bytes:
@@ -77,13 +77,13 @@ class BusinessKey:
 @lru_cache(maxsize=1024)
 def workflow_id(tenant: str, kind: str, site: str, object_id: str) -> str:
     """Names all work about one business object: its sagas of several versions and agents."""
-    named = () if kind == ARTICLE else (kind,)
+    named = (kind,) if kinds.kind_of(kind).in_workflow_id else ()
     return "wf_" + _base32(_digest(tenant, site, object_id, *named), 26)
 
 
 def resource_name(kind: str, site: str, object_id: str) -> str:
     """One object as tokens, locks and fences spell it: site/blog/article-0028, service/broadband/a-1042."""
-    return f"{'site' if kind == ARTICLE else kind}/{site}/{object_id}"
+    return f"{kinds.kind_of(kind).resource_prefix}/{site}/{object_id}"
 
 
 def generation_suffix(command_id: str) -> str:

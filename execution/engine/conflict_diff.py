@@ -23,7 +23,6 @@ from execution.store.errors import StoreError
 TEXT_BYTES_MAX: Final = 8 * 1024 * 1024
 """Longer texts are not stored."""
 FIELDS_MAX: Final = 12
-_CHANGED: Final = frozenset({"changed", "draft_changed"})
 
 
 async def conflict_facts(drive: LeasedSaga, command_id: str, seen: Sighting | Answer | None) -> Mapping[str, Any]:
@@ -42,7 +41,7 @@ def with_facts(decision: Decision, facts: Mapping[str, Any]) -> Decision:
 def _is_comparable(seen: Sighting | Answer | None) -> bool:
     match seen:
         case Foreign(code=code) | Refused(code=code):
-            return code in _CHANGED
+            return code.rpartition("_")[2] == "changed"
         case Present(complete=complete):
             return not complete
         case _:

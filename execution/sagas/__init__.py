@@ -1,16 +1,8 @@
-"""Saga definitions.
+"""The definitions of the built-in sagas.
 
-To add a saga:
-
-1. Declare a `Protocol` in `execution/ports/`. Writes return a `Prepared` request and reads return a `Sighting`.
-2. Declare each step's effect class, forward action, lookup and compensation. A definition is refused if its order could
-leave an effect that cannot be compensated or finished, or if a section of `remit card` would be empty.
-3. Write the planner, a pure function from a proposal to frozen parameters (`frozen_params`).
-4. Register it in `server/intents/registry.py`. The engine does not change.
-5. Add a command for operators (`server/admin/proposals.py`) or a tool for agents (`arguments.py`, `request.py` and
-`tools.py` in `server/agent_api/`).
-
-`provisioning` is the shortest saga with every kind of step. Start from it and `tests/integration/test_services.py`.
+Write a new saga as a `remit.Intent` or a TOML file and enable it in remit.toml; `execution.api.compiler` turns it into
+the same `catalog.Intent` that these packages build by hand. They use the engine's types directly because their stored
+formats are fixed, and because they write before the approval.
 
 The engine assumes that:
 
@@ -20,8 +12,8 @@ checked against the token at every write. `Step.resource` uses the token's spell
 - `Context.marker` is the same on every attempt, and a compensation has the marker of the step it undoes. Results of
 earlier steps are in `Context.receipts`.
 - A step's `observe` recognises the object after later steps have changed it.
-- An `ApprovalGate` subject has a `title` and a `target` with `slug` (which the approver types) and `mode`. Other fields
-are shown under their own names.
+- An `ApprovalGate` subject has a `title`, and either a compiled intent's fields or a `target` with `slug` (which
+the approver types) and `mode`. Other fields are shown under their own names.
 
 To change a saga, add a version, because a command finishes or is compensated on the definition it started with. Make
 the new version the intent's `definition` and list the previous one, with the same configured times, in `older` until no

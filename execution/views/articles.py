@@ -10,11 +10,11 @@ import json
 from collections.abc import Iterator, Mapping
 from typing import Any, Final
 
-from execution.admission.history import check_take_over
 from execution.core.command import Command, Saga, params_of, receipt_of
 from execution.core.events import Fact
 from execution.core.states import IN_DOUBT, EffectClass, Kind, Phase, State
 from execution.proposal import IntakeRefused
+from execution.sagas.publishing.take_over import check_take_over
 from execution.store import journal
 from execution.store.connection import Connection
 from execution.views.presenter import Findings, Presenter

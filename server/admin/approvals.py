@@ -324,14 +324,17 @@ class CustomShown(Shown):
         return re.sub(r"--[0-9a-f]{24}$", "", self.saga.root.object_id)
 
     def facts(self, without: Collection[str] = ()) -> list[tuple[str, str]]:
-        return _facts(self.subject, {*without, "arguments", "facts", "steps"})
+        return _facts(self.subject, {*without, "arguments", "facts", "steps", "nested_sagas"})
 
     def sections(self) -> dict[str, list[tuple[str, str]]]:
         found = {"Arguments": list(_exact_rows(self.subject["arguments"]))}
         for check, result in self.subject["facts"].items():
             identity = {name: value for name, value in result.items() if value and name != "data"}
             found[f"Read by the check {check}"] = [*_exact_rows(identity), *_exact_rows(result["data"])]
-        return found | {"Steps": [(step["name"], _step_text(step)) for step in self.subject["steps"]]}
+        found["Steps"] = [(step["name"], _step_text(step)) for step in self.subject["steps"]]
+        for saga in self.subject.get("nested_sagas", ()):
+            found[f"Nested saga {saga['name']}"] = _facts(saga, ("name",))
+        return found
 
     def cautions(self) -> dict[str, list[str]]:
         found, arguments = {}, _exact_rows(self.subject["arguments"])

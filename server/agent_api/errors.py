@@ -255,7 +255,7 @@ def from_intake(error: IntakeRefused, command_id: str | None = None) -> Refusal:
         error.code, f"The value of `{error.field or 'an argument'}` is invalid. Correct it and retry."
     )
     if error.next_version is not None:
-        fix += f" Use version {error.next_version}."
+        fix += f" Use {error.field or 'version'} {error.next_version}."
     retryable = error.retryable or error.code in _RETRYABLE
     return Refusal(
         code=error.code,

@@ -249,7 +249,7 @@ def cancel(
             line(f"Cancelled {command}. Its completed steps will be rolled back."),
         )
 
-    with_installation(home, work)
+    with_installation(home, work, urgent=True)
 
 
 def _options(config: Config, home: Path | None, operator_key: Path | None) -> list[str]:

@@ -53,7 +53,7 @@ def hold(
         text = f"{command} is on hold. To continue, run `remit resume {command}`.{before}"
         Output(as_json).show({"command_id": command, "held": True}, line(text))
 
-    with_installation(home, work)
+    with_installation(home, work, urgent=True)
 
 
 def resume(
@@ -91,7 +91,7 @@ def freeze_on(
         )
         Output(as_json).show({"scope": named, "frozen": True, "fresh": fresh}, line(text))
 
-    with_installation(home, work)
+    with_installation(home, work, urgent=True)
 
 
 @freeze.command("off")

@@ -40,8 +40,11 @@ OperatorOption = Annotated[
 ]
 
 
-def with_installation(home: Path | None, work: Callable[[Installation], Awaitable[T]]) -> T:
-    """Run `work` with the home's journal open. Does not import MCP or read credentials."""
+def with_installation(home: Path | None, work: Callable[[Installation], Awaitable[T]], *, urgent: bool = False) -> T:
+    """Run `work` with the home's journal open. Does not import MCP or read credentials.
+
+    An `urgent` command stops running workers, so it must work even if an intent's file has since been broken.
+    """
     from server.app import opened
     from server.configuration.loader import load_config
     from server.observability.logs import start_logging
@@ -50,7 +53,7 @@ def with_installation(home: Path | None, work: Callable[[Installation], Awaitabl
     start_logging("warning" if config.log_level == "info" else config.log_level)
 
     async def run() -> T:
-        async with opened(config) as installation:
+        async with opened(config, skip_invalid_intents=urgent) as installation:
             return await work(installation)
 
     return asyncio.run(run())

@@ -264,7 +264,7 @@ async def _case(at: Installation, asked: Review, *, look: bool) -> Case:
     if not look:
         return await open_case(at.store, at.catalog, at.clock, asked)
     async with _outside(at) as ports:
-        looker = at.looker(ports, Pace(at.clock, paces(at.config.settings)))
+        looker = at.looker(ports, Pace(at.clock, paces(at.config.settings, at.catalog)))
         return await open_case(at.store, at.catalog, at.clock, asked, looker)
 
 

@@ -103,7 +103,7 @@ def revoke_any(
         before = await said_before(who, authority.revocation(scope), reason)
         Output(as_json).show(data, line(f"{kind} {name} is revoked.{_told(met)}{before}"))
 
-    with_installation(home, work)
+    with_installation(home, work, urgent=True)
 
 
 def reauthorize(

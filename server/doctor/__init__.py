@@ -22,6 +22,7 @@ from server.doctor import (
     decisions,
     disk,
     files,
+    intents,
     issuance,
     journal,
     key_sets,
@@ -83,6 +84,7 @@ def _beside_the_journal(home: Path) -> tuple[tuple[Checked, ...], Config | None]
     except ConfigError as error:
         return (*checked, Checked("configuration", _unusable(error))), None
     checked += (*about("configuration", _configuration(config)), *_files_and_keys(config, ours))
+    checked += about("intents", intents.symptoms(config))
     file = about("journal", journal.file_symptoms(config.database))
     shut = any(found.symptom.code in journal.SHUT for found in file)
     return (*checked, *file), None if shut else config

@@ -14,6 +14,7 @@ from capabilities.keyfile import follow_links, is_mounted_secret
 from execution.ports import Severity, Symptom
 from remit import _platform
 from server.configuration.loader import CONFIG_NAME, DATABASE_NAME, Config, ConfigError
+from server.intents.places import known_secret_sources
 
 _OTHERS: Final = 0o077
 _OTHERS_WRITE: Final = 0o022
@@ -71,7 +72,7 @@ def _owner(home: Path) -> Symptom:
 def _modes(config: Config) -> Iterator[Symptom]:
     private = [path for path in _private(config) if path.exists() and not is_mounted_secret(path.stat())]
     opened = [path for path in private if _mode(path) & _OTHERS]
-    linked = [path for path in config.credential_files() if _is_unusable_link(path)]
+    linked = [path for path in _credential_files(config) if _is_unusable_link(path)]
     foreign = [path for path in private if path.stat().st_uid != config.home.stat().st_uid]
     writable = [path for path in _writable(config) if path not in opened]
     if opened:
@@ -91,10 +92,15 @@ def _modes(config: Config) -> Iterator[Symptom]:
         yield Symptom(code="files_private", detail=f"{len(private)} files and folders")
 
 
+def _credential_files(config: Config) -> tuple[Path, ...]:
+    custom = (config.path(source.file) for source in known_secret_sources(config) if source.file)
+    return tuple(dict.fromkeys((*config.credential_files(), *custom)))
+
+
 def _private(config: Config) -> Iterator[Path]:
     """What nobody but the owner of the home may open. Whoever cannot enter the home opens nothing in it."""
     yield config.home
-    outside = (path for path in config.credential_files() if not path.is_relative_to(config.home))
+    outside = (path for path in _credential_files(config) if not path.is_relative_to(config.home))
     yield from (path for path in outside if path.exists())
     yield from config.home.glob(DATABASE_NAME + "*")
     for folder in ("keys", "operators", "secrets", "tokens"):
@@ -104,7 +110,7 @@ def _private(config: Config) -> Iterator[Path]:
 
 def _readable(config: Config) -> Symptom:
     """What the agent's own user could read, the agent could read. Those of the sandbox open nothing."""
-    readable = [path for path in config.credential_files() if os.access(path, os.R_OK)]
+    readable = [path for path in _credential_files(config) if os.access(path, os.R_OK)]
     if not readable:
         return Symptom(code="credentials_kept_away", detail="this user cannot read any credential or private key")
     return Symptom(

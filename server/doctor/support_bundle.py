@@ -31,6 +31,7 @@ from server.agent_api.results import full, moment
 from server.configuration.loader import Config, ConfigError, Secret
 from server.doctor import examine
 from server.installation import Installation
+from server.intents.places import known_secret_sources
 from server.jobs.archive import content_of, journal_of
 from server.observability.logs import HIDDEN, SECRET_CHARS_MIN
 
@@ -48,6 +49,9 @@ _TELLING: Final = frozenset(
         "content_sha256",
         "difference",
         "hidden",
+        "intent",
+        "object_id",
+        "place",
         "plan_hash",
         "policy_hash",
         "policy_version",
@@ -56,6 +60,7 @@ _TELLING: Final = frozenset(
         "removed",
         "request_digest",
         "site",
+        "steps",
         "target",
         "version",
     }
@@ -125,6 +130,11 @@ def configuration(config: Config) -> dict[str, Any]:
         section["recipients"] = f"{len(section['recipients'])} addresses"
         section["url"] = section["url"] and _host_only(section["url"])
         section["health_path"] = section["health_path"] and HIDDEN
+    for name, intent in config.settings.intent.items():  # Remit cannot tell which of an author's settings are sensitive
+        document["intent"][name] = {
+            place: values.model_dump(mode="json") | dict.fromkeys(values.model_extra or (), LEFT_OUT)
+            for place, values in intent.places().items()
+        }
     return document
 
 
@@ -150,7 +160,7 @@ def cleaner(config: Config) -> Callable[[str], str]:
 def _known(config: Config) -> list[Secret]:
     """Each secret of the configuration, as far as this user can read it."""
     found: list[Secret] = []
-    for read in config.secret_readers():
+    for read in (*config.secret_readers(), *(source.read for source in known_secret_sources(config))):
         try:
             secret = read()
         except ConfigError:

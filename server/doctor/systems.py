@@ -98,12 +98,12 @@ def _bound(external: External, declared: Bounds) -> Bound:
 
 def lookups_of(catalog: Catalog) -> tuple[Lookup, ...]:
     """The contract of every read-back that this release makes, compensations included."""
-    found: dict[str, Lookup] = {}
+    found: dict[tuple[str, str], Lookup] = {}
     for name, version in sorted(catalog.known):
         for step in catalog.definition(name, version).steps:
-            found[step.name] = _lookup(step.name, step.action)
+            found[step.action.system, step.name] = _lookup(step.name, step.action)
             if step.compensation is not None and step.compensation_type is not None:
-                found[step.compensation_type] = _lookup(step.compensation_type, step.compensation)
+                found[step.action.system, step.compensation_type] = _lookup(step.compensation_type, step.compensation)
     return tuple(found.values())
 
 

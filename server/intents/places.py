@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import difflib
 from collections.abc import Iterator, Mapping
+from contextlib import suppress
 from dataclasses import dataclass
 from pathlib import Path
 from typing import Any, Final, get_args
@@ -65,12 +66,19 @@ def places_of(config: Config, intent: api.Intent) -> dict[str, Place]:
     }
 
 
-def secret_sources(config: Config) -> Iterator[SecretSource]:
-    """Yield the secrets of all enabled intents, without reading them. Raises ConfigError."""
-    for name in config.settings.intent:
+def secret_sources(config: Config, *names: str) -> Iterator[SecretSource]:
+    """Yield the secrets of those intents, or of all, without reading them. Raises ConfigError."""
+    for name in names or config.settings.intent:
         model = load_intent(config, name).settings
         for _, section, values in _sections(config, name):
             yield from _sources(config, model, section, values) if model else ()
+
+
+def known_secret_sources(config: Config) -> Iterator[SecretSource]:
+    """Yield the secrets of the intents that are valid, for diagnostics."""
+    for name in config.settings.intent:
+        with suppress(ConfigError):
+            yield from secret_sources(config, name)
 
 
 def _sections(config: Config, name: str) -> Iterator[tuple[str, str, Mapping[str, Any]]]:

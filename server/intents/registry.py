@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import hashlib
 import json
+import logging
 from dataclasses import asdict
 from typing import Final
 
@@ -23,18 +24,30 @@ from server.configuration.settings import Require, Site
 
 MAIL_DOMAIN: Final = "remit.invalid"
 
+log = logging.getLogger("remit.server")
 
-def catalog_of(config: Config) -> Catalog:
+
+def catalog_of(config: Config, *, skip_invalid: bool = False) -> Catalog:
     """Return the built-in intents and those that remit.toml enables. Reads no secret. Raises ConfigError."""
-    settings = publish_settings(config)
-    services = provision_service.intent(provision_settings(config))
-    intents = [publish_article.intent(settings), withdraw_article.intent(settings), services]
+    intents = _built_in(config)
     for name in config.settings.intent:
-        intents.append(_custom(config, name, intents))
+        try:
+            intents.append(custom_intent(config, name))
+        except ConfigError as error:
+            if not skip_invalid:
+                raise
+            log.warning("continuing without the intent %s: %s", name, error)
     return Catalog(intents)
 
 
-def _custom(config: Config, name: str, others: list[Intent]) -> Intent:
+def _built_in(config: Config) -> list[Intent]:
+    settings = publish_settings(config)
+    services = provision_service.intent(provision_settings(config))
+    return [publish_article.intent(settings), withdraw_article.intent(settings), services]
+
+
+def custom_intent(config: Config, name: str) -> Intent:
+    """Load, configure and compile the intent of `[intent.NAME]`. Raises ConfigError."""
     from execution.api.compiler import compile_intent
     from server.intents.loading import load_intent
     from server.intents.places import places_of
@@ -50,7 +63,7 @@ def _custom(config: Config, name: str, others: list[Intent]) -> Intent:
         raise ConfigError(where, error.message, "Give every argument a type that JSON can represent.") from None
     except UnsafeDefinition as error:
         raise ConfigError(where, str(error), "Correct the intent.") from None
-    for other in others:
+    for other in _built_in(config):
         if other.operation == compiled.operation or other.definition.name == compiled.definition.name:
             raise ConfigError(where, f"{other.name} already uses this name", "Rename the intent.")
     return compiled

@@ -46,7 +46,9 @@ async def run_audit(at: Installation, wanted: Wanted, *, actor: str | None) -> A
         raise ConfigError(f"{at.config.home}, [sandbox]", "the sandbox is not running", fix)
     outside = adapters_of(at)
     try:
-        return await auditor(at, outside.ports, Pace(at.clock, paces(at.config.settings)), actor).audit(wanted)
+        return await auditor(at, outside.ports, Pace(at.clock, paces(at.config.settings, at.catalog)), actor).audit(
+            wanted
+        )
     finally:
         await outside.aclose()
 

@@ -4,16 +4,20 @@ import asyncio
 import contextlib
 import json
 import shutil
+import tarfile
 
 import pytest
+from mcp import Client, MCPError, StdioServerParameters, stdio_client
 
 from execution.bus.memory import MemoryBus
 from server.agent_api.tools import Call
 from server.app import opened
 from server.configuration.loader import load_config
+from server.console.app import console_app
 from server.intents.ports import adapters_of
 from tests.desk import furnish
-from tests.e2e.world import Home, agent, answer
+from tests.e2e.world import Agent, Home, agent, answer, environment
+from tests.operating.visitor import Visitor, text
 from tests.repo.tree import ROOT
 
 REFUND = {"order_id": "o-1", "cents": 500}
@@ -193,3 +197,62 @@ def test_an_operator_previews_a_proposal(desk):
     (desk.home / "arguments.json").write_text(json.dumps(REFUND))
     assert desk.remit("plan", "propose", "refund", str(desk.home / "arguments.json")).document["pivot"] == "PAY"
     assert desk.remit("plan", "propose", "credit", str(desk.home / "arguments.json")).error == "missing_argument"
+
+
+async def test_a_revision_corrects_a_failed_proposal_but_not_a_successful_one(desk):
+    async with serving(desk) as call:
+        assert (await finished(desk, call, cents=20_000))["error_code"] == "too_much"
+        conflict = await call("propose_refund", **REFUND)
+        assert (conflict["field"], conflict["next_version"]) == ("revision", 2)
+        assert (await finished(desk, call, revision=2))["verified"]
+        assert "next_version" not in await call("propose_refund", **REFUND)
+        assert (await call("propose_refund", **REFUND, revision=3))["code"] == "already_done"
+    assert [entry["cents"] for entry in ledger(desk)] == [500]
+
+
+async def test_a_support_bundle_has_no_secret_setting_or_argument(desk):
+    async with serving(desk) as call:
+        command = (await finished(desk, call, note="private-note"))["command_id"]
+    assert (await desk.asks("why", command, "--bundle", str(desk.home / "bundle.tgz"))).code == 0
+    with tarfile.open(desk.home / "bundle.tgz") as bundle:
+        content = b"".join(bundle.extractfile(member).read() for member in bundle)
+    assert b"intent_loaded" in content
+    assert [value for value in (b"first-secret", b"us-ledger", b"private-note") if value in content] == []
+
+
+def test_a_broken_intent_prevents_neither_a_freeze_nor_the_doctor(desk):
+    (desk.home / "ledger_intent.py").write_text("def (")
+    assert desk.remit("freeze", "on", "--scope", "site:eu", "--reason", "incident").code == 0
+    report = desk.remit("doctor", "--offline").stdout
+    assert "SyntaxError" in report
+    assert "files_private" in report
+
+
+@pytest.mark.slow
+async def test_an_installed_intent_is_approved_in_the_console_killed_and_resumed(desk, monkeypatch):
+    info = desk.home / "ledger_intent-1.dist-info"
+    info.mkdir()
+    (info / "METADATA").write_text("Name: ledger-intent\nVersion: 1\n")
+    (info / "entry_points.txt").write_text("[remit.intents]\nrefund = ledger_intent:intent\n")
+    monkeypatch.syspath_prepend(desk.home)
+    desk.rewrite('[intent.refund]\nfile = "ledger_intent.py"', "lease_s = 2\nrenew_s = 0.5\n[intent.refund]")
+    await issue(desk, "--intent", "refund")
+    program, *words = Home(desk.home).serving()
+    server = StdioServerParameters(command=program, args=words, env=environment(PYTHONPATH=f"{ROOT}:{desk.home}"))
+    async with Client(stdio_client(server)) as client, opened(load_config(desk.home)) as at:
+        arguments = REFUND | {"note": "crash", "lines": [{"sku": "<b>mug</b>"}], "wait_seconds": 20}
+        command = answer(await client.call_tool("propose_refund", arguments))["command_id"]
+        olivia = Visitor(console_app(at))
+        await olivia.logs_in()
+        for path in ("/", "/commands", f"/commands/{command}", f"/approvals/{command}"):
+            page = await olivia.get(path)
+            assert "Refund an order" in text(page)
+            assert "article" not in text(page).lower()
+        assert 'cents 500 lines[0] {"count": 1, "sku": "<b>mug</b>"}' in text(page)
+        assert (await olivia.submit(page, f"/approvals/{command}", slug="o-1")).status_code == 200
+        with pytest.raises(MCPError):
+            await Agent(client).settled(command)
+    assert len(ledger(desk)) == 1
+    async with serving(desk) as call:
+        assert (await call("query_command_status", command_id=command))["verified"]
+    assert len(ledger(desk)) == 1

@@ -17,6 +17,7 @@ BROAD: Final = frozenset({"Exception", "BaseException"})
 BROAD_HANDLERS: Final = {
     "execution/api/user_code.py": "an intent's own code can raise anything, also in a thread",
     "execution/engine/performer.py": "an attempt turns into an event: whatever it raised, its outcome is unknown",
+    "server/intents/loading.py": "importing an intent runs its code; a failure becomes a configuration error",
     "server/transport/mcp_server.py": "a call turns into an answer: clients must not see internal errors",
 }
 # Clock, randomness and ids enter here and are handed on.

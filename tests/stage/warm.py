@@ -6,9 +6,9 @@ import server.cli.main
 import server.console.app
 import server.doctor
 import server.intents.ports
-import server.observability.metrics
 import server.transport.mcp_http
 import server.transport.mcp_stdio
+import server.transport.metrics
 import tests.crash.child
 import tests.stage.sandbox
 import tests.stage.scene

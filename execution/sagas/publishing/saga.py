@@ -28,6 +28,7 @@ from execution.sagas.publishing.mail import SEND_NOTIFICATION
 from execution.sagas.publishing.monitoring import REGISTER_MONITORING
 from execution.sagas.publishing.plan import PublishSettings, least, plan, policy
 from execution.sagas.publishing.records import RECORD_PUBLICATION, STAGE_PUBLICATION_RECORD
+from execution.sagas.publishing.take_over import check_take_over
 from execution.sagas.publishing.target import FIND_EXISTING_POST
 from execution.sagas.publishing.terms import CHECK_TERMS, TAG_STEPS
 from execution.sagas.publishing.webhook import SEND_WEBHOOK
@@ -102,6 +103,8 @@ def intent(settings: PublishSettings) -> Intent:
         operation=current.operation,
         system="remit",
         object_kind="article",
+        admit=check_take_over,
+        revised_by="version",
         stored=("featured_image",),
         definition=current,
         older=(older,),

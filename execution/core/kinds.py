@@ -1,0 +1,41 @@
+"""How each kind of object appears in stored names and receipts.
+
+This is part of the journal's format, so it does not come from the catalog: retention and status must read a command
+whose intent is no longer configured. New kinds use the defaults and need no entry.
+"""
+
+from __future__ import annotations
+
+from dataclasses import dataclass
+from typing import Final
+
+ARTICLE: Final = "article"
+ARTICLE_LIVE: Final = "publish"
+ARTICLE_GONE: Final = frozenset({"gone", "trash"})
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class ObjectKind:
+    """The stored conventions of one kind.
+
+    live_status: the `status` in a pivot's receipt while the object is in effect. Only such a kind can be withdrawn;
+        any other stays in effect from its pivot on.
+    gone_statuses: statuses in which a later version cannot reuse the external object.
+    """
+
+    resource_prefix: str
+    in_workflow_id: bool = True
+    live_status: str | None = None
+    gone_statuses: frozenset[str] = frozenset()
+
+
+_KINDS: Final = {
+    ARTICLE: ObjectKind(
+        resource_prefix="site", in_workflow_id=False, live_status=ARTICLE_LIVE, gone_statuses=ARTICLE_GONE
+    )
+}
+
+
+def kind_of(name: str) -> ObjectKind:
+    """Return the conventions of a kind."""
+    return _KINDS.get(name) or ObjectKind(resource_prefix=name)

@@ -1,0 +1,27 @@
+"""Checks that each custom intent loads and that its settings are valid. Its external systems are not contacted."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+
+from execution.ports import Severity, Symptom
+from server.configuration.loader import Config, ConfigError
+from server.intents.places import secret_sources
+from server.intents.registry import custom_intent
+
+
+def symptoms(config: Config) -> Iterator[Symptom]:
+    """Report on every intent, even if an earlier one is invalid."""
+    for name in config.settings.intent:
+        try:
+            intent = custom_intent(config, name)
+            for source in secret_sources(config, name):
+                source.read()
+        except ConfigError as error:
+            yield Symptom(code=error.code, severity=Severity.PROBLEM, detail=str(error), fix=error.fix)
+            continue
+        yield Symptom(code="intent_loaded", detail=f"{intent.name} for {', '.join(intent.places)}; not contacted")
+        if unverified := [action.operation for action in intent.definition.actions if action.unverified]:
+            detail = f"no lookup for {', '.join(unverified)}, so success is accepted but not verified"
+            fix = "Add a lookup if the system can report the effect."
+            yield Symptom(code="step_unverified", severity=Severity.NOTE, detail=detail, fix=fix)
