@@ -31,7 +31,9 @@ def giving_way(history: History, intent: Intent, version: int, catalog: Catalog)
         if root.phase is Phase.POST_PIVOT and root.command_id != history.previous.command_id:
             raise IntakeRefused("earlier_version_in_doubt", field="version", retryable=True)
     if history.version_pending:
-        detail = f"Version {history.previous.version} has taken effect but is still being completed. Retry after it finishes."
+        detail = (
+            f"Version {history.previous.version} is in effect but is still being completed. Retry after it finishes."
+        )
         raise IntakeRefused("earlier_version_in_doubt", field="version", retryable=True, detail=detail)
     return tuple(root for root in history.unfinished if root.phase is Phase.PRE_PIVOT and root.ending is None)
 

@@ -16,7 +16,7 @@ from execution import catalog
 from execution.api import planning
 from execution.api.calls import LAG_S, Binding, Hooks
 from execution.api.clients import Clients
-from execution.api.model import Check, Compensation, Effect, Intent, Step
+from execution.api.model import REVISION, Check, Compensation, Effect, Intent, Step
 from execution.catalog import Place, Tool, Wording
 from execution.core import definition as saga
 from execution.core import nested
@@ -65,6 +65,7 @@ def compile_intent(
         plan=partial(planning.plan, intent, places),
         policy=lambda params: policies.get(params["place"], "place_not_configured"),
         least=lambda params: places.get(params["place"], Place()).least,
+        revised_by="" if intent.object_version else REVISION,
         grant=intent.name,
         places=places,
         tool=Tool(

@@ -16,7 +16,7 @@ from server.configuration.loader import load_config
 from server.console.app import console_app
 from server.intents.ports import adapters_of
 from tests.desk import furnish
-from tests.e2e.world import Agent, Home, agent, answer, environment
+from tests.e2e.world import Agent, Home, answer, environment
 from tests.operating.visitor import Visitor, text
 from tests.repo.tree import ROOT
 
@@ -96,9 +96,11 @@ async def finished(desk, call, tool="propose_refund", **changes):
 async def test_a_gateway_without_the_secret_offers_only_the_configured_tools(desk):
     (desk.home / "secrets/shop").unlink()
     await issue(desk, "--intent", "refund")
-    async with agent(Home(desk.home), "--no-worker") as client:
-        tools = {tool.name: tool.input_schema for tool in (await client.client.list_tools()).tools}
-        assert answer(await client.call("propose_refund", **REFUND, wait_seconds=0))["state"] == "QUEUED"
+    async with opened(load_config(desk.home, token_file=desk.home / "tokens/writer")) as at:
+        tools = {tool.name: tool.input_schema for tool in at.tools().texts}
+        call = Call(name="propose_refund", arguments=REFUND | {"wait_seconds": 0}, caller=at.token_file(), envelope={})
+        assert (await at.tools().call(call)).result.state == "QUEUED"
+        assert "publish" not in at.tools().instructions
     assert list(tools) == ["propose_refund", "propose_credit", "query_command_status"]
     assert tools["propose_refund"]["required"] == ["order_id", "cents"]
     assert "place" in tools["propose_credit"]["required"]
