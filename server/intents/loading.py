@@ -21,15 +21,17 @@ from remit import _files
 from server.configuration.loader import CONFIG_BYTES_MAX, CONFIG_NAME, Config, ConfigError
 
 GROUP: Final = "remit.intents"
-BUNDLED: Final[dict[str, str]] = {}
-"""Intents that ship with Remit, in the syntax of entry points."""
+BUNDLED: Final[dict[str, str]] = {
+    "order": "server.intents.orders:intent",
+}
+"""Intents that ship with Remit, in the syntax of entry points. One may be a function of the `Config`."""
 MODULES_KEPT_MAX: Final = 256
 
 
 def load_intent(config: Config, name: str) -> Intent:
     """Load the intent that `[intent.NAME]` enables. Raises ConfigError."""
     where, file = f"{config.home / CONFIG_NAME}, [intent.{name}]", config.settings.intent[name].file
-    found = _installed(name, where) if file is None else config.path(file)
+    found = _installed(config, name, where) if file is None else config.path(file)
     intent = load_file(config, name, found) if isinstance(found, Path) else found
     if intent.name != name:
         fix = f"Rename the section to [intent.{intent.name}], or rename the intent."
@@ -55,7 +57,7 @@ def load_file(config: Config, name: str, path: Path) -> Intent:
         raise ConfigError(str(path), "the intent is invalid", str(error)) from None
 
 
-def _installed(name: str, where: str) -> Intent | Path:
+def _installed(config: Config, name: str, where: str) -> Intent | Path:
     """An installed package takes precedence, so that a newly bundled intent never replaces somebody's own."""
     installed = entry_points(group=GROUP)
     values = sorted({point.value for point in installed.select(name=name)})
@@ -68,6 +70,8 @@ def _installed(name: str, where: str) -> Intent | Path:
     point = EntryPoint(name, values[0] if values else BUNDLED[name], GROUP)
     with _importing(where, point.value.partition(":")[0].replace(".", os.sep)):
         found = point.load()
+    if not values and callable(found):
+        found = found(config)
     if not isinstance(found, Intent | Path):
         fix = 'Make the entry point name the object, for example "my_package:intent".'
         raise ConfigError(where, f"the entry point {point.value} is not a remit.Intent", fix)
