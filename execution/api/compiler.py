@@ -75,7 +75,9 @@ def compile_intent(
         ),
         ports=Clients,
         wording=Wording(
-            noun=intent.noun or intent.name.replace("_", " "), past=intent.past, messages=_MESSAGES | messages
+            noun=intent.noun or intent.name.replace("_", " "),
+            past=intent.past,
+            messages={**_MESSAGES, **intent.messages, **messages},
         ),
     )
 

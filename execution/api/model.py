@@ -377,6 +377,7 @@ class Intent:
         title: Takes the arguments and returns a heading for the approver.
         noun: What status messages call the object.
         past: What they call success, such as "refunded".
+        messages: Sentences that explain its error codes, by code.
         version: Change it when unfinished commands must not run the new code.
         older: Earlier versions of the intent, on which their unfinished commands finish.
 
@@ -400,6 +401,7 @@ class Intent:
     title: Callable[[Any], str] | None = None
     noun: str = ""
     past: str = "completed"
+    messages: Mapping[str, str] = field(default_factory=dict)
     version: int | str = 1
     older: Sequence[Intent] = ()
 

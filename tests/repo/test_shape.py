@@ -18,6 +18,7 @@ BROAD_HANDLERS: Final = {
     "execution/api/user_code.py": "an intent's own code can raise anything, also in a thread",
     "execution/engine/performer.py": "an attempt turns into an event: whatever it raised, its outcome is unknown",
     "server/intents/loading.py": "importing an intent runs its code; a failure becomes a configuration error",
+    "server/intents/declared/mcp_client.py": "the MCP SDK passes on whatever its transports raise",
     "server/transport/mcp_server.py": "a call turns into an answer: clients must not see internal errors",
 }
 # Clock, randomness and ids enter here and are handed on.

@@ -23,6 +23,7 @@ from remit import _files
 from server.configuration.loader import ConfigError
 from server.intents.declared import history, schema
 from server.intents.declared.expressions import BadValue, holds, render_text
+from server.intents.declared.messages import MESSAGES
 from server.intents.declared.models import arguments_model, arguments_scope, field_name, settings_model
 from server.intents.declared.operations import Operation, run_check, tools_unchanged
 from server.intents.declared.runtime import Runtime
@@ -140,6 +141,7 @@ def _intent(declaration: Declaration, version: str, runtime: Runtime, older: Seq
             title=partial(_title, declaration) if declaration.title else None,
             noun=declaration.noun,
             past=declaration.past,
+            messages=MESSAGES,
             version=version,
             older=tuple(older),
         )
