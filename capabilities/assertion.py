@@ -26,7 +26,7 @@ _CLAIMS: Final = _REQUIRED | {"nbf"}
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Assertion:
-    """Who proved to be who, and the id under which it may be counted."""
+    """An authenticated client, and the assertion id used to detect replays."""
 
     client_id: str
     jti: str
@@ -34,13 +34,13 @@ class Assertion:
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class AssertionVerifier:
-    """Whom an issuer believes: the keys of its registered clients, by client id."""
+    """Verifies assertions against the keys of registered clients, by client id."""
 
     clients: Mapping[str, VerificationKey]
     issuer: str
 
     def verify(self, raw: str, now_s: int) -> Assertion:
-        """Raises CredentialError with a stable code; never anything else, whatever `raw` is."""
+        """Verify `raw`. Any invalid input raises CredentialError with a stable code, never another exception."""
         head, body, proof = jws.segments(raw)
         header = jws.header_of(head, _HEADER)
         if header.get("typ") not in _TYPES:
@@ -55,7 +55,7 @@ class AssertionVerifier:
             raise CredentialError(CredentialCode.ALGORITHM_MISMATCH)
         signature = jws.decoded(proof)
         if algorithm is Algorithm.ES256 and len(signature) == jws.SIGNATURE_BYTES:
-            signature = jws.with_low_s(signature)  # what others sign has either form, and its id alone makes it unique
+            signature = jws.with_low_s(signature)  # clients may sign with high or low S; replays are detected by id
         if not jws.verify_signature(key, raw.rpartition(".")[0].encode("ascii"), signature):
             raise CredentialError(CredentialCode.BAD_SIGNATURE)
         if claims["iss"] != client_id:

@@ -14,7 +14,7 @@ ALPHABET: Final = frozenset(string.ascii_letters + string.digits + "-_")
 
 
 def encode(raw: bytes) -> str:
-    """Without padding."""
+    """Encode as base64url without padding."""
     return base64.urlsafe_b64encode(raw).rstrip(b"=").decode("ascii")
 
 

@@ -25,7 +25,7 @@ _BRACE: Final = ord("{")
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class FoundCredential:
-    """Where a token stands in a text. `raw` is for verifying and revoking it, and is kept out of `repr`."""
+    """A token's position in a text. `raw` is for verifying and revoking it, and is kept out of `repr`."""
 
     start: int
     end: int
@@ -51,7 +51,7 @@ def tokens_in(value: Any) -> Iterator[str]:
 
 
 def contains_credential(text: str) -> bool:
-    """Is there an access token in `text`?"""
+    """Whether `text` contains an access token."""
     return any(True for run in _RUN.finditer(text) for _ in _in_run(run.group(), run.start()))
 
 
@@ -81,10 +81,10 @@ def _in_run(run: str, offset: int) -> Iterator[FoundCredential]:
 
 
 def _header_start(segment: str) -> int | None:
-    """Where in a segment a header of an access token begins that ends with the segment.
+    """Find the start of an access token header that runs to the end of the segment.
 
-    Text glued in front may shift the groups of four; a suffix of each possible length modulo 4 is decoded once. Work
-    is bounded by the cap on headers, whatever the segment holds.
+    Leading text can shift the base64 alignment, so each of the four alignments is decoded once. The header size
+    limit bounds the work.
     """
     if len(segment) < HEADER_CHARS_MIN:
         return None
@@ -98,7 +98,7 @@ def _header_start(segment: str) -> int | None:
 
 
 def _object_start(raw: bytes) -> int | None:
-    """The first group of three bytes from which to the end `raw` is a header of an access token."""
+    """Find the first three-byte boundary from which the rest of `raw` is an access token header."""
     if not raw.rstrip().endswith(b"}") or (b"at+jwt" not in raw.lower() and b"\\" not in raw):
         return None
     starts = (at for at in range(0, len(raw), 3) if at == 0 or raw[at] == _BRACE)

@@ -45,7 +45,7 @@ class CredentialCode(StrEnum):
 
 
 class ScopeCode(StrEnum):
-    """Why a valid credential or grant does not reach. The value is part of the public contract."""
+    """Why a valid credential or grant does not cover a request. The value is part of the public contract."""
 
     INTENT_NOT_GRANTED = "intent_not_granted"
     RESOURCE_NOT_GRANTED = "resource_not_granted"
@@ -60,7 +60,7 @@ class ScopeCode(StrEnum):
 
 
 class IssueCode(StrEnum):
-    """Why the issuer does not sign."""
+    """Why the issuer refuses to issue a token."""
 
     DECISION_CLOSED = "decision_closed"
     DECISION_EXPIRED = "decision_expired"
@@ -94,7 +94,7 @@ class KeyFileCode(StrEnum):
 
 
 class NoteCode(StrEnum):
-    """Why a signed note is not believed."""
+    """Why a signed note fails verification."""
 
     MALFORMED_NOTE = "malformed_note"
     UNSIGNED_NOTE = "unsigned_note"
@@ -103,7 +103,7 @@ class NoteCode(StrEnum):
 
 
 class CapabilityError(Exception):
-    """Root of the tree. `code` says what happened, `field` (ours, never the caller's) where."""
+    """Base class of this package's errors. `code` is the cause; `field` is the location, never caller input."""
 
     code: StrEnum
     field: str | None
@@ -125,7 +125,7 @@ class CredentialError(CapabilityError):
 
 
 class ClockSkewError(CredentialError):
-    """The token was issued in what is our future. Both times are epoch seconds."""
+    """The token was issued in the future by our clock. Both times are epoch seconds."""
 
     def __init__(self, *, token_time_s: int, our_time_s: int) -> None:
         self.token_time_s = token_time_s
@@ -137,7 +137,7 @@ class ClockSkewError(CredentialError):
 
 
 class ScopeError(CapabilityError):
-    """The credential is good and does not reach this far (RFC 6750 `insufficient_scope`)."""
+    """The credential is valid but does not cover the request (RFC 6750 `insufficient_scope`)."""
 
     http_status: ClassVar[int] = 403
     code: ScopeCode
@@ -151,7 +151,7 @@ class ScopeError(CapabilityError):
 
 
 class IssueError(CapabilityError):
-    """The issuer does not sign this; what the decision allows is in the decision."""
+    """The issuer refuses the token request. The decision defines what is allowed."""
 
     code: IssueCode
 
@@ -174,7 +174,7 @@ class KeyFileError(CapabilityError):
 
 
 class NoteError(CapabilityError):
-    """A note, or the key to check it with, cannot be believed."""
+    """A note or its verification key is invalid."""
 
     code: NoteCode
 

@@ -15,7 +15,7 @@ T = TypeVar("T")
 
 
 def stamp(path: Path) -> tuple[int, ...]:
-    """Another one once the file was changed or replaced; empty while there is none."""
+    """Return a value that changes when the file is modified or replaced; empty if the file is missing."""
     try:
         found = os.stat(path)
     except OSError:
@@ -24,8 +24,10 @@ def stamp(path: Path) -> tuple[int, ...]:
 
 
 def when_changed(*, files_max: int) -> Callable[[Callable[[Path], T]], Callable[[Path], T]]:
-    """For a function that reads a file and gives what never changes: it is asked again once the file did. What it
-    raises is not kept. files_max: of how many files what they say is kept."""
+    """Cache a file reader's immutable result until the file changes.
+
+    Exceptions are not cached. `files_max` limits the number of cached files.
+    """
 
     def kept(read: Callable[[Path], T]) -> Callable[[Path], T]:
         as_stamped = lru_cache(maxsize=files_max)(lambda path, _: read(path))

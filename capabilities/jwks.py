@@ -67,7 +67,7 @@ class KeySet:
         return cls(MappingProxyType(by_kid), "sha256:" + hashlib.sha256(_encoded(by_kid)).hexdigest())
 
     def current(self) -> KeySet:
-        """Itself: it never changes."""
+        """Return this set, which is immutable."""
         return self
 
     def find(self, kid: str) -> VerificationKey | None:

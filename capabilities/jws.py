@@ -39,7 +39,7 @@ P256_ORDER: Final = 0xFFFFFFFF00000000FFFFFFFFFFFFFFFFBCE6FAADA7179E84F3B9CAC2FC
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Authenticated:
-    """Bytes that the key `kid` has signed as an access token. Nothing is known yet of what they say."""
+    """A payload signed by key `kid` as an access token. Its claims have not been validated yet."""
 
     kid: str
     payload: bytes
@@ -61,7 +61,7 @@ def authenticate(raw: str, keys: Keys) -> Authenticated:
 
 
 def verify_signature(key: VerificationKey, message: bytes, signature: bytes) -> bool:
-    """Is `signature` (64 bytes, JWS form) the key's over `message`, in canonical form, under the key's algorithm?"""
+    """Whether `signature` (64 bytes, JWS form) is canonical and valid for `message` under the key's algorithm."""
     if not is_canonical_signature(key.algorithm, signature):
         return False
     match key.public:
@@ -91,9 +91,11 @@ def with_low_s(signature: bytes) -> bytes:
 
 
 def is_canonical_signature(algorithm: Algorithm, signature: bytes) -> bool:
-    """Has the signature the one form we accept, so that nobody can turn it into another valid one?
+    """Whether the signature is in the single accepted form, which prevents malleability.
 
-    EdDSA: S below the group order (RFC 8032 §5.1.7). ES256: r and s in 1…n−1, s in the lower half.
+    EdDSA: S is below the group order (RFC 8032
+    5.1.7).
+    ES256: r and s are in 1…n−1, with s in the lower half.
     """
     if len(signature) != SIGNATURE_BYTES:
         return False
@@ -104,7 +106,7 @@ def is_canonical_signature(algorithm: Algorithm, signature: bytes) -> bool:
 
 
 def segments(raw: str) -> tuple[str, str, str]:
-    """Header, payload and signature, still encoded; what is too long or has another shape is refused unread."""
+    """Split a token into encoded header, payload and signature. Reject oversized or malformed input first."""
     if not 0 < len(raw) <= TOKEN_CHARS_MAX or raw.count(".") != 2:
         raise CredentialError(CredentialCode.MALFORMED_TOKEN)
     header, payload, signature = raw.split(".")
@@ -114,7 +116,7 @@ def segments(raw: str) -> tuple[str, str, str]:
 
 
 def decoded(segment: str) -> bytes:
-    """The bytes of a segment, which has one spelling."""
+    """Decode a segment, accepting only its canonical encoding."""
     found = base64url.decode(segment)
     if found is None:
         raise CredentialError(CredentialCode.MALFORMED_TOKEN)
@@ -122,7 +124,7 @@ def decoded(segment: str) -> bytes:
 
 
 def header_of(segment: str, members: frozenset[str]) -> dict[str, JsonValue]:
-    """The header, out of these members alone."""
+    """Parse the header, allowing only the given members."""
     try:
         header = strict_json.load_object(decoded(segment), depth_max=_HEADER_DEPTH_MAX)
     except StrictJsonError:
@@ -133,7 +135,7 @@ def header_of(segment: str, members: frozenset[str]) -> dict[str, JsonValue]:
 
 
 def algorithm_of(header: dict[str, JsonValue]) -> Algorithm:
-    """The algorithm that it names, of the two there are."""
+    """Return the header's algorithm, which must be one of the two supported."""
     name = header.get("alg")
     if name == Algorithm.EDDSA.value:
         return Algorithm.EDDSA

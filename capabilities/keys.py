@@ -50,7 +50,7 @@ _SMALL_ORDER_Y: Final = frozenset(
 
 
 class Algorithm(StrEnum):
-    """The two signature algorithms there are (RFC 8037, RFC 7518 §3.4)."""
+    """The supported signature algorithms (RFC 8037, RFC 7518 §3.4)."""
 
     EDDSA = "EdDSA"
     ES256 = "ES256"
@@ -60,14 +60,14 @@ PublicKey: TypeAlias = Ed25519PublicKey | EllipticCurvePublicKey
 
 
 class PrivateHalf(Protocol):
-    """Whatever holds a private key that can lie in a file."""
+    """An object with a private key that can be saved to a file."""
 
     @property
     def private(self) -> Ed25519PrivateKey: ...
 
 
 class Signer(Protocol):
-    """What the issuer needs of a key, wherever it lives: its name, its algorithm, and signatures in JWS form."""
+    """The issuer's interface to a key: its name, its algorithm and JWS signatures."""
 
     @property
     def kid(self) -> str: ...
@@ -101,13 +101,13 @@ class SigningKey:
         return self.private.sign(message)
 
     def verification_key(self) -> VerificationKey:
-        """The half that goes into the public key set."""
+        """The public key to add to the key set."""
         return VerificationKey(kid=self.kid, algorithm=self.algorithm, public=self.private.public_key())
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class OperatorPublicKey:
-    """The half of an operator's key that verifies approvals. `name` is the operator's principal or key name."""
+    """The public key that verifies approvals. `name` is the operator's principal or key name."""
 
     name: str
     public: Ed25519PublicKey
@@ -130,7 +130,6 @@ class OperatorKey:
     private: Ed25519PrivateKey = field(repr=False)
 
     def public_key(self) -> OperatorPublicKey:
-        """What others verify with."""
         return OperatorPublicKey(name=self.name, public=self.private.public_key())
 
 
@@ -212,7 +211,7 @@ def decode_operator_key(name: str, text: str) -> OperatorPublicKey:
 
 
 def sign_approval(key: OperatorKey, statement: bytes) -> bytes:
-    """Sign the exact bytes of an approval statement, in a domain of their own. 64 bytes."""
+    """Return a 64-byte, domain-separated signature over an approval statement."""
     return key.private.sign(APPROVAL_DOMAIN + statement)
 
 
@@ -225,7 +224,7 @@ def verify_approval(public: OperatorPublicKey, statement: bytes, signature: byte
 
 
 def sign_act(key: OperatorKey, statement: bytes) -> bytes:
-    """Sign the exact bytes of what an operator does; no such signature is ever one of an approval. 64 bytes."""
+    """Return a 64-byte signature over an operator act. Domain separation keeps it from passing as an approval."""
     return key.private.sign(ACT_DOMAIN + statement)
 
 
@@ -235,7 +234,7 @@ def is_act_of(public: OperatorPublicKey, statement: bytes, signature: bytes) -> 
 
 
 def is_login_of(public: OperatorPublicKey, challenge: bytes, signature: bytes) -> bool:
-    """Whether this operator signed that challenge, which permits nothing but to look."""
+    """Whether the operator signed the login challenge, which grants read access only."""
     return _is_over(public, LOGIN_DOMAIN + challenge, signature)
 
 

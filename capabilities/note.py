@@ -27,14 +27,14 @@ _SIGNED: Final = "\u2014 "
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class NotePublicKey:
-    """Whoever has it can check the notes of that name."""
+    """A public key that verifies notes signed under its name."""
 
     name: str
     public: Ed25519PublicKey
 
     @property
     def key_id(self) -> bytes:
-        """Four bytes that find the key of a signature; they prove nothing."""
+        """A four-byte hint that identifies a signature's key. It does not authenticate anything."""
         named = self.name.encode() + b"\n" + _ED25519 + self.public.public_bytes_raw()
         return hashlib.sha256(named).digest()[:_KEY_ID_BYTES]
 
@@ -52,19 +52,18 @@ class NoteKey:
     private: Ed25519PrivateKey = field(repr=False)
 
     def public_key(self) -> NotePublicKey:
-        """What others check with."""
         return NotePublicKey(name=self.name, public=self.private.public_key())
 
 
 def generate_note_key(name: str) -> NoteKey:
-    """A new key, not yet in any file. Raises ValueError when no note could bear the name."""
+    """A new key, not yet in any file. Raises ValueError when the name is invalid."""
     if not is_note_name(name):
         raise ValueError("the name of a note key must not contain spaces or plus signs")
     return NoteKey(name=name, private=Ed25519PrivateKey.generate())
 
 
 def is_note_name(name: str) -> bool:
-    """Whether a signature line can bear it."""
+    """Whether the name is valid in a signature line."""
     return bool(name) and "+" not in name and name.isascii() and name.isprintable() and " " not in name
 
 
@@ -82,7 +81,7 @@ def decode_note_key(text: str) -> NotePublicKey:
 
 
 def sign_note(key: NoteKey, text: str) -> str:
-    """The note. `text`: lines, each ended, none of them empty."""
+    """Return the signed note. `text` must consist of non-empty, newline-terminated lines."""
     assert text.endswith("\n") and "\n\n" not in text, "an empty line ends a note's text"
     signature = key.public_key().key_id + key.private.sign(text.encode())
     return f"{text}\n{_SIGNED}{key.name} {base64.b64encode(signature).decode()}\n"
@@ -115,7 +114,7 @@ def _verify(key: NotePublicKey, text: str, signature: bytes) -> None:
 
 
 def _decoded(encoded: str) -> bytes | None:
-    """The one encoding of those bytes, or None."""
+    """Decode canonical base64, or return None."""
     try:
         raw = base64.b64decode(encoded, validate=True)
     except (binascii.Error, ValueError):

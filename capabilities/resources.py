@@ -18,7 +18,7 @@ _WILDCARD: Final = "*"
 
 
 def is_resource(text: object) -> bool:
-    """One concrete resource, without a wildcard."""
+    """Whether this is a concrete resource without a wildcard."""
     return isinstance(text, str) and _segments(text) is not None
 
 
@@ -33,12 +33,12 @@ def is_pattern(text: object) -> bool:
 
 
 def matches(pattern: str, resource: str) -> bool:
-    """Does a well-formed `pattern` grant this concrete `resource`? False for anything not well-formed."""
+    """Whether `pattern` grants the concrete `resource`. False if either is malformed."""
     return is_pattern(pattern) and is_resource(resource) and _covers(pattern, resource)
 
 
 def covers(wider: str, narrower: str) -> bool:
-    """Does every resource that pattern `narrower` grants lie within pattern `wider`?"""
+    """Whether `wider` grants every resource that `narrower` grants."""
     return is_pattern(wider) and is_pattern(narrower) and _covers(wider, narrower)
 
 
@@ -68,7 +68,7 @@ class QueryScope:
 
     @property
     def resource(self) -> str:
-        """The spelling in `authorization_details`."""
+        """The scope as written in `authorization_details`."""
         if self.dec is not None:
             return f"command/by-dec/{self.dec}"
         if self.agent is not None:
@@ -76,7 +76,7 @@ class QueryScope:
         return "command/any"
 
     def includes(self, *, dec: str, agent: str) -> bool:
-        """Is a command of this decision and this agent (full subject) inside the scope?"""
+        """Whether the scope includes a command of this decision and agent (full subject)."""
         if self.dec is not None:
             return dec == self.dec
         return self.agent is None or agent == self.agent

@@ -14,7 +14,7 @@ from capabilities.token import Capability
 
 
 class RevocationKind(StrEnum):
-    """Six widths, from one token to everything."""
+    """What a revocation applies to, from one token to a whole tenant."""
 
     TOKEN = "token"  # noqa: S105 (a kind of thing that is revoked)
     DECISION = "decision"
@@ -49,7 +49,7 @@ class RevocationScope:
 
     @property
     def effect(self) -> RevocationEffect:
-        """How hard it stops."""
+        """The revocation's effect on running commands."""
         match self.kind:
             case RevocationKind.KEY | RevocationKind.TENANT:
                 return RevocationEffect.HOLD
@@ -65,7 +65,7 @@ def token_scope(*, tenant: str, iss: str, jti: str) -> RevocationScope:
 
 
 def scopes_of(holder: Capability) -> frozenset[RevocationScope]:
-    """The six scopes of which any one, revoked, ends this capability and the grants under it."""
+    """Return the capability's six scopes. Revoking any one invalidates it and its grants."""
     held = holder.claims
     named = {"dec": held.dec, "sub": held.sub, "client_id": held.client_id, "kid": holder.kid}
     return scopes_naming(tenant=held.tenant, iss=held.iss, jti=held.jti, **named)
@@ -74,7 +74,7 @@ def scopes_of(holder: Capability) -> frozenset[RevocationScope]:
 def scopes_naming(
     *, tenant: str, iss: str, jti: str, dec: str, sub: str, client_id: str, kid: str
 ) -> frozenset[RevocationScope]:
-    """The same by what a token's claims and header say."""
+    """Like `scopes_of`, but from a token's claims and header."""
     named = {
         RevocationKind.DECISION: dec,
         RevocationKind.AGENT: sub,

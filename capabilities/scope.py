@@ -37,10 +37,10 @@ def permits(
 
 
 def still_permits(snapshot: str, action: str, resources: tuple[str, ...]) -> bool:
-    """Do the details that a grant kept let `action` touch every one of these resources?
+    """Whether a grant's stored details allow `action` on all these resources.
 
-    Asked again whenever something is about to be sent: what is sent follows the stored command, and not what a token
-    was shown for. False for anything that is no snapshot.
+    This is checked before every send, because requests are built from the stored command, not the original call.
+    False if the snapshot is invalid.
     """
     try:
         details = strict_json.loads(snapshot.encode())
@@ -67,15 +67,15 @@ def find_detail(details: Details, intent: IntentName) -> AuthorizationDetail | N
 
 
 def query_scopes(details: Details) -> tuple[QueryScope, ...]:
-    """All that these details let their bearer ask about; a store turns them into a filter (no scope, no rows)."""
+    """Return the scopes the bearer may query. The store uses them as a filter; no scope means no rows."""
     detail = find_detail(details, Intent.QUERY)
     parsed = map(parse_query_scope, detail.resources if detail else ())
     return tuple(scope for scope in parsed if scope is not None)
 
 
 def may_query(details: Details, *, token_tenant: str, tenant: str, dec: str, agent: str) -> bool:
-    """May the bearer learn about a command of this tenant, decision and agent (full subject)?
+    """Whether the bearer may see a command of this tenant, decision and agent (full subject).
 
-    A plain bool: to the caller, a command that may not be seen and one that does not exist are the same.
+    No reason is returned, so that a hidden command is indistinguishable from a missing one.
     """
     return tenant == token_tenant and any(scope.includes(dec=dec, agent=agent) for scope in query_scopes(details))

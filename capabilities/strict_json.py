@@ -28,7 +28,7 @@ _SURROGATE_ESCAPE: Final = re.compile(rb"\\u[dD][89a-fA-F]")
 
 
 class StrictJsonError(ValueError):
-    """The bytes are not JSON as this module understands it. The message never repeats them."""
+    """The input is not strict JSON. The message never includes the input."""
 
 
 def loads(
@@ -78,7 +78,7 @@ def canonical(value: JsonValue) -> bytes:
 
 
 def _check_structure(raw: bytes, depth_max: int, values_max: int | None) -> None:
-    """Whatever opens or is set off by a comma is a value, and few more are possible."""
+    """Check structural limits before parsing, estimating the value count from opening brackets and commas."""
     depth, values = 0, 1
     for match in _STRING_OR_MARK.finditer(raw):
         first = raw[match.start()]

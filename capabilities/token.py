@@ -58,7 +58,7 @@ _CLAIMS: Final = frozenset(
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Claims:
-    """What a token says, under the names of its claims. `iat`, `nbf`, `exp` are epoch seconds."""
+    """A token's claims. `iat`, `nbf` and `exp` are epoch seconds."""
 
     iss: str
     sub: str
@@ -94,8 +94,7 @@ class Claims:
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Capability:
-    """A verified token without its text: what it says, which key said so, and in which set that key stood (its digest).
-    Safe to log."""
+    """A verified token's claims, signing key id and key set digest. Safe to log: it omits the token text."""
 
     claims: Claims
     kid: str
@@ -104,9 +103,11 @@ class Capability:
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Verifier:
-    """Whom this gateway believes: the keys of one issuer, for one audience (itself) and one tenant.
+    """Verifies tokens from one issuer, for one audience (this gateway) and one tenant.
 
-    Strings are compared exactly; there is no normalisation, prefix or list anywhere (RFC 8725 §3.8, §3.9).
+    Strings are compared exactly; there is no normalisation, prefix or list anywhere (RFC 8725
+    3.8,
+    3.9).
     """
 
     keys: Keys
@@ -117,7 +118,7 @@ class Verifier:
     """The names of the installation's own intents."""
 
     def verify(self, raw: str, now_s: int) -> Capability:
-        """Raises CredentialError with a stable code; never anything else, whatever `raw` is."""
+        """Verify `raw`. Any invalid input raises CredentialError with a stable code, never another exception."""
         keys = self.keys.current()
         signed = authenticate(raw, keys)
         claims = parse_claims(
@@ -128,7 +129,7 @@ class Verifier:
 
 
 def parse_claims(payload: bytes, *, issuer: str, audience: str, tenant: str, custom: Collection[str] = ()) -> Claims:
-    """Read a signed payload against the three names it must be made for. Times are only checked against each other."""
+    """Parse a signed payload and check its issuer, audience and tenant. Times are only checked against each other."""
     members = _closed(payload)
     if members["ver"] != TOKEN_VERSION or type(members["ver"]) is not int:
         raise CredentialError(CredentialCode.UNSUPPORTED_VERSION, field="ver")
@@ -153,7 +154,7 @@ def parse_claims(payload: bytes, *, issuer: str, audience: str, tenant: str, cus
 
 
 def check_times(claims: Claims, now_s: int) -> None:
-    """Is now within the token's life, give or take SKEW_S? Raises ClockSkewError, not_yet_valid or expired."""
+    """Check the validity period, allowing SKEW_S. Raises ClockSkewError, not_yet_valid or expired."""
     if claims.iat > now_s + SKEW_S:
         raise ClockSkewError(token_time_s=claims.iat, our_time_s=now_s)
     if claims.nbf > now_s + SKEW_S:

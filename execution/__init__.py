@@ -1,3 +1,3 @@
-"""How an accepted intent is carried out: journal, orchestrator, reconciliation."""
+"""Executes accepted intents: journal, orchestrator and reconciliation."""
 
 import remit._moved  # noqa: F401 - installs the aliases for old import paths

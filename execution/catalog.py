@@ -45,10 +45,11 @@ class Previous:
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Plan:
-    """The frozen parameters (JSON values only), and the resources that the saga locks.
+    """The frozen parameters (JSON values only) and the resources that the saga locks.
 
-    artifacts: bytes that forward functions will read, by reference (`artifact://sha256/<64 hex>`); they are stored
-    before the command is acknowledged. notes: what whoever proposes should know of it beforehand, in fixed words.
+    artifacts: content that forward functions read, keyed by `artifact://sha256/<64 hex>`. It is stored before the
+    command is acknowledged.
+    notes: fixed advisory messages for the proposer.
     """
 
     params: Mapping[str, Any]

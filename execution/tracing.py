@@ -66,13 +66,13 @@ def working(what: str, root: Command, row: Command) -> Iterator[None]:
         attributes=attributes,
         links=_links(root.trace_id),
     )
-    if not span.is_recording():  # without an SDK: nothing to attach, and nothing to detach where the work is abandoned
+    if not span.is_recording():  # no SDK, so no context to attach, or to detach from abandoned work
         yield
         return
     with use_span(span, end_on_exit=True, record_exception=False, set_status_on_exception=False):
         try:
             yield
-        except BaseException as error:  # cancelled work did not end well either; whoever cancelled it hears of it
+        except BaseException as error:  # cancellation also marks the span as failed, and is re-raised
             span.set_status(Status(StatusCode.ERROR, type(error).__name__))
             raise
 
@@ -93,7 +93,7 @@ def _links(kept: str | None) -> list[Link]:
 
 
 def _parent(given: Any) -> str | None:
-    """Version 00, or what a later version has in common with it."""
+    """Parse a traceparent of version 00, or the compatible fields of a later version."""
     found = _PARENT.fullmatch(given) if isinstance(given, str) and len(given) <= STATE_CHARS_MAX else None
     if found is None:
         return None

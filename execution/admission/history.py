@@ -22,7 +22,7 @@ from execution.store.connection import Connection
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class History:
-    """What stands there, and the sagas that have not ended, the highest version last."""
+    """An object's current publication and its unfinished sagas, highest version last."""
 
     previous: Previous
     unfinished: tuple[Command, ...]
@@ -32,7 +32,7 @@ class History:
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Standing:
-    """What the newest pivot left, who made it and when; `live` is False after a withdrawal."""
+    """The result, author and time of the latest pivot. `live` is False after a withdrawal."""
 
     root_id: str
     version: int
@@ -41,7 +41,7 @@ class Standing:
 
 
 def history_of(conn: Connection, tenant: str, workflow: str, *, whole: bool = False) -> History:
-    """Read both in one look. `whole`: with the names of the steps that succeeded."""
+    """Read an object's history in one pass. `whole` includes the names of the successful steps."""
     roots = registry.workflow_roots(conn, tenant, workflow)
     unfinished = [root for root in roots if root.state not in TERMINAL]
     previous = _previous(registry.landed_pivots(conn, tenant, workflow), roots)
@@ -88,7 +88,7 @@ def _is_live(pivot: Command) -> bool:
 
 
 def _previous(pivots: Iterable[Command], roots: Iterable[Command]) -> Previous:
-    """The newest publication; where it was withdrawn since, at what the withdrawal left of it."""
+    """Return the latest publication, updated with the result of any later withdrawal."""
     ordered = sorted(pivots, key=_order)
     published = next((pivot for pivot in reversed(ordered) if _is_live(pivot)), None)
     if published is None:

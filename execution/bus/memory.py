@@ -13,7 +13,7 @@ WAITING_MAX: Final = 20_000
 
 
 class MemoryBus:
-    """A queue in which each saga waits once, and tenants take turns."""
+    """An in-memory queue that holds each saga once and serves tenants round-robin."""
 
     def __init__(self) -> None:
         self._queue: FairQueue[Due] = FairQueue()

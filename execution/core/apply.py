@@ -142,7 +142,7 @@ def is_refusal_unconfirmed(saga: Saga, row: Command) -> bool:
 
 
 def record_receipt(draft: UnitOfWork, command_id: str, receipt: Receipt, *, verified: bool) -> None:
-    """The receipt's columns on the row."""
+    """Copy the receipt's fields to the command row."""
     columns: dict[str, Any] = {
         "receipt": canonical(receipt_json(receipt)),
         "external_resource_id": receipt.resource_id,
@@ -188,7 +188,7 @@ def settle_answer(draft: UnitOfWork, attempt: Attempt, answer: Answer, *, late: 
 
 
 def sighting_body(sighting: Sighting, *, source: str, asked_at_ms: int, purpose: str) -> dict[str, Any]:
-    """An OBSERVED event: what was asked, when the read began, what it answered."""
+    """Build the body of an OBSERVED event: the lookup, its start time and its result."""
     body: dict[str, Any] = {"source": source, "asked_at": asked_at_ms, "query": purpose}
     match sighting:
         case Present(receipt=receipt, rows=rows, complete=complete, difference=difference, seen=seen):
@@ -206,7 +206,7 @@ def sighting_body(sighting: Sighting, *, source: str, asked_at_ms: int, purpose:
 
 
 def apply(draft: UnitOfWork, command_id: str, decision: Decision, at: DecisionContext) -> None:
-    """Carry a decision out: moves, times, errors, the saga's phase, reviews and findings."""
+    """Apply a decision: transitions, timers, errors, saga phase, reviews and findings."""
     _columns(draft, command_id, decision)
     for trigger in decision.moves:
         draft.move(command_id, trigger, _move_body(decision))
@@ -265,7 +265,10 @@ def _move_body(decision: Decision) -> dict[str, Any] | None:
 
 
 def _phase(draft: UnitOfWork, row: Command, decision: Decision) -> None:
-    """After the pivot's fence, or once it was found, the saga goes forward only, until its absence is proven."""
+    """Update the saga's phase.
+
+    Once the pivot is fenced or found, recovery is forward-only until the pivot is proven absent.
+    """
     if row.effect_class is EffectClass.PIVOT and row.state is State.SUCCESS and draft.root.phase is Phase.PRE_PIVOT:
         draft.phase(Phase.POST_PIVOT)
         return
@@ -282,7 +285,7 @@ def _may_have_landed(saga: Saga, row: Command) -> bool:
 
 
 def _consume_approval(draft: UnitOfWork, command_id: str) -> None:
-    """An approval serves one effect."""
+    """Mark the approval as used, because it authorizes only one effect."""
     for approval in draft.saga.approvals:
         if approval.state is ApprovalState.APPROVED:
             draft.put_approval(replace(approval, state=ApprovalState.CONSUMED))

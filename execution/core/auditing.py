@@ -22,8 +22,13 @@ STANDING_STILL: Final = frozenset({ReviewKind.STUCK, ReviewKind.GHOST_RUNNING})
 
 
 class Expected(StrEnum):
-    """STANDS: as we left it, once. COUNTED: at most once, whatever became of it. UNDONE: a compensation's effect holds.
-    NEVER: given up in doubt, and never came."""
+    """What an audit expects to find.
+
+    STANDS: exactly one object, unchanged.
+    COUNTED: at most one object, in any state.
+    UNDONE: the compensation is still in effect.
+    NEVER: nothing, because the step was abandoned with an unknown outcome.
+    """
 
     STANDS = "STANDS"
     COUNTED = "COUNTED"
@@ -33,7 +38,7 @@ class Expected(StrEnum):
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Subject:
-    """A row to look at."""
+    """A command row to audit."""
 
     row: Command
     expected: Expected
@@ -41,7 +46,7 @@ class Subject:
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Oddity:
-    """What is odd: the kind of question that it is, and the facts of it (`code` among them)."""
+    """An audit discrepancy: the review kind and its facts, including `code`."""
 
     kind: ReviewKind
     facts: Mapping[str, Any]
@@ -52,7 +57,7 @@ class Oddity:
 
 
 def subjects(saga: Saga, related: Iterable[Saga]) -> tuple[Subject, ...]:
-    """What to look at in an ended saga. `related`: every saga about the same object, this one included."""
+    """Return the rows to audit in a finished saga. `related` is every saga on the same object, including this one."""
     if not saga.root.is_terminal:
         return ()
     last = _last_writers(tuple(related))
@@ -61,7 +66,7 @@ def subjects(saga: Saga, related: Iterable[Saga]) -> tuple[Subject, ...]:
 
 
 def in_motion(related: Iterable[Saga]) -> bool:
-    """Whether something may change the object right now, so that a look would prove nothing."""
+    """Whether the object may be changing now, which would make a lookup inconclusive."""
     return any(
         not saga.root.is_terminal
         and (saga.root.phase is Phase.POST_PIVOT or any(a.settlement is Settlement.OPEN for a in saga.attempts))
@@ -70,7 +75,7 @@ def in_motion(related: Iterable[Saga]) -> bool:
 
 
 def odd(subject: Subject, sighting: Sighting) -> Oddity | None:
-    """What is odd about what was seen; None when nothing is, or when nothing could be seen (CannotTell)."""
+    """Return the discrepancy in a lookup result, or None if there is none or the result is CannotTell."""
     match subject.expected, sighting:
         case Expected.NEVER, Present():
             return _oddity(ReviewKind.DUPLICATE, "exists_after_undoing", **_counted(subject.row, sighting))
@@ -93,7 +98,7 @@ def odd(subject: Subject, sighting: Sighting) -> Oddity | None:
 
 
 def _is_undone(row: Command, found: Receipt) -> bool:
-    """The step's own object was taken back, and another of ours is there."""
+    """Whether the step's own object was compensated and the one found is a different object of ours."""
     return row.compensation_state is CompensationState.DONE and found.resource_id != row.external_resource_id
 
 
@@ -103,7 +108,7 @@ def _counted(row: Command, seen: Sighting) -> Mapping[str, Any]:
 
 
 def asked_before(saga: Saga, command_id: str, oddity: Oddity) -> bool:
-    """Whether a person is asked about it, or has answered and nothing has changed since."""
+    """Whether a review of this is open, or was ruled on and nothing has changed since."""
     return any(
         review.command_id == command_id
         and review.kind is oddity.kind
@@ -113,7 +118,10 @@ def asked_before(saga: Saga, command_id: str, oddity: Oddity) -> bool:
 
 
 def _answered(saga: Saga, review: Review, oddity: Oddity) -> bool:
-    """An answer holds for these very facts, until the effect was seen whole again. Standing still is always news."""
+    """Whether an earlier ruling still applies.
+
+    It covers the same facts until the effect is seen intact again. A stalled saga is always reported again.
+    """
     if oddity.kind in STANDING_STILL or review.facts != canonical(dict(oddity.facts)):
         return False
     verified = saga.member(review.command_id).verified_at_ms
@@ -140,7 +148,7 @@ def _is_last(row: Command, last: Mapping[tuple[str, str], str]) -> bool:
 
 
 def _last_writers(related: tuple[Saga, ...]) -> dict[tuple[str, str], str]:
-    """Which row of ours wrote each object last, by system and the system's own id of it."""
+    """Map each (system, external id) to the row that last wrote the object."""
     newest: dict[tuple[str, str], Command] = {}
     for row in (row for saga in related for row in saga.members if _left_something(row)):
         place = (row.target_system, row.external_resource_id or "")
@@ -156,7 +164,7 @@ def _last_writers(related: tuple[Saga, ...]) -> dict[tuple[str, str], str]:
 
 
 def _when(row: Command) -> tuple[int, int]:
-    """Rows of one commit end in the same millisecond; their order in the saga decides then."""
+    """Sort key: end time, then saga position, because rows in one commit share a timestamp."""
     return row.completed_at_ms or 0, row.position
 
 

@@ -36,14 +36,15 @@ from execution.core.states import (
 
 @dataclass(frozen=True, kw_only=True)
 class Command:
-    """One row of the registry: a saga's root, a step, a gate or a compensation.
+    """A registry row: a saga's root, a step, a gate or a compensation.
 
-    `position` orders the rows of a saga (root 0, steps 1…, compensations after them). `params` of the root is the
-    frozen JSON of everything forward functions may read; only one more kind of row has any (`removes`).
-    `next_check_at_ms` of a root is when the sweep must look at the saga; of a step it is when its retry or its next
-    read-back is due. `chain_seq` and `chain_head` are the end of its journal chain. `look_count` counts the read-backs
-    of the present doubt; `claim_count` counts claims apart from attempts, so that a payload that kills its worker is
-    found.
+    position: order within the saga (root 0, steps from 1, then compensations).
+    params: on the root, the frozen JSON that forward functions may read. The only other rows with parameters are
+    removals (`removes`).
+    next_check_at_ms: on the root, when the sweep is due; on a step, when its retry or next lookup is due.
+    chain_seq, chain_head: the end of the row's journal chain.
+    look_count: lookups made for the current unknown outcome.
+    claim_count: counted separately from attempts, to detect a payload that crashes its worker.
     """
 
     command_id: str
@@ -110,7 +111,6 @@ class Command:
 
     @property
     def is_root(self) -> bool:
-        """Whether this row is a saga's root."""
         return self.parent_id is None
 
     @property
@@ -125,12 +125,11 @@ class Command:
 
     @property
     def is_terminal(self) -> bool:
-        """Whether nothing more happens to it by itself."""
+        """Whether the command has reached a final state."""
         return self.state in TERMINAL
 
     @property
     def blocked_by(self) -> frozenset[Blocker]:
-        """The blockers beside the state."""
         return frozenset(Blocker(name) for name in self.blockers.split(",") if name)
 
 
@@ -150,16 +149,18 @@ def evolved(row: Command, changes: Mapping[str, Any]) -> Command:
 
 
 def blockers_text(blockers: Iterable[Blocker]) -> str:
-    """How blockers are stored."""
+    """Serialize blockers for storage."""
     return ",".join(sorted(blocker.value for blocker in set(blockers)))
 
 
 @dataclass(frozen=True, kw_only=True)
 class Attempt:
-    """One try of one step, written before a byte may leave.
+    """One attempt at a step, committed before any byte is sent.
 
-    request_digest: SHA-256 of the exact bytes. terms: JSON of `Bounds.terms()`, so that its doubt can be computed by
-    whoever finds it. quiescent_after_s: Q, None when unknown. incarnation: the store's, at the fence.
+    request_digest: SHA-256 of the exact request bytes.
+    terms: `Bounds.terms()` as JSON, so that any worker can compute quiescence.
+    quiescent_after_s: Q, or None if unknown.
+    incarnation: the store's incarnation at the fence.
     """
 
     attempt_id: str
@@ -184,7 +185,7 @@ class Attempt:
 
     @property
     def quiet_ms(self) -> int | None:
-        """From when on it can no longer take effect, by the store's clock alone; None when nobody knows."""
+        """The time, by the store's clock alone, after which the attempt cannot take effect. None if unknown."""
         if self.settled_at_ms is not None:
             return self.settled_at_ms
         return None if self.quiescent_after_s is None else self.fenced_at_ms + int(self.quiescent_after_s * 1000)
@@ -261,7 +262,7 @@ def _undoes(row: Command) -> bool:
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Saga:
-    """The aggregate: `root` plus `members` in position order, attempts and approvals in order of making."""
+    """The aggregate: `root` plus `members` in position order, attempts and approvals in creation order."""
 
     root: Command
     members: tuple[Command, ...]
@@ -300,7 +301,6 @@ class Saga:
         return any(not row.is_terminal and row.state is not State.NEEDS_REVIEW for row in self.removals)
 
     def attempts_of(self, command_id: str) -> tuple[Attempt, ...]:
-        """All attempts of one command."""
         return tuple([attempt for attempt in self.attempts if attempt.command_id == command_id])
 
     def open_attempts(self, command_id: str) -> tuple[Attempt, ...]:
@@ -325,8 +325,10 @@ class Saga:
 
 @lru_cache(maxsize=64)
 def params_of(text: str) -> dict[str, Any]:
-    """The frozen parameters in a root's text, for reading only. Every step asks for them and they may be long, so the
-    last ones are kept."""
+    """Parse a root's frozen parameters.
+
+    The result is cached, because every step reads it and it may be large. Do not modify it.
+    """
     params: dict[str, Any] = json.loads(text)
     return params
 
@@ -348,12 +350,12 @@ def receipt_json(receipt: Receipt) -> dict[str, Any]:
 
 @lru_cache(maxsize=1024)
 def receipt_of(text: str) -> Receipt:
-    """The receipt in a stored text. Receipts are read at every step and never change, so the last ones are kept."""
+    """Parse a stored receipt. Cached, because receipts are immutable and read at every step."""
     return receipt_from(json.loads(text))
 
 
 def receipt_from(body: Mapping[str, Any]) -> Receipt:
-    """The receipt in a journaled form."""
+    """Build a receipt from its journaled form."""
     return Receipt(
         resource_id=body["resource_id"], version=body["version"], reference=body["reference"], data=body["data"]
     )

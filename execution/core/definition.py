@@ -29,13 +29,17 @@ _NAME: Final = re.compile(r"[A-Z][A-Z0-9_]{2,63}")
 
 
 class UnsafeDefinition(ValueError):
-    """A definition whose shape could leave an effect that nothing can offset or finish."""
+    """The definition could leave an effect that can be neither compensated nor completed."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class ThreeWay:
-    """One object's texts by field, for a person to compare. baseline: as approved and written last; live: as it stands;
-    ours: as it would be written."""
+    """Three versions of an object's fields, for an operator to compare.
+
+    baseline: last approved and written.
+    live: currently in the external system.
+    ours: what this command would write.
+    """
 
     baseline: Mapping[str, str]
     live: Mapping[str, str]
@@ -49,7 +53,7 @@ Verify = Callable[[P, Context, Receipt], Awaitable[Sighting]]
 
 
 class OnRefused(StrEnum):
-    """What follows when a step is refused for good, or has used its retries."""
+    """What happens when a step is permanently refused or runs out of retries."""
 
     UNWIND = "unwind"
     REVIEW = "review"
@@ -58,10 +62,12 @@ class OnRefused(StrEnum):
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class LookupContract:
-    """What a read-back can be trusted for; shown to people and measured by the conformance suites.
+    """The guarantees of a lookup, shown to operators and checked by the conformance suites.
 
-    strength: "strong" or "eventual" (then `lag_s` bounds it). covers: whether objects that others created are seen.
-    authority: how the read proves that it may see the object. cache_bypass: how caches are avoided.
+    strength: "strong", or "eventual" with a lag of at most `lag_s`.
+    covers: whether it finds objects created by others.
+    authority: how it proves that it is permitted to see the object.
+    cache_bypass: how it avoids caches.
     """
 
     strength: str
@@ -137,13 +143,15 @@ def _no_evidence(context: Context) -> Mapping[str, str]:
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Step(Generic[P]):
-    """One forward action and its compensation. `name` is the command type.
+    """A forward action and its compensation. `name` is the command type.
 
-    requires: command types that must be SUCCESS before it (None: everything before it). resource: what it locks.
-    finish_only: may complete after the pivot without new authority. when: whether a proposal has this step at all.
-    evidence: what a person looks for in the system when nobody else can tell whether it happened; receipt_columns: what
-    the receipt keeps beside id, version and reference; at least one of the two. manual: what a person does by hand when
-    nothing else helps.
+    requires: command types that must succeed first (None means all earlier parts).
+    resource: what the step locks.
+    finish_only: may complete after the pivot without new authority.
+    when: whether a given proposal includes the step.
+    evidence: what an operator should look for when Remit cannot determine the outcome.
+    receipt_columns: receipt fields besides id, version and reference. This or `evidence` is required.
+    manual: the manual recovery procedure.
     """
 
     name: str
@@ -211,7 +219,7 @@ class ApprovalGate(Generic[P]):
     summary: str = ""
     covers: tuple[str, ...] = ()
     """If set, the approval binds the frozen plan instead of one request, and must be valid for each of these steps."""
-    when = staticmethod(lambda params: True)  # no proposal goes without it
+    when = staticmethod(lambda params: True)  # applies to every proposal
 
 
 Part = Step[P] | CheckGate[P] | ApprovalGate[P]
@@ -263,7 +271,7 @@ class SagaDefinition(Generic[P]):
 
     @property
     def actions(self) -> tuple[Action[P], ...]:
-        """Everything that may be done to a system: forward, then what undoes it."""
+        """All actions on external systems: forward actions, then compensations."""
         undoing = (step.compensation for step in self.steps if step.compensation is not None)
         return (*(step.action for step in self.steps), *undoing)
 
@@ -291,7 +299,7 @@ class SagaDefinition(Generic[P]):
 
 
 def check_names(saga: SagaDefinition[Any]) -> None:
-    """Names are unique and well formed; what is required or guarded exists and stands before or after as it must."""
+    """Check that names are unique and valid, and that required and guarded parts exist in the right order."""
     names = [part.name for part in saga.parts]
     duties = [duty.name for duty in saga.follow_ups]
     if len(set(duties)) != len(duties) or not all(_NAME.fullmatch(name) for name in duties):
@@ -309,7 +317,7 @@ def check_names(saga: SagaDefinition[Any]) -> None:
 
 
 def check_order(saga: SagaDefinition[Any]) -> None:
-    """COMPENSABLE → PIVOT → RETRYABLE → IRREVERSIBLE, and at most one pivot; gates stand before the pivot."""
+    """COMPENSABLE → PIVOT → RETRYABLE → IRREVERSIBLE, and at most one pivot; gates come before the pivot."""
     ranks = [_RANK[step.effect] for step in saga.steps]
     if ranks != sorted(ranks) or ranks.count(1) > 1:
         raise UnsafeDefinition(f"{saga.name}: order must be COMPENSABLE, one PIVOT, RETRYABLE, IRREVERSIBLE")
@@ -321,7 +329,7 @@ def check_order(saga: SagaDefinition[Any]) -> None:
 
 
 def check_step(step: Step[Any], saga: SagaDefinition[Any]) -> None:
-    """Each effect class has what its recovery needs."""
+    """Check that the step declares what its effect class needs for recovery."""
     if step.effect is EffectClass.COMPENSABLE and (step.compensation is None or not step.compensation_type):
         raise UnsafeDefinition(f"{step.name}: COMPENSABLE without a compensation")
     if step.effect is not EffectClass.COMPENSABLE and step.compensation is not None:

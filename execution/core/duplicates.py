@@ -23,7 +23,7 @@ def is_beside(row: Command, receipt: Receipt) -> bool:
 
 
 def stands(row: Command) -> bool:
-    """Whether the object in that step's receipt is to stay."""
+    """Whether the object in the step's receipt must be kept."""
     return row.state is State.SUCCESS and row.compensation_state is CompensationState.NOT_NEEDED
 
 
@@ -74,7 +74,7 @@ def removal(review: Review, extra: Receipt) -> str:
 
 
 def removed_by(row: Command) -> Receipt:
-    """The object that such a command removes."""
+    """Return the receipt of the object that a removal command deletes."""
     return _receipt(json.loads(row.params))
 
 

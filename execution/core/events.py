@@ -22,7 +22,7 @@ NOTHING_SAID: Final = "{}"
 
 
 class Fact(StrEnum):
-    """What was learned or decided without moving the command."""
+    """An event type that records information without changing the command's state."""
 
     COMMAND_RECEIVED = "COMMAND_RECEIVED"
     PLANNED = "PLANNED"
@@ -97,7 +97,7 @@ def chain_hash(prev_hash: str, command_id: str, seq: int, type_: str, actor: str
 def length_prefixed(*parts: str) -> bytes:
     """Join the parts so that different parts never give the same bytes."""
     text = "".join([f"{len(part)}:{part}" for part in parts])
-    if text.isascii():  # nearly always, and then a character is a byte
+    if text.isascii():  # fast path: one byte per character
         return text.encode()
     return b"".join([b"%d:%b" % (len(part), part) for part in map(str.encode, parts)])
 

@@ -34,7 +34,7 @@ def _base32(digest: bytes, chars: int) -> str:
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class BusinessKey:
-    """Names one business effect. `generation`: empty for the first, else the `#…` suffix of a deliberate repetition."""
+    """Identifies a business effect. `generation` is empty, or the `#…` suffix of a deliberate repeat."""
 
     tenant: str
     system: str
@@ -45,7 +45,7 @@ class BusinessKey:
     generation: str = ""
 
     def shown(self) -> str:
-        """For people and for the registry's unique index: acme:wordpress:draft:blog:article-0028:v1."""
+        """The form used for display and the unique index, e.g. acme:wordpress:draft:blog:article-0028:v1."""
         body = f"{self.tenant}:{self.system}:{self.operation}:{self.site}:{self.object_id}:v{self.version}"
         return body + self.generation
 
@@ -62,7 +62,7 @@ class BusinessKey:
         )
 
     def of(self, system: str, operation: str) -> BusinessKey:
-        """The key of a step: the same business effect seen from another system."""
+        """Derive a step's key: the same business effect in another system."""
         return BusinessKey(
             tenant=self.tenant,
             system=system,
@@ -76,13 +76,13 @@ class BusinessKey:
 
 @lru_cache(maxsize=1024)
 def workflow_id(tenant: str, kind: str, site: str, object_id: str) -> str:
-    """Names all work about one business object: its sagas of several versions and agents."""
+    """Return the id shared by all sagas on one business object, across versions and agents."""
     named = (kind,) if kinds.kind_of(kind).in_workflow_id else ()
     return "wf_" + _base32(_digest(tenant, site, object_id, *named), 26)
 
 
 def resource_name(kind: str, site: str, object_id: str) -> str:
-    """One object as tokens, locks and fences spell it: site/blog/article-0028, service/broadband/a-1042."""
+    """Return an object's name in tokens, locks and fences, e.g. site/blog/article-0028."""
     return f"{kinds.kind_of(kind).resource_prefix}/{site}/{object_id}"
 
 
@@ -93,12 +93,12 @@ def generation_suffix(command_id: str) -> str:
 
 @lru_cache(maxsize=1024)
 def marker(installation: str, key: BusinessKey, chars: int = 24) -> str:
-    """What proves that an object is ours: base32 of SHA-256 over installation and key; `[a-z2-7]`, fit for a slug."""
+    """Return the ownership marker: base32 of SHA-256 over installation and key, slug-safe (`[a-z2-7]`)."""
     return _base32(_digest(installation, key.digest().hex()), chars)
 
 
 def fingerprint(arguments: Mapping[str, Any]) -> str:
-    """Fingerprint of all arguments that mean something; whoever calls leaves out what does not."""
+    """Hash the arguments. The caller omits any that do not affect the outcome."""
     return f"{FINGERPRINT_ALGORITHM}:{hashlib.sha256(canonical(arguments).encode()).hexdigest()}"
 
 

@@ -13,14 +13,14 @@ from execution.core.states import TERMINAL, CompensationState, EffectClass, Stat
 
 
 class Says(StrEnum):
-    """What a fact says about an effect: it is there (a message arrived), or it is not (a message bounced)."""
+    """Whether an inbound report says that an effect exists (mail delivered) or not (mail bounced)."""
 
     THERE = "there"
     GONE = "gone"
 
 
 def concerned(saga: Saga, command_id: str, step: str = "") -> Command | None:
-    """The row that a fact about that command is about: the step that is named, else the pivot."""
+    """Return the row that a report refers to: the named step, or else the pivot."""
     if step:
         return next((row for row in saga.members if row.command_type == step), None)
     row = saga.member(command_id)
@@ -36,7 +36,7 @@ def contradicts(saga: Saga, row: Command, says: Says, *, replaced: bool) -> bool
 
 
 def _expected(saga: Saga, row: Command, *, replaced: bool) -> Says | None:
-    """What is true of the effect as far as we know; None while it is on its way, or is not ours alone to say."""
+    """Return the effect's expected state, or None if it is in flight or others may change it."""
     moved_on = replaced or (row.effect_class is EffectClass.COMPENSABLE and _landed(saga))
     if row.state is State.SUCCESS:
         if row.compensation_state is CompensationState.DONE:
@@ -48,5 +48,5 @@ def _expected(saga: Saga, row: Command, *, replaced: bool) -> Says | None:
 
 
 def _landed(saga: Saga) -> bool:
-    """Past its pivot: what was prepared for it has become something else."""
+    """Whether the saga is past its pivot, which changes the objects that earlier steps prepared."""
     return any(row.effect_class is EffectClass.PIVOT and row.state is State.SUCCESS for row in saga.members)

@@ -27,14 +27,13 @@ def node_hash(left: bytes, right: bytes) -> bytes:
 
 
 class Tree:
-    """A list that grows, of which only the roots of its full subtrees are kept: log2(size) hashes."""
+    """An append-only Merkle tree that keeps only the roots of its full subtrees: log2(size) hashes."""
 
     def __init__(self) -> None:
         self.size = 0
         self._full: list[bytes] = []
 
     def append(self, data: bytes) -> None:
-        """The next entry."""
         grown, number = leaf_hash(data), self.size
         while number & 1:
             grown = node_hash(self._full.pop(), grown)
@@ -43,7 +42,7 @@ class Tree:
         self.size += 1
 
     def root(self) -> bytes:
-        """The hash of the whole list as it is now; of an empty one the hash of nothing."""
+        """The current root hash. For an empty tree, the hash of the empty string."""
         if not self._full:
             return hashlib.sha256().digest()
         root = self._full[-1]

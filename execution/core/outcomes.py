@@ -23,10 +23,13 @@ VERSION_SET_BY: Final = "version_set_by"
 
 
 class FailureClass(StrEnum):
-    """What the caller may do next.
+    """How the caller should react to a failure.
 
-    TRANSIENT: the same again, later. PERMANENT: stop. BUSINESS: a person or the agent must change something.
-    CONFLICT: reality differs from what was expected (version, foreign object). UNKNOWN: find out first.
+    TRANSIENT: retry later.
+    PERMANENT: stop.
+    BUSINESS: an operator or the agent must change something.
+    CONFLICT: the external state is unexpected (another version, a foreign object).
+    UNKNOWN: reconcile first.
     """
 
     TRANSIENT = "TRANSIENT"
@@ -38,10 +41,12 @@ class FailureClass(StrEnum):
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Receipt:
-    """What the external system gave back.
+    """The external system's record of an effect.
 
-    resource_id: its id for the object. version: its opaque version, to be expected at our next write. reference: a
-    place for people (URL). data: further columns that later steps and people read (strings, numbers, booleans).
+    resource_id: its id for the object.
+    version: its opaque version, expected at the next write.
+    reference: a URL for operators.
+    data: extra strings, numbers or booleans for later steps and operators.
     """
 
     resource_id: str
@@ -59,7 +64,7 @@ class Landed:
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Unsent:
-    """Proven: no byte of the request that makes the effect reached the system."""
+    """It is proven that no byte of the write request reached the system."""
 
     code: str
     retry_after_s: float | None = None
@@ -119,7 +124,7 @@ NO_BASE: Final = frozenset({"gone", "trashed", "slug_taken", "marker_without_att
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Foreign:
-    """Something else holds the place, or a person changed our object: neither adopt nor delete."""
+    """Another object is in the way, or someone edited ours. It must be neither adopted nor deleted."""
 
     code: str
     receipt: Receipt | None = None

@@ -281,7 +281,7 @@ def _approval_again(draft: UnitOfWork, row: Command, at: DecisionContext) -> Nex
 
 
 def _active(draft: UnitOfWork, definition: SagaDefinition[Any], row: Command, at: DecisionContext) -> Next:
-    """DISPATCHING or RUNNING under our lease."""
+    """Choose the next action for a row that is DISPATCHING or RUNNING under our lease."""
     part = definition.part(row.command_type)
     if isinstance(part, CheckGate):
         return CheckNow(command_id=row.command_id)

@@ -29,12 +29,12 @@ from typing import Any, Final
 from execution.core.events import canonical
 
 SEND_BUDGET_S: Final = 2.0
-"""B and law 5: a request is written within this long of the stamp taken before its fence, or not at all."""
+"""B in the formula above: a request is sent within this time of its pre-fence timestamp, or not at all."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Bounds:
-    """What a system declares about how late a request can take effect, each with where the number comes from."""
+    """A system's declared limits on how late a request can take effect, each with its source."""
 
     max_run_s: float | None = None
     max_run_source: str = ""
@@ -67,7 +67,7 @@ class Bounds:
         return max(by_transit, self.incomplete_s + tail)
 
     def terms(self) -> dict[str, Any]:
-        """For the attempt's record: everything needed to compute the doubt later, by whatever version."""
+        """Return the terms to store with an attempt, so that any release can compute its quiescence."""
         return {
             "B": self.budget_s,
             "P": self.pause_s,
@@ -84,28 +84,30 @@ class Bounds:
 
 @lru_cache(maxsize=64)
 def terms_text(bounds: Bounds) -> str:
-    """The terms as an attempt stores them. A system declares the same ones every time."""
+    """Serialize the terms for an attempt. They are constant for a given system."""
     return canonical(bounds.terms())
 
 
 @lru_cache(maxsize=64)
 def terms_of(text: str) -> Mapping[str, Any]:
-    """The terms in that text."""
+    """Parse stored terms."""
     terms: Mapping[str, Any] = json.loads(text)
     return terms
 
 
 def seen_after_s(terms: Mapping[str, Any]) -> float:
-    """How long after its answer a read shows what landed, by the terms of its attempt; 0 where it has none."""
+    """Return how long after the response a read is sure to show the effect; 0 if the attempt has no terms."""
     return float(terms.get("S", 0.0) + terms.get("J", 0.0))
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Doubt:
-    """One attempt that is not individually proven unsent, refused or landed.
+    """An attempt that is not proven unsent, refused or landed.
 
-    fenced_ms: the store's clock at its fence (Unix ms). q_s: its Q, None when unknown. seen_awake_s: how long the
-    observing process has been awake since it first saw this doubt (a clock step must not end the wait).
+    fenced_ms: the store's clock at its fence (Unix ms).
+    q_s: its Q, or None if unknown.
+    seen_awake_s: how long this process has been awake since it first saw the attempt, so that a clock jump cannot
+    end the wait.
     """
 
     fenced_ms: int
@@ -114,9 +116,9 @@ class Doubt:
 
 
 def remaining_s(doubts: Iterable[Doubt], now_ms: int) -> float | None:
-    """Seconds until every doubt is quiescent (0 when all are); None when some doubt never is by itself.
+    """Return the seconds until all attempts are quiescent, or None if one has no bound.
 
-    Conclusions use the smallest elapsed of the store's clock and the observer's awake time.
+    Elapsed time is the smaller of the store's clock and the observer's awake time.
     """
     longest = 0.0
     for doubt in doubts:

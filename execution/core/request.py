@@ -24,20 +24,20 @@ class Prepared(Protocol):
     def bounds(self) -> Bounds: ...
 
     async def connect(self) -> Answer | None:
-        """Open what the request will be written on; None when open, `Unsent` (or a `Refused` login) when it is not."""
+        """Open the connection. Return None on success, otherwise `Unsent`, or `Refused` for a failed login."""
         ...
 
     async def send(self, deadline_s: float) -> Answer:
-        """Write the request on what `connect` opened and read the answer, all within the deadline."""
+        """Send the request on the open connection and read the response within the deadline."""
         ...
 
     async def close(self) -> None:
-        """Release the connection; abortive when an answer is outstanding."""
+        """Release the connection, aborting it if a response is outstanding."""
         ...
 
 
 class TellsWriting(Protocol):
-    """A prepared request that says when bytes of it left: `written` is called after each write to the connection."""
+    """A prepared request that calls `written` after each write to the connection."""
 
     written: Callable[[], None]
 
@@ -48,9 +48,9 @@ def tells_writing(prepared: Prepared) -> TypeGuard[TellsWriting]:
 
 
 class AsksToWrite(Protocol):
-    """A prepared effect that takes several requests: before each further one it asks whether there is still time.
+    """A multi-request effect that checks the send budget before each further request.
 
-    Its `bounds.budget_s` says until when after the fence; only whoever holds the clocks can tell.
+    `bounds.budget_s` runs from the fence. The engine does the check, because it owns the clocks.
     """
 
     may_write: Callable[[], bool]

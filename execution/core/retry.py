@@ -23,18 +23,18 @@ class RetryPolicy:
             raise ValueError("retry policy out of range")
 
     def allows(self, attempts_made: int) -> bool:
-        """May another attempt follow after that many?"""
+        """Whether another attempt is allowed after this many."""
         return attempts_made < self.attempts_max
 
     def delay_s(self, attempts_made: int, jitter: float, asked_s: float | None = None) -> float:
-        """Seconds to wait after the n-th attempt (n ≥ 1); `jitter` in [0, 1); never shorter than what was asked."""
+        """Seconds to wait after the n-th attempt (n ≥ 1); `jitter` in [0, 1); never shorter than Retry-After."""
         exponent = min(max(attempts_made, 1) - 1, 32)
         own = min(self.base_s * 2.0**exponent, self.cap_s) * jitter
         return max(own, bounded_retry_after_s(asked_s))
 
 
 def bounded_retry_after_s(asked_s: float | None) -> float:
-    """A usable number from whatever stood in Retry-After: missing, NaN, infinite and past become 0, absurd is cut."""
+    """Sanitize Retry-After: missing, NaN, infinite and past values become 0, and large ones are capped."""
     if asked_s is None or math.isnan(asked_s) or asked_s <= 0:
         return 0.0
     return min(asked_s, RETRY_AFTER_MAX_S)

@@ -23,7 +23,7 @@ _GIVES_UP: Final = {State.RUNNING: Trigger.REFUSED, State.NEEDS_REVIEW: Trigger.
 
 
 def is_overtaken(root: Command, row: Command) -> bool:
-    """Whether that row is a gate that was given up because the pivot was done. A refusal has a code."""
+    """Whether the row is a gate abandoned because the pivot was done. A refused gate has an error code instead."""
     after = root.phase in (Phase.POST_PIVOT, Phase.COMPLETED)
     return row.kind is Kind.GATE and row.state is State.FAILED and row.error_code is None and after
 

@@ -15,7 +15,7 @@ from typing import Final
 
 
 class State(StrEnum):
-    """Where a command stands. The legal moves between states are in `transitions.TRANSITIONS`."""
+    """A command's state. The legal transitions are in `transitions.TRANSITIONS`."""
 
     RECEIVED = "RECEIVED"
     VALIDATING = "VALIDATING"
@@ -49,7 +49,7 @@ class Phase(StrEnum):
 
 
 class Blocker(StrEnum):
-    """Why a command that could go on does not. Stored as a sorted, comma-separated list beside the state."""
+    """Why a command cannot proceed. Stored as a sorted, comma-separated list next to the state."""
 
     HELD = "HELD"
     AWAITING_APPROVAL = "AWAITING_APPROVAL"
@@ -60,7 +60,7 @@ class Blocker(StrEnum):
 
 
 class CompensationState(StrEnum):
-    """How far the undoing of a finished step has come. The step itself stays SUCCESS."""
+    """The progress of a finished step's compensation. The step itself stays SUCCESS."""
 
     NOT_NEEDED = "NOT_NEEDED"
     PENDING = "PENDING"
@@ -94,10 +94,11 @@ class EffectClass(StrEnum):
 
 
 class Repeat(StrEnum):
-    """May a request in doubt be sent again under the same key before its absence is proven?
+    """Whether a request with an unknown outcome may be resent before it is proven absent.
 
-    NEVER: only after a conclusive ABSENT. BY_KEY: yes, the system honours our key. NATURAL: yes, doing it twice is the
-    same as doing it once (a purge).
+    NEVER: only after a conclusive ABSENT.
+    BY_KEY: yes, the system honours the idempotency key.
+    NATURAL: yes, the operation is idempotent (a cache purge).
     """
 
     NEVER = "never"
@@ -106,9 +107,10 @@ class Repeat(StrEnum):
 
 
 class Settlement(StrEnum):
-    """What is individually proven about one attempt. OPEN attempts stay on the watch list.
+    """What is proven about one attempt.
 
-    QUIET: its quiescence passed, and the count of our objects after it showed none of this attempt's making.
+    OPEN attempts stay on the watch list. QUIET means that a count taken after quiescence found no object created by
+    the attempt.
     """
 
     OPEN = "OPEN"
@@ -130,7 +132,7 @@ class Cause(StrEnum):
 
 
 class ApprovalState(StrEnum):
-    """Life of one approval request."""
+    """The state of an approval request."""
 
     PENDING = "PENDING"
     APPROVED = "APPROVED"
@@ -141,7 +143,7 @@ class ApprovalState(StrEnum):
 
 
 class ReviewKind(StrEnum):
-    """What a person is asked about."""
+    """The reason for a review."""
 
     VALIDATION_FINDINGS = "VALIDATION_FINDINGS"
     CONFLICT = "CONFLICT"
@@ -178,7 +180,7 @@ class Because(StrEnum):
 
 
 class Verdict(StrEnum):
-    """What a person may rule in a review."""
+    """An operator's possible rulings on a review."""
 
     PRESENT = "present"
     ABSENT = "absent"

@@ -22,7 +22,7 @@ from execution.core.states import State as S
 
 
 class Trigger(StrEnum):
-    """What happened to a command so that its state changed."""
+    """The cause of a state transition."""
 
     VALIDATION_STARTED = "VALIDATION_STARTED"
     POLICY_REFUSED = "POLICY_REFUSED"
@@ -122,11 +122,11 @@ TRANSITIONS: Final[Mapping[S, Mapping[Trigger, S]]] = MappingProxyType(
 
 
 class IllegalMove(AssertionError):
-    """A bug: code asked for a move that the table does not have."""
+    """Code requested a transition that is not in the table. This is a bug."""
 
 
 def move(state: S, trigger: Trigger) -> S:
-    """The state that follows, or `IllegalMove`."""
+    """Return the next state, or raise `IllegalMove`."""
     try:
         return TRANSITIONS[state][trigger]
     except KeyError:
@@ -134,7 +134,7 @@ def move(state: S, trigger: Trigger) -> S:
 
 
 def replay(triggers: Iterable[Trigger], start: S = S.RECEIVED) -> S:
-    """The state that a chain of moves ends in."""
+    """Return the state reached by a sequence of transitions."""
     state = start
     for trigger in triggers:
         state = move(state, trigger)

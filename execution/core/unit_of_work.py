@@ -21,7 +21,7 @@ T = TypeVar("T")
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Spacing:
-    """The least distance of two scheduled publications on one site."""
+    """The minimum interval between two scheduled publications on one site."""
 
     tenant: str
     site: str
@@ -124,7 +124,7 @@ class UnitOfWork:
 
     @property
     def saga(self) -> Saga:
-        """The aggregate as it will be."""
+        """The saga with the pending changes applied."""
         if self._saga is None:
             for command_id in tuple(self._changes):
                 self.row(command_id)
@@ -140,7 +140,7 @@ class UnitOfWork:
 
     @property
     def root(self) -> Command:
-        """The root as it will be."""
+        """The root with the pending changes applied."""
         return self.row(self._root_id)
 
     @property
@@ -149,7 +149,7 @@ class UnitOfWork:
         return bool(self._events)
 
     def row(self, command_id: str) -> Command:
-        """One row as it will be."""
+        """Return a row with the pending changes applied."""
         changes = self._changes.pop(command_id, None)
         if changes is not None:
             self._touched.setdefault(command_id, set()).update(changes)
@@ -157,7 +157,7 @@ class UnitOfWork:
         return self._rows[command_id]
 
     def add_command(self, row: Command) -> None:
-        """A new member (a compensation)."""
+        """Add a member row, such as a compensation."""
         self._rows[row.command_id] = row
         self._order.append(row.command_id)
         self._new.append(row.command_id)
@@ -169,7 +169,7 @@ class UnitOfWork:
         self._saga = None
 
     def note(self, command_id: str, type_: EventType, body: dict[str, Any] | None = None) -> None:
-        """Append an event to the command's chain. The row learns where its chain ends when the unit is made."""
+        """Append an event to the command's chain. The row's chain head is updated when the unit is built."""
         row = self._rows[command_id]
         seq, head = self._chains.get(command_id) or (row.chain_seq, row.chain_head or GENESIS)
         event = link(
@@ -185,7 +185,7 @@ class UnitOfWork:
         self._chains[command_id] = event.seq, event.hash
 
     def move(self, command_id: str, trigger: Trigger, body: dict[str, Any] | None = None, **columns: Any) -> None:
-        """Move a command through the table and journal it; `columns` change with it."""
+        """Apply and journal a state transition, updating `columns` with it."""
         changes, row = self._changes.setdefault(command_id, {}), self._rows[command_id]
         state = move(changes.get("state", row.state), trigger)
         if state in TERMINAL:
@@ -207,38 +207,38 @@ class UnitOfWork:
             self.set(command_id, not_before_ms=None)
 
     def phase(self, phase: Phase) -> None:
-        """Turn the saga's phase, journaled on the root."""
+        """Change the saga's phase, journaled on the root."""
         before = self.root.phase
         if before is not phase:
             self.set(self._root_id, phase=phase)
             self.note(self._root_id, Fact.PHASE_CHANGED, {"from": before, "to": phase})
 
     def block(self, blocker: Blocker, body: dict[str, Any] | None = None) -> None:
-        """Raise a blocker on the root (idempotent)."""
+        """Add a blocker to the root (idempotent)."""
         blocked = self.root.blocked_by
         if blocker not in blocked:
             self.set(self._root_id, blockers=blockers_text(blocked | {blocker}))
             self.note(self._root_id, Fact.BLOCKED, {"blocker": blocker, **(body or {})})
 
     def unblock(self, blocker: Blocker) -> None:
-        """Lower a blocker on the root (idempotent)."""
+        """Remove a blocker from the root (idempotent)."""
         blocked = self.root.blocked_by
         if blocker in blocked:
             self.set(self._root_id, blockers=blockers_text(blocked - {blocker}))
             self.note(self._root_id, Fact.UNBLOCKED, {"blocker": blocker})
 
     def put_attempt(self, attempt: Attempt) -> None:
-        """A new attempt, or one that was settled."""
+        """Insert or update an attempt."""
         self._attempts.put(attempt)
         self._saga = None
 
     def put_approval(self, approval: Approval) -> None:
-        """A new approval request, or a decided one."""
+        """Insert or update an approval request."""
         self._approvals.put(approval)
         self._saga = None
 
     def put_review(self, review: Review) -> None:
-        """A new review, or a closed one."""
+        """Insert or update a review."""
         self._reviews.put(review)
         self._saga = None
 
@@ -255,7 +255,7 @@ class UnitOfWork:
         self._locks_free = True
 
     def unit(self) -> Unit:
-        """The commit. Each changed row's version rises by one; the root's always does."""
+        """Build the unit to commit, incrementing the version of the root and of each changed row."""
         for command_id, (seq, head) in self._chains.items():
             self.set(command_id, chain_seq=seq, chain_head=head)
         cas, changed = [], []
@@ -287,7 +287,7 @@ class UnitOfWork:
         )
 
     def committed(self) -> Saga:
-        """The aggregate after the unit was made and written: the same rows with their risen versions."""
+        """Return the saga as it is after the commit, with incremented versions."""
         return self.saga
 
 
@@ -303,12 +303,12 @@ class _Beside(Generic[T]):
         self.now = before
 
     def put(self, row: T) -> None:
-        """A new row, or one in the place of what it was."""
+        """Insert or replace a row."""
         self._put[self._id(row)] = row
         self.now = tuple(({self._id(known): known for known in self.now} | {self._id(row): row}).values())
 
     def split(self) -> tuple[tuple[T, ...], tuple[T, ...]]:
-        """What was put: first the new rows, then those that were there before."""
+        """Return the inserted rows and the updated rows."""
         if not self._put:
             return (), ()
         known = set(map(self._id, self._before))

@@ -21,7 +21,7 @@ from execution.text.timestamps import on_the_clock, shown_in
 HELD: Final = frozenset({EffectClass.PIVOT, EffectClass.IRREVERSIBLE})
 """The effect classes that a window can hold."""
 HOPS_MAX: Final = 1_000
-"""How many windows in a row are looked at."""
+"""The maximum number of consecutive windows to follow."""
 _LEAD: Final = timedelta(seconds=SEND_BUDGET_S)
 """Fences are refused this long before a window, because the request could be sent inside it."""
 _WEEK: Final = 7
@@ -33,7 +33,7 @@ Span = tuple[datetime, datetime]
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Dated:
-    """Once, from one instant to another."""
+    """A one-off window between two instants."""
 
     begins: datetime
     ends: datetime
@@ -45,8 +45,11 @@ class Dated:
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Recurring:
-    """Every week, or every day where no days are named, from one time to the next time that the other comes. Days count
-    from Monday, 0. A time that a clock shows twice begins it the first time and ends it the second."""
+    """A weekly window, or a daily one if no days are given.
+
+    It runs from the start time to the next occurrence of the end time. Monday is day 0. When a clock change repeats
+    a time, the window starts at the first occurrence and ends at the second.
+    """
 
     begins: time
     ends: time
@@ -85,7 +88,7 @@ class Window:
     system: str = ""
 
     def holds(self, site: str, system: str, effect: EffectClass) -> bool:
-        """Whether such a step waits for its end."""
+        """Whether this window blocks the step."""
         concerned = effect in HELD if self.system else effect is EffectClass.PIVOT
         return concerned and self.site in ("", site) and self.system in ("", system)
 
@@ -97,7 +100,7 @@ class Window:
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Closed:
-    """Nothing goes live before `until_ms`; until_local: as the window's own clock shows it."""
+    """A freeze that lasts until `until_ms`. `until_local` is that time in the window's time zone."""
 
     until_ms: int
     until_local: str
@@ -105,7 +108,7 @@ class Closed:
 
 @dataclass(frozen=True, slots=True)
 class Windows:
-    """Several windows together."""
+    """A set of freeze windows."""
 
     every: tuple[Window, ...] = ()
 
@@ -114,18 +117,18 @@ class Windows:
         return NONE if definition.takes_down else self
 
     def holding(self, row: Command) -> Windows:
-        """Those that this step waits for."""
+        """Return the windows that apply to the step."""
         return self._those(lambda one: one.holds(row.site, row.target_system, row.effect_class))
 
     def before_pivot(self, definition: SagaDefinition[Any], site: str) -> Windows:
-        """Those that the pivot of such a saga will wait for."""
+        """Return the windows that apply to the saga's pivot."""
         pivot = definition.pivot
         if pivot is None:
             return NONE
         return self.binding(definition)._those(lambda one: one.holds(site, pivot.action.system, pivot.effect))
 
     def closed(self, at_ms: int) -> Closed | None:
-        """Until when nothing goes live; None when something may now."""
+        """Return the current freeze and its end, or None if no window is active."""
         until, zone = _instant(at_ms), None
         for _ in range(HOPS_MAX):
             spans = [(one.after(until), one.zone) for one in self.every]

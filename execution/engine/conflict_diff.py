@@ -66,7 +66,7 @@ def _sides(found: ThreeWay) -> tuple[Mapping[str, str], ...]:
 
 
 def _keep(conn: Connection, found: ThreeWay, fields: list[str], now_ms: int) -> list[dict[str, str | None]]:
-    """Store the texts; what is too long has no reference."""
+    """Store the texts. An oversized text gets no reference."""
 
     def ref(text: str | None) -> str | None:
         content = None if text is None else text.encode()

@@ -55,7 +55,7 @@ async def _guarded(what: str, work: Awaitable[T], deadline_s: float) -> T | _Rai
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Performer:
-    """Runs the functions of definitions over the ports; never raises for what they do."""
+    """Runs a definition's functions against the ports, and never propagates their exceptions."""
 
     ports: Ports
     observe_deadline_s: float
@@ -71,7 +71,7 @@ class Performer:
         return made
 
     async def connect(self, prepared: Prepared, deadline_s: float) -> Unsent | Refused | None:
-        """None when the connection is open."""
+        """Open the connection. Return None on success."""
         answer = await _guarded("connect", prepared.connect(), deadline_s + GRACE_S)
         if isinstance(answer, Unprepared):
             return Refused(failure=answer.failure, code=answer.code)
@@ -116,7 +116,7 @@ class Performer:
         return CannotTell(code=f"check_{found.code}") if isinstance(found, _Raised) else found
 
     async def subject(self, gate: ApprovalGate[Ports], context: Context) -> dict[str, Any] | CannotTell:
-        """What a person is shown and asked to approve."""
+        """Build the subject shown to the approver."""
         made = await _guarded("subject", gate.subject(self.ports, context), self.observe_deadline_s)
         if isinstance(made, Unprepared) and is_outage(made.code):
             return CannotTell(code=made.code, retry_after_s=made.retry_after_s)
@@ -125,7 +125,7 @@ class Performer:
         return made if isinstance(made, CannotTell) else dict(made)
 
     async def probe(self, system: Probed) -> tuple[Symptom, ...]:
-        """Whether an adapter could do its work."""
+        """Run an adapter's health probe."""
         found = await _guarded("probe", system.probe(), self.observe_deadline_s)
         if isinstance(found, Unprepared | _Raised):
             fix = "Check the system's URL in remit.toml and that this machine can reach it."

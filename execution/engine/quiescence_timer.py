@@ -38,15 +38,16 @@ class QuiescenceTimer:
         return longest
 
     def fresh_in_s(self, saga: Saga, system: str) -> float:
-        """Seconds until a read shows all that any step of the saga is known to have done in that system."""
+        """Return the seconds until reads of the system reflect all of the saga's known writes."""
         there = {row.command_id for row in saga.members if row.target_system == system}
         landed = (attempt for attempt in saga.attempts if attempt.settlement is Settlement.LANDED)
         return self.shown_in_s(attempt for attempt in landed if attempt.command_id in there)
 
     def quiet_at_ms(self, saga: Saga, now_ms: int) -> dict[str, int | None]:
-        """For each command of the saga with open attempts: when they are quiescent (Unix ms), None when never known.
+        """Map each command with open attempts to its quiescence time (Unix ms), or None if unknown.
 
-        Those that are quiescent already are so at `now_ms`, not a moment after the time with which it is compared."""
+        Commands that are already quiescent map to exactly `now_ms`, so that a comparison with it succeeds.
+        """
         times: dict[str, int | None] = {}
         unproven = [attempt.command_id for attempt in saga.attempts if attempt.settlement is Settlement.OPEN]
         for command_id in dict.fromkeys(unproven):

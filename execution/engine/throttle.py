@@ -102,7 +102,7 @@ class Throttle:
         self._systems: dict[str, _System] = {}
         self._news: dict[str, Pause] = {}
 
-    # -- turns -----------------------------------------------------------------------------------------------------
+    # Request slots
 
     def enter(self, system: str) -> bool:
         """Take a permit without waiting. If this returns True, the caller must call `leave`."""
@@ -173,7 +173,7 @@ class Throttle:
         missing = 0.0 if at.rules.per_minute is None else max(0.0, 1.0 - at.tokens) * 60.0 / at.rules.per_minute
         return max(missing, self._closed_for_s(at))
 
-    # -- what answers say ------------------------------------------------------------------------------------------
+    # Feedback from responses
 
     def learn(self, system: str, seen: Answer | Sighting | None) -> None:
         """Update the circuit breaker with the result of a request."""
@@ -236,7 +236,7 @@ class Throttle:
     def _closed_for_s(self, at: _System) -> float:
         return 0.0 if at.closed is None else (at.closed.until_ms - self._clock.now_ms()) / 1000.0
 
-    # -- what others are told --------------------------------------------------------------------------------------
+    # State shared with other workers
 
     def closed(self) -> dict[str, int]:
         """Return the paused systems and when each pause ends (Unix ms)."""

@@ -32,7 +32,7 @@ _NUMBER: Final = re.compile("[0-9]{1,15}")
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Checkpoint:
-    """The journal of one installation at one moment. `at_ms`: Unix milliseconds by the clock of whoever signed."""
+    """The state of an installation's journal at `at_ms` (Unix ms, by the signer's clock)."""
 
     origin: str
     size: int
@@ -47,17 +47,17 @@ class Checkpoint:
         return f"{self.origin}\n{self.size}\n{root}\n{_TIME}{self.at_ms}\n{restart}"
 
     def signed(self, key: NoteKey) -> str:
-        """The note."""
+        """Return the checkpoint as a signed note."""
         return sign_note(key, self.encode())
 
 
 def origin_of(installation: str) -> str:
-    """How the journal of an installation, and the key of its checkpoints, are called."""
+    """Return the origin name of an installation's journal and checkpoint key."""
     return ORIGIN + installation
 
 
 def open_checkpoint(note: str, key: NotePublicKey) -> Checkpoint:
-    """What the note says, when that key signed it. Raises NoteError."""
+    """Verify the note and return its checkpoint. Raises NoteError."""
     text = open_note(key, note)
     lines = text.splitlines()
     if len(lines) not in (4, 5) or lines[0] != key.name:
@@ -86,10 +86,10 @@ def _root(text: str) -> bytes:
 
 
 class Contradiction(StrEnum):
-    """How a journal disagrees with what was said about it.
+    """How a journal contradicts a checkpoint.
 
-    JOURNAL_SHORTER: its end was cut off, or an older copy was put back. HISTORY_DIFFERS: events of that time were
-    changed, exchanged or written anew.
+    JOURNAL_SHORTER: it was truncated or restored from an older copy.
+    HISTORY_DIFFERS: covered events were changed, swapped or rewritten.
     """
 
     JOURNAL_SHORTER = "JOURNAL_SHORTER"
@@ -98,7 +98,7 @@ class Contradiction(StrEnum):
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Contradicted:
-    """One checkpoint that the journal does not bear out."""
+    """A checkpoint that does not match the journal."""
 
     checkpoint: Checkpoint
     kind: Contradiction
@@ -106,7 +106,7 @@ class Contradicted:
 
 
 class Ledger:
-    """Follows the journal's events, and knows the root of everything read so far."""
+    """Maintains the Merkle root of the journal events read so far."""
 
     def __init__(self, store: Store) -> None:
         self._store = store
@@ -120,11 +120,11 @@ class Ledger:
 
     @property
     def root(self) -> bytes:
-        """Of those."""
+        """The Merkle root of the events read."""
         return self._tree.root()
 
     async def advance(self, sizes: frozenset[int] = frozenset()) -> dict[int, bytes]:
-        """Read on to the journal's present end; the roots at those of `sizes` that were passed."""
+        """Read to the end of the journal, and return the root at each of `sizes` passed on the way."""
         roots = {self.size: self.root} if self.size in sizes else {}
         until = await self._store.transact(journal.settled_position)
         while self.position < until:
@@ -139,13 +139,13 @@ class Ledger:
 
 
 def in_force(checkpoints: Sequence[Checkpoint]) -> Sequence[Checkpoint]:
-    """Those that are held against the journal: the last restart and what came after it."""
+    """Return the checkpoints to verify: the last restart and all later ones."""
     last = max((place for place, each in enumerate(checkpoints) if each.restart), default=0)
     return checkpoints[last:]
 
 
 def contradicted(checkpoints: Sequence[Checkpoint], roots: Mapping[int, bytes], size: int) -> Iterator[Contradicted]:
-    """Which of them a journal of that size, with those roots at their sizes, does not bear out."""
+    """Yield the checkpoints that do not match the journal's size and roots."""
     for each in checkpoints:
         if each.size > size:
             yield Contradicted(checkpoint=each, kind=Contradiction.JOURNAL_SHORTER, events=size)

@@ -24,7 +24,7 @@ _EVENT: Final = frozenset(Event.__dataclass_fields__)
 
 
 class ProofRefused(Exception):
-    """The document proves nothing. Codes: malformed_proof, event_differs, chain_broken, not_included."""
+    """The proof is invalid. Codes: malformed_proof, event_differs, chain_broken, not_included."""
 
     def __init__(self, code: str, detail: str = "") -> None:
         super().__init__(f"{code}: {detail}" if detail else code)
@@ -34,7 +34,7 @@ class ProofRefused(Exception):
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Included:
-    """One event, its place among all events, and the hashes from it to the root."""
+    """An event with its index and inclusion proof."""
 
     index: int
     event: Event
@@ -42,7 +42,7 @@ class Included:
 
 
 def document_of(note: str, included: Iterable[Included]) -> dict[str, Any]:
-    """What is handed to somebody else."""
+    """Build the proof document for a third party."""
     events = [
         {
             "index": each.index,
@@ -56,7 +56,7 @@ def document_of(note: str, included: Iterable[Included]) -> dict[str, Any]:
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Proven:
-    """What a document proves: these events stood in the journal when the checkpoint was signed."""
+    """Events proven to have been in the journal when the checkpoint was signed."""
 
     checkpoint: Checkpoint
     events: tuple[Event, ...]
@@ -110,7 +110,7 @@ def _check_event(each: Included, checkpoint: Checkpoint) -> None:
 
 
 def _check_chains(events: Iterable[Event]) -> None:
-    """Between two events of one command that follow each other nothing was left out."""
+    """Check that no event is missing between consecutive events of a command."""
     last: dict[str, Event] = {}
     for event in events:
         before = last.get(event.command_id)

@@ -18,7 +18,7 @@ from execution.core.windows import Windows
 
 
 def hold_scope(root_id: str) -> str:
-    """The restriction that holds one command alone."""
+    """Return the restriction scope that holds a single command."""
     return f"freeze:command:{root_id}"
 
 
@@ -41,7 +41,7 @@ def stop_scopes(
 
 
 def scopes_of(root: Command, system: str | None) -> tuple[str, ...]:
-    """`stop_scopes` of a command that was accepted, and the one of its own."""
+    """Return an accepted command's `stop_scopes` plus its own hold scope."""
     scopes = stop_scopes(
         tenant=root.tenant,
         site=root.site,
@@ -63,11 +63,14 @@ def fence_for(
     spacing_s: float = 0.0,
     authorization: Authorization | None = None,
 ) -> Fence:
-    """The predicates for that attempt of that row. policy_hash: of this process; spacing_s: the least distance to the
-    publication before, if any; authorization: what an operator signed for this row, if the grant alone does not do.
+    """Build the fence conditions for an attempt.
 
-    What it touches is said twice: by the frozen plan (the attempt's resource), and by the row whose site chooses the
-    system and its credentials.
+    policy_hash: this process's policy hash.
+    spacing_s: the minimum interval since the previous publication, if any.
+    authorization: an operator's signed authorization for the row, if the grant is not enough.
+
+    The resource is taken from both the frozen plan and the row, because the row's site selects the system and its
+    credentials.
     """
     root = saga.root
     part = definition.part(row.command_type) if row.kind is Kind.STEP else None
@@ -99,16 +102,20 @@ def _spacing(root: Command, row: Command, spacing_s: float) -> Spacing | None:
 
 
 def has_waited(saga: Saga, row: Command, windows: Windows) -> bool:
-    """Whether it may be one of many that come at once: it was scheduled, or approved in a freeze window. What a person
-    has just approved is let through by itself."""
+    """Whether the command may be part of a burst: it was scheduled, or approved during a freeze window.
+
+    A command that was just approved is not subject to spacing.
+    """
     held = windows.holding(row)
     yes = (a.decided_at_ms for a in saga.approvals if a.state is ApprovalState.APPROVED)
     return saga.root.not_before_ms is not None or any(held.closed(at_ms) for at_ms in yes if at_ms is not None)
 
 
 def _approval_id(saga: Saga, row: Command, definition: SagaDefinition[Any], mends_with: str | None) -> str | None:
-    """The approval that guards this row; an id that no row has when one is needed and none is alive. What mends sends
-    the bytes that were approved once more, however late."""
+    """Return the id of the approval that guards the row, or an unmatchable id if a required one is missing.
+
+    A repair resends the approved bytes, so it is allowed at any later time.
+    """
     if row.compensates is not None or gate_of(definition, row.command_type) is None:
         return None
     newest = next((a for a in reversed(saga.approvals) if a.state is ApprovalState.APPROVED), None)

@@ -24,11 +24,11 @@ from execution.store.writer import Store
 
 _LOG: Final = logging.getLogger("remit.restraints")
 OF_ONE_COMMAND: Final = frozenset({"hold", "resume"})
-"""Verbs whose subject is the root of a command; that of the others is the restriction."""
+"""Verbs whose subject is a root command id. For other verbs the subject is the restriction."""
 IMPOSING: Final = frozenset({"freeze on", "hold", "revoke", "token revoke"})
 ENDING: Final = frozenset({"freeze off", "resume", "reinstate"})
 ITSELF: Final = "remit"
-"""Who stops everything without anybody's word."""
+"""The actor recorded for an automatic freeze."""
 COPIED_OR_RESTORED: Final = "the journal is a copy or was restored"
 """The stored reason of the freeze that follows a change of incarnation."""
 PUT_BACK: Final = "restored automatically: it was removed without an operator's signature"
@@ -36,7 +36,7 @@ PUT_BACK: Final = "restored automatically: it was removed without an operator's 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Seen:
-    """What the journal says. signed: None when nothing has changed that could matter."""
+    """Restrictions read from the journal. `signed` is None if nothing relevant has changed."""
 
     revision: int
     in_force: frozenset[str]
@@ -44,7 +44,7 @@ class Seen:
 
 
 def stop_everything(conn: Connection, act_id: str, *, reason: str, now_ms: int) -> None:
-    """Freeze all, until an operator has signed for the end of that."""
+    """Freeze everything until an operator signs an unfreeze."""
     scope = authority.FROZEN_ALL
     authority.restrict(conn, scope, reason=reason, by=ITSELF, now_ms=now_ms)
     at_ms = max(now_ms, newest_ms(conn, (scope,), IMPOSING | ENDING) + 1)
@@ -58,20 +58,21 @@ def lost_events_act_id(incarnation: str) -> str:
 
 
 def by_itself(act: Act) -> bool:
-    """Whether it needs nobody's signature."""
+    """Whether the act is automatic and needs no signature."""
     return act.by == ITSELF and act.verb in IMPOSING
 
 
 def restriction_of(act: Act) -> str:
-    """What such an act puts in force or ends."""
+    """Return the restriction that the act imposes or lifts."""
     return hold_scope(act.subject) if act.verb in OF_ONE_COMMAND else act.subject
 
 
 def standing(signed: Iterable[Act], operators: Approvers, known: Mapping[str, Act]) -> dict[str, Act]:
-    """The acts, by restriction, that still stand. known: what stood before, whatever became of its record.
+    """Return the acts still in force, keyed by restriction.
 
-    The end of something known counts when an operator who may end it signed for it. Of what is not known any end
-    counts: whoever ended it may have left since, and taken their key along.
+    `known` holds the acts previously in force, even if their rows have since changed. Lifting one of those requires
+    an authorized operator's signature. For other restrictions any lift counts, because its signer's key may since
+    have been removed.
     """
     every = tuple(signed)
     begun = dict(known)
@@ -91,14 +92,16 @@ def standing(signed: Iterable[Act], operators: Approvers, known: Mapping[str, Ac
 
 
 def orders(conn: Connection) -> tuple[Act, ...]:
-    """Every act that put something in force or ended it. Whoever held what is no command held nothing: such a word was
-    refused, and may have been kept."""
+    """Return every act that imposed or lifted a restriction.
+
+    Holds on nonexistent commands are skipped: they were refused, but may have been stored.
+    """
     every = of_verbs(conn, IMPOSING | ENDING)
     return tuple(a for a in every if a.verb not in OF_ONE_COMMAND or registry.find(conn, a.subject) is not None)
 
 
 def ended_by_nobody(conn: Connection, operators: Approvers) -> tuple[str, ...]:
-    """Restrictions that operators put in force, that are gone, and whose end none of these operators signed."""
+    """Return operator restrictions that disappeared without a lift signed by one of these operators."""
     signed = orders(conn)
     begun = standing((act for act in signed if act.verb in IMPOSING), operators, {})
     in_force = {restriction.scope for restriction in authority.restrictions(conn)}
@@ -106,7 +109,7 @@ def ended_by_nobody(conn: Connection, operators: Approvers) -> tuple[str, ...]:
 
 
 class Restraints:
-    """See the module. One for each worker."""
+    """One worker's memory of the restrictions in force."""
 
     def __init__(self, operators: Approvers) -> None:
         self._operators = operators
@@ -114,21 +117,21 @@ class Restraints:
         self._revision = -1
 
     def among(self, scopes: Collection[str]) -> frozenset[str]:
-        """Which of these are in force as far as is remembered."""
+        """Return which of these scopes are remembered as restricted."""
         return frozenset(self._standing.keys() & scopes)
 
     def revoked_ms(self, scopes: Collection[str]) -> int:
-        """When authority was taken last by one of these that is remembered, 0 when none is."""
+        """Return the time of the latest remembered revocation among these scopes, or 0."""
         return max((self._standing[s].at_ms for s in self.among(scopes) if not s.startswith(FREEZING)), default=0)
 
     def look(self, conn: Connection) -> Seen:
-        """Read what is in force, and the acts when that changed in whatever way."""
+        """Read the restrictions in force, and the signed acts too if the restrictions changed."""
         revision, there = authority.revision(conn), frozenset(r.scope for r in authority.restrictions(conn))
         same = revision == self._revision and self._standing.keys() <= there
         return Seen(revision=revision, in_force=there, signed=None if same else orders(conn))
 
     async def learn(self, seen: Seen, store: Store, now_ms: int) -> None:
-        """Remember it, have looked again at what is held, and put back what is gone without a word."""
+        """Remember the restrictions, recheck held commands, and restore any removed without a signed act."""
         if seen.signed is None:
             return
         self._standing = standing(seen.signed, self._operators, self._standing)

@@ -13,15 +13,14 @@ from execution.store.connection import Connection
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Least:
-    """What the configuration asks for at least, whatever a decision or token says. approvals: how many people must say
-    yes where the risk is high."""
+    """Configured minimums that no decision or token can lower. `approvals` is the number of approvers for high risk."""
 
     risk: RiskClass = RiskClass.LOW
     approvals: int = 1
 
     @property
     def people(self) -> int:
-        """How many must say yes whatever else is asked for."""
+        """Return the minimum number of approvers."""
         return self.approvals if self.risk is RiskClass.HIGH else 1
 
 
@@ -29,10 +28,12 @@ NOTHING: Final = Least()
 
 
 def judged(conn: Connection, proposer: Proposer, decision: authority.Decision | None, least: Least) -> Proposer:
-    """Where the risk is high, by the decision or by the configuration, four eyes are asked for: neither whoever opened
-    the decision nor whoever issued the token under it approves what follows, nor does an operator who repeats it: that
-    spends no decision, and is under it still. A token that a registered client fetched is of no operator but the
-    opener."""
+    """Apply the four-eyes rule if the decision or configuration rates the risk as high.
+
+    The operators who opened the decision, issued the token or repeated the command cannot approve it. A repeat uses
+    no budget but still falls under the decision. A token fetched by a registered client is attributed only to the
+    decision's opener.
+    """
     if proposer.operator:
         decision = authority.find_decision(conn, proposer.decision_id)
     if RiskClass.HIGH not in (least.risk, None if decision is None else decision.risk_class):

@@ -22,13 +22,13 @@ from execution.store.acts import Act
 RULE: Final = "review rule"
 """The verb of a ruling."""
 TAKING: Final = ("review assign", "review take")
-"""The verbs by which a question becomes somebody's."""
+"""The verbs that assign a review to an operator."""
 REAUTHORIZE: Final = "reauthorize"
 """The verb of authority that is given anew (`execution.engine.reauthorization`). Its subject is the command."""
 
 
 def statement(act: Act) -> bytes:
-    """The bytes that are signed. Workers of later releases compose them anew: what they hold already stays so."""
+    """Return the bytes to sign. Later releases rebuild them to verify, so existing fields must not change."""
     body = {
         "act_id": act.act_id,
         "verb": act.verb,
@@ -41,12 +41,12 @@ def statement(act: Act) -> bytes:
 
 
 def signed(act: Act, key: OperatorKey) -> Act:
-    """The same with its signature."""
+    """Return a signed copy of the act."""
     return replace(act, signature=base64url.encode(sign_act(key, statement(act))))
 
 
 def invalid(act: Act, believed: Approvers) -> str | None:
-    """Why nobody has to believe that this operator did that: unknown_operator or bad_signature; None when they did."""
+    """Return unknown_operator or bad_signature if the act is not authentic, otherwise None."""
     known = believed.get(act.by)
     if known is None:
         return "unknown_operator"
@@ -55,27 +55,29 @@ def invalid(act: Act, believed: Approvers) -> str | None:
 
 
 def refused(act: Act, operators: Approvers) -> str | None:
-    """Why a worker does not do what that says: `invalid`, or role_missing; None when it does."""
+    """Return why a worker must refuse the act (a code from `invalid`, or role_missing), or None."""
     return invalid(act, operators) or (None if act.verb in operators[act.by].may else "role_missing")
 
 
 def ruling(review_id: str, *, by: str, at_ms: int, signature: str = "", **what: Any) -> Act:
-    """A person's answer to one question. `at_ms`: when they had looked; it is part of what they sign, because what
-    nobody can read back is judged by it. what: of `answer`."""
+    """Build the act for a ruling on a review.
+
+    `at_ms` is when the operator checked the system. It is signed because effects without a lookup are judged by it.
+    `what` comes from `answer`.
+    """
     said = canonical(what)
     return Act(act_id=review_id, verb=RULE, subject=review_id, by=by, at_ms=at_ms, what=said, signature=signature)
 
 
 def answer(review: Review, *, verdict: str, reason: str) -> dict[str, Any]:
-    """What is said to that question, with the digest of what was asked: it answers no other. Who has something removed
-    says which objects, each by its id and version."""
+    """Build a ruling's payload, bound to one review by its digest. A removal lists each object by id and version."""
     asked = canonical({"command_id": review.command_id, "kind": review.kind, "facts": review.facts})
     removes = {"removes": named_extra(review)} if verdict == Verdict.COMPENSATE else {}
     return {"verdict": verdict, "reason": reason, "question": hashlib.sha256(asked.encode()).hexdigest(), **removes}
 
 
 def ruling_of(review: Review) -> Act:
-    """The one that stands on that question."""
+    """Return the ruling recorded on the review."""
     return ruling(
         review.review_id,
         by=review.closed_by or "",

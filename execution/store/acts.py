@@ -45,7 +45,6 @@ class Act:
 
 
 def record(conn: Connection, act: Act) -> None:
-    """Keep it."""
     _RECORD.write(conn, _values(act))
 
 
@@ -56,25 +55,24 @@ def set_refusal(conn: Connection, act_id: str, code: str | None) -> None:
 
 
 def find(conn: Connection, act_id: str) -> Act | None:
-    """That one."""
     found = conn.execute(select(schema.ACTS).where(_A.act_id == act_id)).one_or_none()
     return None if found is None else Act(**found._mapping)
 
 
 def done_by(conn: Connection, act_id: str) -> str | None:
-    """Who did that; None when no operator did."""
+    """Return the operator who performed the act, or None."""
     return conn.execute(select(schema.ACTS.c.by).where(schema.ACTS.c.act_id == act_id)).scalar()
 
 
 def recent(conn: Connection, limit: int = PAGE_MAX) -> tuple[Act, ...]:
-    """The newest first."""
+    """Return recent acts, newest first."""
     table = schema.ACTS
     wanted = select(table).order_by(table.c.at_ms.desc(), table.c.act_id.desc()).limit(limit)
     return tuple(Act(**row._mapping) for row in conn.execute(wanted))
 
 
 def of_verbs(conn: Connection, verbs: Collection[str]) -> tuple[Act, ...]:
-    """The newest of these verbs, the oldest first."""
+    """Return the most recent acts with these verbs, in chronological order."""
     found = _of_verbs(len(verbs)).rows(conn, *sorted(verbs), HISTORY_MAX)
     return tuple(Act(**dict(zip(_COLUMNS, row, strict=True))) for row in reversed(found))
 
@@ -87,15 +85,14 @@ def _of_verbs(count: int) -> Query:
 
 
 def about(conn: Connection, subject: str, verb: str) -> tuple[Act, ...]:
-    """Those of that verb about one subject, the newest first."""
+    """Return the acts with this verb and subject, newest first."""
     table = schema.ACTS
     wanted = select(table).where(table.c.subject == subject, table.c.verb == verb).order_by(table.c.at_ms.desc())
     return tuple(Act(**row._mapping) for row in conn.execute(wanted.limit(PAGE_MAX)))
 
 
 def newest_ms(conn: Connection, subjects: Collection[str], verbs: Collection[str], *, but: str = "") -> int:
-    """When the newest of those verbs about any of those subjects was signed, 0 when none was. but: an id that does not
-    count."""
+    """Return when the latest matching act was signed, or 0. `but` is an act id to exclude."""
     if not subjects:
         return 0
     asked = _newest(len(subjects), len(verbs))
@@ -118,7 +115,7 @@ def _parameters(names: list[str]) -> list[BindParameter[str]]:
 
 
 def take_back(conn: Connection, subjects: Collection[str], verb: str, *, by: str) -> None:
-    """What those acts let through they let through no more, not even once again."""
+    """Invalidate the authorizations, even for retries of requests they already allowed."""
     a = schema.ACTS
     own = update(a).where(a.c.subject == bindparam("subject_"), a.c.verb == verb).values(used_by=by)
     if subjects:
@@ -126,7 +123,7 @@ def take_back(conn: Connection, subjects: Collection[str], verb: str, *, by: str
 
 
 def use(conn: Connection, act_id: str, digest: str) -> bool:
-    """Let the request of that digest through, in the transaction of its fence; False when it let another through."""
+    """Bind the authorization to a request digest in the fence transaction. False if it is bound to another."""
     table = schema.ACTS
     own = and_(table.c.act_id == act_id, or_(table.c.used_by.is_(None), table.c.used_by == digest))
     return conn.execute(update(table).where(own).values(used_by=digest)).rowcount == 1

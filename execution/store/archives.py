@@ -29,15 +29,15 @@ E: Final = schema.EVENTS.c
 R: Final = schema.REVIEWS.c
 _BESIDE: Final = (schema.ATTEMPTS, schema.APPROVALS, schema.REVIEWS, schema.GRANTS)
 _NAMING: Final = ("params", "payload_ref", "facts")
-"""Columns of commands and reviews that name contents."""
+"""Command and review columns that reference artifacts."""
 _DIGEST: Final = re.compile("[0-9a-f]{64}")
 PAGE: Final = 500
-"""How many sagas are asked for at once."""
+"""Sagas read per query."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Whole:
-    """Every row of one saga as the journal has it; `beside`: attempts, approvals, reviews and grant."""
+    """All stored rows of a saga. `beside` holds its attempts, approvals, reviews and grant."""
 
     root_id: str
     commands: Rows
@@ -47,7 +47,7 @@ class Whole:
 
 
 def read(conn: Connection, root_id: str) -> Whole:
-    """A saga, and the contents that it names and that are here."""
+    """Read a saga and those of its artifacts that are stored here."""
     commands = _rows(conn, schema.COMMANDS, root_id)
     beside = {table.name: _rows(conn, table, root_id) for table in _BESIDE}
     of_saga = select(C.command_id).where(C.root_id == root_id)
@@ -64,7 +64,7 @@ def read(conn: Connection, root_id: str) -> Whole:
 
 
 def write(conn: Connection, whole: Whole) -> None:
-    """Into an archive, over what it had of that saga."""
+    """Write a saga to an archive, replacing any earlier copy."""
     held = [row["command_id"] for row in _rows(conn, schema.COMMANDS, whole.root_id)]
     conn.execute(delete(schema.EVENTS).where(E.command_id.in_(held)))
     for table in (*_BESIDE, schema.COMMANDS):
@@ -79,9 +79,10 @@ def write(conn: Connection, whole: Whole) -> None:
 
 
 def move(conn: Connection, whole: Whole, file: str, alone: Collection[str], before_ms: int) -> bool:
-    """Out of the journal, now that the archive in `file` has it; False when something was written about it since.
+    """Remove a saga from the journal after archiving it to `file`.
 
-    alone: contents that no other saga here needs; those that were wanted again since `before_ms` stay.
+    Return False if it has changed since. `alone` lists artifacts that no other saga needs; those used since
+    `before_ms` are kept.
     """
     ends = select(C.command_id, C.chain_seq, C.chain_head).where(C.root_id == whole.root_id)
     known = {(row["command_id"], row["chain_seq"], row["chain_head"]) for row in whole.commands}
@@ -103,8 +104,10 @@ def move(conn: Connection, whole: Whole, file: str, alone: Collection[str], befo
 
 
 def bring_back(conn: Connection, whole: Whole, now_ms: int) -> bool:
-    """Into the journal again, from an archive; False when nothing of it is missing here. Raises StoreUnusable when the
-    archive does not hold what was moved there."""
+    """Restore a saga from an archive.
+
+    Return False if nothing was missing. Raises StoreUnusable if the archive lacks what was moved to it.
+    """
     held = select(A.command_id, A.seq).where(A.command_id.in_([row["command_id"] for row in whole.commands]))
     moved = {row.command_id: row.seq for row in conn.execute(held)}
     if not moved:
@@ -128,27 +131,29 @@ def file_of(conn: Connection, root_id: str) -> str | None:
 
 
 def files(conn: Connection) -> Mapping[str, int]:
-    """Every archive that holds something of this journal, and how many of its events."""
+    """Map each of this journal's archives to its event count."""
     counted = select(A.file, func.sum(A.seq).label("events")).group_by(A.file).order_by(A.file)
     return {row.file: int(row.events) for row in conn.execute(counted)}
 
 
 def borne_out(conn: Connection, events: Sequence[Leaf]) -> int:
-    """How many of an archive's events are those whose hashes were left here."""
+    """Count the archive's events that match the hashes kept in the journal."""
     kept = leaves.at(conn, [event.position for event in events])
     return sum(kept.get(event.position) == event for event in events)
 
 
 def ended(conn: Connection, before_ms: int, after: str, limit: int) -> tuple[str, ...]:
-    """Roots that ended before then, are looked at by nobody any more, and are here whole, in order of their ids. Those
-    that nothing followed at their article's place stand there, and are not even looked at."""
+    """Return unarchived roots that ended before the cutoff and have no check due, in id order.
+
+    The latest saga on an article describes its current state, and is skipped.
+    """
     over = (C.state.in_(sorted(TERMINAL)), C.completed_at_ms < before_ms, C.next_check_at_ms.is_(None))
     wanted = select(C.command_id).where(ROOTS, *over, C.command_id > after, ~_is_archived(), ~_stands())
     return tuple(conn.execute(wanted.order_by(C.command_id).limit(limit)).scalars())
 
 
 def naming(conn: Connection, after: str, limit: int = PAGE) -> Mapping[str, frozenset[str]]:
-    """Of sagas that are here whole, in order of their ids: what contents each names."""
+    """Map unarchived sagas, in id order, to the artifacts they reference."""
     wanted = select(C.command_id, C.params, C.payload_ref).where(ROOTS, C.command_id > after, ~_is_archived())
     texts = {root_id: list(said) for root_id, *said in conn.execute(wanted.order_by(C.command_id).limit(limit))}
     if texts:
@@ -174,7 +179,7 @@ def _stands() -> ColumnElement[bool]:
 
 
 def _named(texts: Iterable[str | None]) -> frozenset[str]:
-    """Everything that may be the hash of content."""
+    """Return every string that could be an artifact hash."""
     return frozenset(found for text in texts if text for found in _DIGEST.findall(text))
 
 

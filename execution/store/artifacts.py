@@ -25,8 +25,11 @@ _STORED: Final = Query(select(*(_A[name] for name in _SHOWN)).where(_A.sha256 ==
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Artifact:
-    """Stored content. `content` is None once it was erased, or an archive took it over. created_at_ms: when it was last
-    stored, accepted with a proposal, or brought back."""
+    """Stored content.
+
+    `content` is None after erasure or archiving. `created_at_ms` is when it was last stored, accepted with a
+    proposal, or restored.
+    """
 
     sha256: str
     content: bytes | None
@@ -36,7 +39,7 @@ class Artifact:
 
 
 def put(conn: Connection, content: bytes, *, media_type: str, now_ms: int, bytes_max: int) -> str:
-    """Store content, once; its SHA-256. Content that was erased is stored again. Raises ArtifactTooLarge."""
+    """Store content idempotently and return its SHA-256. Erased content is stored again. Raises ArtifactTooLarge."""
     if len(content) > bytes_max:
         raise ArtifactTooLarge(f"the content has {len(content)} bytes, and the limit is {bytes_max}")
     digest = hashlib.sha256(content).hexdigest()
@@ -50,13 +53,12 @@ def put(conn: Connection, content: bytes, *, media_type: str, now_ms: int, bytes
 
 
 def wanted_again(conn: Connection, sha256: str, now_ms: int) -> bool:
-    """Note that content which is here was stored or accepted once more, so that no archive takes it; False when it is
-    not here."""
+    """Refresh an artifact's timestamp so that it is not archived. Return False if it is not stored here."""
     return one(conn, of(conn).touch_artifact, (now_ms, sha256)) == 1
 
 
 def get(conn: Connection, sha256: str) -> Artifact | None:
-    """The content of that hash, checked against it: ValueError when the stored bytes are others."""
+    """Return the artifact, or None. Raises ValueError if the stored bytes do not match the hash."""
     row = _STORED.first(conn, sha256)
     if row is None:
         return None
@@ -75,7 +77,7 @@ def head(conn: Connection, sha256: str, length: int) -> tuple[int, bytes] | None
 
 
 def bind(conn: Connection, name: str, sha256: str, now_ms: int) -> None:
-    """Bind a name (article/0028/v1) to stored content for good. Raises NameTaken when it is bound to another."""
+    """Bind a name (article/0028/v1) to stored content permanently. Raises NameTaken when it is bound to another."""
     if not insert_new(conn, schema.ARTIFACT_NAMES, {"name": name, "sha256": sha256, "created_at_ms": now_ms}):
         bound = resolve(conn, name)
         if bound != sha256:
@@ -89,8 +91,10 @@ def resolve(conn: Connection, name: str) -> str | None:
 
 
 def erase(conn: Connection, sha256: str, now_ms: int) -> bool:
-    """Remove the bytes, from the file's free pages too (SQLite overwrites what it frees); False when there never were
-    any, or they are erased already."""
+    """Erase the content, including from free pages (SQLite overwrites them).
+
+    Return False if it never existed or is already erased.
+    """
     a = schema.ARTIFACTS
     _overwriting(conn)
     held = update(a).where(a.c.sha256 == sha256, a.c.erased_at_ms.is_(None))
@@ -98,8 +102,10 @@ def erase(conn: Connection, sha256: str, now_ms: int) -> bool:
 
 
 def hand_over(conn: Connection, sha256s: Collection[str], before_ms: int) -> int:
-    """An archive has them: remove the bytes of those that nobody wanted again since; how many. They are overwritten as
-    well: what is erased there later must not be left here."""
+    """Remove archived content that has not been used since, and return the count.
+
+    The bytes are overwritten, so that no copy survives a later erasure from the archive.
+    """
     a = schema.ARTIFACTS
     _overwriting(conn)
     held = update(a).where(a.c.sha256.in_(sorted(sha256s)), a.c.content.is_not(None), a.c.created_at_ms < before_ms)
@@ -107,7 +113,7 @@ def hand_over(conn: Connection, sha256s: Collection[str], before_ms: int) -> int
 
 
 def take_back(conn: Connection, artifact: Artifact, now_ms: int) -> None:
-    """From an archive, unless it was erased. Somebody wants it now: the next archiving leaves it here."""
+    """Restore content from an archive unless it was erased, and exempt it from the next archive run."""
     a = schema.ARTIFACTS
     gone = update(a).where(a.c.sha256 == artifact.sha256, a.c.content.is_(None), a.c.erased_at_ms.is_(None))
     conn.execute(gone.values(content=artifact.content, created_at_ms=now_ms))

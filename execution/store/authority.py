@@ -87,13 +87,17 @@ _HELD_AS: Final[Mapping[RevocationKind, ColumnElement[str]]] = MappingProxyType(
         RevocationKind.TENANT: _G.tenant,
     }
 )
-"""Where a grant holds what a revocation names."""
+"""The grant column that each kind of revocation matches."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Grant:
-    """The authority recorded at acceptance. `details` is canonical JSON; `operator`: a person gave it, not a token.
-    policy_hash: of the configuration that judged it; empty for what no configuration concerns."""
+    """The authority recorded at acceptance.
+
+    details: canonical JSON.
+    operator: granted by an operator instead of a token.
+    policy_hash: the policy it was accepted under; empty if no policy applies.
+    """
 
     root_id: str
     iss: str
@@ -111,7 +115,7 @@ class Grant:
     created_at_ms: int
 
     def revocable_by(self) -> tuple[str, ...]:
-        """The scopes whose restriction takes this grant's power, whatever the step."""
+        """The scopes whose restriction revokes this grant for every step."""
         return (
             FROZEN_ALL,
             f"freeze:tenant:{self.tenant}",
@@ -152,7 +156,7 @@ def token_uses(conn: Connection, iss: str, jti: str) -> int:
 
 
 def tokens_used(conn: Connection, iss: str, *, since_ms: int, limit: int) -> tuple[str, ...]:
-    """Ids of an issuer's tokens that were used first since then, the newest first."""
+    """Return the ids of the issuer's tokens first used since the given time, newest first."""
     t = schema.TOKEN_USES.c
     wanted = select(t.jti).where(t.iss == iss, t.first_use_at_ms >= since_ms).order_by(t.first_use_at_ms.desc())
     return tuple(conn.execute(wanted.limit(limit)).scalars())
@@ -185,12 +189,12 @@ def restrict(conn: Connection, scope: str, *, reason: str, by: str, now_ms: int)
 
 
 def revocation(scope: RevocationScope) -> str:
-    """How a restriction spells it."""
+    """Return the restriction key for a revocation scope."""
     return f"revoked:{scope.kind.value}:{scope.value}"
 
 
 def roots_under(conn: Connection, scope: RevocationScope) -> tuple[str, ...]:
-    """Unfinished roots whose grant this revocation takes, the oldest first."""
+    """Return the unfinished roots affected by the revocation, oldest first."""
     c = schema.COMMANDS.c
     held = select(c.command_id).join(schema.GRANTS, _G.root_id == c.command_id).where(*_taken_by(scope))
     unfinished = held.where(c.parent_id.is_(None), c.state.not_in([state.value for state in TERMINAL]))
@@ -198,7 +202,7 @@ def roots_under(conn: Connection, scope: RevocationScope) -> tuple[str, ...]:
 
 
 def is_known(conn: Connection, scope: RevocationScope) -> bool:
-    """Whether anything here was ever accepted under it or, for agents and decisions, decided about it."""
+    """Whether the scope appears in any grant or, for agents and decisions, in any decision."""
     if conn.execute(select(_G.root_id).where(*_taken_by(scope)).limit(1)).first() is not None:
         return True
     d = schema.DECISIONS.c
@@ -218,13 +222,16 @@ def _taken_by(scope: RevocationScope) -> tuple[ColumnElement[bool], ...]:
 
 
 def lift(conn: Connection, scope: str) -> bool:
-    """Unfreeze, or take a revocation back. False when it was not in force."""
+    """Lift a freeze or revocation. Return False if it was not in force."""
     _raise_revision(conn)
     return _LIFT.write(conn, (scope,)) == 1
 
 
 def look_again(conn: Connection, now_ms: int) -> int:
-    """What is held or waits for authority is due now; how many roots. Whoever was about to put one off looks anew."""
+    """Make roots that are held or awaiting authority due now, and return the count.
+
+    A worker about to postpone one has to reload it.
+    """
     return _DUE_NOW.write(conn, (now_ms, now_ms))
 
 
@@ -242,12 +249,12 @@ def in_force(conn: Connection, scopes: tuple[str, ...]) -> tuple[str, ...]:
 
 
 def revision(conn: Connection) -> int:
-    """How often anything was put in force or lifted."""
+    """Return a counter that increases whenever a restriction is imposed or lifted."""
     return int(_REVISION.first(conn)[0])
 
 
 def _raise_revision(conn: Connection) -> None:
-    """The update locks the one row against every fence until we commit."""
+    """Increment the revision. The row lock blocks every fence until this transaction commits."""
     _RAISE.write(conn, ())
 
 
@@ -279,12 +286,10 @@ class Decision:
 
 
 def open_decision(conn: Connection, decision: Decision) -> None:
-    """Record a decision."""
     conn.execute(insert(schema.DECISIONS).values(dict(zip(_DECISION_COLUMNS, astuple(decision), strict=True))))
 
 
 def find_decision(conn: Connection, decision_id: str) -> Decision | None:
-    """The decision with that id."""
     row = _DECISION.first(conn, decision_id)
     return None if row is None else Decision(**dict(zip(schema.DECISIONS.columns.keys(), row, strict=True)))
 
@@ -292,7 +297,7 @@ def find_decision(conn: Connection, decision_id: str) -> Decision | None:
 def decisions(
     conn: Connection, tenant: str, limit: int = PAGE_MAX, *, open_at_ms: int | None = None
 ) -> tuple[Decision, ...]:
-    """A tenant's decisions, the newest first. open_at_ms: only those that are neither closed nor over by then."""
+    """Return a tenant's decisions, newest first. `open_at_ms` excludes those closed or expired by then."""
     d = schema.DECISIONS
     wanted = select(d).where(d.c.tenant == tenant).order_by(d.c.opened_at_ms.desc()).limit(limit)
     if open_at_ms is not None:
@@ -301,20 +306,20 @@ def decisions(
 
 
 def close_decision(conn: Connection, decision_id: str, *, by: str, now_ms: int) -> bool:
-    """No token is issued and no proposal accepted under it any more; False when it is not open."""
+    """Close a decision to new tokens and proposals. Return False if it is not open."""
     d = schema.DECISIONS
     still = and_(d.c.decision_id == decision_id, d.c.closed_at_ms.is_(None))
     return conn.execute(update(d).where(still).values(closed_at_ms=now_ms, closed_by=by)).rowcount == 1
 
 
 def spend_token(conn: Connection, decision_id: str, now_ms: int) -> bool:
-    """Count one issued token; False when the decision is closed, over or spent."""
+    """Count one issued token; False when the decision is closed, expired or exhausted."""
     d = schema.DECISIONS.c
     return _spend(conn, decision_id, now_ms, d.tokens_issued, d.tokens_max)
 
 
 def spend_use(conn: Connection, decision_id: str, now_ms: int) -> bool:
-    """Count one accepted proposal; False when the decision is closed, over or spent."""
+    """Count one accepted proposal; False when the decision is closed, expired or exhausted."""
     d = schema.DECISIONS.c
     return _spend(conn, decision_id, now_ms, d.uses, d.uses_max)
 

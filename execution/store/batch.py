@@ -24,7 +24,7 @@ from execution.store.statements import one
 from execution.store.units import apply_unit, apply_wave, waves
 
 BATCH_MAX: Final = 256
-"""How many members one transaction has at most."""
+"""The maximum number of jobs per transaction."""
 SAVE: Final = "SAVEPOINT member"
 UNDO: Final = "ROLLBACK TO SAVEPOINT member"
 RELEASE: Final = "RELEASE SAVEPOINT member"
@@ -33,7 +33,7 @@ Function = Callable[[Connection], Any]
 
 
 class Job:
-    """One piece of submitted work, and what became of it."""
+    """A submitted job and its outcome."""
 
     __slots__ = ("error", "future", "reading", "result", "work")
 
@@ -45,7 +45,7 @@ class Job:
         self.error: Exception | None = None
 
     def deliver(self) -> None:
-        """Tell whoever waits; somebody who was cancelled meanwhile does not wait any more."""
+        """Deliver the outcome, unless the waiter was cancelled."""
         if self.future.done():
             return
         if self.error is not None:
@@ -55,7 +55,7 @@ class Job:
 
 
 class Boundary(Protocol):
-    """Where a simulation kills the process. False: dead from here on."""
+    """Commit hooks at which a simulation can kill the process. They return False once it is dead."""
 
     def before_commit(self) -> bool: ...
 
@@ -63,7 +63,7 @@ class Boundary(Protocol):
 
 
 class Caught:
-    """Keeps what its body raised, to be handed to whoever submitted the work: it is theirs, whatever it is."""
+    """Captures any exception from its body, for delivery to the job's submitter."""
 
     __slots__ = ("error",)
 
@@ -81,7 +81,7 @@ class Caught:
 
 
 class Writer:
-    """Runs batches on two lasting connections: opening one costs more than most batches do."""
+    """Runs batches on two persistent connections: opening one costs more than most batches do."""
 
     def __init__(self, engine: Engine, boundary: Boundary | None = None) -> None:
         self._engine = engine
@@ -113,12 +113,12 @@ class Writer:
             _fail(jobs, _failure(broken.error))
 
     def discard(self) -> None:
-        """Give the writing connection up; the next batch opens another."""
+        """Drop the write connection. The next batch opens a new one."""
         _give_up(self._writing)
         self._writing = None
 
     def close(self) -> None:
-        """Close the connections in good order."""
+        """Close the connections cleanly."""
         for conn in (self._reading, self._writing):
             if conn is not None:
                 conn.close()
@@ -179,7 +179,7 @@ def _is_unit(job: Job) -> bool:
 
 
 def _run(conn: Connection, members: Sequence[Job]) -> None:
-    """A whole run with grouped statements; raises when any guard failed."""
+    """Apply a run of units with grouped statements. Raises if any guard fails."""
     for wave in _waves(members):
         refusals = apply_wave(conn, [unit for _, unit in wave])
         for (job, _), refusal in zip(wave, refusals, strict=True):
@@ -194,7 +194,7 @@ def _waves(members: Sequence[Job]) -> Iterator[list[tuple[Job, Unit]]]:
 
 
 def _one_by_one(conn: Connection, members: Sequence[Job], error: Exception) -> None:
-    """The run was undone: find whose fault it was."""
+    """Retry a rolled-back run one unit at a time, to isolate the failure."""
     if len(members) == 1:
         members[0].error = _own(error)
         return
@@ -204,7 +204,7 @@ def _one_by_one(conn: Connection, members: Sequence[Job], error: Exception) -> N
 
 
 def _guarded(conn: Connection, job: Job, apply: Callable[[Connection, Job], None]) -> None:
-    """In a savepoint, undone when the job failed. A failing savepoint itself is the whole batch's failure."""
+    """Run a job in a savepoint and roll it back on failure. If the savepoint itself fails, so does the batch."""
     one(conn, SAVE)
     apply(conn, job)
     if job.error is None:
@@ -231,7 +231,7 @@ def _call(conn: Connection, job: Job) -> None:
 
 
 def _own(error: Exception) -> Exception:
-    """A member's failure in the store's words."""
+    """Translate a job's exception into a store error."""
     match error:
         case IntegrityError():
             return Duplicate(str(error.orig))
@@ -252,7 +252,7 @@ def _failure(error: Exception) -> Exception:
 
 
 def _fail(jobs: Sequence[Job], error: Exception) -> None:
-    """Every member fails, except those whose own refusal is known: nothing of them was to be written."""
+    """Fail every job. Jobs already refused keep their refusal, since they had nothing to write."""
     for job in jobs:
         if not isinstance(job.error, StoreError):
             job.error = error

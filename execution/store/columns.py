@@ -7,7 +7,7 @@ from typing import Any, Final
 from sqlalchemy import BigInteger, Column, Integer, Text, text
 
 COUNTER: Final = BigInteger().with_variant(Integer(), "sqlite")
-"""A number that the database counts up; SQLite counts only in a column of exactly this type."""
+"""An auto-increment column type. SQLite auto-increments only INTEGER columns."""
 
 
 def required(name: str) -> Column[str]:

@@ -20,7 +20,7 @@ from execution.store.diagnostics import Backlog, backlog
 from execution.store.statements import Query
 
 EVENTS_MAX: Final = 5_000
-"""Read at once; the rest waits for the next call."""
+"""The maximum number of events read per call."""
 _FOUND_OUT: Final = frozenset({Trigger.FOUND_PRESENT, Trigger.FOUND_ABSENT, Trigger.REPEATABLE, Trigger.ABANDONED})
 _OPEN: Final = [state.value for state in State if state not in TERMINAL]
 _DECIDED: Final = frozenset({Fact.APPROVED, Fact.REJECTED})
@@ -51,7 +51,7 @@ _REFUSED: Final = Query(
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Position:
-    """How far somebody has read."""
+    """A reader's position in the journal."""
 
     event: int
     refusal: int
@@ -59,7 +59,7 @@ class Position:
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Happened:
-    """Events and refusals by their closed names; how long doubts and approvals took that ended, in seconds."""
+    """Event and refusal counts by type, and durations in seconds of finished reconciliations and approvals."""
 
     position: Position
     events: Mapping[str, int]
@@ -69,7 +69,7 @@ class Happened:
 
 
 def here(conn: Connection) -> Position:
-    """The end of the journal: what happens from now on."""
+    """Return the position of the journal's current end."""
     events = conn.execute(select(func.max(E.position))).scalar()
     refusals = conn.execute(select(func.max(R.refusal_id))).scalar()
     return Position(event=events or 0, refusal=refusals or 0)
@@ -102,15 +102,17 @@ def _lasted(conn: Connection, command_id: str, seq: int, at_ms: int, began: Trig
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Unfinished:
-    """Commands that have not ended: how long the oldest of each state has been there (Unix ms of its acceptance), and
-    how many of their steps are in doubt."""
+    """Statistics of unfinished commands.
+
+    Holds the oldest acceptance time per state (Unix ms) and the number of steps with unknown outcomes.
+    """
 
     oldest_ms: Mapping[State, int]
     in_doubt: int
 
 
 def unfinished(conn: Connection, tenant: str) -> Unfinished:
-    """Costs what is unfinished, not what there ever was."""
+    """Summarize unfinished commands. The cost does not grow with finished ones."""
     open_roots = (
         (C.tenant == tenant) & C.parent_id.is_(None) & C.state.in_([s.value for s in State if s not in TERMINAL])
     )
@@ -129,7 +131,7 @@ def unfinished(conn: Connection, tenant: str) -> Unfinished:
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Figures:
-    """Everything that is measured, in one snapshot."""
+    """A snapshot of all store metrics."""
 
     happened: Happened
     stands: Backlog
@@ -137,7 +139,6 @@ class Figures:
 
 
 def figures(conn: Connection, tenant: str, position: Position, overdue_before_ms: int) -> Figures:
-    """Read it all."""
     return Figures(
         happened=since(conn, position),
         stands=backlog(conn, tenant, overdue_before_ms),

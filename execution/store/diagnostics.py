@@ -24,11 +24,11 @@ from execution.store.registry import counts_by_state
 
 SQLITE_VERSION: Final = sqlite3.sqlite_version
 WAL_BYTES_MAX: Final = 64 * 1024 * 1024
-"""A write-ahead log that is larger than this did not move on for a while."""
+"""A larger write-ahead log suggests that checkpointing has stalled."""
 LOCK_WAIT_S: Final = 0.5
 """How long the write lock is waited for before it counts as held."""
 CHECKED_BYTES_MAX: Final = 4 * 1024**3
-"""Up to this size the file's structure is read whole: some seconds at the most."""
+"""The largest file that gets a full integrity check, which takes a few seconds."""
 _SETTINGS: Final[Mapping[str, Mapping[str, str]]] = {
     "sqlite": {"journal_mode": "PRAGMA journal_mode", "synchronous": "PRAGMA synchronous"},
     "postgresql": {"synchronous_commit": "SHOW synchronous_commit", "fsync": "SHOW fsync"},
@@ -37,10 +37,11 @@ _SETTINGS: Final[Mapping[str, Mapping[str, str]]] = {
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class FileCondition:
-    """A SQLite file as it is.
+    """The condition of a SQLite file.
 
-    write_locked: somebody held the write lock for LOCK_WAIT_S. frames_kept: pages in the write-ahead log that could
-    not be moved into the database because a reader still needs them. free_bytes: held for what comes; nothing is in it.
+    write_locked: the write lock was held for LOCK_WAIT_S.
+    frames_kept: write-ahead log pages that a reader prevents from being checkpointed.
+    free_bytes: allocated but unused space.
     """
 
     sqlite_version: str
@@ -80,15 +81,17 @@ def examine_file(path: Path) -> FileCondition:
 
 
 def empty_log(path: Path) -> bool:
-    """Move everything into the database and cut the write-ahead log to nothing; False when a reader holds it back."""
+    """Checkpoint and truncate the write-ahead log. Return False if a reader prevents it."""
     with _connected(path) as conn:
         busy, _, _ = _one(conn, "PRAGMA wal_checkpoint(TRUNCATE)")
         return not busy
 
 
 def shrink(path: Path) -> int:
-    """Give the disk what the file holds and does not need; how many bytes. Nobody else can write meanwhile, and for so
-    long it takes as much room again. Raises StoreUnavailable."""
+    """Vacuum the file and return the bytes freed.
+
+    This blocks other writers and temporarily doubles disk use. Raises StoreUnavailable.
+    """
     before = path.stat().st_size
     try:
         with _connected(path, timeout_s=5.0) as conn:
@@ -161,18 +164,19 @@ def held_back_bytes(engine: Engine) -> int:
 
 
 def settings(conn: Connection) -> Mapping[str, str]:
-    """What decides whether an acknowledged commit is on disk, as this connection has it."""
+    """Return the connection's durability settings."""
     asked = _SETTINGS[conn.dialect.name]
     return {name: str(conn.exec_driver_sql(statement).scalar()) for name, statement in asked.items()}
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Backlog:
-    """What waits, for whom, and since when (Unix ms; None when nothing does).
+    """Pending work and how long it has waited (Unix ms; None if there is none).
 
-    clock_high_ms: the highest time a worker vouched for; seen_ms: when one last showed a sign of life. overdue: sagas
-    that some worker should have looked at before `overdue_before_ms`. watched: attempts that are not individually
-    settled.
+    clock_high_ms: the clock's high-water mark.
+    seen_ms: the last worker heartbeat.
+    overdue: sagas that were due before `overdue_before_ms`.
+    watched: unsettled attempts.
     """
 
     clock_high_ms: int
@@ -190,7 +194,7 @@ class Backlog:
 
 
 def backlog(conn: Connection, tenant: str, overdue_before_ms: int) -> Backlog:
-    """Counted in one snapshot."""
+    """Count pending work in one snapshot."""
     c, r, a = schema.COMMANDS.c, schema.REVIEWS.c, schema.APPROVALS.c
     due = c.parent_id.is_(None) & (c.next_check_at_ms < overdue_before_ms)
     overdue, overdue_since = _counted(conn, c.next_check_at_ms, due)

@@ -20,12 +20,12 @@ _DISK: Final = "check the free disk space, and check the system log for disk fai
 
 
 def failure(error: DBAPIError, target: str = "the database") -> StoreUnusable | StoreUnavailable:
-    """What to raise for it. `target`: how people know the database."""
+    """Translate a database error into a store error. `target` is the database's display name."""
     return judged(error.orig, target)
 
 
 def judged(error: BaseException | None, target: str) -> StoreUnusable | StoreUnavailable:
-    """The same of what the driver itself raised."""
+    """Like `failure`, for a raw driver exception."""
     reason = " ".join(str(error).split())
     said = reason.lower()
     if any(words in said for words in _DAMAGED):
@@ -40,19 +40,24 @@ def judged(error: BaseException | None, target: str) -> StoreUnusable | StoreUna
 
 
 def shut(database: Path) -> Path | None:
-    """Which of a database's files this user cannot write. SQLite gives those beside it the mode that it had."""
+    """Return a database file that this user cannot write, if any.
+
+    SQLite's side files inherit the mode the database had when they were created.
+    """
     files = (database.with_name(database.name + beside) for beside in ("", "-wal", "-shm"))
     return next((file for file in files if file.exists() and not os.access(file, os.W_OK)), None)
 
 
 def not_writable(file: str) -> StoreUnusable:
-    """What to raise for it."""
+    """Build the error for an unwritable file."""
     return StoreUnusable(f"{file} cannot be written by this user", _WRITABLE)
 
 
 def unanswered(error: Exception) -> StoreUnavailable | UnknownCommit:
-    """What to raise for a commit that failed. SQLite writes the page that makes it count last, so that of a commit for
-    which there was no room nothing counts."""
+    """Build the error for a failed commit.
+
+    SQLite writes the commit page last, so a commit that fails on a full disk is known to have no effect.
+    """
     if not isinstance(error, DBAPIError):
         return UnknownCommit(str(error))
     if _is_full(error.orig):
@@ -69,5 +74,5 @@ def _name(error: BaseException | None) -> str:
 
 
 def damaged(target: str, reason: str) -> StoreUnusable:
-    """Bytes of it are not what was written."""
+    """Build the error for a corrupt database."""
     return StoreUnusable(f"{target} is damaged ({reason})", _RESTORE)

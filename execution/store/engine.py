@@ -32,14 +32,14 @@ FULL_SYNC: Final = "PRAGMA fullfsync=ON"
 """Makes macOS flush the drive's cache. Every connection needs it, because any of them may run a WAL checkpoint."""
 READERS_MAX: Final = 4
 WRITERS_MAX: Final = 3
-"""The writer's thread keeps one connection for writing and one for reading; one is left for whoever looks beside it."""
+"""Pool size: the writer thread's write and read connections, plus one spare."""
 SWITCHES_MAX: Final = 100
 """How often a first start that races with others tries to switch to WAL."""
 READING: Final = "remit_reading"
 """Execution option of a connection that only reads: its transactions begin DEFERRED and take no lock."""
 FILE_MODE: Final = 0o600
 OURS: Final = frozenset({"alembic_version", "store_meta"})
-"""Tables by which a database of ours is known."""
+"""The tables that identify a Remit database."""
 ANOTHER: Final = "use a different database; nothing was changed"
 
 
@@ -86,7 +86,7 @@ def writer_engine(url: URL) -> Engine:
 
 
 def reader_engine(url: URL) -> AsyncEngine:
-    """The engine that people's and tools' reads use; each read is one short snapshot."""
+    """Create the engine for operator and tool queries. Each read is one short snapshot."""
     if url.get_backend_name() != "sqlite":
         return create_async_engine(url, pool_size=READERS_MAX, max_overflow=0, isolation_level="REPEATABLE READ")
     engine = create_async_engine(url.set(drivername="sqlite+aiosqlite"), pool_size=READERS_MAX, max_overflow=0)
@@ -121,7 +121,7 @@ def _writer_pragmas(dbapi: sqlite3.Connection, _: Any) -> None:
     dbapi.execute(FULL_SYNC).close()
     try:
         tables = {name for (name,) in dbapi.execute("SELECT name FROM sqlite_master WHERE type = 'table'")}
-    except UnicodeDecodeError:  # even SQLite's complaint about it holds what it read
+    except UnicodeDecodeError:  # SQLite's error message quotes the corrupt bytes
         raise damaged("the database", "its schema is not valid UTF-8") from None
     if tables and not tables >= OURS:
         raise StoreUnusable("the database contains another application's tables", ANOTHER)
@@ -131,9 +131,10 @@ def _writer_pragmas(dbapi: sqlite3.Connection, _: Any) -> None:
 
 
 def _switch_to_wal(dbapi: sqlite3.Connection) -> None:
-    """The switch needs the file for itself and may fail at once, whatever the time-out, when first starts race.
+    """Enable WAL mode, retrying when first starts race.
 
-    Whoever fails waits for the write lock, which does obey the time-out; by then somebody has switched.
+    The switch needs exclusive access and ignores the busy timeout. After a failure, wait for the write lock, which
+    honours the timeout; by then another process has switched.
     """
     for _ in range(SWITCHES_MAX):
         try:

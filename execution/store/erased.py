@@ -25,7 +25,7 @@ A = schema.ARTIFACTS.c
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Erased:
-    """One content, and who had it erased when and why."""
+    """An erasure record: which content, by whom, when and why."""
 
     sha256: str
     by: str
@@ -34,13 +34,13 @@ class Erased:
 
 
 def note(conn: Connection, erased: Erased) -> None:
-    """On disk before the erasure counts. Raises StoreUnavailable."""
+    """Record the erasure durably before it takes effect. Raises StoreUnavailable."""
     path = _list_of(conn)
     if path is None:
         return
     try:
         with os.fdopen(os.open(path, os.O_WRONLY | os.O_CREAT | os.O_APPEND | os.O_CLOEXEC, FILE_MODE), "wb") as file:
-            file.write(b"\n" + json.dumps(asdict(erased)).encode() + b"\n")  # what a power cut left ends before it
+            file.write(b"\n" + json.dumps(asdict(erased)).encode() + b"\n")  # the newline ends any torn earlier write
             file.flush()
             _platform.full_sync(file.fileno())
         sync(path.parent)
@@ -49,13 +49,13 @@ def note(conn: Connection, erased: Erased) -> None:
 
 
 def listed(conn: Connection) -> tuple[Erased, ...]:
-    """Everything on the list."""
+    """Return all erasure records."""
     path = _list_of(conn)
     return () if path is None or not path.exists() else tuple(_read(path))
 
 
 def came_back(conn: Connection) -> tuple[Erased, ...]:
-    """What is on the list and yet here, or with an archive, as it was stored before it was erased."""
+    """Return the erasures whose content, stored before the erasure, is present again here or in an archive."""
     newest = {each.sha256: each for each in listed(conn)}
     here = select(A.sha256, A.created_at_ms).where(A.erased_at_ms.is_(None))
     found = [conn.execute(here.where(A.sha256 == sha256)).first() for sha256 in newest]
@@ -71,5 +71,5 @@ def _read(path: Path) -> Iterator[Erased]:
     for line in path.read_bytes().splitlines():
         try:
             yield Erased(**json.loads(line))
-        except (ValueError, TypeError):  # an empty line, or what a power cut left of one
+        except (ValueError, TypeError):  # an empty line or a torn write
             continue

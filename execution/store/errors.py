@@ -16,7 +16,7 @@ from typing import ClassVar
 
 
 class StoreError(Exception):
-    """Any refusal of the store. `code` is stable; `what` says what is wrong, `fix` what to do about it."""
+    """Base class of store errors. `code` is stable; `what` says what is wrong, `fix` what to do about it."""
 
     code: ClassVar[str] = "store_error"
     fix: str = ""
@@ -34,13 +34,16 @@ class Stale(StoreError):
 
 
 class Refusal(StrEnum):
-    """Why a fence refuses.
+    """Why a fence refuses an attempt.
 
-    HELD: a freeze, or a revoked key or tenant; holds everything, even what may finish after the pivot. REVOKED: the
-    token, decision, agent or client. APPROVAL_INVALID: nobody who may approve signed it. GRANT_LAPSED: the grant
-    ended, or there is none. OUT_OF_SCOPE: what it touches is not what the token was for. NOT_ITS_TURN: the site had
-    another scheduled publication too shortly before. FREEZE_WINDOW: nothing of the kind goes live now.
-    TOO_LATE: it was to go live long ago, and a person is asked first.
+    HELD: a freeze, or a revoked key or tenant. Stops even finish-only steps.
+    REVOKED: the token, decision, agent or client was revoked.
+    APPROVAL_INVALID: no authorized approver signed it.
+    GRANT_LAPSED: the grant has expired or is missing.
+    OUT_OF_SCOPE: the token does not cover the resources.
+    NOT_ITS_TURN: too soon after the site's last scheduled publication.
+    FREEZE_WINDOW: a freeze window is active.
+    TOO_LATE: the scheduled time is long past, so an operator must review it.
     """
 
     HELD = "HELD"
@@ -57,8 +60,10 @@ class Refusal(StrEnum):
 
 
 class FenceRefused(StoreError):
-    """The fence did not hold; nothing of the unit was written. `scopes`: the restrictions that stopped it. `until_ms`:
-    when it may hold, if that is known."""
+    """The fence refused the unit, and nothing was written.
+
+    `scopes` are the restrictions responsible. `until_ms` is when it may pass, if known.
+    """
 
     code = "fence_refused"
 
@@ -70,7 +75,7 @@ class FenceRefused(StoreError):
 
 
 class LocksHeld(StoreError):
-    """A semantic lock is another root's (`owner`, empty when unknown); none of the unit's locks was taken."""
+    """Another root holds a semantic lock (`owner`, empty if unknown). None of the unit's locks was taken."""
 
     code = "locks_held"
 
@@ -87,7 +92,7 @@ class Duplicate(StoreError):
 
 
 class UnknownCommit(StoreError):
-    """The commit was asked for and its answer was lost."""
+    """The response to a commit was lost, so its outcome is unknown."""
 
     code = "unknown_commit"
     fix = "the change may have been saved; check `remit ls` and `remit acts` before you retry"
@@ -107,19 +112,19 @@ class StoreClosed(StoreError):
 
 
 class StoreTooNew(StoreError):
-    """The database's schema is of a later release."""
+    """The database's schema is from a later release."""
 
     code = "store_too_new"
 
 
 class StoreTooOld(StoreError):
-    """The database's schema is of an earlier release."""
+    """The database's schema is from an earlier release."""
 
     code = "store_too_old"
 
 
 class StoreUnusable(StoreError):
-    """Not a journal of ours, damaged, or not to be written. Nothing was changed. `fix` says what to do."""
+    """The database is not a Remit journal, is corrupt or is read-only. Nothing was changed; see `fix`."""
 
     code = "store_unusable"
 
@@ -131,7 +136,7 @@ class ArtifactTooLarge(StoreError):
 
 
 class NameTaken(StoreError):
-    """The name is bound to other bytes for good."""
+    """The name is permanently bound to different content."""
 
     code = "name_taken"
 

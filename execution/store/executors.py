@@ -19,7 +19,7 @@ from execution.store.batch import BATCH_MAX, Job, Writer
 from execution.store.errors import StoreClosed, StoreUnavailable
 
 WAITING_MAX: Final = 10_000
-"""How much work may wait; more is refused at once, so that an overload is an answer and not a growing queue."""
+"""The queue limit. Further jobs are refused at once, so that overload produces errors instead of a backlog."""
 
 
 class Executor(Protocol):
@@ -30,11 +30,11 @@ class Executor(Protocol):
         ...
 
     def submit(self, job: Job) -> None:
-        """Take work; StoreClosed or StoreUnavailable when none is taken."""
+        """Queue a job. Raises StoreClosed or StoreUnavailable if it cannot be accepted."""
         ...
 
     async def close(self) -> None:
-        """Finish what was taken, then stop."""
+        """Finish the queued jobs, then stop."""
         ...
 
 
@@ -55,7 +55,7 @@ class ThreadExecutor:
         self._writer = Writer(engine)
 
     def submit(self, job: Job) -> None:
-        """Collect the job; the thread is woken at the end of this turn of the loop."""
+        """Queue the job. The thread is woken at the end of this event loop iteration."""
         if self._closing:
             raise StoreClosed("the store is closed")
         if self._waiting >= WAITING_MAX:
@@ -68,7 +68,7 @@ class ThreadExecutor:
             self._running_loop().call_soon(self._flush)
 
     async def close(self) -> None:
-        """Finish what was taken, then end the thread."""
+        """Finish the queued jobs, then end the thread."""
         if self._closing:
             return
         self._closing = True
@@ -77,7 +77,7 @@ class ThreadExecutor:
         self._flush()
         self._queue.put(None)
         await asyncio.to_thread(self._thread.join)
-        await asyncio.sleep(0)  # outcomes that the thread left to the loop
+        await asyncio.sleep(0)  # deliver outcomes that the thread scheduled on the loop
 
     def _start(self) -> None:
         self._loop = asyncio.get_running_loop()
@@ -121,11 +121,10 @@ class ThreadExecutor:
 
 
 class InlineExecutor:
-    """No thread: the batch runs on the next turn of the loop, the same way on every run.
+    """Runs each batch deterministically on the next event loop iteration, without a thread.
 
-    `before_commit` and `after_commit` are called at each commit boundary; either may call `kill()`. Killed before the
-    commit, the batch is rolled back; killed after it, the batch is on disk; in both cases nobody is ever told, and work
-    submitted later is swallowed, as it is when a process dies.
+    `before_commit` and `after_commit` may call `kill()`. A kill before the commit rolls the batch back; a kill after
+    it leaves the batch stored. As in a real crash, no waiter is notified and later jobs are dropped.
     """
 
     def __init__(
@@ -139,7 +138,7 @@ class InlineExecutor:
         self._closed = False
 
     def kill(self) -> None:
-        """The process dies here."""
+        """Simulate a process crash."""
         self.dead = True
 
     def open(self, engine: Engine) -> None:
@@ -147,7 +146,7 @@ class InlineExecutor:
         self._writer = Writer(engine, self)
 
     def submit(self, job: Job) -> None:
-        """Collect the job for the next turn."""
+        """Queue the job for the next event loop iteration."""
         if self._closed:
             raise StoreClosed("the store is closed")
         if self.dead:
@@ -157,7 +156,7 @@ class InlineExecutor:
             job.future.get_loop().call_soon(self._turn)
 
     async def close(self) -> None:
-        """Finish what was taken."""
+        """Finish the queued jobs."""
         if not self.dead:
             while self._collected:
                 self._turn()
@@ -190,7 +189,7 @@ class InlineExecutor:
 
 
 def run_batch(writer: Writer, jobs: Sequence[Job], hand_over: Callable[[Sequence[Job]], Any]) -> None:
-    """Reads first, told at once: they owe nothing to the disk. Then one transaction for everything else."""
+    """Run and deliver the reads, which need no commit, then run all writes in one transaction."""
     reads = [job for job in jobs if job.reading]
     if reads:
         writer.read(reads)

@@ -13,7 +13,7 @@ from execution.store.statements import insert_new
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Delivery:
-    """One fact. `digest`: SHA-256 of everything that it says. outcome: noted, contradicts or unmatched."""
+    """An inbound report. `digest` is the SHA-256 of its content; `outcome` is noted, contradicts or unmatched."""
 
     tenant: str
     source: str
@@ -31,19 +31,19 @@ class Delivery:
 
 
 def put(conn: Connection, delivery: Delivery) -> bool:
-    """Keep it; False when that source has delivered something under that id before."""
+    """Store the delivery. Return False if the source has already used its id."""
     return insert_new(conn, schema.INBOX, asdict(delivery))
 
 
 def find(conn: Connection, source: str, delivery_id: str) -> Delivery | None:
-    """What that source delivered under that id."""
+    """Look up a delivery by source and id."""
     t = schema.INBOX.c
     found = conn.execute(_columns().where(t.source == source, t.delivery_id == delivery_id)).one_or_none()
     return None if found is None else Delivery(**found._mapping)
 
 
 def recent(conn: Connection, tenant: str, *, outcome: str | None = None, limit: int = 50) -> tuple[Delivery, ...]:
-    """The newest."""
+    """Return the most recent deliveries."""
     t = schema.INBOX.c
     wanted = _columns().where(t.tenant == tenant).order_by(t.inbox_id.desc()).limit(limit)
     if outcome is not None:
@@ -52,7 +52,7 @@ def recent(conn: Connection, tenant: str, *, outcome: str | None = None, limit: 
 
 
 def message(conn: Connection, tenant: str, system: str, resource_id: str) -> str | None:
-    """The id of the command whose message that system knows under that name."""
+    """Return the id of the command that sent the message with this external id."""
     c = schema.COMMANDS.c
     mine = (c.tenant == tenant, c.target_system == system, c.external_resource_id == resource_id)
     wanted = select(c.command_id).where(*mine, c.effect_class == literal_column("'IRREVERSIBLE'"))

@@ -52,7 +52,10 @@ _HIGH: Final = Query(select(M.c.clock_high_ms))
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Identity:
-    """Who this store is. created: this is its first start. changed: its history may have gone back or split."""
+    """The store's identity.
+
+    `created` marks a first start; `changed` means its history may have been rolled back or forked.
+    """
 
     installation: str
     incarnation: str
@@ -97,7 +100,7 @@ async def mark(store: Store) -> None:
 
 
 def clock_high_ms(conn: Connection) -> int:
-    """The highest time that a worker vouched for, in Unix milliseconds."""
+    """Return the clock's high-water mark as recorded by workers, in Unix milliseconds."""
     row = _HIGH.first(conn)
     return 0 if row is None else int(row[0])
 
@@ -238,7 +241,7 @@ def _file_id(descriptor: int, folder: Path) -> str:
 
 
 def _cluster(conn: Connection) -> str:
-    """PostgreSQL's own name for this history; empty on SQLite."""
+    """Return PostgreSQL's identifier for this database history; empty on SQLite."""
     if conn.dialect.name != "postgresql":
         return ""
     system = "SELECT s.system_identifier || ':' || c.timeline_id FROM pg_control_system() s, pg_control_checkpoint() c"

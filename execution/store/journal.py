@@ -69,7 +69,7 @@ class Finding:
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class _Standing:
-    """What the registry says of a command. accepted: what its first event says, too."""
+    """A command's registry row. `accepted` holds the fields that its first event also records."""
 
     command_id: str
     is_root: bool
@@ -81,7 +81,7 @@ class _Standing:
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class _Beginning:
-    """How far a chain is told before its first event here: up to which number, with which hash, and where it stood."""
+    """The sequence number, hash and state at the end of a chain's archived prefix."""
 
     seq: int = 0
     head: str = GENESIS
@@ -109,7 +109,7 @@ def saga_chain(conn: Connection, root_id: str) -> tuple[Event, ...]:
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Entry:
-    """One event where it stands. `step`: the type of its command."""
+    """An event with its journal position. `step` is its command's type."""
 
     position: int
     root_id: str
@@ -132,13 +132,13 @@ def entries(
 
 
 def received(conn: Connection, limit: int) -> tuple[Event, ...]:
-    """The newest acceptances, the oldest of them first."""
+    """Return the most recent acceptance events, in chronological order."""
     newest = _events().where(E.type == Fact.COMMAND_RECEIVED.value).order_by(E.position.desc()).limit(limit)
     return tuple(load_event(row) for row in reversed(conn.execute(newest).all()))
 
 
 def hashes(conn: Connection, after: int, limit: int, until: int) -> tuple[Leaf, ...]:
-    """Events after a position and not after another, in order, archived ones too: the leaves of a checkpoint's tree."""
+    """Return the checkpoint leaves after one position and up to another, in order, including archived ones."""
     found = [Leaf(position=position, hash=digest) for position, digest in _HASHES.rows(conn, after, until, limit)]
     found += leaves.between(conn, after, until, limit)
     return tuple(sorted(found, key=_position)[:limit])
@@ -162,8 +162,11 @@ def since(conn: Connection, after: int) -> tuple[int, bool]:
 
 
 def settled_position(conn: Connection) -> int:
-    """The position up to which nothing can be inserted any more. PostgreSQL hands positions out before their commits,
-    so that a lower one may still come: writers are waited for. SQLite has one writer at a time."""
+    """Return the position up to which no more events can appear.
+
+    PostgreSQL assigns positions before commit, so this waits for active writers. SQLite has only one writer at a
+    time.
+    """
     if conn.dialect.name == "postgresql":
         conn.execute(text("LOCK TABLE events IN SHARE MODE"))
     return last_position(conn)
@@ -186,8 +189,10 @@ def verify_chain(conn: Connection, command_id: str) -> tuple[Finding, ...]:
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Verified:
-    """One batch: what was found, and after which command the next batch begins (None: all was checked). archived: how
-    many events more lie elsewhere; only where they ended could be checked."""
+    """The findings of one batch and the cursor for the next (None when finished).
+
+    `archived` counts archived events, for which only the end of the chain could be checked.
+    """
 
     findings: tuple[Finding, ...]
     commands: int
@@ -239,7 +244,7 @@ def _events() -> Any:
 
 
 def _standings(conn: Connection) -> Any:
-    """SQLite hands out damaged text only as bytes."""
+    """Read the registry rows to verify. SQLite can return corrupt text only as bytes."""
     plan = cast(C.params, LargeBinary) if conn.dialect.name == "sqlite" else C.params
     accepted = (C.idempotency_key, C.request_fingerprint, plan)
     return select(C.command_id, C.parent_id, C.state, C.chain_seq, C.chain_head, *accepted)
@@ -259,7 +264,7 @@ def _standing(row: Row[Any]) -> _Standing:
 
 
 def _beginnings(conn: Connection, first: str, last: str) -> dict[str, _Beginning]:
-    """Of the commands between these two whose first events lie in an archive."""
+    """Return the archived prefixes of the commands in this id range."""
     a = schema.ARCHIVED.c
     rows = conn.execute(select(schema.ARCHIVED).where(a.command_id >= first, a.command_id <= last)).all()
     ends = leaves.at(conn, [row.position for row in rows])
@@ -291,7 +296,7 @@ def _finding(command_id: str, kind: FindingKind, seq: int | None, detail: str) -
 
 
 def _check(standing: _Standing, stored: Sequence[Sequence[Any]], begun: _Beginning | None) -> Iterator[Finding]:
-    """The chain by itself, its end against the registry, and the registry's state against the replayed moves."""
+    """Verify the hash chain, then compare its head and replayed state with the registry."""
     cid = standing.command_id
     begun = begun or _Beginning(state=State.RECEIVED if standing.is_root else State.AUTHORIZED)
     expected_prev = begun.head
@@ -329,7 +334,7 @@ def _check_state(standing: _Standing, stored: Sequence[Sequence[Any]], began: St
 
 
 def _check_plan(standing: _Standing, stored: Sequence[Sequence[Any]]) -> Iterator[Finding]:
-    """What was accepted is what is carried out: plans are frozen. Journals of earlier releases say less of them."""
+    """Check that the frozen plan is the one that was accepted. Older journals record fewer of its fields."""
     if not stored or stored[0][2] != Fact.COMMAND_RECEIVED.value:
         return
     said = json.loads(stored[0][5])

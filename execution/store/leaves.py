@@ -21,7 +21,7 @@ T = TypeVar("T")
 BLOCK: Final = 256
 ENTRY_BYTES: Final = 1 + HASH_BYTES
 BLOCKS_READ: Final = 16
-"""How many are read at once."""
+"""Blocks read per query."""
 L: Final = schema.LEAVES.c
 _BETWEEN: Final = Query(
     select(L.block, L.packed)
@@ -36,14 +36,14 @@ _BETWEEN: Final = Query(
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Leaf:
-    """One event's place and hash."""
+    """One event's position and hash."""
 
     position: int
     hash: str
 
     @property
     def digest(self) -> bytes:
-        """Its bytes. Raises StoreUnusable when the stored text is none."""
+        """The hash as bytes. Raises StoreUnusable if the stored text is not a valid hash."""
         try:
             return bytes.fromhex(self.hash)
         except ValueError:
@@ -51,21 +51,21 @@ class Leaf:
 
 
 def keep(conn: Connection, leaves: Iterable[Leaf]) -> None:
-    """Those of events that move away."""
+    """Store the hashes of events being archived."""
     for block, added in _by_block((leaf.position, leaf) for leaf in leaves):
         held = _held(conn, block) | {leaf.position: leaf for leaf in added}
         _write(conn, block, held)
 
 
 def drop(conn: Connection, positions: Iterable[int]) -> None:
-    """Those of events that are back."""
+    """Delete the hashes of restored events."""
     for block, gone in _by_block((position, position) for position in positions):
         held, back = _held(conn, block), set(gone)
         _write(conn, block, {position: leaf for position, leaf in held.items() if position not in back})
 
 
 def between(conn: Connection, after: int, until: int, limit: int) -> list[Leaf]:
-    """Those after a position and not after another, in order; at most `limit`."""
+    """Return at most `limit` leaves after one position and up to another, in order."""
     found: list[Leaf] = []
     block = (after + 1) // BLOCK
     while len(found) < limit:
@@ -78,7 +78,7 @@ def between(conn: Connection, after: int, until: int, limit: int) -> list[Leaf]:
 
 
 def at(conn: Connection, positions: Iterable[int]) -> Mapping[int, Leaf]:
-    """Those at these positions, as far as they are kept here."""
+    """Return the stored leaves at these positions."""
     return {
         position: held[position]
         for block, wanted in _by_block((position, position) for position in positions)
@@ -89,7 +89,6 @@ def at(conn: Connection, positions: Iterable[int]) -> Mapping[int, Leaf]:
 
 
 def count(conn: Connection) -> int:
-    """How many there are."""
     return int(conn.execute(select(func.coalesce(func.sum(func.length(L.packed)), 0))).scalar_one()) // ENTRY_BYTES
 
 

@@ -23,7 +23,10 @@ SCRIPTS: Final = Path(__file__).with_name("migrations")
 
 
 def migrate(target: str | Path) -> tuple[str | None, str]:
-    """Apply what is missing; the version before and after. Raises StoreTooNew, StoreUnusable, StoreUnavailable."""
+    """Apply pending migrations.
+
+    Return the version before and after. Raises StoreTooNew, StoreUnusable, StoreUnavailable.
+    """
     url = database_url(target)
     checked(url)
     engine = writer_engine(url)
@@ -39,7 +42,7 @@ def migrate(target: str | Path) -> tuple[str | None, str]:
 
 
 def check(target: str | Path) -> None:
-    """Whether it could be brought to this release's schema; nothing is changed. Raises as `migrate` does."""
+    """Check that the database can be migrated, without changing it. Raises the same errors as `migrate`."""
     asyncio.run(read_as_it_is(target, _before))
 
 

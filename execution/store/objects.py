@@ -19,7 +19,7 @@ class Object:
 
 
 def newest(conn: Connection, tenant: str, kind: str, *, site: str | None = None, limit: int) -> tuple[Object, ...]:
-    """Those of that kind that were worked on last, the newest first."""
+    """Return the most recently active objects of this kind, newest first."""
     latest = func.max(C.created_at_ms).label("newest_ms")
     wanted = select(C.site, C.object_id, latest).where(ROOTS, C.tenant == tenant, C.object_kind == kind)
     wanted = wanted.group_by(C.site, C.object_id)

@@ -71,8 +71,11 @@ def open_store(target: str | Path, *, executor: Executor | None = None, readers:
 
 
 def checked(url: URL) -> Path | None:
-    """The file of that database, for whoever is about to write. Raises StoreUnusable where a journal was lost, which
-    nobody begins anew by accident, and where this user cannot write."""
+    """Return the database file after checking that it is safe to write.
+
+    Raises StoreUnusable if it is not writable, or if the journal was lost, so that an empty one is not created by
+    accident.
+    """
     path = database_path(url)
     if path is None:
         return None
@@ -100,9 +103,9 @@ def prepare(conn: Connection) -> None:
 
 
 async def read_as_it_is(target: str | Path, work: Callable[[Connection], T]) -> T | None:
-    """What `work` reads in a journal of whatever release, which is left as it is; None when none was begun there.
+    """Run the read-only `work` on a journal of any schema version, without migrating it.
 
-    Raises StoreUnusable or StoreUnavailable.
+    Return None if there is no journal. Raises StoreUnusable or StoreUnavailable.
     """
     url = database_url(target)
     path = database_path(url)

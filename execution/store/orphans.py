@@ -25,40 +25,40 @@ AS_QUESTIONS: Final = select(
     _O.resource_id.label("object_id"),
     null().label("object_version"),
 )
-"""Each as a review, then whose it is and what it is about, as of a question about a command."""
+"""Selects orphans in the shape of command reviews: review columns, then ownership and subject."""
 
 
 def ask(conn: Connection, orphan: Orphan) -> bool:
-    """Ask about it; False when somebody else has just done so."""
+    """Open a review of the orphan. Return False if another process just did."""
     return insert_new(conn, schema.ORPHANS, _values(orphan.review) | {n: getattr(orphan, n) for n in _OF_THE_OBJECT})
 
 
 def find(conn: Connection, review_id: str) -> Orphan | None:
-    """The question with that id."""
+    """Return the orphan review with this id, or None."""
     return next(iter(_many(conn, select(schema.ORPHANS).where(_O.review_id == review_id))), None)
 
 
 def standing(conn: Connection, tenant: str, system: str) -> tuple[Orphan, ...]:
-    """What people are asked about in that system, or have answered."""
+    """Return the system's open and already ruled orphan reviews."""
     of_it = (_O.tenant == tenant, _O.system == system, _O.closed_at_ms.is_(None) | _O.verdict.is_not(None))
     return _many(conn, select(schema.ORPHANS).where(*of_it))
 
 
 def seen(conn: Connection, orphans: Collection[Orphan], at_ms: int) -> None:
-    """They were there, as their facts say."""
+    """Record that the orphans were seen again with the same facts."""
     if orphans:
         again = update(schema.ORPHANS).where(_O.review_id == bindparam("review_id_"), _O.seen_at_ms < at_ms)
         conn.execute(again.values(seen_at_ms=at_ms), [{"review_id_": orphan.review.review_id} for orphan in orphans])
 
 
 def end(conn: Connection, orphan: Orphan, why: Ended, *, by: str, at_ms: int) -> None:
-    """The question needs no answer any more."""
+    """Close a review that no longer needs a ruling."""
     own = (_O.review_id == orphan.review.review_id, _O.closed_at_ms.is_(None))
     conn.execute(update(schema.ORPHANS).where(*own).values(closed_at_ms=at_ms, closed_by=by, reason=why.value))
 
 
 def change(conn: Connection, review_id: str, how: Callable[[Review], Review]) -> Review:
-    """Write down what a person makes of it; what `how` raises leaves it as it was."""
+    """Apply an operator's change to the review. If `how` raises, nothing changes."""
     held = select(schema.ORPHANS).where(_O.review_id == review_id).with_for_update()
     (orphan,) = _many(conn, held)
     changed = how(orphan.review)

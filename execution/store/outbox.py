@@ -37,7 +37,7 @@ _SAID: Final = Query(
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Message:
-    """One row: somebody should look at that saga."""
+    """An outbox row: a notification that a saga needs work."""
 
     outbox_id: int
     topic: str
@@ -45,7 +45,7 @@ class Message:
 
 
 def unsent(conn: Connection, limit: int) -> tuple[Message, ...]:
-    """What was not said yet, the oldest first."""
+    """Return unsent messages, oldest first."""
     found = _UNSENT.rows(conn, limit)
     return tuple(
         Message(outbox_id=number, topic=topic, due=Due(root_id, tenant or ""))
@@ -54,17 +54,20 @@ def unsent(conn: Connection, limit: int) -> tuple[Message, ...]:
 
 
 def mark_sent(conn: Connection, outbox_ids: Collection[int], now_ms: int) -> int:
-    """Said (perhaps by another relay too: the bus may duplicate); how many were unsent until now."""
+    """Mark messages as sent, and return how many changed.
+
+    Another relay may have sent them too; the bus allows duplicates.
+    """
     return _SAID.write(conn, *((now_ms, outbox_id) for outbox_id in sorted(outbox_ids)))
 
 
 def announce(conn: Connection, topic: str, root_id: str) -> None:
-    """A row outside a unit."""
+    """Insert an outbox row outside a unit of work."""
     conn.execute(insert(schema.OUTBOX).values(topic=topic, root_id=root_id))
 
 
 def prune(conn: Connection, before_ms: int, limit: int) -> int:
-    """Forget what was said before then; how many rows went."""
+    """Delete messages sent before the cutoff, and return the count."""
     table = schema.OUTBOX
     old = select(table.c.outbox_id).where(table.c.sent_at_ms < before_ms).order_by(table.c.outbox_id).limit(limit)
     return conn.execute(delete(table).where(table.c.outbox_id.in_(old))).rowcount

@@ -1,4 +1,4 @@
-"""Systems that take no requests for a while: written by the worker that heard it, read by all; a hint, no fence."""
+"""Shares pauses of external systems between workers. A pause is advisory; the fence does not enforce it."""
 
 from __future__ import annotations
 
@@ -25,5 +25,5 @@ def note(conn: Connection, closed: Mapping[str, Pause]) -> None:
 
 
 def in_force(conn: Connection, now_ms: int) -> dict[str, Pause]:
-    """The pauses that last."""
+    """Return the pauses that have not expired."""
     return {system: Pause(until_ms=until, code=code) for system, code, until in _IN_FORCE.rows(conn, now_ms)}

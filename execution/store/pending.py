@@ -20,7 +20,7 @@ from execution.store.rows import REVIEW
 
 Conditions: TypeAlias = tuple[ColumnElement[bool], ...]
 APPROVAL: Final = "APPROVAL"
-"""What people are asked when it is no review."""
+"""The kind of a pending item that is an approval instead of a review."""
 ALIKE_MAX: Final = 100
 A: Final = schema.APPROVALS.c
 C: Final = schema.COMMANDS.c
@@ -28,7 +28,7 @@ D: Final = schema.DECISIONS.c
 R: Final = schema.REVIEWS.c
 _PENDING: Final = A.state == ApprovalState.PENDING.value
 _ONE_YES: Final = '"approvals":1,'
-"""Stands in what is approved where one person's yes is enough. Whoever wrote a title has their quotes escaped."""
+"""Matches subjects that need one approver. A title cannot forge it, because its quotes are escaped."""
 _ASKED: Final = union_all(
     select(
         literal(APPROVAL).label("asked"),
@@ -44,21 +44,21 @@ _EVERY: Final = union_all(
     ),
     orphans.AS_QUESTIONS,
 ).subquery("questions")
-"""Whatever people were ever asked: a review, then whose it is and what it is about."""
+"""Selects all reviews: review columns, then ownership and subject."""
 Q: Final = _EVERY.c
 _OLDEST: Final = (Q.opened_at_ms, Q.review_id)
 _FACTS: Final = func.json(func.replace(Q.facts, r"\u0000", r"\u0001"), type_=JSON)
-"""PostgreSQL takes nothing out of JSON with a zero byte anywhere, and a text that is compared there may hold one."""
+"""PostgreSQL cannot extract from JSON that contains a NUL, which a compared text may include."""
 _CAUSE: Final = func.coalesce(_FACTS["findings", 0, "code"].as_string(), _FACTS["code"].as_string(), "")
 """`Review.cause`, in the database."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Question:
-    """A review and what it is about.
+    """A review and its subject.
 
-    step: its command type; a saga's own for the root. What belongs to no command has neither step nor version, and its
-    site is the system that holds it.
+    `step` is the command type, or the saga's type for a root. An orphan has no step or version, and its site is the
+    system that holds it.
     """
 
     review: Review
@@ -69,17 +69,21 @@ class Question:
 
     @property
     def about(self) -> str:
-        """For people."""
+        """The subject, formatted for display."""
         version = "" if self.object_version is None else f" v{self.object_version}"
         return f"{self.object_id}{version} on {self.site}"
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Filter:
-    """Which open questions of a tenant are meant; what is None does not restrict.
+    """Selects a tenant's open reviews. None matches everything.
 
-    root_id: the command that they are about. cause: as `Review.cause`. owner: with or without its `operator:`. offers:
-    what is not answered yet and can be answered so. They were opened after the one time and until the other.
+    root_id: the command under review.
+    cause: see `Review.cause`.
+    owner: with or without the `operator:` prefix.
+    offers: only reviews without a ruling that offer this verdict.
+
+    The time range applies to the opening time, and excludes its start.
     """
 
     tenant: str
@@ -94,22 +98,24 @@ class Filter:
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Listed:
-    """Questions, the oldest first, and how many there are with those that found no place."""
+    """A page of reviews, oldest first, and the total count."""
 
     questions: tuple[Question, ...]
     count: int
 
 
 def open_questions(conn: Connection, wanted: Filter, limit: int = PAGE_MAX) -> Listed:
-    """What waits for a person, about commands and about what belongs to none: the oldest so many."""
+    """Return the oldest open reviews of commands and orphans."""
     which = _conditions(wanted)
     found = _questions(conn, which, limit)
     return Listed(questions=found, count=len(found) if len(found) < limit else _count(conn, which))
 
 
 def few_of_each(conn: Connection, tenant: str, few: int) -> Listed:
-    """Of open questions about the same step of the same site for the same cause the oldest few: however many are alike,
-    they hide nothing else. The count is of all that is open."""
+    """Return the oldest few open reviews per step, site and cause.
+
+    This keeps a large group from hiding the others. The total counts all open reviews.
+    """
     waiting = _conditions(Filter(tenant=tenant))
     place = func.row_number().over(partition_by=(Q.kind, _CAUSE, Q.step, Q.site), order_by=_OLDEST)
     placed = select(Q.review_id, place.label("place")).where(*waiting).subquery("placed")
@@ -118,7 +124,7 @@ def few_of_each(conn: Connection, tenant: str, few: int) -> Listed:
 
 
 def find(conn: Connection, tenant: str, review_id: str) -> Question | None:
-    """That one, open or not; None where that tenant has none of that id."""
+    """Return the tenant's review with this id, open or closed, or None."""
     return next(iter(_questions(conn, (Q.tenant == tenant, Q.review_id == review_id), 1)), None)
 
 
@@ -155,18 +161,22 @@ def _question(row: Row[Any]) -> Question:
 
 
 def find_review(conn: Connection, review_id: str) -> Review | None:
-    """The review with that id, whatever it is about."""
+    """Return the command or orphan review with this id, or None."""
     orphan = orphans.find(conn, review_id)
     return registry.find_review(conn, review_id) if orphan is None else orphan.review
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Alike:
-    """Open questions that differ in their object alone.
+    """A group of pending items that differ only in their object.
 
-    asked: APPROVAL, or the kind of a review. several: more than one person must approve each. risk: of the decision;
-    empty where this journal does not hold it. fresh: how many of them are of the time that was asked about. example:
-    one of the commands. What belongs to no command has none of its particulars.
+    asked: APPROVAL, or the review kind.
+    several: each needs more than one approver.
+    risk: the decision's risk; empty if the decision is not in this journal.
+    fresh: how many were opened in the requested period.
+    example: one of the commands.
+
+    Groups of orphans have no command details.
     """
 
     asked: str
@@ -184,7 +194,7 @@ class Alike:
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Chosen:
-    """Which approvals are meant; what is None does not restrict."""
+    """Selects approvals. None matches everything."""
 
     decision_id: str | None = None
     principal: str | None = None
@@ -192,7 +202,7 @@ class Chosen:
 
 
 def alike(conn: Connection, tenant: str, *, after_ms: int, until_ms: int) -> tuple[Alike, ...]:
-    """All that is open, what waits longest first; `fresh` counts what came after the one time and until the other."""
+    """Group all pending items, longest waiting first. `fresh` counts those opened in the given period."""
     q = _ASKED.c
     same = (q.asked, q.several, C.principal, C.decision_id, C.site, C.command_type.label("intent"))
     fresh = case((q.at_ms.between(after_ms + 1, until_ms), 1), else_=0)
@@ -217,7 +227,7 @@ def alike(conn: Connection, tenant: str, *, after_ms: int, until_ms: int) -> tup
 
 
 def _orphans_alike(conn: Connection, tenant: str, after_ms: int, until_ms: int) -> Iterator[Alike]:
-    """Nobody proposed them: they are alike where one system holds them."""
+    """Group orphans by system, since they have no proposer."""
     o = schema.ORPHANS.c
     fresh = case((o.opened_at_ms.between(after_ms + 1, until_ms), 1), else_=0)
     counted = select(o.system, func.count(), func.sum(fresh), func.min(o.opened_at_ms))
@@ -239,7 +249,7 @@ def _orphans_alike(conn: Connection, tenant: str, after_ms: int, until_ms: int) 
 
 
 def awaiting(conn: Connection, tenant: str, chosen: Chosen, limit: int) -> tuple[str, ...]:
-    """Commands that wait for a person's yes: those of low risk first, and of them who waits longest."""
+    """Return the commands awaiting approval, lowest risk first, then oldest first."""
     named = {C.decision_id: chosen.decision_id, C.principal: chosen.principal, C.site: chosen.site}
     own = (column == name for column, name in named.items() if name is not None)
     wanted = select(C.command_id).join(schema.APPROVALS, A.root_id == C.command_id)

@@ -16,12 +16,12 @@ QUESTIONS: Final = "questions"
 RETENTION: Final = "retention"
 RETURNED_TOKENS: Final = "returned_tokens"
 WORKER: Final = "worker"
-"""A worker's sign of life."""
+"""The job name for worker heartbeats."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Round:
-    """ended_ms None: it runs, or its worker ended in the middle of it. result: canonical JSON."""
+    """One run of a periodic job. `ended_ms` is None if it is running or its worker died. `result` is canonical JSON."""
 
     name: str
     began_ms: int
@@ -30,7 +30,7 @@ class Round:
 
 
 def begin(conn: Connection, name: str, *, now_ms: int, every_ms: int) -> bool:
-    """Whether it is this worker's turn: nobody began it within `every_ms`. Whoever asks first has it."""
+    """Claim the next run. Return False if any worker started one within `every_ms`."""
     if insert_new(conn, schema.ROUNDS, {"name": name, "began_ms": now_ms, "ended_ms": None, "result": "{}"}):
         return True
     r = schema.ROUNDS
@@ -39,24 +39,24 @@ def begin(conn: Connection, name: str, *, now_ms: int, every_ms: int) -> bool:
 
 
 def finish(conn: Connection, name: str, *, now_ms: int, result: str) -> None:
-    """Say what came of it."""
+    """Record the run's result."""
     r = schema.ROUNDS
     conn.execute(update(r).where(r.c.name == name).values(ended_ms=now_ms, result=result))
 
 
 def note(conn: Connection, name: str, *, now_ms: int) -> None:
-    """It is being done now, by whomever."""
+    """Record that the job is running now, without claiming it."""
     if not insert_new(conn, schema.ROUNDS, {"name": name, "began_ms": now_ms, "ended_ms": None, "result": "{}"}):
         conn.execute(update(schema.ROUNDS).where(schema.ROUNDS.c.name == name).values(began_ms=now_ms))
 
 
 def last_seen_ms(conn: Connection) -> int:
-    """When a worker last showed a sign of life, 0 when none ever did."""
+    """Return the time of the last worker heartbeat, or 0."""
     found = last(conn, WORKER)
     return 0 if found is None else found.began_ms
 
 
 def last(conn: Connection, name: str) -> Round | None:
-    """The newest one, None when there never was one."""
+    """Return the job's latest run, or None."""
     row = conn.execute(select(schema.ROUNDS).where(schema.ROUNDS.c.name == name)).first()
     return None if row is None else Round(**row._mapping)

@@ -9,13 +9,11 @@ from sqlalchemy import Connection, delete, func, insert, select
 from execution.store import schema
 
 FIELD_CHARS_MAX = 256
-"""A refused caller writes these fields: they are cut."""
+"""These fields come from a refused caller, so they are truncated."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Refused:
-    """One refusal."""
-
     tenant: str
     who: str
     intent: str
@@ -25,7 +23,6 @@ class Refused:
 
 
 def record(conn: Connection, refused: Refused) -> None:
-    """Write it down."""
     values = asdict(refused)
     cut = {name: value[:FIELD_CHARS_MAX] if isinstance(value, str) else value for name, value in values.items()}
     conn.execute(insert(schema.REFUSALS).values(cut))
@@ -41,8 +38,10 @@ def recent(conn: Connection, *, tenant: str | None = None, limit: int = 50) -> t
 
 
 def prune(conn: Connection, before_ms: int, limit: int) -> int:
-    """Forget old ones; how many went. The newest stays, because the numbers of what comes follow it, and metrics count
-    by them."""
+    """Delete old refusals and return the count.
+
+    The newest row is kept so that ids keep increasing, which metrics rely on.
+    """
     t = schema.REFUSALS
     newest = select(func.max(t.c.refusal_id)).scalar_subquery()
     old = select(t.c.refusal_id).where(t.c.at_ms < before_ms, t.c.refusal_id < newest)

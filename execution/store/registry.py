@@ -57,16 +57,16 @@ _FROZEN: Final = Query(
 
 
 def load_saga(conn: Connection, root_id: str) -> Saga:
-    """The aggregate. Raises NotFound."""
+    """Load a saga with all its rows. Raises NotFound."""
     saga = load_if(conn, root_id, lambda root: True)
     assert saga is not None
     return saga
 
 
 def load_if(conn: Connection, root_id: str, wanted: Callable[[Command], bool]) -> Saga | None:
-    """The aggregate, None when its root is not `wanted`; raises NotFound.
+    """Load a saga, or return None if its root is not `wanted`. Raises NotFound.
 
-    The rows are read first: what changes afterwards makes a commit on them Stale.
+    The command rows are read first, so that any later change makes a commit fail as Stale.
     """
     sql = statements.of(conn)
     found = statements.fetch(conn, sql.saga_commands, (root_id,))
@@ -133,8 +133,10 @@ def due_roots(
     *,
     but: Collection[str] = (),
 ) -> tuple[Due, ...]:
-    """Roots that the sweep must look at, most overdue first, of definitions (type, version) that this worker has; but:
-    none of these tenants."""
+    """Return the roots due for the sweep, most overdue first.
+
+    Only this worker's definitions (type, version) are included. `but` lists tenants to exclude.
+    """
     if not definitions:
         return ()
     values = (value for definition in sorted(definitions) for value in definition)
@@ -145,8 +147,10 @@ def due_roots(
 def standing_still(
     conn: Connection, tenant: str, due_before_ms: int, definitions: Collection[tuple[str, int]], after: str, limit: int
 ) -> tuple[str, ...]:
-    """Ids of unfinished roots that may be stuck, the oldest first: nothing is due, it was due before that time, their
-    definition is none of these, or they are being undone."""
+    """Return the ids of unfinished roots that may be stuck, oldest first.
+
+    These have no due time, are overdue, use an unknown definition, or are compensating.
+    """
     unwinding = C.state.in_((State.COMPENSATING.value, State.NEEDS_REVIEW.value))
     late = or_(C.next_check_at_ms.is_(None), C.next_check_at_ms < due_before_ms)
     unfinished = and_(ROOTS, C.tenant == tenant, C.state.in_(sorted(frozenset(State) - TERMINAL)), C.command_id > after)
@@ -155,13 +159,13 @@ def standing_still(
 
 
 def frozen(conn: Connection, now_ms: int) -> tuple[Command, ...]:
-    """Steps that wait for the end of a freeze window, which is when each is looked at next. Costs what waits at all."""
+    """Return the steps that are due when a freeze window ends. The cost grows with all waiting rows."""
     return tuple(COMMAND.load(row) for row in _FROZEN.rows(conn, now_ms, now_ms))
 
 
 @lru_cache(maxsize=64)
 def _due(count: int, tenants: int) -> Query:
-    """The sweep's question for that many definitions, without so many tenants; it is asked all the time."""
+    """Build the sweep query for this many definitions and excluded tenants. It is on the hot path."""
     names = [(f"type_{index}", f"version_{index}") for index in range(count)]
     each = [and_(C.command_type == bindparam(t), C.definition_version == bindparam(v)) for t, v in names]
     others = [f"tenant_{index}" for index in range(tenants)]
@@ -178,10 +182,10 @@ ByDefinition = Mapping[tuple[str, int], tuple[str, ...]]
 def by_definition(
     conn: Connection, *, but: Collection[tuple[str, int]] = (), due_before_ms: int | None = None
 ) -> ByDefinition:
-    """Roots that a worker has to come back to, the oldest first.
+    """Return the roots that still need a worker, oldest first.
 
-    but: without those of these definitions. due_before_ms: only those that somebody should have looked at before. It
-    reads nothing that the first schema did not have, so that a release may ask before it migrates.
+    `but` excludes definitions, and `due_before_ms` selects overdue roots. Only columns of the first schema are read,
+    so this works before migration.
     """
     open_ = or_(C.next_check_at_ms.is_not(None), C.state.not_in(sorted(TERMINAL)))
     wanted = open_ if due_before_ms is None else C.next_check_at_ms < due_before_ms
@@ -195,7 +199,7 @@ def by_definition(
 
 
 def frozen_params(conn: Connection, root_id: str) -> str:
-    """What was frozen for that root, as it is stored, also in a journal of an earlier schema."""
+    """Return a root's stored parameters. Works on older schemas too."""
     return str(conn.execute(select(C.params).where(C.command_id == root_id)).scalar())
 
 
@@ -254,7 +258,7 @@ def recent(
 
 
 def counts_by_state(conn: Connection, tenant: str | None = None) -> Mapping[State, int]:
-    """How many roots stand in each state."""
+    """Count roots by state."""
     statement = select(C.state, func.count()).where(ROOTS).group_by(C.state)
     if tenant is not None:
         statement = statement.where(C.tenant == tenant)
@@ -273,13 +277,13 @@ def open_attempts_on(conn: Connection, resource: str) -> tuple[Attempt, ...]:
 
 
 def pending_approvals(conn: Connection, limit: int = PAGE_MAX) -> tuple[Approval, ...]:
-    """What waits for a person's yes, the soonest to expire first."""
+    """Return pending approvals, soonest to expire first."""
     a = schema.APPROVALS.c
     return _many(conn, APPROVAL, a.state == ApprovalState.PENDING.value, a.expires_at_ms, limit)
 
 
 def roots_in_doubt(conn: Connection, tenant: str, limit: int = PAGE_MAX) -> tuple[str, ...]:
-    """Commands of which the outcome of a step is not known, the oldest first."""
+    """Return the roots that have a step with an unknown outcome, oldest first."""
     doubtful = select(_STEPS.c.root_id).where(_STEPS.c.state.in_(sorted(IN_DOUBT)))
     unfinished = and_(C.tenant == tenant, ROOTS, C.state.not_in(sorted(TERMINAL)), C.command_id.in_(doubtful))
     return tuple(
@@ -306,7 +310,7 @@ def mentioning(conn: Connection, sha256: str, limit: int = PAGE_MAX) -> tuple[Co
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Named:
-    """What a step's marker is made of, beside what its definition says."""
+    """The inputs to a step's marker that do not come from its definition."""
 
     command_id: str
     command_type: str
@@ -334,12 +338,12 @@ class Lock:
 
 
 def locks_of(conn: Connection, root_id: str) -> tuple[Lock, ...]:
-    """What a root has locked, in canonical order."""
+    """Return a root's locks in canonical order."""
     return _locks(conn, schema.LOCKS.c.owner == root_id)
 
 
 def lock_owner(conn: Connection, tenant: str, resource: str) -> str | None:
-    """Who has locked a resource."""
+    """Return the root that holds the resource's lock, or None."""
     found = _locks(conn, and_(schema.LOCKS.c.tenant == tenant, schema.LOCKS.c.resource == resource))
     return found[0].owner if found else None
 

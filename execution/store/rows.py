@@ -33,9 +33,9 @@ Values = tuple[Any, ...]
 
 _BY_NAME: Final[Mapping[str, EventType]] = {str(t): t for t in (*Trigger, *Fact)}
 OPTIONAL: Final = frozenset({"phase"})
-"""Columns that hold a member of an enum or nothing."""
+"""Nullable enum columns."""
 _BOOLEANS: Final = {0: False, 1: True}
-"""A driver that is asked in plain text answers numbers; True and False are found here too."""
+"""Raw SQL may return booleans as integers. True and False match these keys too."""
 IMMUTABLE: Final = frozenset(
     {
         "command_id",
@@ -93,7 +93,7 @@ class Mapped(Generic[T]):
         self.changes: Callable[[T], Values] = _getter(self.mutable, enums)
 
     def getter(self, names: Sequence[str]) -> Callable[[T], Values]:
-        """What fetches these columns of an instance, in this order."""
+        """Return a function that extracts these columns from an instance, in order."""
         return _getter(names, self._enums)
 
     def load(self, row: Row[Any] | Sequence[Any]) -> T:
@@ -112,7 +112,7 @@ class Mapped(Generic[T]):
 
 
 def _getter(names: Sequence[str], enums: Mapping[str, Any]) -> Callable[[Any], Values]:
-    """Enums leave as plain strings: a driver adapts a subclass of str many times slower."""
+    """Build a getter that converts enums to plain strings, which drivers adapt much faster."""
     if len(names) == 1:
         return _one_column(names[0])
     get = attrgetter(*(f"{name}._value_" if name in enums and name not in OPTIONAL else name for name in names))

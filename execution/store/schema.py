@@ -129,7 +129,7 @@ ARCHIVED: Final = Table(
     *map(_int, ("seq", "position")),
     *map(_text, ("state", "file")),
 )
-"""Chains whose events up to `seq` lie in an archive: where the last of them stood, and the state that it left."""
+"""Chains archived up to `seq`, with the position of the last archived event and the resulting state."""
 
 LEAVES: Final = Table(
     "leaves",
@@ -137,7 +137,7 @@ LEAVES: Final = Table(
     Column("block", BigInteger, primary_key=True, autoincrement=False),
     Column("packed", LargeBinary, nullable=False),
 )
-"""The hashes of events that lie in archives, by their positions (`execution.store.leaves`)."""
+"""The hashes of archived events, by their positions (`execution.store.leaves`)."""
 
 ATTEMPTS: Final = Table(
     "attempts",
@@ -217,7 +217,7 @@ ORPHANS: Final = Table(
     _maybe("signature"),
     Index("uq_orphans_open", "tenant", "system", "resource_id", unique=True, **_where("closed_at_ms IS NULL")),
 )
-"""Questions about what belongs to no command: a review hangs on one, these on the object (`execution.core.orphan`)."""
+"""Reviews of external objects that belong to no command (`execution.core.orphan`)."""
 
 OUTBOX: Final = Table(
     "outbox",

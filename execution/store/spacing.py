@@ -10,7 +10,10 @@ from execution.store.statements import insert_new
 
 
 def take(conn: Connection, spacing: Spacing, now_ms: int) -> int | None:
-    """Take the site's turn, in the transaction of the fence; None when it is taken, else when the next one is free."""
+    """Claim the site's publication slot in the fence transaction.
+
+    Return None on success, otherwise the time of the next slot.
+    """
     table = schema.RELEASES
     insert_new(conn, table, {"tenant": spacing.tenant, "site": spacing.site, "last_ms": 0})
     own = and_(table.c.tenant == spacing.tenant, table.c.site == spacing.site)

@@ -32,14 +32,14 @@ from execution.core.command import Command
 from execution.store import rows, schema
 
 COLUMN_SETS_MAX: Final = 256
-"""For how many sets of changed columns an update of their own is kept."""
+"""The maximum number of column sets that get their own cached UPDATE."""
 IN_SIZES: Final = (1, 4, 16, 64, 256, 1024)
 """How many values an `IN` list holds; longer lists are asked for in several statements."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Guarded:
-    """A guarded update: its text, and what fetches its columns of a command; id and expected version come after."""
+    """A version-checked UPDATE and its column getter. The id and expected version follow the column values."""
 
     text: str
     values: Callable[[Command], rows.Values]
@@ -106,7 +106,7 @@ class Statements:
         self.lock_owners = self._in(locks.resource, locks.tenant, locks.resource, locks.owner)
 
     def _lookups(self, table: Table) -> tuple[str, str]:
-        """What acceptance asks: who holds a key, and which sagas are about an object."""
+        """Compile admission's queries: the command with a key, and the sagas on an object."""
         c, tenant = table.c, table.c.tenant == bindparam("tenant_")
         by_key = select(table).where(tenant, c.idempotency_key == bindparam("key_"))
         roots = select(table).where(tenant, c.workflow_id == bindparam("workflow_"), c.parent_id.is_(None))
@@ -118,13 +118,13 @@ class Statements:
         return self._text(fresh.on_conflict_do_nothing(), names)
 
     def _touch(self) -> str:
-        """Content that is here is wanted once more."""
+        """Compile the statement that refreshes an artifact's timestamp."""
         a = schema.ARTIFACTS
         here = update(a).where(a.c.sha256 == bindparam("sha256_"), a.c.content.is_not(None))
         return self._text(here.values(created_at_ms=bindparam("created_at_ms")), ("created_at_ms", "sha256_"))
 
     def _usage(self) -> str:
-        """One accepted proposal more; the first of a day begins that day's figures anew."""
+        """Compile the statement that counts a proposal. The first of each day resets the daily counters."""
         u, names = schema.USAGE.c, tuple(schema.USAGE.columns.keys())
         fresh = _insert_of(self._dialect)(schema.USAGE).values({name: bindparam(name) for name in names})
         new = fresh.excluded
@@ -136,7 +136,7 @@ class Statements:
         return self._text(fresh.on_conflict_do_update(index_elements=["tenant"], set_=set_), names)
 
     def query(self, statement: Executable, names: Sequence[str]) -> tuple[str, rows.Values]:
-        """The text for the driver, and constants of the statement that follow its parameters (an offset, say)."""
+        """Return the SQL and any constants that follow its parameters, such as an offset."""
         compiled = statement.compile(dialect=self._dialect)  # type: ignore[attr-defined]  # every clause has it
         order = tuple(compiled.positiontup or ())
         if order[: len(names)] != tuple(names):
@@ -161,10 +161,10 @@ class Statements:
         return self._text(statement, [*columns, *(f"{key}_" for key in keys)])
 
     def guarded_update(self, changed: frozenset[str]) -> Guarded:
-        """The update of one command by id and expected version that writes these columns (none named: all).
+        """Return the version-checked UPDATE for these columns, or for all if none are given.
 
-        An update costs by the columns it names and by the indexes they stand in, whether they differ or not. Owners
-        change a few dozen different sets of columns; whatever exceeds the limit is written whole.
+        Every named column and its indexes add cost, even if unchanged. Workers use a few dozen column sets; beyond
+        the cache limit the whole row is written.
         """
         found = self._guarded.get(changed)
         if found is None:
@@ -224,7 +224,7 @@ class Query:
         return next(iter(self.rows(conn, *values)), None)
 
     def write(self, conn: Connection, *each: tuple[Any, ...]) -> int:
-        """Execute what changes rows, once for each of these values; how many rows were changed."""
+        """Execute the statement once per value tuple, and return the number of rows changed."""
         text, constants = self._compiled_for(conn)
         return many(conn, text, [(*values, *constants) for values in each])
 
@@ -299,5 +299,5 @@ def insert_new(conn: Connection, table: Table, values: Mapping[str, Any]) -> boo
 
 
 def _insert_of(dialect: Dialect) -> Any:
-    """The dialect's INSERT, which knows ON CONFLICT. Only the dialect in use is loaded: the other costs every start."""
+    """Return the dialect's INSERT with ON CONFLICT support. Only that dialect is imported, to speed up startup."""
     return import_module(f"sqlalchemy.dialects.{dialect.name}").insert

@@ -14,7 +14,7 @@ from execution.store import schema
 from execution.store.statements import insert_new
 
 WORTHLESS: Final = frozenset({"token_exhausted", "revoked"})
-"""What the gateway answers to such a token."""
+"""The gateway's error codes for a replayed token."""
 USED_FOR_MAX: Final = 5
 T: Final = schema.RETURNED_TOKENS.c
 C: Final = schema.COMMANDS.c
@@ -22,7 +22,7 @@ C: Final = schema.COMMANDS.c
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Returned:
-    """One of them. code: what its caller was told, the first time."""
+    """A replayed token. `code` is the error returned on its first replay."""
 
     iss: str
     jti: str
@@ -34,15 +34,17 @@ class Returned:
 
 
 def note(conn: Connection, returned: Returned) -> bool:
-    """Write it down, once; whether it was the first time."""
+    """Record a replay. Return True if it is the token's first."""
     return insert_new(conn, schema.RETURNED_TOKENS, asdict(returned))
 
 
 def between(
     conn: Connection, tenant: str, after_ms: int, until_ms: int, limit: int
 ) -> tuple[int, tuple[Returned, ...]]:
-    """How many came back first in that time, and the earliest of them, in order: `limit`, and whatever came in the same
-    millisecond as the last."""
+    """Return the count of first replays in the period, and the earliest of them in order.
+
+    The list has up to `limit` rows, plus any in the same millisecond as the last.
+    """
     own = (T.tenant == tenant, T.at_ms > after_ms, T.at_ms <= until_ms)
     count = conn.execute(select(func.count()).where(*own)).scalar_one()
     last_ms = conn.execute(select(T.at_ms).where(*own).order_by(T.at_ms).limit(1).offset(limit - 1)).scalar()
@@ -51,7 +53,7 @@ def between(
 
 
 def used_for(conn: Connection, returned: Returned) -> tuple[str, ...]:
-    """What was accepted with that token, the newest first."""
+    """Return the commands accepted with the token, newest first."""
     own = (C.tenant == returned.tenant, C.principal == returned.sub, C.capability_id == returned.jti)
     wanted = select(C.command_id).where(*own, C.parent_id.is_(None)).order_by(C.created_at_ms.desc())
     return tuple(conn.execute(wanted.limit(USED_FOR_MAX)).scalars())

@@ -27,13 +27,13 @@ from execution.store.errors import Duplicate, FenceRefused, LocksHeld, Refusal, 
 from execution.store.statements import Statements, fetch, fetch_in, many
 
 WHOLE: Final = frozenset[str]()
-"""No column named: any may have changed."""
+"""The empty column set, meaning that any column may have changed."""
 FREEZING: Final = ("freeze:",)
-"""Scopes that no operator's word for one step overrides."""
+"""Scopes that an operator's single-step authorization cannot override."""
 HOLDING: Final = (*FREEZING, "revoked:key:", "revoked:tenant:")
-"""Scopes that hold everything. Any other revocation spares what may finish after the pivot."""
+"""Scopes that stop every step. Other revocations let finish-only steps complete after the pivot."""
 OF_NONE: Final = "[]"
-"""The details of a grant that a person gave: it is for the one command, and no token stands behind it."""
+"""The details of an operator's grant, which covers one command and has no token."""
 
 
 def apply_unit(conn: Connection, unit: Unit) -> None:
@@ -51,9 +51,9 @@ def apply_unit(conn: Connection, unit: Unit) -> None:
 
 
 def waves(units: Sequence[Unit]) -> Iterator[Sequence[Unit]]:
-    """Cut a run so that no unit depends on an earlier one of its own wave, in order.
+    """Split units into ordered waves with no dependencies within a wave.
 
-    A later unit of the same root must find what the earlier one wrote, and a lock may be taken after it was freed.
+    A unit must see earlier writes to its root, and may take a lock that an earlier unit freed.
     """
     start, roots, freed = 0, set[str](), False
     for index, unit in enumerate(units):
@@ -80,7 +80,10 @@ def apply_wave(conn: Connection, wave: Sequence[Unit]) -> list[StoreError | None
 
 @dataclass(slots=True)
 class _Facts:
-    """What the fences of one wave read. high_ms: the clock's high-water mark; what was over by then stays over."""
+    """The data read for one wave's fences.
+
+    `high_ms` is the clock's high-water mark: anything expired by then stays expired.
+    """
 
     high_ms: int
     restrictions: frozenset[str]
@@ -134,21 +137,21 @@ def _verdict(fence: Fence, facts: _Facts) -> FenceRefused | None:
 
 
 def _is_authorized(fence: Fence, high_ms: int) -> bool:
-    """Whether an operator's word stands in for the grant, under the rules that it was given for and in its time."""
+    """Whether an operator's authorization replaces the grant. It must be unexpired and match the policy."""
     word = fence.authorization
     in_time = word is not None and max(fence.now_ms, high_ms) < word.until_ms
     return in_time and word is not None and word.policy_hash == fence.policy_hash
 
 
 def _spent(conn: Connection, fence: Fence) -> FenceRefused | None:
-    """Such a word serves one request."""
+    """Consume the authorization, which is valid for only one request."""
     word = fence.authorization
     spent = word is not None and not acts.use(conn, word.act_id, fence.request_digest)
     return FenceRefused(Refusal.GRANT_LAPSED) if spent else None
 
 
 def _turn(conn: Connection, fence: Fence) -> FenceRefused | None:
-    """Asked last: whoever takes a turn is let through."""
+    """Claim the publication slot. This is checked last, so that a refused unit never uses one up."""
     until_ms = None if fence.spacing is None else spacing.take(conn, fence.spacing, fence.now_ms)
     return None if until_ms is None else FenceRefused(Refusal.NOT_ITS_TURN, until_ms=until_ms)
 
@@ -193,7 +196,7 @@ def _tenant(conn: Connection, unit: Unit) -> str:
 
 
 def _write(conn: Connection, sql: Statements, units: Sequence[Unit]) -> None:
-    """Everything in a fixed order of tables, updates sorted by key: two writers never wait for each other in a ring."""
+    """Write tables in a fixed order, with updates sorted by key, to avoid deadlocks."""
     command = rows.COMMAND.values
     _update_guarded(conn, sql, units)
     many(conn, sql.insert_command, [command(row) for unit in units for row in unit.new_commands])
@@ -204,7 +207,10 @@ def _write(conn: Connection, sql: Statements, units: Sequence[Unit]) -> None:
 
 
 def _update_guarded(conn: Connection, sql: Statements, units: Sequence[Unit]) -> None:
-    """One statement for all rows in which the same columns change. Each addresses one row, so the sums prove each."""
+    """Run one statement per set of changed columns.
+
+    Each update matches at most one row, so the total row count verifies every guard.
+    """
     groups: dict[frozenset[str], list[tuple[Command, int]]] = {}
     for unit in units:
         for place, guarded in enumerate(unit.cas):

@@ -36,7 +36,10 @@ _TAKEN: Final = Query(
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Taken:
-    """proposals, content_bytes: accepted since midnight UTC. open_now: not ended, counted up to the quota."""
+    """A tenant's quota usage.
+
+    `proposals` and `content_bytes` count from midnight UTC. `open_now` counts unfinished commands, up to the quota.
+    """
 
     proposals: int
     content_bytes: int
@@ -44,7 +47,7 @@ class Taken:
 
 
 def taken(conn: Connection, tenant: str, *, open_max: int, now_ms: int) -> Taken:
-    """What that tenant has taken; reads only."""
+    """Read the tenant's quota usage."""
     row = _TAKEN.first(conn, tenant)
     day, proposals, content_bytes, open_most = row or (0, 0, 0, open_max)
     today = day == now_ms // DAY_MS
@@ -56,7 +59,7 @@ def taken(conn: Connection, tenant: str, *, open_max: int, now_ms: int) -> Taken
 
 
 def count(conn: Connection, tenant: str, before: Taken, *, content_bytes: int, now_ms: int) -> None:
-    """One accepted proposal more than `before`, which was read in this transaction."""
+    """Count an accepted proposal. `before` must have been read in this transaction."""
     row = _TAKEN.first(conn, tenant)
     if row is None:
         nothing = {"tenant": tenant, "day": 0, "proposals": 0, "content_bytes": 0, "open_most": before.open_now}

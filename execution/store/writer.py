@@ -25,7 +25,7 @@ T = TypeVar("T")
 
 
 class Store:
-    """One process's way to the journal. Without a `reader` every read goes through the writer (simulations)."""
+    """A process's handle on the journal. Without a `reader` every read goes through the writer (simulations)."""
 
     def __init__(self, engine: Engine, *, executor: Executor, reader: AsyncEngine | None = None) -> None:
         self.engine = engine
@@ -42,9 +42,10 @@ class Store:
         return self._submit(unit, reading=False)
 
     def transact(self, work: Callable[[Connection], T]) -> Awaitable[T]:
-        """Run the function in the writer's transaction; its value is returned when that is on disk.
+        """Run the function in the writer's transaction, and return its value once committed.
 
-        What it raises undoes what it wrote and is raised here. It must not commit, and must be quick: others wait.
+        An exception rolls back its writes and is re-raised here. The function must not commit, and must be quick
+        because it blocks other jobs.
         """
         return self._submit(work, reading=False)
 
@@ -53,10 +54,10 @@ class Store:
         return self._submit(work, reading=True)
 
     async def read(self, work: Callable[[Connection], T]) -> T:
-        """Read in one snapshot, beside the writer.
+        """Read in one snapshot, concurrently with the writer.
 
-        Once begun it goes to its end, whoever stops waiting for it: a connection that is given up in the middle of a
-        statement, and cancelled again while it is closed, is never told that it is closed, and the process never ends.
+        The read runs to completion even if the caller is cancelled. A connection cancelled mid-statement and again
+        while closing would never finish closing, and the process could not exit.
         """
         if self._reader is None:
             return await self.hot(work)
@@ -74,7 +75,7 @@ class Store:
             raise damaged("the database", "it contains invalid UTF-8") from error
 
     async def close(self) -> None:
-        """Finish what was submitted, then let the database go."""
+        """Finish the submitted jobs, then close the database."""
         await self._executor.close()
         if self._snapshots:
             await asyncio.wait(self._snapshots)
@@ -85,7 +86,7 @@ class Store:
     def _taken(self, snapshot: asyncio.Task[Any]) -> None:
         self._snapshots.discard(snapshot)
         if not snapshot.cancelled():
-            snapshot.exception()  # whoever still waits is told; nobody else is
+            snapshot.exception()  # mark it as retrieved, in case the caller was cancelled
 
     def _submit(self, work: Unit | Callable[[Connection], Any], *, reading: bool) -> asyncio.Future[Any]:
         future: asyncio.Future[Any] = asyncio.get_running_loop().create_future()

@@ -40,7 +40,7 @@ _NOT_UNDONE: Final = {
 
 
 def card_of(definition: Definition) -> Mapping[str, list[str]]:
-    """The blocks in their order, each with its lines."""
+    """Return the card's sections in order, each with its lines."""
     definition = _without_repeats(definition)
     return {
         "COMMAND": list(_command(definition)),
@@ -180,7 +180,7 @@ def _recovery(definition: Definition) -> Iterator[str]:
 
 
 def _actions(definition: Definition) -> Iterator[tuple[str, Action[Any]]]:
-    """Every action with the name of its command, forward and undoing."""
+    """Yield every forward and compensating action with its command type."""
     for step in definition.steps:
         yield step.name, step.action
         if step.compensation is not None:

@@ -18,7 +18,7 @@ from execution.store.writer import Store
 BATCH: Final = 500
 """How many entries are taken at once; a follower that is behind catches up batch by batch."""
 LATE_S: Final = 30.0
-"""No transaction of ours stays open this long."""
+"""An upper bound on how long a Remit transaction stays open."""
 MISSING_MAX: Final = 1_000
 
 
@@ -42,7 +42,7 @@ class Follower:
         return found
 
     def _note(self, positions: Iterable[int]) -> None:
-        """Remember which positions were passed over, and forget those that came or never will."""
+        """Track skipped positions, and drop those that have since appeared or timed out."""
         seen = set(positions)
         highest = max(seen, default=self._after)
         if self._root_id is None:

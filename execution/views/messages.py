@@ -127,7 +127,7 @@ def _gaps(presenter: Presenter) -> str:
 
 
 def _landed(saga: Saga) -> bool:
-    """The pivot succeeded, whatever was seen there since."""
+    """Whether the pivot succeeded, regardless of later lookups."""
     return any(row.effect_class is EffectClass.PIVOT and row.state is State.SUCCESS for row in saga.members)
 
 

@@ -34,7 +34,7 @@ class Content(StrEnum):
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class UnderWay:
-    """A command on the article that has not ended."""
+    """An unfinished command on the article."""
 
     command_id: str
     version: int

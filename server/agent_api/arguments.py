@@ -304,7 +304,8 @@ def _flat(found: dict[str, Any]) -> dict[str, Any]:
 def explain(error: ValidationError, properties: Mapping[str, Any]) -> Refusal:
     """Describe the first error. `properties` are those of the tool's schema."""
     every = error.errors(include_input=True, include_url=False, include_context=True)
-    first = next((found for found in every if found["type"] == "extra_forbidden"), every[0])  # a typo explains the rest
+    # a misspelled name explains the other errors
+    first = next((found for found in every if found["type"] == "extra_forbidden"), every[0])
     location, kind, context = first["loc"], first["type"], first.get("ctx", {})
     if not location:
         return refusal("invalid_argument", fix=f"The arguments are invalid. {first['msg']}.")

@@ -52,13 +52,13 @@ log = logging.getLogger("remit.gateway")
 
 
 class Proposals(Protocol):
-    """Intake, as the gateway uses it."""
+    """The part of intake that the gateway needs."""
 
     async def propose(self, proposal: Proposal, proposer: Proposer) -> Accepted: ...
 
 
 class Statuses(Protocol):
-    """The status reader, as the gateway uses it."""
+    """The part of the status reader that the gateway needs."""
 
     async def view(self, command_id: str) -> CommandView | None: ...
     async def by_key(self, tenant: str, idempotency_key: str) -> CommandView | None: ...

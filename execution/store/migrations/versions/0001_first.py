@@ -12,7 +12,6 @@ down_revision = None
 
 
 def upgrade() -> None:
-    """Create everything."""
     _commands()
     _events()
     _attempts()
@@ -225,7 +224,6 @@ def _reviews() -> None:
     )
     _index("ix_reviews_open", "reviews", ["opened_at_ms"], "closed_at_ms IS NULL")
     op.create_index("ix_reviews_root_id", "reviews", ["root_id"])
-    # ### end Alembic commands ###
 
 
 def _outbox() -> None:

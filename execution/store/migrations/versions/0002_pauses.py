@@ -10,7 +10,6 @@ down_revision = "0001"
 
 
 def upgrade() -> None:
-    """Create the table."""
     op.create_table(
         "pauses",
         sa.Column("system", sa.Text(), nullable=False),

@@ -10,7 +10,6 @@ down_revision = "0002"
 
 
 def upgrade() -> None:
-    """Add the table."""
     op.create_table(
         "releases",
         sa.Column("tenant", sa.Text(), nullable=False),

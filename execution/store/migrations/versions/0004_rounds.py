@@ -10,7 +10,6 @@ down_revision = "0003"
 
 
 def upgrade() -> None:
-    """Add the table."""
     op.create_table(
         "rounds",
         sa.Column("name", sa.Text(), nullable=False),

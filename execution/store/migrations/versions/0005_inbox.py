@@ -10,7 +10,7 @@ down_revision = "0004"
 
 
 def upgrade() -> None:
-    """Add the table, and a way to find a message by what its system calls it."""
+    """Add the inbox table and an index on external message ids."""
     counter = sa.BigInteger().with_variant(sa.Integer(), "sqlite")
     op.create_table(
         "inbox",

@@ -10,5 +10,4 @@ down_revision = "0005"
 
 
 def upgrade() -> None:
-    """Add the column."""
     op.add_column("reviews", sa.Column("answered_at_ms", sa.BigInteger(), nullable=True))

@@ -10,7 +10,6 @@ down_revision = "0006"
 
 
 def upgrade() -> None:
-    """Add the constraint."""
     is_open = sa.text("state IN ('PENDING', 'APPROVED')")
     op.create_index(
         "uq_approvals_open", "approvals", ["command_id"], unique=True, sqlite_where=is_open, postgresql_where=is_open

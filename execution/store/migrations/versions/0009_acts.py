@@ -10,7 +10,6 @@ down_revision = "0008"
 
 
 def upgrade() -> None:
-    """Add the column and the table."""
     op.add_column("reviews", sa.Column("signature", sa.Text(), nullable=True))
     op.create_table(
         "acts",

@@ -10,7 +10,6 @@ down_revision = "0009"
 
 
 def upgrade() -> None:
-    """Add both tables."""
     op.create_table(
         "returned_tokens",
         sa.Column("iss", sa.Text(), nullable=False),

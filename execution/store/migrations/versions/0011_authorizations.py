@@ -10,6 +10,6 @@ down_revision = "0010"
 
 
 def upgrade() -> None:
-    """Add the column, and the way to the acts about one command."""
+    """Add the column and an index of acts by command."""
     op.add_column("acts", sa.Column("used_by", sa.Text(), nullable=True))
     op.create_index("ix_acts_subject", "acts", ["subject"])

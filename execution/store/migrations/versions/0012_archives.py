@@ -10,7 +10,6 @@ down_revision = "0011"
 
 
 def upgrade() -> None:
-    """Add both tables."""
     op.create_table(
         "archived",
         sa.Column("command_id", sa.Text(), nullable=False),

@@ -10,7 +10,6 @@ down_revision = "0012"
 
 
 def upgrade() -> None:
-    """Add the table."""
     op.create_table(
         "orphans",
         sa.Column("review_id", sa.Text(), nullable=False),
