@@ -82,6 +82,11 @@ class Case:
     tried: tuple[Tried, ...]
     options: tuple[Option, ...]
 
+    @property
+    def arguments(self) -> Mapping[str, Any]:
+        """The proposal's arguments, if it is for an intent built on the public API."""
+        return dict(json.loads(self.saga.root.params or "{}").get("plan", {}).get("arguments", {}))
+
 
 async def open_case(store: Store, catalog: Catalog, clock: Clock, review: Review, looker: Looker | None = None) -> Case:
     """Load the current case. With a `looker`, query each external system as well."""

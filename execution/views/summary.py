@@ -7,11 +7,12 @@ from dataclasses import dataclass
 from typing import Final
 
 from execution.admission.history import Standing
+from execution.core import nested
 from execution.core.apply import REBASED, is_refusal_unconfirmed, landed_receipt
 from execution.core.command import Command, Saga
 from execution.core.definition import SagaDefinition
 from execution.core.stale_gates import is_overtaken
-from execution.core.states import IN_DOUBT, ApprovalState, Blocker, EffectClass, Kind, State
+from execution.core.states import IN_DOUBT, ApprovalState, Blocker, EffectClass, Kind, ReviewKind, State
 from execution.ports import Ports
 
 _BLOCKING: Final = (
@@ -70,10 +71,10 @@ def fold(saga: Saga, definition: SagaDefinition[Ports] | None, standing: Standin
         live=proven and not takes_down and not is_replaced(saga, standing),
         done=saga.root.is_terminal and not open_reviews and not saga.removing,
         unknown=_names(own, lambda row: row.state in IN_DOUBT),
-        review=_names(own, lambda row: row.state in (State.NEEDS_REVIEW, State.CONFLICT)),
+        review=_names(own, lambda row: _in_review(saga, row)),
         succeeded=_names(forward, lambda row: row.state is State.SUCCESS),
         remaining=() if saga.root.is_terminal else _names(unfinished, lambda row: True),
-        given_up=_names(forward, lambda row: row.state is State.FAILED and not is_overtaken(saga.root, row)),
+        given_up=_names(forward, lambda row: nested.blocks_pivot(saga, row) and not is_overtaken(saga.root, row)),
         overtaken=_names(forward, lambda row: is_overtaken(saga.root, row)),
         pivot=pivot,
         unproven=pivot is not None and _unproven(saga, pivot),
@@ -114,6 +115,13 @@ def _unproven(saga: Saga, row: Command) -> bool:
     return row.state in IN_DOUBT or row.state is State.RUNNING or landed or rebased or is_refusal_unconfirmed(saga, row)
 
 
+def _in_review(saga: Saga, row: Command) -> bool:
+    """A finished step of a failed nested saga also counts, while its review holds the parent."""
+    holding = (ReviewKind.NESTED_SAGA_FAILED, ReviewKind.COMPENSATION_FAILED) if saga.root.ending is None else ()
+    asked = any(r.command_id == row.command_id and r.kind in holding and not r.closed_at_ms for r in saga.reviews)
+    return asked or row.state in (State.NEEDS_REVIEW, State.CONFLICT)
+
+
 def _own(saga: Saga) -> list[Command]:
     """Return the steps and their compensations, without removals of duplicates."""
     return [row for row in saga.members if not row.removes]
@@ -132,7 +140,7 @@ def _word(saga: Saga) -> str:
         return State.RECONCILING
     if State.OUTCOME_UNKNOWN in states:
         return State.OUTCOME_UNKNOWN
-    if root.state is State.NEEDS_REVIEW or states & {State.NEEDS_REVIEW, State.CONFLICT}:
+    if root.state is State.NEEDS_REVIEW or any(_in_review(saga, row) for row in _own(saga)):
         return State.NEEDS_REVIEW
     if root.state is State.COMPENSATING:
         return Blocker.HELD if Blocker.HELD in root.blocked_by else State.COMPENSATING

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import json
 from dataclasses import asdict
 from typing import Any, Final
 
@@ -40,6 +41,7 @@ def document_of(case: Case, compared: tuple[Compared, ...], may_rule: tuple[str,
         "opened_at_ms": found.opened_at_ms,
         "age_s": case.age_s,
         "may_rule": list(may_rule),
+        "arguments": dict(case.arguments),
         "facts": dict(case.facts),
         "compared": [asdict(each) for each in compared],
         "versions": dict(case.versions),
@@ -101,6 +103,8 @@ def rendered(case: Case, compared: tuple[Compared, ...], may_rule: tuple[str, ..
     ]
     facts = [(name, told(value)) for name, value in case.facts.items() if value and name != "three_way"]
     known: list[RenderableType] = [line("\nFacts", "bold"), fields(facts)] if facts else []
+    if arguments := [(name, json.dumps(value, ensure_ascii=False)) for name, value in case.arguments.items()]:
+        known += [line("\nArguments", "bold"), fields(arguments)]
     return [
         line(f"{case.asks}\n", "bold"),
         fields(head),

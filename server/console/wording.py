@@ -78,6 +78,7 @@ KINDS: Final[Mapping[str, str]] = MappingProxyType(
         "STUCK": "Command is making no progress",
         "GHOST_RUNNING": "Running step has no worker",
         "LATE_FACT": "New information about a finished step",
+        "NESTED_SAGA_FAILED": "Nested saga failed",
         "REVOKED_AFTER_PIVOT": "Authorization revoked after publication",
         "ORPHAN": "Object has no matching command",
     }

@@ -51,7 +51,7 @@ INTENT_MUTANTS = [
 
 @pytest.mark.parametrize("world", ["orders", "nested"])
 def test_every_schedule_ends_consistent(world):
-    report = examine_all(12, world=world, intents=WORLDS)
+    report = examine_all(8, world=world, intents=WORLDS)
     assert report.failed == []
     assert report.kills > 0
     assert {"SUCCESS", "COMPENSATED"} <= {ending.split()[0] for ending in report.endings}

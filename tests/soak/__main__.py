@@ -3,6 +3,7 @@
 laws     seeded schedules of every simulated world, each under every law
 mutants  each broken law in the simulation, until a checker notices it
 recovery a worker that starts with 10,000 open commands whose writes nobody heard of
+orders   1,000 orders with failing notifications and scarce stock, counted in the shop's data
 power    one recorded life of an installation, and power cuts at many instants of it
 crash    workers killed at every commit of a publication and of its undoing, around every write, stopped, and killed at
          random instants, until the number of rounds is reached. At the end the effects are counted in the systems:
@@ -30,6 +31,7 @@ from tests.crash.rounds import COMMITS, Act, killed_at, killed_at_random, killed
 from tests.soak.keeping import Kept
 from tests.soak.laws import examine_kept
 from tests.soak.mutants import Noticed, hunt_all, summary
+from tests.soak.orders import place_many
 from tests.soak.recovery import recover
 from tests.soak.tally import Round, settled, tally
 from tests.stage.judging import Judge, published_once, unwound
@@ -122,6 +124,15 @@ def recovered(chosen: argparse.Namespace) -> bool:
     return found.right
 
 
+def ordered(chosen: argparse.Namespace) -> bool:
+    """Whether every order ended consistent."""
+    with tempfile.TemporaryDirectory(prefix="remit-orders-") as home:
+        wrong, endings, shop = asyncio.run(place_many(Path(home), chosen.orders))
+    print(f"orders: {dict(endings)}\nnotices: {dict(shop.notices)}\nstock: {shop.initial_stock} -> {shop.stock}")
+    print(f"{len(wrong)} inconsistencies", *wrong, sep="\n")
+    return not wrong
+
+
 def cut_off(chosen: argparse.Namespace) -> bool:
     """Whether no power cut lost anything that had been promised."""
     with tempfile.TemporaryDirectory(prefix="remit-soak-power-") as folder:
@@ -141,6 +152,7 @@ def main() -> int:
     parser.add_argument("--first-seed", type=int, default=1)
     parser.add_argument("--at-once", type=int, default=8)
     parser.add_argument("--commands", type=int, default=10_000)
+    parser.add_argument("--orders", type=int, default=1_000, help="at most 1000")
     parser.add_argument("--cuts", type=int, default=CUTS)
     parser.add_argument("--jobs", type=int, default=2)
     parser.add_argument("--keep", type=Path, help="keep there what laws and mutants found, and go on from it")
@@ -161,7 +173,14 @@ def _cpu_s() -> float:
     return spent.user + spent.system + spent.children_user + spent.children_system + forked_cpu_s()
 
 
-PARTS: Final = {"laws": simulated, "mutants": hunted, "recovery": recovered, "power": cut_off, "crash": crashed}
+PARTS: Final = {
+    "laws": simulated,
+    "mutants": hunted,
+    "recovery": recovered,
+    "orders": ordered,
+    "power": cut_off,
+    "crash": crashed,
+}
 
 
 if __name__ == "__main__":

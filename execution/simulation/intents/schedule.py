@@ -184,7 +184,8 @@ class IntentSchedule:
             await asyncio.sleep(self._rng.random() * POLL_S)
             saga = self._bench.read(lambda conn: load_saga(conn, first.command_id))
             root, reviews = saga.root, [review for review in saga.reviews if review.closed_at_ms is None]
-            if root.is_terminal and root.next_check_at_ms is None and not reviews and not self._network.in_flight:
+            settled = not any(saga.open_attempts(row.command_id) for row in saga.members)
+            if root.is_terminal and settled and not reviews and not self._network.in_flight:
                 return Ending(arguments, root.state.value, saga)
             with suppress(OperationRefused):
                 await self._approve(operations, saga)
