@@ -84,6 +84,11 @@ class _Forwarder:
         methods = (name for name, _ in inspect.getmembers(type(target()), inspect.isfunction) if name[0] != "_")
         vars(self).update({name: partial(self.__call, name) for name in methods}, **overrides)
 
+    @property  # type: ignore[misc]  # read-only is enough for isinstance()
+    def __class__(self) -> type:
+        """Let callers test for the adapter's class, as they could without the wrapper."""
+        return type(self.__target())
+
     def __getattr__(self, name: str) -> Any:
         return getattr(self.__target(), name)
 
