@@ -5,6 +5,7 @@ import contextlib
 import json
 import time
 from collections.abc import AsyncIterator
+from contextlib import aclosing
 from pathlib import Path
 from typing import Any
 
@@ -76,7 +77,9 @@ async def test_silence_and_nonsense_are_doubt_and_the_read_back_resolves_it(
     answer = await carry_out(await site.create_draft(marker=marker, article=article), DEADLINE_S)
     assert answer == Lost(code=code)
     assert len(posts(sandbox)) == effects
-    seen = await site.observe_draft(marker=marker, article=article, known_id=None)
+    # The fixture's short read timeout is for the faults. This lookup must not depend on the machine's speed.
+    async with aclosing(WordPressSite(sandbox.url, "editor1", "sandbox-editor1", SETTINGS.bounds())) as reader:
+        seen = await reader.observe_draft(marker=marker, article=article, known_id=None)
     assert isinstance(seen, Present if effects else Absent)
 
 
