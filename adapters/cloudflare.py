@@ -26,12 +26,12 @@ from execution.ports import Severity, Symptom
 API: Final = "https://api.cloudflare.com"
 VERIFY_PATH: Final = "/client/v4/user/tokens/verify"
 ADDRESSES_MAX: Final = 500
-"""Of one request on the largest plan."""
+"""URLs per request on Cloudflare's largest plan."""
 ADDRESS_CHARS_MAX: Final = 4096
 _ZONE: Final = re.compile(r"[0-9a-f]{32}")
 _ADDRESS: Final = re.compile(r"https?://[!-~]+")
 _RATE_LIMITED: Final = frozenset({429, 971, 1015, 1027, 10429})
-"""Too many requests, in the words of several of Cloudflare's layers."""
+"""Rate-limit codes from Cloudflare's various layers."""
 _AUTHENTICATION: Final = frozenset({1000, 6003, 6103, 6111, 9103, 9106, 9107, 9109, 10000, 10001})
 _NO_ROUTE: Final = frozenset({1001, 7000, 7003})
 _NOT_LOOKED_AT: Final = Symptom(
@@ -91,7 +91,7 @@ class CloudflareCache:
         return (_broken(code) if code else Symptom(code="token_ready", detail="the token is active"), *looks)
 
     async def aclose(self) -> None:
-        """Close the kept connections."""
+        """Close the pooled connections."""
         await self._system.aclose()
         if self._pages is not None:
             await self._pages.aclose()
@@ -160,7 +160,7 @@ def _refusal(codes: frozenset[int]) -> str:
 
 
 def _codes(envelope: JsonObject) -> frozenset[int]:
-    """Numbers of the envelope's errors; raises Unreadable for what is no envelope of Cloudflare's."""
+    """Return the envelope's error codes. Raises Unreadable if the body is not a Cloudflare envelope."""
     errors = envelope.get("errors")
     if not isinstance(envelope.get("success"), bool) or not isinstance(errors, list):
         raise Unreadable

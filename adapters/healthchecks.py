@@ -121,7 +121,7 @@ class Healthchecks:
         return (Symptom(code=code, severity=severity, fix=_FIXES.get(code, _UNREACHABLE)),)
 
     async def aclose(self) -> None:
-        """Close the kept connections."""
+        """Close the pooled connections."""
         await self._system.aclose()
 
     def register(self, check: Check) -> Prepared:

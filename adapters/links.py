@@ -28,9 +28,9 @@ from execution.core.quiescence import Bounds
 
 ASKED_MAX: Final = 50
 AT_ONCE: Final = 4
-"""By this process, whatever number of articles is validated."""
+"""Concurrent link checks per process, across all articles."""
 WITHIN_S: Final = 6.0
-"""All of one article; the gate has to read the site in its time, too."""
+"""The time limit for one article's links. The gate's deadline must also cover reading the site."""
 EACH_S: Final = 3.0
 READ_BYTES_MAX: Final = 1_024
 _GONE: Final = frozenset({404, 410})
@@ -56,7 +56,7 @@ class PublicLinks:
         self._turn = asyncio.Semaphore(AT_ONCE)
 
     async def gone(self, addresses: tuple[str, ...]) -> frozenset[str]:
-        """Those of the first addresses that provably lead nowhere."""
+        """Check the first URLs, and return those that are provably dead."""
         found: set[str] = set()
 
         async def ask(address: str) -> None:
@@ -101,7 +101,7 @@ class PublicLinks:
 
 
 async def _status(system: HttpSystem, method: str, address: str) -> int | None:
-    """What the answer begins with; None without one."""
+    """Return the response's status code, or None if there is no response."""
     planned = system.plan(method, below(address), b"")
     opened = await system.open()
     if isinstance(opened, Unsent | Refused):

@@ -366,7 +366,7 @@ def _refused(code: int, name: str) -> Answer:
 
 
 async def _quit(client: aiosmtplib.SMTP) -> None:
-    """A courtesy: the message is accepted already."""
+    """Send QUIT as a courtesy. The message is already accepted."""
     with contextlib.suppress(SMTPException, OSError, TimeoutError):
         async with asyncio.timeout(QUIT_S):
             await client.quit()

@@ -1,15 +1,15 @@
-"""Public pages behind a cache, read as anybody reads them: is what is served older than a purge?
+"""Checks whether a cache still serves public pages from before a purge.
 
-No credential is ever sent here, and only the origins that the configuration names are asked: an address that a site
-reports about itself leads nowhere else. `CF-Cache-Status` says where a page came from:
+Requests carry no credentials and go only to configured origins, whatever URL a site reports. `CF-Cache-Status` gives
+a page's source:
 
-    MISS, EXPIRED, REVALIDATED, BYPASS, DYNAMIC    from the site, or confirmed by it, just now
-    HIT                                            a copy. It is Age seconds old by the cache's own clock (Date)
-    STALE, UPDATING                                a copy that the cache itself calls old; its age is told likewise
-    none                                           nobody caches, or somebody who does not say so
+- MISS, EXPIRED, REVALIDATED, BYPASS, DYNAMIC: just fetched from, or confirmed by, the site.
+- HIT: a cached copy, `Age` seconds older than the cache's `Date`.
+- STALE, UPDATING: a copy that the cache considers stale; its age is computed the same way.
+- No header: there is no cache, or it does not identify itself.
 
-A copy from before the purge is compared with a read past the cache: the same bytes are no old page, whatever their age.
-Nothing here needs a clock of ours.
+A copy older than the purge is compared with an uncached read, and counts as fresh if the bytes match. The local
+clock is never used.
 """
 
 from __future__ import annotations
@@ -31,9 +31,9 @@ from execution.core.quiescence import Bounds
 from execution.sagas.publishing.purge_urls import origin
 
 LOOKED_AT_MAX: Final = 5
-"""Of one purge; the article's own address comes first."""
+"""URLs checked per purge, starting with the article's own."""
 NEAR: Final = timedelta(seconds=5)
-"""Clocks of a cache have whole seconds, and a purge takes its time: this close to it nothing is said about a copy."""
+"""A copy made this close to a purge is inconclusive: cache clocks use whole seconds, and purges take time."""
 _FROM_THE_SITE: Final = frozenset({"MISS", "EXPIRED", "REVALIDATED", "BYPASS", "DYNAMIC"})
 _CALLED_OLD: Final = frozenset({"STALE", "UPDATING"})
 _COPIES: Final = _CALLED_OLD | {"HIT"}
@@ -41,7 +41,7 @@ _NOT_SHOWN: Final = frozenset({401, 403})
 
 
 class Served(Enum):
-    """What was served: FRESH, OLD, or something that does not tell."""
+    """Whether the served page was fresh, old or inconclusive."""
 
     FRESH = auto()
     OLD = auto()
@@ -49,7 +49,7 @@ class Served(Enum):
 
 
 class PublicPages:
-    """See the module. Only pages with the same scheme, host and port as one of these addresses are ever asked for."""
+    """Reads public pages, only from the origins (scheme, host and port) of the given URLs."""
 
     def __init__(
         self,
@@ -75,12 +75,12 @@ class PublicPages:
         }
 
     async def aclose(self) -> None:
-        """Close the kept connections."""
+        """Close the pooled connections."""
         for system in self._systems.values():
             await system.aclose()
 
     async def since(self, addresses: tuple[str, ...], purged: Receipt) -> Sighting:
-        """Whether the first of these addresses serve nothing from before that purge: `Cache.observe`."""
+        """Check that the first URLs serve nothing older than the purge. See `Cache.observe`."""
         looks = [self._look(address, purged) for address in addresses[:LOOKED_AT_MAX]]
         seen = await asyncio.gather(*looks)
         for found in seen:
@@ -109,7 +109,7 @@ class PublicPages:
         return Served.FRESH if same else served
 
     async def _same_past_the_cache(self, system: HttpSystem, address: str, page: Reply) -> bool:
-        """The site's own page has the same bytes. A query that no copy was kept under leads past the cache."""
+        """Whether the origin serves the same bytes. A unique query string bypasses the cache."""
         path = below(address)
         past = await system.get(f"{path}{'&' if '?' in path else '?'}remit_at={secrets.token_hex(8)}")
         if isinstance(past, NoReply) or _status(past) not in _FROM_THE_SITE:
@@ -118,7 +118,7 @@ class PublicPages:
 
 
 def judged(page: Reply, purged: Receipt) -> Served:
-    """What the page's own headers tell."""
+    """Classify a page by its response headers."""
     status = _status(page)
     if status in _FROM_THE_SITE:
         return Served.FRESH

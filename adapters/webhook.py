@@ -137,7 +137,7 @@ class WebhookEndpoint:
         return (Symptom(code="receiver_ready", detail="reachable; send a test message with `remit notify test LIST`"),)
 
     async def aclose(self) -> None:
-        """Close the kept connections."""
+        """Close the pooled connections."""
         await self._system.aclose()
 
     def send(self, event: Event) -> Prepared:
@@ -166,7 +166,7 @@ def _standard_body(event: Event) -> dict[str, Any]:
 
 
 def signature(key: bytes, event_id: str, timestamp: int, body: bytes) -> str:
-    """Version 1: a symmetric key."""
+    """Compute a v1 (symmetric key) signature."""
     signed = b"%b.%d.%b" % (event_id.encode(), timestamp, body)
     return "v1," + base64.b64encode(hmac.new(key, signed, hashlib.sha256).digest()).decode()
 
@@ -185,7 +185,7 @@ def judge(reply: Reply, event_id: str, body_format: Format = "standard") -> Answ
 
 
 def _key(secret: str) -> bytes:
-    """The key in a `whsec_…` text. Raises ValueError, without showing it."""
+    """Decode a `whsec_…` secret. Raises ValueError without revealing it."""
     try:
         key = base64.b64decode(secret.removeprefix(PREFIX), validate=True)
     except (binascii.Error, ValueError):

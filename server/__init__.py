@@ -1,3 +1,3 @@
-"""The MCP server, the command line and the console: what agents and people touch."""
+"""The interfaces for agents and operators: MCP server, command line and console."""
 
 import remit._moved  # noqa: F401 - installs the aliases for old import paths

@@ -143,7 +143,7 @@ def _check_identity(config: Config, identity: Identity) -> None:
 
 
 def engine_settings(settings: Settings) -> EngineSettings:
-    """The engine's numbers as configured, hurried by `time_scale`."""
+    """Build the engine settings from the configuration, scaled by `time_scale`."""
     section, scale, limits = settings.engine, settings.engine.time_scale, settings.limits
     return EngineSettings(
         lease_s=section.lease_s * scale,

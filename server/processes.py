@@ -42,11 +42,11 @@ GRACE_WORKER_S: Final = 10.0
 log = logging.getLogger("remit.server")
 
 Front = Callable[[Installation, "Tools", asyncio.Event], Coroutine[Any, Any, None]]
-"""How a gateway is reached: serves until `stop` is set, or sets it."""
+"""A gateway transport. It serves until `stop` is set, and may set `stop` itself."""
 
 
 def over_stdio(wire: Wire, version: str) -> Front:
-    """One agent, whose token lies in a file."""
+    """Serve one agent whose token is in a file."""
 
     async def front(at: Installation, tools: Tools, stop: asyncio.Event) -> None:
         from server.transport.mcp_server import build
@@ -64,7 +64,7 @@ def over_stdio(wire: Wire, version: str) -> Front:
 
 
 def over_http(listener: socket.socket, version: str, *, with_worker: bool, metrics: socket.socket | None) -> Front:
-    """Any number of agents, each request with its token; `metrics` is where their figures are asked for."""
+    """Serve many agents, with a token in each request. `metrics` is the metrics listener."""
 
     async def front(at: Installation, tools: Tools, stop: asyncio.Event) -> None:
         from server.transport.health import Health
@@ -100,7 +100,7 @@ async def _figures(at: Installation, tools: Tools) -> ASGIApp:
 
 
 async def run_gateway(config: Config, front: Front, formatter: JsonFormatter, *, with_worker: bool) -> None:
-    """Serve agents until a signal, or until the front ends."""
+    """Serve agents until a signal, or until the transport ends."""
     stop = stop_on_signals()
     async with _started(config) as at:
         bus = MemoryBus()
@@ -114,7 +114,7 @@ async def run_gateway(config: Config, front: Front, formatter: JsonFormatter, *,
 async def run_connect(
     url: str, token_file: Path, wire: Wire, version: str, ca: Path | None, proxy: Proxy | None = None
 ) -> None:
-    """Offer a gateway elsewhere to one agent over stdio, until EOF or a signal."""
+    """Proxy one agent's stdio to a remote gateway, until EOF or a signal."""
     from server.agent_api.offers import GENERAL_INSTRUCTIONS
     from server.transport.mcp_server import server_of
     from server.transport.mcp_stdio import serve
@@ -138,7 +138,7 @@ async def run_issuer(config: Config, listener: socket.socket) -> None:
 
 
 async def run_console(config: Config, listener: socket.socket) -> None:
-    """Show operators what needs them, and take what they sign, until a signal."""
+    """Serve the operator console until a signal."""
     from server.console.app import console_app
     from server.transport.http_server import serve
 
@@ -207,8 +207,11 @@ async def _work(
 
 
 def _watching(at: Installation, ports: Ports, pace: Pace) -> dict[str, Duty]:
-    """What is done beside the work: people are told what needs them and what no release at work can finish; where the
-    configuration wants it there is an audit, and what ended long ago moves to an archive."""
+    """Return the worker's background jobs.
+
+    These alert on pending work and on commands that no running release can finish, and audit and archive if
+    configured.
+    """
     from server.admin.upgrade import tell_of_left
     from server.jobs.alerts import Alerts
     from server.jobs.archive import archive_from_time_to_time
@@ -235,7 +238,7 @@ def _watching(at: Installation, ports: Ports, pace: Pace) -> dict[str, Duty]:
 
 
 def _checkpoints(at: Installation) -> dict[str, Duty]:
-    """The export of this process, where the configuration names a file."""
+    """Return the checkpoint export job, if a file is configured."""
     if at.config.settings.checkpoints.file is None:
         return {}
     from server.jobs.checkpoints import export_from_time_to_time

@@ -10,7 +10,7 @@ from execution.ports import Clock
 
 NAMES_COUNTED_MAX: Final = 1_024
 WINDOW_S: Final = 900.0
-"""The longest life of a token."""
+"""The maximum token lifetime."""
 
 
 class Rates:
@@ -21,7 +21,7 @@ class Rates:
         self._left: OrderedDict[str, tuple[float, float]] = OrderedDict()
 
     def take(self, name: str, most: int) -> float:
-        """0 when it may now, of `most` times in a window; else the seconds until it may."""
+        """Take one of `most` requests per window. Return 0 if allowed, otherwise the seconds to wait."""
         now_s = self._clock.awake_s()
         left, since_s = self._left.pop(name, (float(most), now_s))
         left = min(float(most), left + (now_s - since_s) * most / WINDOW_S)
@@ -33,20 +33,20 @@ class Rates:
 
 
 class Places:
-    """So many things at once for each name, however many others there are."""
+    """An independent concurrency limit for each name."""
 
     def __init__(self, most: int) -> None:
         self._most = most
         self._taken = Counter[str]()
 
     def take(self, name: str) -> bool:
-        """Whether one was free; it is taken until it is given back."""
+        """Take a slot, or return False if none is free."""
         free = self._taken[name] < self._most
         self._taken[name] += free
         return free
 
     def give(self, name: str) -> None:
-        """One is free again."""
+        """Release a slot."""
         self._taken[name] -= 1
         if not self._taken[name]:
             del self._taken[name]

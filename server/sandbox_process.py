@@ -43,9 +43,9 @@ def port_file(config: Config) -> Path:
 
 @asynccontextmanager
 async def running_sandbox(config: Config, stop: asyncio.Event) -> AsyncIterator[None]:
-    """The sandbox runs inside; without `[sandbox] start` nothing happens. `stop` cuts the wait for it short.
+    """Run the sandbox during the block; without `[sandbox] start` nothing happens.
 
-    Raises ConfigError when it does not start.
+    `stop` cuts the wait for it short. Raises ConfigError when it does not start.
     """
     if not config.settings.sandbox.start or is_listening(config):
         yield
@@ -77,7 +77,7 @@ async def start(config: Config, stop: asyncio.Event) -> asyncio.subprocess.Proce
         stdin=asyncio.subprocess.PIPE,
         stdout=sys.stderr,
         env=child_environment(),
-        start_new_session=True,  # Ctrl-C is for us; we end it when we are done
+        start_new_session=True,  # keep Ctrl-C from reaching it; we stop it ourselves
     )
     try:
         async with asyncio.timeout(START_MAX_S):
@@ -93,7 +93,7 @@ async def start(config: Config, stop: asyncio.Event) -> asyncio.subprocess.Proce
 
 
 async def end(process: asyncio.subprocess.Process) -> None:
-    """Ask it to end, then insist."""
+    """Terminate the process, and kill it if it does not exit."""
     if process.returncode is not None:
         return
     process.terminate()

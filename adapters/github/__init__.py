@@ -64,7 +64,7 @@ _REPO: Final = re.compile(r"[A-Za-z0-9._-]{1,100}")
 _PART: Final = r"[A-Za-z0-9_-][A-Za-z0-9._-]{0,99}"
 _PATH: Final = re.compile(rf"(?!.*\.\.){_PART}(?:/{_PART}){{0,9}}")
 _EDGE: Final = r"""[^\x00-\x20\x7f.,:;<>"'\\]"""
-"""What git leaves at the ends of a name; what it takes away there would give the commit another name than ours."""
+"""Characters that Git keeps at the ends of a name. It strips others, which would change the commit's SHA."""
 _PERSON: Final = re.compile(rf"(?=.{{1,100}}$){_EDGE}(?:[^\x00-\x1f\x7f<>]*{_EDGE})?")
 
 
@@ -139,7 +139,7 @@ class GitHubRepository:
         return (found, APP_NOTE) if self._app else (found,)
 
     async def aclose(self) -> None:
-        """Close the kept connections."""
+        """Close the pooled connections."""
         await self._system.aclose()
 
     async def archive(self, version: ContentVersion) -> Prepared:
@@ -247,7 +247,7 @@ class GitHubRepository:
             return Landed(receipt=self._receipt(version, made))
         problem = problem_in(reply) if reply.status == 422 else None
         if problem is not None and problem.says("reference already exists"):
-            return Lost(code="already_exists")  # an earlier attempt of ours, or somebody else: the read-back tells
+            return Lost(code="already_exists")  # created by our earlier attempt or by someone else; the lookup decides
         if problem is not None and problem.says("object does not exist"):
             return Refused(failure=FailureClass.TRANSIENT, code="not_yet_visible")
         return refusal(reply) or undocumented(reply)
@@ -258,7 +258,7 @@ class GitHubRepository:
         return Receipt(resource_id=version.branch, version=commit, reference=page, data=data)
 
     async def _differing(self, tree: str, version: ContentVersion) -> tuple[str, ...] | CannotTell:
-        """Files that are not in that tree as asked."""
+        """Return the files that are missing from the tree or differ."""
         files = self._files(version)
         folders = await self._read.folders(tree, folders_of(files))
         if isinstance(folders, CannotTell):
@@ -278,12 +278,12 @@ class GitHubRepository:
 
 
 def _pages(url: str) -> str:
-    """Where the pages of an interface's repositories are."""
+    """Return the web URL that corresponds to an API URL."""
     return "https://github.com" if url == CLOUD else url.removesuffix("/api/v3")
 
 
 def _stored(reply: Reply, names: tuple[str, ...]) -> str | Answer:
-    """The name under which an object was stored, which must be one that we computed."""
+    """Return the stored object's SHA, which must be one that we computed."""
     if reply.status != 201:
         return refusal(reply) or undocumented(reply)
     name = text(parse_object(reply.body), "sha")

@@ -20,7 +20,7 @@ ARTIFACT_TRAILER: Final = "Remit-Artifact"
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Entry:
-    """A line of a tree. mode: six octal digits, as the REST interface spells them."""
+    """A tree entry. `mode` is six octal digits, as in the REST API."""
 
     name: str
     mode: str
@@ -33,7 +33,7 @@ class Entry:
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Identity:
-    """Who a commit says it is from."""
+    """A commit's author."""
 
     name: str
     email: str
@@ -42,7 +42,7 @@ class Identity:
         return f"{self.name} <{self.email}> {at_s} +0000"
 
     def fields(self, at_s: int) -> dict[str, str]:
-        """As the REST interface takes it."""
+        """Return the identity in REST API form."""
         date = datetime.fromtimestamp(at_s, UTC).strftime("%Y-%m-%dT%H:%M:%SZ")
         return {"name": self.name, "email": self.email, "date": date}
 
@@ -58,7 +58,7 @@ class Commit:
     message: str
 
     def names(self) -> tuple[str, ...]:
-        """Its possible names: a service may store the message as given, or end its last line."""
+        """Return the possible SHAs: a server may store the message as given or add a final newline."""
         return tuple(object_sha("commit", self._body(end)) for end in ("", "\n"))
 
     def _body(self, end: str) -> bytes:
@@ -68,17 +68,16 @@ class Commit:
 
 
 def object_sha(kind: str, body: bytes) -> str:
-    """The name of an object of that kind: blob, tree, commit."""
+    """Return the SHA of a blob, tree or commit."""
     return hashlib.sha1(b"%b %d\0" % (kind.encode(), len(body)) + body, usedforsecurity=False).hexdigest()
 
 
 def blob_sha(content: str) -> str:
-    """The name of a file's content."""
     return object_sha("blob", content.encode())
 
 
 def tree_body(entries: Iterable[Entry]) -> bytes:
-    """A tree as it is stored: in the order of names, a folder's read as if it ended with a slash."""
+    """Serialize a tree. Entries sort by name, with an implied slash after folder names."""
     ordered = sorted(entries, key=lambda entry: entry.name.encode() + (b"/" if entry.is_tree else b""))
     lines = (b"%b %b\0" % (e.mode.lstrip("0").encode(), e.name.encode()) + bytes.fromhex(e.sha) for e in ordered)
     return b"".join(lines)
@@ -94,7 +93,7 @@ def folders_of(paths: Iterable[str]) -> tuple[str, ...]:
 
 
 def tree_with(folders: Mapping[str, Iterable[Entry]], files: Mapping[str, str]) -> str:
-    """The name of the tree that has these files (path → content) beside what stands in the given folders already."""
+    """Return the root tree's SHA after adding these files (path → content) to the given folders."""
     made: dict[str, dict[str, Entry]] = {
         folder: {entry.name: entry for entry in folders.get(folder, ())} for folder in folders_of(files)
     }
@@ -111,7 +110,7 @@ def tree_with(folders: Mapping[str, Iterable[Entry]], files: Mapping[str, str]) 
 
 
 def message_of(subject: str, marker: str, artifact_hash: str) -> str:
-    """A commit's message with our trailers. Its last line is not ended (`Commit.names`)."""
+    """Build a commit message with our trailers and no final newline (see `Commit.names`)."""
     return f"{subject}\n\n{MARKER_TRAILER}: {marker}\n{ARTIFACT_TRAILER}: sha256:{artifact_hash}"
 
 

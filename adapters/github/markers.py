@@ -16,24 +16,24 @@ from execution.core.outcomes import CannotTell
 from execution.ports import BRANCHES, Listing, Marked
 
 COMMITS_READ_MAX: Final = 500
-"""A tenth of what a token may ask for in an hour."""
+"""A tenth of a token's hourly rate limit."""
 _COMMENT: Final = re.compile(r"<!-- remit-marker: ([a-z2-7]{16,52}) -->")
 
 
 def comment(marker: str) -> str:
-    """The marker as a pull request carries it in its body, where readers do not see it."""
+    """Format the marker as a hidden comment for a pull request body."""
     return f"<!-- remit-marker: {marker} -->"
 
 
 class Marks:
-    """Those of one repository. It remembers the markers of commits."""
+    """Lists a repository's marked objects, caching the marker of each commit."""
 
     def __init__(self, read: GitHubReader) -> None:
         self._read = read
         self._markers: dict[str, str] = {}
 
     async def listed(self, limit: int) -> Listing | CannotTell:
-        """At most so many branches and as many pull requests."""
+        """List marked branches and pull requests, up to the limit for each."""
         unseen = await self._read.authority()
         heads = unseen or await self._read.heads(BRANCHES, limit)
         if isinstance(heads, CannotTell):
@@ -50,19 +50,19 @@ class Marks:
         return Listing(marked=tuple(marked), whole=not unread and max(len(heads), len(pulls)) < limit)
 
     async def _requests(self, limit: int) -> tuple[Pull, ...] | CannotTell:
-        """Open pull requests. A token that may not see them has opened none."""
+        """List open pull requests. A token that cannot read them cannot have opened any."""
         found = await self._read.open_pulls(limit)
         return () if isinstance(found, CannotTell) and found.code == "not_permitted" else found
 
     def _marker_of(self, pull: Pull) -> str:
-        """Empty without one, and for what comes from a fork: there anybody could write one."""
+        """Return the marker, or an empty string. Markers from forks are ignored, because anyone can write them."""
         found = _COMMENT.search(pull.body)
         own = pull.head_repository.lower() == self._read.full_name.lower()
         return found[1] if found and own else ""
 
     async def _learn(self, commits: Iterable[str]) -> int | CannotTell:
-        """Read what these commits say; how many are left for another time."""
-        unknown = list(set(commits) - self._markers.keys())  # in another order in each process, so that all get read
+        """Read these commits' markers, and return how many are left for a later run."""
+        unknown = list(set(commits) - self._markers.keys())  # order varies by process, so all are eventually read
         for sha in unknown[:COMMITS_READ_MAX]:
             commit = await self._read.commit(sha)
             if isinstance(commit, CannotTell):

@@ -37,7 +37,7 @@ class PullRequests:
         self._system, self._read, self._base_branch = system, read, base_branch
 
     def open(self, request: PullRequest) -> Prepared:
-        """Open it from the version's branch to the base branch."""
+        """Open a pull request from the version branch to the base branch."""
         fields = {
             "title": request.title,
             "body": f"{request.body}\n\n{comment(request.marker)}",
@@ -47,7 +47,7 @@ class PullRequests:
         return self._system.write("POST", f"{self._read.path}/pulls", json_body(fields), judge=_opened)
 
     async def observe(self, request: PullRequest) -> Sighting:
-        """Requests from the version's branch, whatever their state."""
+        """Look up pull requests from the version's branch, in any state."""
         rows = await self._read.pulls(request.branch)
         if isinstance(rows, CannotTell):
             return rows
@@ -66,14 +66,14 @@ class PullRequests:
         return await self._read.authority() or Absent()
 
     def close(self, number: str) -> Prepared:
-        """Close it without merging."""
+        """Close the pull request without merging."""
         if not number.isdecimal():
             raise Unprepared(FailureClass.PERMANENT, "malformed_number")
         path = f"{self._read.path}/pulls/{quote(number)}"
         return self._system.write("PATCH", path, json_body({"state": "closed"}), judge=lambda r: _closed(r, number))
 
     async def observe_closed(self, number: str, commit: str) -> Sighting:
-        """One request, by its number."""
+        """Look up a pull request by number."""
         row = await self._read.pull(number)
         if isinstance(row, CannotTell):
             return row
@@ -94,7 +94,7 @@ def _opened(reply: Reply) -> Answer:
         return Landed(receipt=_receipt(parse_pull(parse_object(reply.body))))
     problem = problem_in(reply) if reply.status == 422 else None
     if problem is not None and problem.says("a pull request already exists"):
-        return Lost(code="already_exists")  # an earlier attempt of ours, or somebody else's: the read-back tells
+        return Lost(code="already_exists")  # created by our earlier attempt or by someone else; the lookup decides
     if problem is not None and problem.says("no commits between", "head:invalid"):
         return Refused(failure=FailureClass.TRANSIENT, code="not_yet_visible")
     if problem is not None and problem.says("base:invalid"):

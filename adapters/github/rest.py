@@ -21,7 +21,7 @@ from execution.core.events import canonical
 from execution.core.outcomes import CannotTell, FailureClass, Refused, Unprepared
 
 LIMITED_S: Final = 60.0
-"""What to wait for when a limit does not say: at least a minute."""
+"""The wait after a rate limit that gives no reset time."""
 LISTED: Final = 30
 """How many commits are read to find ours below somebody else's."""
 PER_PAGE: Final = 100
@@ -39,13 +39,11 @@ _PERMANENT_READS: Final = frozenset(
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Missing:
-    """GitHub answers that it is not there, which counts as much as the token may see."""
+    """GitHub returned not found. This proves absence only if the token could see the object."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class GitCommit:
-    """A commit."""
-
     sha: str
     tree: str
     message: str
@@ -53,8 +51,6 @@ class GitCommit:
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Pull:
-    """A pull request."""
-
     number: int
     state: str
     merged: bool
@@ -77,7 +73,7 @@ class Problem:
 
 
 def problem_in(reply: Reply) -> Problem | None:
-    """The error body, None when the answer has none that GitHub would give."""
+    """Parse GitHub's error body, or return None if the response has none."""
     try:
         body = parse_object(reply.body)
         message = text(body, "message").lower()
@@ -88,7 +84,7 @@ def problem_in(reply: Reply) -> Problem | None:
 
 
 def json_body(fields: Mapping[str, object]) -> bytes:
-    """The bytes of a request, the same for the same fields."""
+    """Encode a request body deterministically."""
     return canonical(fields).encode()
 
 
@@ -99,7 +95,7 @@ def _detail(error: JsonValue) -> str:
 
 
 def refusal(reply: Reply) -> Refused | None:
-    """What any write may be refused with before anything happened; None when the answer is none of these."""
+    """Return the refusal if the response is a general error that precedes any effect, otherwise None."""
     problem = problem_in(reply)
     if reply.status == 429 or (reply.status == 403 and problem is not None and _is_limit(reply, problem)):
         after_s = reply.retry_after_s or _limit_over_s(reply) or LIMITED_S
@@ -139,7 +135,7 @@ def _permanent(code: str) -> Refused:
 
 
 def unprepared(cannot: CannotTell) -> Unprepared:
-    """Why a request could not be built, from a read that failed."""
+    """Convert a failed read into the reason that a request cannot be built."""
     failure = FailureClass.PERMANENT if cannot.code in _PERMANENT_READS else FailureClass.TRANSIENT
     return Unprepared(failure, cannot.code, cannot.retry_after_s)
 
@@ -166,7 +162,7 @@ class GitHubReader:
             return CannotTell(code="unreadable_answer")
 
     async def commit(self, sha: str) -> GitCommit | CannotTell:
-        """A commit that was just named to us: not to see it yet is the lag of a replica."""
+        """Read a commit that GitHub just referenced. If it is missing, a replica is lagging."""
         found = await self._object(f"/git/commits/{quote(sha)}")
         if not isinstance(found, dict):
             return _lagging(found)
@@ -176,7 +172,7 @@ class GitHubReader:
             return CannotTell(code="unreadable_answer")
 
     async def history(self, sha: str) -> tuple[tuple[str, str], ...] | CannotTell:
-        """Commits from that one on into the past, (sha, message) each."""
+        """Return (sha, message) for the commit and its ancestors."""
         found = await self._get("/commits", {"sha": sha, "per_page": str(LISTED)})
         if not isinstance(found, list):
             return _lagging(found)
@@ -186,7 +182,7 @@ class GitHubReader:
             return CannotTell(code="unreadable_answer")
 
     async def folders(self, tree: str, wanted: tuple[str, ...]) -> dict[str, tuple[Entry, ...]] | CannotTell:
-        """The entries of those folders (`github_objects.folders_of`) in that tree, as far as they exist."""
+        """The entries of those folders (`git_objects.folders_of`) in that tree, as far as they exist."""
         found: dict[str, tuple[Entry, ...]] = {}
         for folder in wanted:
             above, _, name = folder.rpartition("/")
@@ -216,7 +212,7 @@ class GitHubReader:
         return tuple(row for row in rows if (row.head_branch, row.head_repository.lower()) == wanted)
 
     async def open_pulls(self, limit: int) -> tuple[Pull, ...] | CannotTell:
-        """The newest open pull requests, at most so many, from whatever repository."""
+        """Return the newest open pull requests up to the limit, including those from forks."""
         rows = await self._listed("/pulls", {"state": "open"}, limit)
         try:
             return rows if isinstance(rows, CannotTell) else tuple(map(parse_pull, rows))
@@ -224,7 +220,7 @@ class GitHubReader:
             return CannotTell(code="unreadable_answer")
 
     async def heads(self, folder: str, limit: int) -> tuple[tuple[str, str], ...] | CannotTell:
-        """Branches in a folder, at most so many, (name, commit) each."""
+        """Return (name, commit) for the branches under a prefix, up to the limit."""
         rows = await self._listed(f"/git/matching-refs/heads/{quote(folder)}/", {}, limit)
         if isinstance(rows, CannotTell):
             return rows
@@ -255,7 +251,7 @@ class GitHubReader:
         return base if isinstance(base, CannotTell) else None
 
     async def obstacle(self) -> str | None:
-        """What stands in the way of archiving here, as a code; for people who set it up."""
+        """Return a diagnostic code if archiving to this repository cannot work."""
         found = await self._repository()
         if not isinstance(found, CannotTell) and found.get("archived") is True:
             return "repository_archived"
@@ -286,7 +282,7 @@ class GitHubReader:
             return CannotTell(code="unreadable_answer")
 
     async def _listed(self, path: str, params: Mapping[str, str], limit: int) -> list[JsonValue] | CannotTell:
-        """Page by page. A list that has no pages is answered whole, however often it is asked for."""
+        """Read a list page by page. An unpaginated endpoint returns the whole list for every page."""
         found: list[JsonValue] = []
         last: list[JsonValue] = []
         for page in range(1, limit // PER_PAGE + 2):
@@ -345,7 +341,7 @@ def _entry(row: JsonObject) -> Entry:
 
 
 def parse_pull(value: JsonValue) -> Pull:
-    """A pull request as it is answered; raises Unreadable."""
+    """Parse a pull request. Raises Unreadable."""
     row = _object(value)
     number, head, body = row.get("number"), _object(row.get("head")), row.get("body")
     if isinstance(number, bool) or not isinstance(number, int):

@@ -21,7 +21,6 @@ from adapters.sandbox.running import INCOMPLETE_S, MAX_RUN_S, Sandbox, SandboxSe
 
 
 def parse_arguments() -> argparse.Namespace:
-    """The command line."""
     parser = argparse.ArgumentParser(prog="python -m adapters.sandbox", description="Stand-ins on loopback.")
     parser.add_argument("--state", type=Path, required=True, help="SQLite file, made when missing")
     parser.add_argument("--port-file", type=Path, required=True, help="written when the ports are open")
@@ -37,7 +36,7 @@ def parse_arguments() -> argparse.Namespace:
 
 
 async def serve(arguments: argparse.Namespace) -> None:
-    """Until SIGTERM or SIGINT, or the end of stdin where that is wanted."""
+    """Serve until SIGTERM, SIGINT or, if requested, the end of stdin."""
     settings = SandboxSettings(
         http_port=arguments.http_port,
         smtp_port=arguments.smtp_port,
@@ -62,7 +61,7 @@ async def serve(arguments: argparse.Namespace) -> None:
 
 
 def announce(port_file: Path, sandbox: Sandbox) -> None:
-    """Write the port file in one step."""
+    """Write the port file atomically."""
     settings = sandbox.settings
     text = json.dumps(
         {

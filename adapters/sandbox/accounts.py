@@ -40,7 +40,7 @@ CAPABILITIES: Final = tuple(sorted(_EDITOR - {"manage_terms"}))
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Account:
-    """Who may sign in with an application password."""
+    """A user who can sign in with an application password."""
 
     user_id: int
     login: str
@@ -64,7 +64,7 @@ ACCOUNTS: Final = tuple(
         start=1,
     )
 )
-"""Fixed, because they protect nothing: the stand-in listens on loopback only."""
+"""Fixed, because they protect nothing: the fake server listens on loopback only."""
 
 
 class RestError(Exception):
@@ -76,7 +76,7 @@ class RestError(Exception):
 
 
 def may_edit(account: Account | None, post: StoredPost) -> bool:
-    """WordPress's edit_post: their own, or everybody's."""
+    """WordPress's edit_post: the account owns the post or may edit others' posts."""
     if account is None or not account.may("edit_posts"):
         return False
     if account.may("edit_others_posts"):
@@ -85,12 +85,12 @@ def may_edit(account: Account | None, post: StoredPost) -> bool:
 
 
 def may_read(account: Account | None, post: StoredPost) -> bool:
-    """What is live is everybody's; the rest is for those who may edit it."""
+    """Published posts are public. Other posts require edit permission."""
     return post.status == "publish" or may_edit(account, post)
 
 
 def may_edit_image(account: Account | None, image: StoredImage) -> bool:
-    """Their own, or everybody's."""
+    """Whether the account owns the image or may edit others' images."""
     if account is None or not account.may("upload_files"):
         return False
     return account.may("edit_others_posts") or image.author == account.login
@@ -118,7 +118,7 @@ def _asked(request: Request, account: Account | None, usual: str, allowed: tuple
 
 
 def need(account: Account | None, capability: str, code: str, message: str) -> Account:
-    """The account, if it may; raises RestError."""
+    """Return the account if it is permitted. Raises RestError otherwise."""
     if account is None or not account.may(capability):
         raise forbidden(account, code, message)
     return account

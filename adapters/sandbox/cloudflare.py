@@ -27,13 +27,13 @@ _PATH: Final = re.compile(r"/cloudflare/client/v4/zones/([^/]+)/purge_cache")
 
 
 class CachingFront:
-    """Copies of pages, kept until they are purged. `now` is Unix seconds."""
+    """A fake caching proxy that keeps pages until they are purged. `now` is Unix seconds."""
 
     def __init__(self, state: SandboxState, now: Callable[[], float]) -> None:
         self._state, self._now = state, now
 
     def page(self, request: Request, from_the_site: Callable[[], Response]) -> Response:
-        """A page, from the copies or from the site."""
+        """Serve a page from the cache or the site."""
         now = self._now()
         date = formatdate(now, usegmt=True)
         url = f"http://{request.headers.get('host', '')}{request.path}"
@@ -56,7 +56,7 @@ class Api:
         self._state, self._now = state, now
 
     def answer(self, request: Request, at: Circumstances) -> Response:
-        """One request."""
+        """Handle one request."""
         if request.method == "GET" and request.path == TOKEN_PATH:
             return self._token(request)
         found = _PATH.fullmatch(request.path)
@@ -93,7 +93,7 @@ class Api:
 
 
 def _files(body: bytes) -> list[str] | None:
-    """The addresses in a request's body; None when it is not one."""
+    """Return the URLs in a purge request, or None if the body is invalid."""
     try:
         fields = json.loads(body)
     except ValueError:

@@ -45,8 +45,6 @@ SECONDS_MAX: Final = 3600.0
 
 
 class FaultKind(StrEnum):
-    """See the module."""
-
     DROP_BEFORE = "drop_before"
     RESET_BEFORE = "reset_before"
     STATUS_BEFORE = "status_before"
@@ -83,7 +81,7 @@ class Fault:
 
 
 class MalformedFault(ValueError):
-    """The control request names no fault of ours."""
+    """The control request names an unknown fault."""
 
 
 def parse_fault(raw: bytes) -> Fault:
@@ -110,7 +108,7 @@ def parse_fault(raw: bytes) -> Fault:
 
 
 class FaultBook:
-    """The armed faults, and a log of those that struck."""
+    """The armed faults, and a log of those that fired."""
 
     def __init__(self) -> None:
         self._armed: list[Fault] = []
@@ -130,7 +128,7 @@ class FaultBook:
         self._cleared.set()
 
     async def take(self, line: str, *kinds: FaultKind) -> Fault | None:
-        """The first armed fault of these kinds that matches `METHOD /path`; it is used up once."""
+        """The first armed fault of these kinds that matches `METHOD /path`; consumes one use."""
         for index, fault in enumerate(self._armed):
             if fault.kind in kinds and line.startswith(fault.match):
                 self._use_up(index, fault)
@@ -142,7 +140,7 @@ class FaultBook:
         return None
 
     async def struck(self, kind: str, timeout_s: float) -> bool:
-        """Wait until a fault of that kind has struck."""
+        """Wait until a fault of that kind has fired."""
         try:
             async with asyncio.timeout(min(timeout_s, WAIT_MAX_S)), self._struck:
                 await self._struck.wait_for(lambda: any(seen == kind for seen, _ in self._log))
@@ -151,11 +149,11 @@ class FaultBook:
         return True
 
     async def wait_until_cleared(self) -> None:
-        """For what is paused."""
+        """Block a paused request until faults are cleared."""
         await self._cleared.wait()
 
     def shown(self) -> dict[str, JsonValue]:
-        """For the control endpoint."""
+        """Return the state for the control endpoint."""
         armed: list[JsonValue] = [
             {"match": fault.match, "kind": fault.kind.value, "times": fault.left} for fault in self._armed
         ]

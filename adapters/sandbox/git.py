@@ -61,7 +61,7 @@ class NoSuchObject(LookupError):
 
 
 class GitStore:
-    """Opens, or makes, its tables on the sandbox's connection; whoever writes holds a transaction."""
+    """Git tables on the sandbox's connection, created if missing. Writers must hold a transaction."""
 
     def __init__(self, db: sqlite3.Connection) -> None:
         self._db = db
@@ -72,13 +72,13 @@ class GitStore:
             self.point(BASE, self.put("commit", f"tree {tree}\n{FIRST}".encode()), 0.0)
 
     def put(self, kind: str, body: bytes) -> str:
-        """Store an object; its name."""
+        """Store an object and return its SHA."""
         sha = object_sha(kind, body)
         self._db.execute("INSERT OR IGNORE INTO git_object (sha, kind, body) VALUES (?, ?, ?)", (sha, kind, body))
         return sha
 
     def put_tree(self, entries: Iterable[Entry]) -> str:
-        """Store a tree; its name."""
+        """Store a tree and return its SHA."""
         return self.put("tree", tree_body(entries))
 
     def body(self, kind: str, sha: str) -> bytes:
@@ -113,7 +113,7 @@ class GitStore:
         )
 
     def history(self, sha: str) -> Iterable[StoredCommit]:
-        """That commit and what lies below it, first parents only."""
+        """Yield the commit and its first-parent ancestors."""
         names: tuple[str, ...] = (sha,)
         while names:
             commit = self.commit(names[0])
@@ -121,7 +121,7 @@ class GitStore:
             names = commit.parents
 
     def with_files(self, tree: str | None, files: Mapping[str, str]) -> str:
-        """A tree with these blobs (path → name) beside what that tree has; its name."""
+        """Add blobs (path → SHA) to a tree, and return the new tree's SHA."""
         entries = {entry.name: entry for entry in self.tree(tree)} if tree else {}
         below: dict[str, dict[str, str]] = {}
         for path, sha in files.items():
@@ -150,7 +150,7 @@ class GitStore:
         return {name: sha for name, sha in rows if sha is not None}
 
     def point(self, name: str, sha: str | None, at: float) -> None:
-        """Let a branch point there; None removes it, and closes what was to be merged from it."""
+        """Set a branch's head. None deletes the branch and closes its pull requests."""
         self._db.execute("INSERT INTO git_branch (name, at, sha) VALUES (?, ?, ?)", (name, at, sha))
         for pull in self.pulls():
             if pull.head == name and pull.state == "open":
@@ -167,12 +167,12 @@ class GitStore:
         return tuple(StoredPull(**json.loads(body)) for (body,) in rows)
 
     def put_pull(self, pull: StoredPull, at: float) -> None:
-        """A new state of a pull request."""
+        """Insert or update a pull request."""
         row = (pull.number, at, json.dumps(asdict(pull)))
         self._db.execute("INSERT INTO pull (number, at, body) VALUES (?, ?, ?)", row)
 
     def effects(self) -> dict[str, JsonValue]:
-        """Branches beside the base, commits that they or anything else has stored, pull requests."""
+        """Return the non-base branches, stored commits and pull requests."""
         (commits,) = self._db.execute("SELECT count(*) FROM git_object WHERE kind = 'commit'").fetchone()
         branches: list[JsonValue] = [
             {"name": name, "commit": sha, "message": self.commit(sha).message, "files": self._files(sha)}

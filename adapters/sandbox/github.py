@@ -64,7 +64,7 @@ class _Call:
 
 
 class GitHub:
-    """The stand-in. `now` is Unix seconds."""
+    """The fake server. `now` is Unix seconds."""
 
     def __init__(self, state: SandboxState, now: Callable[[], float]) -> None:
         self._state, self._git, self._now = state, state.git, now
@@ -172,7 +172,7 @@ class GitHub:
         return found
 
     def _page(self, branch: str) -> Response:
-        """What a person sees of a branch."""
+        """Render a branch's web page."""
         sha, headers = self._git.branch(branch), {"Content-Type": "text/html; charset=UTF-8"}
         if sha is None:
             return Response(status=404, body=b"<html><title>Page not found</title></html>", headers=headers)

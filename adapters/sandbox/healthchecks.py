@@ -36,7 +36,7 @@ class Api:
         self._state = state
 
     def answer(self, request: Request, at: Circumstances) -> Response:
-        """One request."""
+        """Handle one request."""
         if request.path.startswith(PING_PATH):
             return self._ping(request)
         if request.path not in (PATH, CHANNELS_PATH):
@@ -91,7 +91,7 @@ def _same(row: Fields, fields: Fields, names: list[str]) -> bool:
 
 
 def _fields(body: bytes) -> Fields | str:
-    """The fields of a request, or what the service says is wrong with them."""
+    """Return the request's fields, or the service's validation error."""
     try:
         fields = json.loads(body)
     except ValueError:

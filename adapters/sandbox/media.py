@@ -41,7 +41,7 @@ class Media:
         self._state, self._accounts, self._now = state, accounts, now
 
     def list(self, request: Request, account: Account | None, at: Circumstances) -> Response:
-        """Without context=edit the library is everybody's to read."""
+        """List media. The list is public unless context=edit is requested."""
         statuses = image_statuses_asked(request, account)
         editing = request.query.get("context") == "edit"
         if editing:

@@ -196,7 +196,7 @@ class Posts:
         )
 
     def _featured(self, fields: Mapping[str, JsonValue], before: int) -> int:
-        """An image that does not exist is dropped without a word: WP_REST_Posts_Controller::handle_featured_media."""
+        """An image that does not exist is silently dropped: WP_REST_Posts_Controller::handle_featured_media."""
         given = fields.get("featured_media", before)
         return given if isinstance(given, int) and (given == 0 or self._state.image(given) is not None) else before
 
@@ -208,7 +208,7 @@ class Posts:
         return tuple(dict.fromkeys(item for item in given if isinstance(item, int) and item in known))
 
     def _meta(self, fields: Mapping[str, JsonValue]) -> dict[str, str]:
-        """Unregistered meta is dropped without a word."""
+        """Unregistered meta is silently dropped."""
         meta = fields.get("meta")
         if not self._plugin or not isinstance(meta, dict):
             return {}

@@ -19,8 +19,11 @@ T = TypeVar("T")
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Circumstances:
-    """What a fault does to one request: the age of what it reads, whether the slug gets a suffix, whether it is
-    answered as done and not done, and whether the site's process ends right after it wrote the row."""
+    """The faults applied to one request.
+
+    These are a stale read, a slug suffix, a success response without the write, or a crash right after the row is
+    written.
+    """
 
     stale_s: float = 0.0
     rename: bool = False
@@ -28,7 +31,7 @@ class Circumstances:
     dies: bool = False
 
     def as_of(self, now: float) -> float | None:
-        """The time of the state that a read answers; None: as it is."""
+        """The time whose state a read returns, or None for the current state."""
         return now - self.stale_s if self.stale_s else None
 
 
@@ -43,17 +46,17 @@ def invalid_id() -> RestError:
 
 
 def invalid(name: str) -> RestError:
-    """A parameter has not the form that it must have."""
+    """Build the error for an invalid parameter."""
     return RestError(400, "rest_invalid_param", f"Invalid parameter(s): {name}")
 
 
 def died() -> Response:
-    """What a client gets of a PHP process that exits: 200 and nothing."""
+    """Return an empty 200, as a PHP process that exits early does."""
     return Response(status=200, body=b"", headers={"Content-Type": "text/html; charset=UTF-8"})
 
 
 def page_of(rows: Sequence[T], request: Request) -> Sequence[T]:
-    """The rows that one answer shows."""
+    """Return one page of rows."""
     size = int(request.query.get("per_page", "10"))
     start = int(request.query.get("offset", "0")) + size * (int(request.query.get("page", "1")) - 1)
     return rows[start : start + size]
@@ -91,10 +94,10 @@ def date_of(fields: Mapping[str, JsonValue], before: int | None) -> int | None:
 
 
 def iso(seconds: int) -> str:
-    """As WordPress writes times."""
+    """Format a time as WordPress does."""
     return datetime.fromtimestamp(seconds, UTC).strftime("%Y-%m-%dT%H:%M:%S")
 
 
 def answer_json(status: int, value: JsonValue, headers: Mapping[str, str] | None = None) -> Response:
-    """A whole JSON answer."""
+    """Build a JSON response."""
     return Response(status=status, body=json.dumps(value).encode(), headers=headers or {})

@@ -49,7 +49,7 @@ class SandboxSettings:
     accounts: tuple[Account, ...] = ACCOUNTS
 
     def bounds(self) -> Bounds:
-        """What may honestly be declared about both stand-ins, and for loopback about the way to them."""
+        """Return the timing bounds that the fake servers guarantee over loopback."""
         return Bounds(
             max_run_s=self.max_run_s * self.scale,
             max_run_source="the sandbox ends a request after this",
@@ -63,7 +63,7 @@ class SandboxSettings:
 
 
 class System(Protocol):
-    """A stand-in behind a prefix of the path."""
+    """A fake server behind a prefix of the path."""
 
     def answer(self, request: Request, at: Circumstances) -> Response: ...
 
@@ -110,7 +110,7 @@ class Sandbox:
         await self._mail.start(self.settings.host, self.settings.smtp_port)
 
     async def stop(self) -> None:
-        """End every connection and close the file. Once nobody answers by HTTP both ports are free for the next one."""
+        """Close all connections and the file. Both ports are free once HTTP stops responding."""
         self.faults.clear()
         await self._mail.stop()
         await self._http.stop()
@@ -122,7 +122,7 @@ class Sandbox:
         return await self._injector.handle(request)
 
     def _answer(self, request: Request, at: Circumstances) -> Response:
-        """By the path's prefix; what has none is the site's."""
+        """Route by path prefix, defaulting to the WordPress site."""
         for prefix, system in self._systems.items():
             if request.path.startswith(prefix):
                 return system.answer(request, at)

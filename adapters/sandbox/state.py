@@ -91,7 +91,7 @@ class Term:
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class CachedPage:
-    """A copy that the caching front keeps, and since when (Unix seconds)."""
+    """A page in the proxy cache, and when it was stored (Unix seconds)."""
 
     headers: dict[str, str]
     body: bytes
@@ -99,7 +99,7 @@ class CachedPage:
 
 
 class SandboxState:
-    """Opens, or makes, the file."""
+    """The sandbox's SQLite file, created if missing."""
 
     def __init__(self, path: Path) -> None:
         self._db = sqlite3.connect(path, isolation_level=None, timeout=10.0)
@@ -116,11 +116,11 @@ class SandboxState:
 
     @contextmanager
     def transaction(self) -> Iterator[None]:
-        """All or nothing."""
+        """Run the block atomically."""
         self._db.execute("BEGIN IMMEDIATE")
         try:
             yield
-        except BaseException:  # a cancelled request leaves no half either; it goes on to whoever cancelled it
+        except BaseException:  # roll back on cancellation too, then re-raise
             self._db.execute("ROLLBACK")
             self._images = {image.media_id: image for image in self._images_as_of(FAR_FUTURE)}
             self._posts = {post.post_id: post for post in self._posts_as_of(FAR_FUTURE)}
@@ -178,7 +178,7 @@ class SandboxState:
         self._posts[post.post_id] = post
 
     def remove(self, post_id: int, at: float) -> None:
-        """Gone for good."""
+        """Delete a post permanently."""
         self._put("post", post_id, at, None)
         self._posts.pop(post_id, None)
 
@@ -190,7 +190,7 @@ class SandboxState:
         self._images[image.media_id] = image
 
     def remove_image(self, media_id: int, at: float) -> None:
-        """Gone for good, its file and every post's pointer to it with it."""
+        """Delete an image permanently, with its file and all references from posts."""
         image = self._images.pop(media_id)
         self._put("image", media_id, at, None)
         self._db.execute("DELETE FROM file WHERE path = ?", (image.file,))
@@ -233,19 +233,18 @@ class SandboxState:
         )
 
     def cached_page(self, url: str) -> CachedPage | None:
-        """The copy that the front keeps of that page."""
+        """Return the cached page, or None."""
         found = self._db.execute("SELECT headers, body, at FROM cached_page WHERE url = ?", (url,)).fetchone()
         return None if found is None else CachedPage(headers=json.loads(found[0]), body=found[1], at=found[2])
 
     def cache_page(self, url: str, page: CachedPage) -> None:
-        """Keep a copy."""
         self._db.execute(
             "INSERT OR REPLACE INTO cached_page (url, headers, body, at) VALUES (?, ?, ?, ?)",
             (url, json.dumps(page.headers), page.body, page.at),
         )
 
     def forget_pages(self, urls: list[str]) -> None:
-        """Throw these copies away."""
+        """Evict these pages from the cache."""
         self._db.executemany("DELETE FROM cached_page WHERE url = ?", [(url,) for url in urls])
 
     def count_purge(self, zone: str, addresses: list[str], at: float) -> None:
@@ -264,13 +263,13 @@ class SandboxState:
         )
 
     def add_delivery(self, webhook_id: str, path: str, body: bytes, at: float) -> None:
-        """A webhook with a right signature was taken."""
+        """Record a correctly signed webhook delivery."""
         self._db.execute(
             "INSERT INTO delivery (webhook_id, path, body, at) VALUES (?, ?, ?, ?)", (webhook_id, path, body, at)
         )
 
     def effects(self) -> dict[str, JsonValue]:
-        """Everything that happened, for whoever counts."""
+        """Return all recorded effects, for counting."""
         lines = self._db.execute("SELECT line, count(*) FROM accepted_write GROUP BY line ORDER BY line")
         messages = self._db.execute("SELECT message_id, sender, recipients, content FROM message ORDER BY seq")
         purges = self._db.execute("SELECT zone, addresses FROM purge ORDER BY seq")

@@ -23,13 +23,13 @@ TOLERANCE_S: Final = 300
 
 
 class Receivers:
-    """Every path below the prefix is one. `now` is Unix seconds."""
+    """Fake webhook receivers, one per path under the prefix. `now` is Unix seconds."""
 
     def __init__(self, state: SandboxState, now: Callable[[], float]) -> None:
         self._state, self._now = state, now
 
     def answer(self, request: Request, at: Circumstances) -> Response:
-        """One request."""
+        """Handle one request."""
         if request.method != "POST":
             return Response(status=405, body=b"{}")
         event_id, sent_at = request.headers.get("webhook-id", ""), request.headers.get("webhook-timestamp", "")

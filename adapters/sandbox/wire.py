@@ -43,7 +43,7 @@ class Request:
 
 
 class Manner(Enum):
-    """How an answer reaches the client, or does not."""
+    """How a response is delivered or lost."""
 
     WHOLE = auto()
     DROP = auto()
@@ -56,7 +56,7 @@ class Manner(Enum):
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Response:
-    """An answer and the manner of its delivery."""
+    """A response and its delivery mode."""
 
     status: int
     body: bytes
@@ -110,7 +110,7 @@ class HttpServer:
                 writer.close()
 
     async def _receive(self, reader: asyncio.StreamReader, wait_s: float) -> Request | None:
-        """The next request; None when the client is done. Raises what an incomplete or malformed one deserves."""
+        """The next request; None when the client is done. Raises if it is incomplete or malformed."""
         async with asyncio.timeout(wait_s):
             first = await reader.read(1)
         if not first:
@@ -138,7 +138,7 @@ class HttpServer:
             )
 
     async def _deliver(self, response: Response, reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> bool:
-        """Whether the connection goes on."""
+        """Deliver the response, and return whether the connection stays open."""
         half = response.body[: len(response.body) // 2]
         match response.manner:
             case Manner.WHOLE:

@@ -39,8 +39,6 @@ CHECKS: Final = sa.Table(
 
 
 class SqlMonitoring:
-    """The table of checks in that database."""
-
     system: Final = "monitoring"
 
     def __init__(self, url: str, *, bounds: Bounds | None = None) -> None:
@@ -71,7 +69,7 @@ class SqlMonitoring:
         return await self.database.probe(CHECKS, "monitoring")
 
     async def aclose(self) -> None:
-        """Let running transactions end."""
+        """Wait for running transactions to finish."""
         await self.database.aclose()
 
 

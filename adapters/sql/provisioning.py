@@ -166,7 +166,7 @@ class SqlServices:
         return tuple(dict.fromkeys(found))
 
     async def aclose(self) -> None:
-        """Let running transactions end."""
+        """Wait for running transactions to finish."""
         await self.database.aclose()
 
 
@@ -297,7 +297,7 @@ def _entitlement(connection: sa.Connection, key: str, application_id: str) -> Si
 
 
 def _written(connection: sa.Connection, limit: int) -> list[Row]:
-    """The newest of both tables."""
+    """Return the newest rows of both tables."""
     ours = (
         sa.select(table.c.key, table.c.status, table.c.changed_at).where(table.c.command_id != "")
         for table in (RECORDS, ENTITLEMENTS)

@@ -40,7 +40,7 @@ EARLIER: Final[Mapping[str, tuple[str, ...]]] = {
     CANCELLED: (STAGED,),
     WITHDRAWN: (STAGED, PUBLISHED),
 }
-"""From which statuses a row may still become that one."""
+"""For each status, the statuses that can precede it."""
 
 _METADATA: Final = sa.MetaData()
 PUBLICATIONS: Final = sa.Table(
@@ -78,8 +78,6 @@ INCIDENTS: Final = sa.Table(
 
 
 class SqlPublications:
-    """The tables in that database."""
-
     system: Final = "publications"
 
     def __init__(self, url: str, *, bounds: Bounds | None = None) -> None:
@@ -130,7 +128,7 @@ class SqlPublications:
         return tuple(dict.fromkeys(symptom for symptoms in found for symptom in symptoms))
 
     async def aclose(self) -> None:
-        """Let running transactions end."""
+        """Wait for running transactions to finish."""
         await self.database.aclose()
 
 

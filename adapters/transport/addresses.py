@@ -8,13 +8,13 @@ from urllib.parse import urlsplit
 
 _NAT64: Final = ipaddress.ip_network("64:ff9b::/96")
 _UNICAST: Final = ipaddress.ip_network("2000::/3")
-"""All that is given out to anybody (IANA, IPv6 Global Unicast Address Assignments)."""
+"""The assignable range (IANA, IPv6 Global Unicast Address Assignments)."""
 _NOBODYS: Final = tuple(map(ipaddress.ip_network, ("192.0.0.0/24", "192.88.99.0/24", "3fff::/20")))
-"""Set apart for protocols and examples, which not every release of Python knows."""
+"""Ranges reserved for protocols and documentation that some Python versions do not recognize."""
 
 
 def is_public(address: str) -> bool:
-    """Whether it is everybody's: none of a private network, of this machine, or of a tunnel to one."""
+    """Whether the address is public: not private, not local, and not a tunnel to either."""
     found = ipaddress.ip_address(address.partition("%")[0])
     if isinstance(found, ipaddress.IPv6Address):
         inner = found.ipv4_mapped or found.sixtofour or (found.teredo[1] if found.teredo else None)
@@ -28,6 +28,6 @@ def is_public(address: str) -> bool:
 
 
 def below(address: str) -> str:
-    """What a request to the address's own host asks for: path and query."""
+    """Return the URL's path and query."""
     parts = urlsplit(address)
     return f"{parts.path or '/'}{'?' if parts.query else ''}{parts.query}"

@@ -84,7 +84,7 @@ class HttpSystem:
     ) -> None:
         try:
             base = httpx.URL(url.rstrip("/"))
-        except httpx.InvalidURL:  # no ValueError, and its text repeats the address
+        except httpx.InvalidURL:  # not a ValueError, and its message includes the URL
             raise ValueError(_FORM) from None
         if base.scheme not in ("http", "https") or not base.host or base.userinfo or base.query or base.fragment:
             raise ValueError(_FORM)
@@ -151,10 +151,10 @@ class HttpSystem:
         headers: Mapping[str, str] | None = None,
         write_s: float | None = None,
     ) -> HttpWrite:
-        """A prepared write; `judge` reads a complete answer, and may raise `Unreadable` for one that is none.
+        """Prepare a write.
 
-        write_s: for a body that is too long to leave at once: its last byte leaves within this of its first, or the
-        connection is reset. Its bounds say so.
+        `judge` classifies a complete response and may raise `Unreadable`. `write_s` limits the time from the first
+        to the last byte of a large body, after which the connection is reset. It is included in the write's bounds.
         """
         planned = self.plan(method, path, body, content_type=content_type, headers=headers)
         return HttpWrite(self, self.bounds, {ONLY: planned}, judge, write_s=write_s)
@@ -174,7 +174,7 @@ class HttpSystem:
         content_type: str = "application/json",
         headers: Mapping[str, str] | None = None,
     ) -> Planned:
-        """One request of a write in turn."""
+        """Plan one request of a multi-request write."""
         extra = {**({"Content-Type": content_type} if body else {}), **(headers or {})}
         return _Planned(self._writer.build_request(method, self.url + path, content=body, headers=extra), path, body)
 
@@ -233,7 +233,7 @@ class HttpSystem:
         return await self._exchange(self._writer, planned.request, deadline_s)
 
     async def aclose(self) -> None:
-        """Close the kept connections."""
+        """Close the pooled connections."""
         if self._reader is not None:
             await self._reader.aclose()
             self._reader = None
@@ -316,10 +316,10 @@ class _Connection:
 
 
 class _OnePreparedConnection(httpx.AsyncBaseTransport):
-    """Writes each request on the stream that stands in its extensions; refuses to open any."""
+    """Sends each request on the stream in its extensions, and never opens a connection."""
 
     def __init__(self, tls: ssl.SSLContext) -> None:
-        self._tls = tls  # finished on the stream already; httpcore would load a context of its own
+        self._tls = tls  # the handshake is done; this stops httpcore from loading its own context
 
     async def handle_async_request(self, request: httpx.Request) -> httpx.Response:
         stream = request.extensions.get("stream")
@@ -368,7 +368,7 @@ class _OnlyThis(httpcore.AsyncNetworkBackend):
 
 
 class _Opened(httpcore.AsyncNetworkStream):
-    """A stream that is already connected and already speaks TLS. Everything is written within `write_s`, or no more."""
+    """A connected stream with its TLS handshake done. Writing stops after `write_s`."""
 
     def __init__(self, stream: httpcore.AsyncNetworkStream, written: Callable[[], None], write_s: float) -> None:
         self._stream = stream
@@ -384,7 +384,7 @@ class _Opened(httpcore.AsyncNetworkStream):
         self._written()
 
     async def aclose(self) -> None:
-        """Left to the owner of the stream, who knows whether an answer is outstanding."""
+        """Do nothing. The stream's owner closes it, knowing whether a response is outstanding."""
 
     async def start_tls(
         self,

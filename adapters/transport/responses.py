@@ -16,7 +16,7 @@ from execution.core.outcomes import Answer, FailureClass, Lost, Refused
 BODY_BYTES_MAX: Final = 8 * 1024 * 1024
 JSON_DEPTH_MAX: Final = 32
 JSON_VALUES_MAX: Final = 250_000
-"""A page of a hundred posts with what plugins add to each holds a fifth of these."""
+"""Five times the values in a page of 100 posts with plugin fields."""
 DAY_S: Final = 86_400.0
 _UNIX_TIME: Final = re.compile(r"\d{9,11}")
 _DELTA_SECONDS: Final = re.compile(r"\d{1,9}(\.\d{1,6})?")
@@ -26,9 +26,11 @@ JsonObject: TypeAlias = dict[str, JsonValue]
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Reply:
-    """A complete answer. `retry_after_s` is what the system asked for, None when it asked for nothing usable.
+    """A complete HTTP response.
 
-    headers: by lower-case name; repeated ones are joined with commas. last: the system ends the connection after it.
+    retry_after_s: the requested delay, or None if missing or invalid.
+    headers: keyed by lower-case name, with repeated headers joined by commas.
+    last: the server closes the connection afterwards.
     """
 
     status: int
@@ -40,9 +42,10 @@ class Reply:
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class NoReply:
-    """No complete answer. `sent` is false only when provably no byte of the request left.
+    """No complete response arrived.
 
-    status: of an answer whose body was not read to its end.
+    `sent` is false only if provably no byte was sent. `status` is set if the response began but its body was not
+    fully read.
     """
 
     code: str
@@ -51,7 +54,7 @@ class NoReply:
 
 
 class Unreadable(ValueError):
-    """The body is not what the system documents. Carries no text of it."""
+    """The response body does not match the documented format. The error never includes the body."""
 
 
 def undocumented(reply: Reply) -> Answer:
@@ -121,9 +124,10 @@ def retry_after_s(value: str | None, date: str | None) -> float | None:
 
 
 def limit_over_s(remaining: str | None, reset: str | None, date: str | None) -> float | None:
-    """Seconds until a limit that is used up begins anew: X-RateLimit-Remaining is 0, X-RateLimit-Reset a Unix time.
+    """Return the seconds until an exhausted rate limit resets.
 
-    Measured against the answer's own Date header. None unless that lies ahead, by a day at most.
+    This needs X-RateLimit-Remaining: 0 and a Unix time in X-RateLimit-Reset, compared with the response's Date
+    header. None unless the reset is within the next day.
     """
     now = http_date(date)
     if remaining is None or remaining.strip() != "0" or reset is None or now is None:

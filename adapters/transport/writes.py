@@ -27,13 +27,13 @@ from execution.core.outcomes import Answer, FailureClass, Lost, Refused, Unsent
 from execution.core.quiescence import Bounds
 
 Judge = Callable[[Reply], Answer]
-"""What a complete answer proves; may raise `Unreadable` for one that is none."""
+"""Classifies a complete response. May raise `Unreadable`."""
 Made = Callable[[Reply], str | Answer]
-"""What a preparation made, by name, or why it did not; may raise `Unreadable`."""
+"""Returns the id of what a preparatory request created, or its failure. May raise `Unreadable`."""
 ANSWER_S: Final = 30.0
-"""How long after a long body the answer is waited for."""
+"""How long to wait for the response after sending a large body."""
 ONLY: Final = ""
-"""The name of the effect where there is but one."""
+"""The effect's key when a write has only one."""
 
 
 class Planned(Protocol):
@@ -44,7 +44,7 @@ class Planned(Protocol):
 
 
 class Connection(Protocol):
-    """Opened before the fence. `idle`: it stands, and nothing has arrived that nobody asked for."""
+    """A connection opened before the fence. `idle` means that it is open and has no unsolicited data."""
 
     @property
     def closed_by_peer(self) -> bool: ...
@@ -53,11 +53,11 @@ class Connection(Protocol):
     def idle(self) -> bool: ...
 
     def abortive(self) -> None:
-        """From now on closing resets it: what is unsent is dropped."""
+        """Make close reset the connection and drop unsent data."""
         ...
 
     def graceful(self) -> None:
-        """From now on closing finishes it."""
+        """Make close shut the connection down cleanly."""
         ...
 
     async def release(self) -> None: ...
@@ -75,7 +75,7 @@ class Opener(Protocol):
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Preparation:
-    """See the module. `made` names what the answer says was stored, which chooses the effect after the last one."""
+    """A request sent before the effect. `made` extracts the stored object's id; the last id selects the effect."""
 
     request: Planned
     made: Made
@@ -86,21 +86,19 @@ def _nobody_asked() -> None:
 
 
 def _nobody_minds() -> bool:
-    """Nobody asked to be asked."""
     return True
 
 
 def bounds_in_turn(bounds: Bounds, within_s: float) -> Bounds:
-    """The bounds of a write in turn whose last request begins at most `within_s` after its fence."""
+    """The bounds of a multi-request write whose last request begins at most `within_s` after its fence."""
     incomplete_s = None if bounds.incomplete_s is None else bounds.incomplete_s + within_s
     return replace(bounds, budget_s=within_s, incomplete_s=incomplete_s)
 
 
 class HttpWrite:
-    """One write (`execution.core.definition.Prepared`), sent once, on what `connect` opened or not at all.
+    """A `Prepared` write, sent at most once and only on the connection that `connect` opened.
 
-    write_s: for a body that is too long to leave at once: its last byte leaves within this of its first, or the
-    connection is reset.
+    `write_s` limits the time from the first to the last byte of a large body, after which the connection is reset.
     """
 
     def __init__(
@@ -195,7 +193,7 @@ class HttpWrite:
 
 
 def _made(step: Preparation, reply: Reply | NoReply) -> str | Answer:
-    """A preparation is in doubt without harm: the effect was not asked for."""
+    """Classify a preparation's result. An unknown outcome is harmless, because the effect was not yet sent."""
     if isinstance(reply, NoReply):
         return Unsent(code=reply.code)
     try:

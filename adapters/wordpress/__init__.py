@@ -64,10 +64,13 @@ _MARKER: Final = re.compile(r"[a-z2-7]{16,52}")
 
 
 class WordPressSite:
-    """See the module. `url` is the site's address (without /wp-json), `app_password` an application password of `user`.
+    """The adapter for one WordPress site.
 
-    plugin: the must-use plugin is installed (`key_strategy`). own_posts_only: accept an account that cannot see the
-    drafts of others (role author); then nothing that another account created under our marker would be found.
+    url: the site URL, without /wp-json.
+    app_password: an application password of `user`.
+    plugin: the must-use plugin is installed (see `key_strategy`).
+    own_posts_only: accept an account that cannot see others' drafts (role author). Posts that another account
+    created with our marker are then not found.
     """
 
     system: Final = "wordpress"
@@ -113,7 +116,7 @@ class WordPressSite:
         return "plugin" if self._plugin else "slug"
 
     async def aclose(self) -> None:
-        """Close the kept connections."""
+        """Close the pooled connections."""
         await self._system.aclose()
         await self._public.aclose()
 
@@ -193,7 +196,8 @@ class WordPressSite:
             missing = await self._missing(post, article, leftovers=article.exact)
             if isinstance(missing, CannotTell):
                 return missing
-            untouched = post.kept_beside(expected_version)  # what is missing was not written, and nobody wrote there
+            # missing fields were never written, not removed by an editor
+            untouched = post.kept_beside(expected_version)
             seen = answers.live(
                 post, article, missing, self._unkept(post, article), mendable=bool(missing) and untouched
             )
@@ -236,7 +240,7 @@ class WordPressSite:
             return Absent(receipt=post.receipt())
         if post.status in ("publish", "future"):
             return Foreign(code="changed" if post.status == "publish" else "scheduled", receipt=post.receipt())
-        if post.precedes(expected_version):  # it may be public by now
+        if post.precedes(expected_version):  # a stale read: the post may be public by now
             return CannotTell(code="stale_read", retry_after_s=self.bounds.stale_s + self.bounds.clock_s)
         return Present(receipt=post.receipt())
 
@@ -303,7 +307,7 @@ class WordPressSite:
         return await self._public.page(url, bypass_cache=bypass_cache)
 
     async def check(self) -> tuple[str, ...]:
-        """What stands in the way of using this site with this account, as codes; for people who set it up."""
+        """Return diagnostic codes for anything that prevents using the site with this account."""
         authority = await self._read.authority()
         if isinstance(authority, CannotTell):
             return (authority.code,)
@@ -317,7 +321,7 @@ class WordPressSite:
         return tuple(wrong)
 
     async def marked(self, limit: int) -> Listing | CannotTell:
-        """Drafts; once a post is public it carries its public slug, and once in the trash it is nobody's concern."""
+        """List marked drafts. Published posts have their public slug, and trashed posts are ignored."""
         statuses = "draft,pending,private,future"
         posts = await self._read.marked("posts", statuses, limit)
         if isinstance(posts, CannotTell):
@@ -378,7 +382,7 @@ class WordPressSite:
         return {**texts, **await self._after_row(article)}
 
     async def _after_row(self, article: Article) -> dict[str, object]:
-        """What WordPress writes after the row, and loses when its process ends in between."""
+        """Return the fields that WordPress writes after the post row, and loses if it crashes in between."""
         fields: dict[str, object] = {}
         for taxonomy, names in (("categories", article.categories), ("tags", article.tags)):
             if not names:
@@ -453,7 +457,7 @@ class WordPressSite:
         return ("meta_description",) if article.meta_description and not kept else ()
 
     async def _absent(self) -> Sighting:
-        """Absence is worth what the account may see."""
+        """Report absence only if the account would be able to see the post."""
         authority = await self._read.authority()
         if isinstance(authority, CannotTell):
             return authority
@@ -483,6 +487,6 @@ def _checked(post_id: str) -> None:
 
 
 def _holder(rows: tuple[Post, ...], slug: str) -> Post | None:
-    """Whoever holds a public slug, a live post before any other."""
+    """Return the post that holds a public slug, preferring a published one."""
     holders = [row for row in rows if same_slug(row.slug, slug) and not row.is_trashed]
     return min(holders, key=lambda row: (row.status != "publish", bool(row.parent), row.post_id), default=None)

@@ -44,7 +44,7 @@ from execution.sagas.publishing.images import EXTENSIONS
 
 WRITE_S: Final = 2.0
 BYTES_PER_S: Final = 256 * 1024
-"""The slowest way to the site that an upload waits for."""
+"""The slowest upload speed allowed for."""
 PAGES_MAX: Final = 20
 _MARKER: Final = re.compile(r"[a-z2-7]{16,52}")
 _TAG: Final = re.compile(r"<[^>]*>")
@@ -52,7 +52,7 @@ _TAG: Final = re.compile(r"<[^>]*>")
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class _Where:
-    """A list in which something may use an image."""
+    """A query for content that may use an image."""
 
     kind: str
     query: dict[str, str]
@@ -70,8 +70,13 @@ _OWN_AND_PUBLIC: Final = (
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Attachment:
-    """One row of the library. created: in the site's own time. parent: the post that it is attached to, 0 for none.
-    processed: its sizes are known; missing: some were not made."""
+    """A media library item.
+
+    created: in the site's time zone.
+    parent: the post it is attached to, or 0.
+    processed: its sizes are known.
+    missing: some sizes were not generated.
+    """
 
     media_id: int
     status: str
@@ -88,7 +93,7 @@ class Attachment:
 
     @property
     def version(self) -> str:
-        """What is expected of it when we delete it."""
+        """The version to expect when deleting the item."""
         state = digest(self.slug, self.status, self.title, self.alt, self.media_type, self.url)[:32]
         return f"m1.{self.modified_gmt}.{state}"
 
@@ -97,7 +102,7 @@ class Attachment:
         return self.status == "trash"
 
     def receipt(self, difference: tuple[str, ...] = ()) -> Receipt:
-        """What goes into the journal."""
+        """Build the receipt for the journal."""
         data: dict[str, str | int | bool | None] = {
             "status": self.status,
             "slug": self.slug,
@@ -114,12 +119,12 @@ def image_name(marker: str, sha256: str) -> str:
 
 
 def alternative(text_: str) -> str:
-    """A text as WordPress keeps it for an image: without markup, white space collapsed."""
+    """Normalize alt text as WordPress does: strip markup and collapse white space."""
     return " ".join(_TAG.sub("", text_).split())
 
 
 class WordPressMedia:
-    """See the module. Shares connections and account with the site's posts."""
+    """The media library adapter. Shares connections and account with the site's posts."""
 
     def __init__(self, system: HttpSystem, *, own_posts_only: bool) -> None:
         self._system = system
@@ -202,7 +207,7 @@ class WordPressMedia:
         return Foreign(code="in_use", receipt=found.receipt()) if used else Absent(receipt=found.receipt())
 
     async def marked(self, limit: int) -> Listing | CannotTell:
-        """Images outside the trash, whether something shows them or not."""
+        """List marked images outside the trash, used or not."""
         sees = await self._sees_all()
         listed = await self._read.marked("media", "inherit,private", limit) if sees is True else sees
         if isinstance(listed, CannotTell):
@@ -233,7 +238,7 @@ class WordPressMedia:
             if isinstance(parent, CannotTell):
                 return parent
             if isinstance(parent, Gone) or not parent.is_trashed:
-                return True  # Gone: its parent is no post, and WordPress names no parent that does not exist
+                return True  # the parent is not a post, but it exists, or WordPress would not name it
         name = found.slug.removesuffix(TRASHED)
         for where in _OWN_AND_PUBLIC if self._own_posts_only else _EVERYWHERE:
             shown = await self._read.listed(where.kind, {"search": name, "_fields": "id", **where.query})
@@ -261,7 +266,7 @@ class WordPressMedia:
         return CannotTell(code="too_many_changes")
 
     async def _sees_all(self) -> Literal[True] | CannotTell:
-        """Whether the account sees whatever there is: without that nothing is known to be absent, or unused."""
+        """Whether the account can see all content, which is required to prove an image absent or unused."""
         authority = await self._read.authority()
         if isinstance(authority, CannotTell):
             return authority
@@ -300,7 +305,7 @@ def _differing(found: Attachment, image: Image) -> tuple[str, ...]:
 
 
 def _lacking(found: Attachment, image: Image) -> tuple[str, ...]:
-    """What is not as asked; a site that keeps the text its own way, or makes no smaller sizes, lacks nothing."""
+    """Return what the image lacks. Normalized alt text and a site that makes no thumbnails are both acceptable."""
     lacks = {
         "media_type": found.media_type != image.media_type,
         "alt": bool(alternative(image.alt)) and not found.alt,
@@ -310,7 +315,7 @@ def _lacking(found: Attachment, image: Image) -> tuple[str, ...]:
 
 
 def _as_made(found: Attachment, image: Image) -> bool:
-    """Whether nobody wrote another text to it. A copy that the site never finished is as it was made."""
+    """Whether the alt text is unedited. An upload that the site never finished counts as unedited."""
     return found.media_type == image.media_type and found.alt in ("", alternative(image.alt))
 
 

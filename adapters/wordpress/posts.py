@@ -26,21 +26,24 @@ TRASHED: Final = "__trashed"
 KEY: Final = "_remit_key"
 DESCRIPTION: Final = "_remit_description"
 DUPLICATES_LOOKED_FOR: Final = 4
-"""`X`, `X-2` … `X-5`: what WordPress makes of a slug that is created again."""
+"""The number of duplicate slugs (`X-2` … `X-5`) to look for besides `X`."""
 _MARKED: Final = re.compile(r"remit-([a-z2-7]{16,52})(?:-[0-9a-f]{16})?(?:-[0-9]+)?")
-"""The slug of a draft; that of an image names its bytes too."""
+"""Matches a marker slug. An image's slug also includes its content hash."""
 _ZONE_STEP: Final = timedelta(minutes=15)
 _ZONE_SPAN: Final = timedelta(hours=26)
 """UTC offsets are multiples of 15 minutes, from -12 to +14 hours."""
 _STRUCTURED: Final = re.compile(r'<script type="application/ld\+json">.*?(?:</script>|\Z)', re.DOTALL)
 _NOTICE: Final = re.compile(rb"\s*(?:<br|<b>|PHP |Notice|Warning|Deprecated)")
 _JSON_AFTER_NOTICE: Final = re.compile(rb'(?:>|\n)[^\S\n]*+(\[\]|\[?\{")')
-"""Each white space is looked at once, however much of it there is."""
+"""Runs in linear time on any amount of white space."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Post:
-    """One row. title, content and excerpt are raw. keyed: the site has the plugin; key, description: what it keeps."""
+    """A post with raw title, content and excerpt.
+
+    `keyed` means that the site has the plugin, which stores `key` and `description`.
+    """
 
     post_id: int
     status: str
@@ -67,7 +70,7 @@ class Post:
 
     @property
     def version(self) -> str:
-        """What is expected of the post at our next write."""
+        """The version to expect at our next write."""
         return f"1.{self.status}.{self.modified_gmt}.{self._state(self.raw_hash, self.status)}.{self.raw_hash}"
 
     def is_at(self, version: str) -> bool:
@@ -91,7 +94,7 @@ class Post:
         return len(parts) == 5 and parts[3] == self._state(raw_hash=parts[4], status=parts[1])
 
     def precedes(self, version: str) -> bool:
-        """Whether this is what the same post was before that version: so a read that lags behind sees it."""
+        """Whether this is a state of the same post from before that version, as a stale read returns."""
         parts = version.split(".")
         return len(parts) == 5 and self.modified_gmt < parts[2]
 
@@ -127,7 +130,7 @@ def marker_slug(marker: str) -> str:
 
 
 def marked(row: JsonValue) -> Marked | None:
-    """What carries a marker in its slug, whoever made it; None for any other object. Raises Unreadable."""
+    """Return the object if its slug has any installation's marker, otherwise None. Raises Unreadable."""
     if not isinstance(row, dict):
         raise Unreadable
     found = _MARKED.fullmatch(text(row, "slug"))
@@ -146,16 +149,16 @@ def same_slug(one: str, other: str) -> bool:
 
 
 def baseline_part(version: str) -> str:
-    """The raw hash inside the version of a post that is not live: what the site made of the approved bytes.
+    """Extract the raw hash from an unpublished post's version: the approved content as the site stored it.
 
-    Empty for a live post: what stands there is what an update replaces.
+    Empty for a live post, whose content is what an update replaces.
     """
     parts = version.split(".")
     return parts[4] if len(parts) == 5 and parts[0] == "1" and parts[1] != "publish" else ""
 
 
 def expected_part(version: str) -> str:
-    """The version as the plugin's If-Match spells it; empty for what is none of ours."""
+    """Format the version for the plugin's If-Match. Empty if it is not one of our versions."""
     parts = version.split(".")
     return f"{parts[1]}/{parts[2]}/{parts[4]}" if len(parts) == 5 and parts[0] == "1" else ""
 

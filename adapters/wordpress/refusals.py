@@ -63,5 +63,5 @@ DELETE: Final[Refusals] = _REMOVE
 
 
 def refusal(reply: Reply, refusals: Refusals) -> Answer:
-    """The refusal that this answer is, or what an undocumented answer proves."""
+    """Classify a response as a documented refusal, or by what an undocumented one proves."""
     return refusals.get((reply.status, error_code(reply.body, reply.status))) or undocumented(reply)

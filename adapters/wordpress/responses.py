@@ -16,7 +16,7 @@ from execution.ports import Article
 def live(
     post: Post, article: Article, missing: tuple[str, ...] = (), unkept: tuple[str, ...] = (), *, mendable: bool = False
 ) -> Present:
-    """A live post, and what it lacks of the article."""
+    """Describe a live post, including any parts of the article it lacks."""
     lacking = missing if same_slug(post.slug, article.slug) else ("slug", *missing)
     difference = (*differing(post, article), *unkept, *lacking)
     receipt = post.receipt(difference)
@@ -24,17 +24,17 @@ def live(
 
 
 def created(reply: Reply, article: Article) -> Answer:
-    """A draft that was made."""
+    """Classify the response to creating a draft."""
     if reply.status == 201:
         post = parse_post(parse_answer(reply.body))
         return Landed(receipt=post.receipt(differing(post, article)))
     if (reply.status, error_code(reply.body, reply.status)) == (409, "remit_key_exists"):
-        return Lost(code="already_exists")  # an earlier attempt of ours, or a duplicate on the way: the read-back tells
+        return Lost(code="already_exists")  # our earlier attempt or a duplicated request; the lookup decides
     return refusal(reply, CREATE)
 
 
 def put(reply: Reply, post_id: str, article: Article) -> Answer:
-    """The article, written over a post and public."""
+    """Classify the response to publishing or updating a post."""
     if reply.status != 200:
         return refusal(reply, UPDATE)
     post = parse_post(parse_answer(reply.body))
@@ -44,7 +44,7 @@ def put(reply: Reply, post_id: str, article: Article) -> Answer:
 
 
 def kept(reply: Reply, article: Article) -> Answer:
-    """A draft that was completed."""
+    """Classify the response to completing a draft."""
     if reply.status != 200:
         return refusal(reply, UPDATE)
     post = parse_post(parse_answer(reply.body))
@@ -52,7 +52,7 @@ def kept(reply: Reply, article: Article) -> Answer:
 
 
 def unpublished(reply: Reply, post_id: str) -> Answer:
-    """A post that was set to draft."""
+    """Classify the response to unpublishing a post."""
     if reply.status != 200:
         return refusal(reply, UPDATE)
     post = parse_post(parse_answer(reply.body))
@@ -62,7 +62,7 @@ def unpublished(reply: Reply, post_id: str) -> Answer:
 
 
 def trashed(reply: Reply, post_id: str) -> Answer:
-    """A post that was thrown away."""
+    """Classify the response to trashing a post."""
     if reply.status == 200:
         post = parse_post(parse_answer(reply.body))
         return Landed(receipt=post.receipt()) if post.is_trashed else Lost(code="not_trashed")
@@ -76,5 +76,5 @@ def trashed(reply: Reply, post_id: str) -> Answer:
 
 
 def without_post(post_id: str, status: str) -> Receipt:
-    """The receipt of what is not there any more."""
+    """Build the receipt for a post that no longer exists."""
     return Receipt(resource_id=post_id, data={"status": status})

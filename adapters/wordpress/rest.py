@@ -76,7 +76,7 @@ class WordPressReader:
         return rows if isinstance(rows, CannotTell) else tuple(row for row in rows if row.key == key)
 
     async def authority(self) -> Authority | CannotTell:
-        """Who we are to the site, asked of the site."""
+        """Ask the site for the account's permissions."""
         reply = await self._get("/users/me", {})
         if isinstance(reply, CannotTell):
             return reply
@@ -160,7 +160,7 @@ class WordPressReader:
             return CannotTell(code="unreadable_answer")
 
     async def marked(self, kind: str, statuses: str, limit: int) -> Listing | CannotTell:
-        """What carries a marker in its slug among the newest objects of that kind, whoever made them."""
+        """List the newest objects of this kind whose slug has any installation's marker."""
         rows = await self._newest(kind, statuses, limit)
         if isinstance(rows, CannotTell):
             return rows
@@ -183,7 +183,7 @@ class WordPressReader:
         return found[:limit]
 
     async def _get(self, path: str, params: dict[str, str]) -> Reply | CannotTell:
-        """A page cache keys by the whole URL: a parameter that WordPress ignores makes each read its own."""
+        """Send a GET with a unique parameter that WordPress ignores, to bypass page caches."""
         reply = await self._system.get(API + path, {"context": "edit", **params, "remit_at": secrets.token_hex(8)})
         return CannotTell(code=reply.code) if isinstance(reply, NoReply) else reply
 
@@ -199,7 +199,7 @@ def _refused(reply: Reply) -> CannotTell | None:
 
 
 def _status_forbidden(reply: Reply) -> bool:
-    """Asking for drafts without the right to: 400, in older versions by its own name, later wrapped."""
+    """Whether this is the 400 for listing drafts without permission. Newer versions nest the error code."""
     code = error_code(reply.body, reply.status)
     return code == "rest_forbidden_status" or (code == "rest_invalid_param" and b"rest_forbidden_status" in reply.body)
 

@@ -36,7 +36,7 @@ _STANDING_STILL: Final = {
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Auditor:
-    """Whoever audits. `files` opens reviews; without it nothing is written."""
+    """Runs audits. `files` opens reviews; without it nothing is written."""
 
     store: Store
     catalog: Catalog
@@ -46,7 +46,7 @@ class Auditor:
     files: Files | None = None
 
     async def audit(self, wanted: Wanted) -> AuditReport:
-        """Go over it once."""
+        """Run one audit."""
         began = self.clock.now_ms()
         root_ids, reached = await self._roots(wanted)
         effects = Effects(store=self.store, catalog=self.catalog, looker=self.looker, wanted=wanted)
@@ -103,7 +103,7 @@ class Auditor:
         return found
 
     async def _asked_about(self, finding: Finding) -> Finding:
-        """What stands still without anybody being asked becomes a question."""
+        """Open a review for a stalled command that has none."""
         asked = _STANDING_STILL.get(finding.kind)
         if self.files is None or finding.known or finding.command_id is None or asked is None:
             return finding

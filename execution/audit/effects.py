@@ -19,21 +19,21 @@ from execution.store.connection import Connection
 from execution.store.writer import Store
 
 SILENT_MAX: Final = 3
-"""A system that did not answer so often in a row is left alone for the rest of the audit."""
+"""After this many consecutive failed lookups, a system is skipped for the rest of the audit."""
 RELATED_MAX: Final = 200
-"""How many sagas of one object are read to know who wrote it last."""
+"""The maximum number of an object's sagas read to find its last writer."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Odd:
-    """An oddity of one row, with the look that showed it."""
+    """A discrepancy in one row, with the lookup that found it."""
 
     saga: Saga
     look: Look
     oddity: Oddity
 
     def finding(self, *, known: bool, review_id: str | None) -> Finding:
-        """As it is reported."""
+        """Convert the discrepancy to a report finding."""
         root = self.saga.root
         return Finding(
             kind=Kind(self.oddity.kind.value),
@@ -49,20 +49,23 @@ class Odd:
 
     @property
     def known(self) -> bool:
-        """Whether a person is, or was, asked about exactly this."""
+        """Whether this exact discrepancy has or had a review."""
         return asked_before(self.saga, self.look.command_id, self.oddity)
 
 
 def about(saga: Saga) -> str:
-    """What a saga is about, for people."""
+    """Describe a saga's object for display."""
     root = saga.root
     return f"{root.object_id} v{root.object_version} on {root.site}"
 
 
 @dataclass(slots=True, kw_only=True)
 class Effects:
-    """One going-over. `looks` and `in_motion` count; `silent`: how often in a row a system has not answered; `unread`:
-    how often at all, by system and code."""
+    """One audit of external effects.
+
+    `looks` and `in_motion` are counters. `silent` counts consecutive failed lookups per system, and `unread` all
+    failed lookups by system and code.
+    """
 
     store: Store
     catalog: Catalog
@@ -76,7 +79,7 @@ class Effects:
     _related: dict[str, tuple[Saga, ...]] = field(default_factory=dict)
 
     async def oddities(self, root_id: str) -> AsyncIterator[Odd]:
-        """What is odd about the effects of one saga."""
+        """Yield the discrepancies in a saga's effects."""
         saga = await self.store.read(lambda conn: registry.load_saga(conn, root_id))
         named = saga.root.command_type, saga.root.definition_version
         related = await self._about_the_same(saga)

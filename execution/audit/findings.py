@@ -35,7 +35,7 @@ class Files:
     actor: str
 
     async def ask(self, root_id: str, command_id: str, oddity: Oddity, look: Look | None = None) -> str | None:
-        """The id of the question about it, an old one or a new one; None when the saga never came to rest."""
+        """Return the id of the existing or new review, or None if the saga kept changing."""
         for _ in range(TRIES):
             saga = await self.store.hot(lambda conn: registry.load_saga(conn, root_id))
             if asked_before(saga, command_id, oddity):
@@ -50,7 +50,7 @@ class Files:
         return None
 
     async def ask_about_orphans(self, seen: Seen) -> None:
-        """Those that one system holds."""
+        """Open reviews for one system's orphans."""
         new_id, now_ms = partial(self.ids.new, "rev"), self.clock.now_ms()
         await self.store.transact(
             lambda conn: orphans.ask(conn, seen, new_id, owner=OWNER, by=self.actor, now_ms=now_ms)

@@ -29,7 +29,7 @@ KEYS_BATCH: Final = 5_000
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Orphans:
-    """One going-over of every adapter that can list; the others are not asked. `files` asks people."""
+    """One orphan search across the adapters that support listing. `files` opens reviews."""
 
     store: Store
     catalog: Catalog
@@ -40,7 +40,7 @@ class Orphans:
     files: Files | None
 
     async def findings(self) -> tuple[Finding, ...]:
-        """What there is, and which systems did not say."""
+        """Return the orphans found and the systems that could not be read."""
         at_ms = self.clock.now_ms()
         asked = [(name, await adapter.marked(LISTED_MAX)) for name, adapter in _listing(self.ports)]
         read = [(name, listed) for name, listed in asked if isinstance(listed, Listing)]
@@ -88,13 +88,13 @@ class Orphans:
         ]
 
     async def _questions(self, seen: Seen) -> dict[str, str]:
-        """The question about each object as it is now, by the object's id."""
+        """Map each object id to the review of its current state."""
         standing = await self.store.read(lambda conn: orphans.standing(conn, seen.tenant, seen.system))
         return {orphan.resource_id: orphan.review.review_id for orphan in standing if seen.shows(orphan)}
 
 
 async def state_now(ports: Ports, orphan: Orphan) -> str:
-    """What its system says of it: its state, that it is gone, or why that is not known."""
+    """Return the object's external state, or say that it is gone or why it could not be read."""
     adapter = dict(_listing(ports)).get(orphan.system)
     if adapter is None:
         return "not_configured"
@@ -113,7 +113,7 @@ def _listing(ports: Ports) -> Iterator[tuple[str, Lists]]:
 
 
 async def _markers(store: Store, catalog: Catalog, installation: str) -> frozenset[str]:
-    """Of every step of ours, whatever became of it."""
+    """Return the markers of all our steps, in any state."""
     named = {
         step.name: (step.action.system, step.action.operation)
         for name, version in catalog.known

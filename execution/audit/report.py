@@ -13,12 +13,15 @@ COMMANDS_MAX: Final = 500
 
 
 class Kind(StrEnum):
-    """What is wrong.
+    """The kind of an audit finding.
 
-    DRIFT: an effect vanished or was changed. DUPLICATE: more than one, or one that should be gone. ORPHAN: something
-    that carries a marker of ours and belongs to no command here. COMPENSATION_UNFINISHED: an unwinding that does not go
-    on. REVIEW_FORGOTTEN: a question nobody has touched. STUCK: nobody works on it, and nobody is asked. UNREADABLE: a
-    system did not answer, so that nothing is known about what it holds.
+    DRIFT: an effect vanished or was changed.
+    DUPLICATE: there is more than one object, or one that should be gone.
+    ORPHAN: an object has a Remit marker but belongs to no command here.
+    COMPENSATION_UNFINISHED: compensation has stalled.
+    REVIEW_FORGOTTEN: a review has had no activity.
+    STUCK: a command has no worker and no review.
+    UNREADABLE: a system did not respond, so its contents are unknown.
     """
 
     DRIFT = "DRIFT"
@@ -32,11 +35,15 @@ class Kind(StrEnum):
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Wanted:
-    """What to go over. since_ms: commands accepted from then on. command_id: this one alone. commands_max: at most so
-    many, the newest; beyond: and as many of those that follow this one.
+    """The scope of an audit.
 
-    pace_s: pause between looks. review_old_s: a question that nobody touched for so long is forgotten. stuck_s: what
-    was due so long ago is done by nobody.
+    since_ms: only commands accepted from this time.
+    command_id: only this command.
+    commands_max: how many of the newest commands to audit.
+    beyond: also audit that many commands following this one.
+    pace_s: the pause between lookups.
+    review_old_s: inactivity after which a review counts as forgotten.
+    stuck_s: how long overdue a command must be to count as stuck.
     """
 
     tenant: str
@@ -51,7 +58,7 @@ class Wanted:
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Finding:
-    """One thing that is wrong. `known`: a person is or was asked about exactly this. `review_id`: the question."""
+    """An audit finding. `known` means that it has or had a review; `review_id` identifies the review."""
 
     kind: Kind
     code: str
@@ -66,8 +73,11 @@ class Finding:
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class AuditReport:
-    """Everything that was looked at. `in_motion`: commands whose object is being changed; they are for another time.
-    `reached`: the oldest command that was gone over, None when nothing older is wanted."""
+    """The result of an audit.
+
+    in_motion: commands skipped because their object is being changed.
+    reached: the oldest command audited, or None if no older one is in scope.
+    """
 
     began_ms: int
     ended_ms: int
@@ -79,11 +89,11 @@ class AuditReport:
 
     @property
     def fresh(self) -> tuple[Finding, ...]:
-        """What no person has been asked about before."""
+        """The findings that have never had a review."""
         return tuple(finding for finding in self.findings if not finding.known)
 
     def document(self) -> dict[str, Any]:
-        """For programs."""
+        """Return the JSON representation."""
         known = asdict(self) | {"more": self.reached is not None, "ok": not self.findings}
         del known["reached"]
         return known | {"findings": [_plain(asdict(f)) for f in self.findings]}

@@ -17,18 +17,18 @@ from execution.store.connection import Connection
 from execution.views.status import view_of
 
 STILL_MAX: Final = 2_000
-"""So many questions, and commands that stand still, are told at once, the oldest."""
+"""The maximum number of reviews, and of stalled commands, reported at once, oldest first."""
 BATCH: Final = 200
 _TOUCHED: Final = (Fact.REVIEW_ASSIGNED, Fact.RULED)
 _HALF_DONE: Final = frozenset(
     {CompensationState.PENDING, CompensationState.RUNNING, CompensationState.UNKNOWN, CompensationState.FAILED}
 )
 _OWN_TIME: Final = frozenset({Blocker.SCHEDULED, Blocker.LOCKED})
-"""Who waits for these waits for a time or for somebody else's work, and says so."""
+"""Blockers that explain a wait for a time or for other work, so the command is not stuck."""
 
 
 def forgotten(conn: Connection, wanted: Wanted, now_ms: int, known: Collection[tuple[str, int]]) -> tuple[Finding, ...]:
-    """Read in one snapshot. `known`: the definitions that this release has."""
+    """Find forgotten reviews and stalled commands in one snapshot. `known` lists this release's definitions."""
     return (*_questions(conn, wanted, now_ms), *islice(_unfinished(conn, wanted, now_ms, known), STILL_MAX))
 
 
@@ -83,7 +83,7 @@ def _half_done(row: Command) -> bool:
 
 
 def _stuck(saga: Saga, wanted: Wanted, now_ms: int, known: Collection[tuple[str, int]]) -> str | None:
-    """Nobody is asked, nothing is awaited, and yet nothing happens."""
+    """Return why a command with no review and nothing to wait for is not progressing, or None."""
     root = saga.root
     waiting = view_of(saga).waiting_for
     if (waiting is not None and waiting.needs_person) or root.blocked_by & _OWN_TIME:

@@ -40,16 +40,17 @@ class Authorization:
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Fence:
-    """What must hold in the transaction that writes the attempt, beside the guarded versions.
+    """The conditions checked, along with row versions, in the transaction that writes an attempt.
 
-    scopes: restriction keys (freezes and revocations) any of which stops the effect; see `authority` in the store.
-    finish_only: may complete after the pivot although the grant lapsed or was revoked. approval_id: must be APPROVED
-    with this request digest and unexpired at `now_ms`; None when the step needs none. policy_hash: of the configuration
-    as it is now; must be the one that the grant was judged by. action, resources: what is done and everything that it
-    touches, as tokens spell them; a grant that came of a token must still cover all of it. spacing: whose turn on the
-    site must have come; None when it need not wait for one. authorization: what stands in for a grant that lapsed, was
-    revoked or was judged under another policy. ruled: an operator's own ruling stands behind it, and needs no grant.
-    remembered: those of the scopes that are in force whatever is stored.
+    scopes: restriction keys (freezes and revocations), any of which stops the effect; see `store.authority`.
+    finish_only: may complete after the pivot even if the grant lapsed or was revoked.
+    approval_id: must be APPROVED for this request digest and unexpired at `now_ms`; None if not needed.
+    policy_hash: the current policy, which must match the grant's.
+    action, resources: the operation and all it touches, in token notation. A token's grant must still cover them.
+    spacing: the site's publication slot that must be free, if any.
+    authorization: replaces a grant that lapsed, was revoked or was issued under another policy.
+    ruled: an operator's ruling authorizes the attempt, so no grant is needed.
+    remembered: scopes that are in force regardless of what is stored.
     """
 
     root_id: str

@@ -10,7 +10,7 @@ from execution.core.outcomes import CannotTell
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Marked:
-    """One object. marker: as `Context.marker` names it. state: the system's own word for it, in ours (`draft`)."""
+    """A marked object. `marker` is as in `Context.marker`; `state` is its normalized status, such as `draft`."""
 
     marker: str
     resource_id: str
@@ -27,7 +27,7 @@ class Listing:
 
 @runtime_checkable
 class Lists(Protocol):
-    """An adapter that can list what carries our markers. Markers of other installations are among them."""
+    """An adapter that can list objects with Remit markers, including those of other installations."""
 
     async def marked(self, limit: int) -> Listing | CannotTell:
         """Return the marked objects among the newest `limit`."""

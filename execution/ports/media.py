@@ -11,7 +11,7 @@ from execution.core.request import Prepared
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Image:
-    """One image of an article. sha256: of its bytes, 64 hex digits. alt: what it shows, for who cannot see it."""
+    """An article image. `sha256` is the hex digest of its bytes, and `alt` its alternative text."""
 
     sha256: str
     media_type: str
@@ -27,7 +27,7 @@ class MediaLibrary(Protocol):
     """
 
     def upload(self, *, marker: str, image: Image, content: bytes) -> Prepared:
-        """The exact bytes, with their checksum, so that a site never keeps others."""
+        """Prepare an upload with a checksum, so that the site rejects corrupted bytes."""
         ...
 
     async def observe_image(self, *, marker: str, image: Image, known_id: str | None) -> Sighting:
@@ -39,17 +39,18 @@ class MediaLibrary(Protocol):
         ...
 
     async def complete(self, *, media_id: str, image: Image) -> Prepared:
-        """What the site writes after the row: smaller sizes, then the text. One thing at a time.
+        """Prepare the next missing part of an upload: thumbnails, then alt text.
 
-        Raises `Unprepared` TRANSIENT when it cannot be read what is missing.
+        Raises `Unprepared` (TRANSIENT) if the image cannot be read.
         """
         ...
 
     def delete(self, *, media_id: str, expected_version: str) -> Prepared:
-        """For good: media libraries have no trash unless a site turns it on."""
+        """Prepare a permanent deletion. Media libraries have no trash by default."""
         ...
 
     async def observe_deleted(self, *, media_id: str, expected_version: str) -> Sighting:
-        """Present = gone (or in the trash); Absent = still there as expected, and nothing uses it; Foreign = changed,
-        or `in_use` by a post or page that is not in the trash: hands off."""
+        """Present = gone (or in the trash); Absent = still there as expected, and nothing uses it; Foreign =
+        changed, or `in_use` by a post or page that is not in the trash (do not modify it).
+        """
         ...

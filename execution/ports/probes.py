@@ -23,7 +23,7 @@ from typing import Protocol, runtime_checkable
 
 
 class Severity(StrEnum):
-    """FINE: as it should be. NOTE: worth knowing. WARNING: works, and should not stay so. PROBLEM: does not work."""
+    """FINE: healthy. NOTE: informational. WARNING: works, but should be fixed. PROBLEM: does not work."""
 
     FINE = "fine"
     NOTE = "note"

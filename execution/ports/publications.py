@@ -69,9 +69,9 @@ class Publications(Protocol):
         ...
 
     def open_incident(self, incident: Incident) -> Prepared:
-        """Insert it; the same again changes nothing, another under its key is refused (CONFLICT `incident_differs`)."""
+        """Insert the incident idempotently. Different data under its key is refused (CONFLICT `incident_differs`)."""
         ...
 
     async def observe_incident(self, incident: Incident) -> Sighting:
-        """Present = a row with that key that says the same; Absent = none; Foreign = it says something else."""
+        """Present = a row with this key and the same data; Absent = no row; Foreign = different data."""
         ...

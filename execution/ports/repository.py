@@ -12,7 +12,7 @@ from execution.core.quiescence import Bounds
 from execution.core.request import Prepared
 
 BRANCHES: Final = "remit"
-"""The folder in which the branches of versions lie."""
+"""The prefix of version branches."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -25,11 +25,11 @@ class ArchivedFile:
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class ContentVersion:
-    """One version of one article, as it is to be kept.
+    """An article version to archive.
 
-    branch: its own, in the folder `BRANCHES`, and its key: a branch of that name exists once. subject: first line of
-    the commit's message. date_s: Unix seconds of the commit, the same on every try, so that the same version makes the
-    same commit.
+    branch: its own branch under `BRANCHES`. Branch names are unique, so this is the idempotency key.
+    subject: the first line of the commit message.
+    date_s: the commit time in Unix seconds, fixed so that every attempt produces the same commit.
     """
 
     marker: str
@@ -81,11 +81,11 @@ class Repository(Protocol):
         ...
 
     def delete_branch(self, *, branch: str) -> Prepared:
-        """The repository cannot be told which head to expect: look right before."""
+        """Prepare a branch deletion. It cannot be conditional on the head, so look the branch up just before."""
         ...
 
     async def observe_deleted(self, *, branch: str, commit: str) -> Sighting:
-        """Present = gone; Absent = still there with that head; Foreign = `pushed_to`: hands off."""
+        """Present = gone; Absent = still there with that head; Foreign = `pushed_to` (do not modify it)."""
         ...
 
     def open_pull_request(self, request: PullRequest) -> Prepared: ...
@@ -98,5 +98,5 @@ class Repository(Protocol):
     def close_pull_request(self, *, number: str) -> Prepared: ...
 
     async def observe_closed(self, *, number: str, commit: str) -> Sighting:
-        """Present = closed; Absent = open as we left it; Foreign = `merged` or `pushed_to`: hands off."""
+        """Present = closed; Absent = open as we left it; Foreign = `merged` or `pushed_to` (do not modify it)."""
         ...

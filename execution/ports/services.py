@@ -12,10 +12,11 @@ from execution.core.request import Prepared
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Application:
-    """One customer's application for a service, as the company has it now; Remit never changes it.
+    """A customer's current application for a service. Remit never changes it.
 
-    approved_version, signed_version, material_version: of the application that was approved, that the customer signed,
-    and that the service is made ready by. changed_at: when any of it was changed last, as the company writes it.
+    approved_version, signed_version, material_version: the versions that were approved, signed by the customer, and
+    used to prepare the service.
+    changed_at: the last modification time, in the company's format.
     """
 
     application_id: str
@@ -43,9 +44,10 @@ class Service:
 
 
 class Services(Protocol):
-    """Records go open → cancelled. An entitlement is active until the company ends it; an application has one at most.
+    """Service records and entitlements.
 
-    What is written is refused (BUSINESS `application_changed`) where the application does not say it any more.
+    Records go open → cancelled. An application has at most one entitlement, active until the company ends it. A
+    write that no longer matches the application is refused (BUSINESS `application_changed`).
     """
 
     @property
@@ -56,15 +58,15 @@ class Services(Protocol):
         ...
 
     async def recorded(self, *, key: str) -> Service | CannotTell | None:
-        """What the record with that key says."""
+        """Read the record with this key."""
         ...
 
     async def entitled(self, *, key: str) -> Service | CannotTell | None:
-        """What the entitlement with that key says."""
+        """Read the entitlement with this key."""
         ...
 
     def record(self, service: Service) -> Prepared:
-        """Make the record; the same again changes nothing. Refused (CONFLICT `already_cancelled`) once it was ended."""
+        """Create the record idempotently. Refused (CONFLICT `already_cancelled`) once it has ended."""
         ...
 
     def cancel(self, *, key: str) -> Prepared:

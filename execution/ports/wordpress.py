@@ -116,7 +116,7 @@ class WordPress(Protocol):
         ...
 
     async def complete_draft(self, *, post_id: str, expected_version: str, article: Article) -> Prepared:
-        """What the site writes after the row: terms and featured image, of a draft that lacks them."""
+        """Add missing terms and featured image to a draft. WordPress writes these after the post row."""
         ...
 
     async def publish(self, *, post_id: str, expected_version: str, article: Article) -> Prepared:
@@ -124,7 +124,7 @@ class WordPress(Protocol):
         ...
 
     async def update(self, *, post_id: str, expected_version: str, article: Article) -> Prepared:
-        """The approved bytes over a live post (a later version)."""
+        """Replace a live post's content with an approved later version."""
         ...
 
     async def observe_publication(
@@ -137,16 +137,22 @@ class WordPress(Protocol):
     def trash(self, *, post_id: str, expected_version: str) -> Prepared: ...
 
     async def observe_trashed(self, *, post_id: str, expected_version: str) -> Sighting:
-        """Present = in the trash (or gone); Absent = still there as expected; Foreign = changed or live: hands off."""
+        """Present = in the trash (or gone); Absent = still there as expected; Foreign = changed or live (do not
+        modify it).
+        """
         ...
 
     def unpublish(self, *, post_id: str, expected_version: str) -> Prepared:
-        """status=draft of a live post and nothing else: what it says stays as it is."""
+        """Set a live post to draft, leaving its content unchanged."""
         ...
 
     async def observe_unpublished(self, *, post_id: str, expected_version: str) -> Sighting:
-        """Present = the public cannot read it (draft, pending, private, in the trash or gone), whoever saw to it;
-        Absent = live as expected; Foreign = live and changed, or about to be (`scheduled`): hands off."""
+        """Check whether the post is unpublished.
+
+        Present: not public (draft, pending, private, trashed or gone), whoever changed it.
+        Absent: live as expected.
+        Foreign: live and changed, or `scheduled`. Do not modify it.
+        """
         ...
 
     async def read(self, *, post_id: str) -> Sighting:
@@ -158,7 +164,7 @@ class WordPress(Protocol):
         ...
 
     async def find_public(self, *, slug: str) -> Sighting:
-        """Whoever holds the public slug: Present(receipt) or Absent."""
+        """Look up the post with the public slug: Present(receipt) or Absent."""
         ...
 
     async def shadowed(self, *, slug: str, url: str) -> bool | CannotTell:

@@ -19,24 +19,26 @@ if TYPE_CHECKING:
 
 
 def frozen_json(frozen: DataclassInstance) -> dict[str, Any]:
-    """As JSON values."""
+    """Return the parameters as JSON values."""
     values: dict[str, Any] = json.loads(canonical(_values(frozen)))
     return values
 
 
 def frozen_fields(of: type[DataclassInstance], params: Mapping[str, Any]) -> dict[str, Any]:
-    """The fields of stored parameters. One with a default may be missing: they were frozen before it was there."""
+    """Read stored parameters. A field with a default may be missing if it was added after they were frozen."""
     return {field.name: params[field.name] for field in fields(of) if field.name in params or field.default is MISSING}
 
 
 def digest_of(frozen: DataclassInstance) -> str:
-    """SHA-256 of frozen parameters. What stands at its default is left out, so that whoever adds a field with one does
-    not change the hash of what was frozen before, and approved under it."""
+    """Return the SHA-256 of frozen parameters.
+
+    Fields at their default are omitted, so that adding one does not change hashes that were already approved.
+    """
     defaults = {field.name: field.default for field in fields(frozen)}
     said = {name: value for name, value in _values(frozen).items() if value != defaults[name]}
     return hashlib.sha256(canonical(said).encode()).hexdigest()
 
 
 def _values(frozen: DataclassInstance) -> dict[str, Any]:
-    """By field, and not copied: they are only read."""
+    """Return the values by field name, uncopied and for reading only."""
     return {field.name: getattr(frozen, field.name) for field in fields(frozen)}

@@ -47,7 +47,7 @@ class Suspicious:
 
     @property
     def name(self) -> str:
-        """For people: `U+202E RIGHT-TO-LEFT OVERRIDE`."""
+        """The display name, such as `U+202E RIGHT-TO-LEFT OVERRIDE`."""
         return f"U+{ord(self.char):04X} {unicodedata.name(self.char, self.kind.upper())}"
 
 
@@ -104,6 +104,9 @@ def _is_pictorial(char: str) -> bool:
 
 
 def _selects(text: str, index: int) -> bool:
-    """A text or emoji selector after something that has both looks: a symbol, a digit, a sign; never after another."""
+    """Whether a variation selector follows a symbol, digit or sign with both text and emoji forms.
+
+    It is never valid after another selector.
+    """
     before = text[index - 1 : index]
     return text[index] in "\ufe0e\ufe0f" and bool(before) and unicodedata.category(before)[0] in "SPN"

@@ -106,7 +106,7 @@ def _in_zone(moment: datetime, zone: ZoneInfo, *, is_utc: bool) -> datetime:
 
 
 def _instants(clock: datetime, zone: ZoneInfo) -> set[datetime]:
-    """When that zone's clock shows that time: once, twice or never."""
+    """Return the zero, one or two instants that correspond to this local time."""
     readings = [clock.replace(tzinfo=zone, fold=fold).astimezone(UTC) for fold in (0, 1)]
     return {reading for reading in readings if _shows(zone, reading, clock)}
 

@@ -188,7 +188,7 @@ def _record(row: Command, body: Mapping[str, Any] | None) -> Record:
 
 
 def _versions(saga: Saga, row: Command, records: Iterable[Record]) -> dict[str, str]:
-    """What was expected to stand there, what was approved, what our last write gave back, and what was last seen."""
+    """Return the expected, approved, last written and last observed versions."""
     own = next((record for record in records if record.step == row.command_type), None)
     alive = (ApprovalState.PENDING, ApprovalState.APPROVED, ApprovalState.CONSUMED)
     approval = next((a for a in reversed(saga.approvals) if a.state in alive), None)

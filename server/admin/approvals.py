@@ -222,7 +222,7 @@ class Shown:
 
     @property
     def about(self) -> str:
-        """Which object it is, and where."""
+        """Describe the object and its site."""
         root = self.saga.root
         return f"{root.object_id} v{root.object_version} on {root.site}"
 
@@ -400,7 +400,7 @@ def _facts(subject: dict[str, Any], without: Collection[str]) -> list[tuple[str,
 
 
 def _is_lost(path: str, lost: Any) -> bool:
-    """Core WordPress has no place for it."""
+    """Whether the field is dropped because core WordPress cannot store it."""
     return path == "meta_description" and path in lost
 
 
@@ -440,7 +440,7 @@ async def operating() -> AsyncIterator[None]:
 
 
 def held_until(at: Installation, shown: Shown) -> str | None:
-    """The end of the freeze window that it would wait for, were it approved now."""
+    """Return the end of the freeze window that would delay the command if it were approved now."""
     root = shown.saga.root
     definition = at.catalog.like(root.command_type, root.definition_version)
     if definition is None:

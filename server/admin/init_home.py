@@ -37,7 +37,7 @@ UNVERSIONED: Final = "*\n"
 """Keys and secrets are never committed, neither from here nor from a copy."""
 TENANT_DEFAULT: Final = "local"
 PORTS: Final = range(20_000, 32_768)
-"""Below those that a system gives to outgoing connections: what is free at `init` is free at each later start."""
+"""Below the ephemeral range, so that outgoing connections cannot take a port chosen at `init`."""
 SANDBOX_USER: Final = "editor1"
 SANDBOX_SECRET: Final = "sandbox-editor1"  # noqa: S105 (protects nothing: the stand-in listens on loopback)
 SANDBOX_TOKENS: Final = {"cloudflare": "sandbox-cloudflare", "github": "sandbox-github"}
@@ -46,16 +46,16 @@ SANDBOX_ZONE: Final = "023e105f4ecef8ad9ca31a8372d0c353"
 
 
 class HomeExists(Exception):
-    """The folder holds something already; it was not touched."""
+    """The folder is not empty and was left unchanged."""
 
 
 class HomeUnusable(Exception):
-    """The folder cannot be made there; nothing of it was left. Carries the reason."""
+    """The folder cannot be created, for the reason given. Nothing was left behind."""
 
 
 @dataclass(frozen=True, slots=True)
 class Names:
-    """What a home's configuration calls things."""
+    """The names used in a new home's configuration."""
 
     tenant: str
     operator: str
@@ -63,7 +63,7 @@ class Names:
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class NewHome:
-    """What was made."""
+    """The result of creating a home."""
 
     home: Path
     installation_id: str
@@ -104,7 +104,7 @@ def _make(home: Path, clock: Clock, ids: Ids, names: Names) -> NewHome:
         for folder in (home, *unmade):
             sync(folder.parent)
     finally:
-        shutil.rmtree(made, ignore_errors=True)  # what was renamed is not there any more
+        shutil.rmtree(made, ignore_errors=True)  # already gone if the rename succeeded
     return new
 
 
@@ -167,8 +167,10 @@ def _create_journal(made: Path, installation: str, incarnation: str, now_ms: int
 
 
 def _free_ports(installation_id: str) -> dict[str, int]:
-    """Loopback ports that are free now. The sandbox keeps its two, because addresses are part of business keys. Each
-    installation begins to look somewhere else."""
+    """Find free loopback ports, starting at a different point for each installation.
+
+    The sandbox's two ports must stay fixed, because addresses are part of business keys.
+    """
     names = ("http_port", "smtp_port", "gateway_port", "console_port", "metrics_port")
     first = zlib.crc32(installation_id.encode()) % len(PORTS)
     free = filter(_is_free, (*PORTS[first:], *PORTS[:first]))

@@ -40,7 +40,6 @@ CommandArgument = Annotated[str, typer.Argument(help="Command ID (cmd_…).")]
 
 
 def register(app: typer.Typer) -> None:
-    """Add these commands."""
     app.command("approve")(approve)
     app.command("unapprove")(unapprove)
     app.command("reject")(reject)

@@ -19,7 +19,6 @@ archive = group("Archive or restore old commands.", alone=True)
 
 
 def register(app: typer.Typer) -> None:
-    """Add these commands."""
     app.add_typer(archive, name="archive")
 
 

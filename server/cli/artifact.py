@@ -25,7 +25,6 @@ artifact = group("Store, read or erase article text and images.")
 
 
 def register(app: typer.Typer) -> None:
-    """Add these commands."""
     app.add_typer(artifact, name="artifact")
 
 

@@ -28,7 +28,6 @@ checkpoint = group("Sign a journal checkpoint, or create and check proofs.", alo
 
 
 def register(app: typer.Typer) -> None:
-    """Add these commands."""
     app.add_typer(checkpoint, name="checkpoint")
 
 

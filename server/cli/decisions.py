@@ -47,7 +47,6 @@ ArticleOption = Annotated[
 
 
 def register(app: typer.Typer) -> None:
-    """Add these commands."""
     app.add_typer(decisions, name="decision")
 
 

@@ -24,7 +24,6 @@ _STYLES = {"problem": "bold red", "warning": "yellow", "note": "", "fine": "gree
 
 
 def register(app: typer.Typer) -> None:
-    """Add these commands."""
     app.command("doctor")(doctor)
     app.command("audit")(audit)
     app.command("clock")(clock)

@@ -29,7 +29,6 @@ AllOption = Annotated[bool, typer.Option("--all", help="Select the global freeze
 
 
 def register(app: typer.Typer) -> None:
-    """Add these commands."""
     app.command("hold")(hold)
     app.command("resume")(resume)
     app.add_typer(freeze, name="freeze")

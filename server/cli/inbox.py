@@ -37,7 +37,6 @@ _INVALID = {
 
 
 def register(app: typer.Typer) -> None:
-    """Add these commands."""
     app.add_typer(inbox, name="inbox")
 
 

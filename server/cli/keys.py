@@ -26,7 +26,6 @@ roles = ["approve"]"""
 
 
 def register(app: typer.Typer) -> None:
-    """Add these commands."""
     app.add_typer(keys, name="keys")
 
 

@@ -12,7 +12,6 @@ from server.configuration.roles import Verb
 
 
 def register(app: typer.Typer) -> None:
-    """Add this command."""
     app.command("confirm-move")(confirm_move)
 
 

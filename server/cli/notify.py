@@ -22,7 +22,6 @@ _OTHERWISE: Final = "Check [notify.{name}] and its secret files, then run `remit
 
 
 def register(app: typer.Typer) -> None:
-    """Add these commands."""
     group = typer.Typer(help="Test notification lists.", no_args_is_help=True, rich_markup_mode=None)
     group.command("test")(send_test)
     app.add_typer(group, name="notify")

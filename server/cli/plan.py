@@ -30,7 +30,6 @@ CommandArgument = Annotated[str, typer.Argument(help="Command ID (cmd_…).")]
 
 
 def register(app: typer.Typer) -> None:
-    """Add these commands."""
     app.add_typer(plan, name="plan")
     app.command("card")(card)
 

@@ -28,7 +28,6 @@ TokenFile = Annotated[
 
 
 def register(app: typer.Typer) -> None:
-    """Add these commands."""
     app.command("serve")(serve)
     app.command("connect")(connect)
     app.command("worker")(worker)

@@ -28,7 +28,6 @@ CommandArgument = Annotated[str, typer.Argument(help="Command ID (cmd_…).")]
 
 
 def register(app: typer.Typer) -> None:
-    """Add these commands."""
     app.command("repeat")(repeat)
     app.command("withdraw")(withdraw)
 

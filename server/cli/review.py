@@ -40,7 +40,6 @@ KindOption = Annotated[str | None, typer.Option("--kind", help="Filter by review
 
 
 def register(app: typer.Typer) -> None:
-    """Add these commands."""
     app.add_typer(review, name="review")
 
 

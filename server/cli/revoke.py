@@ -46,7 +46,6 @@ NameArgument = Annotated[
 
 
 def register(app: typer.Typer) -> None:
-    """Add these commands."""
     app.command("revoke")(revoke)
     app.command("reinstate")(reinstate)
     app.command("reauthorize")(reauthorize)

@@ -15,7 +15,6 @@ from server.exits import CommandFailed, Exit
 
 
 def register(app: typer.Typer) -> None:
-    """Add these commands."""
     app.command("init")(init)
     app.command("upgrade")(upgrade)
     app.command("migrate")(migrate)

@@ -38,7 +38,6 @@ _ENDED_WELL: Final = "SUCCESS"
 
 
 def register(app: typer.Typer) -> None:
-    """Add this command."""
     app.command("watch")(watch)
 
 

@@ -38,12 +38,12 @@ class ListenerSection(Section):
         return self.host in LOOPBACK
 
     def hosts(self) -> tuple[str, ...]:
-        """The Host headers that pass."""
+        """The Host headers that are allowed."""
         own = tuple(f"{name}{port}" for name in _LOOPBACK_NAMES for port in ("", ":*")) if self.local else ()
         return (*own, *self.allowed_hosts)
 
     def origins(self) -> tuple[str, ...]:
-        """The Origin headers that pass; a request without one always does."""
+        """The allowed Origin headers. A request without one is always allowed."""
         own = tuple(f"http://{name}{port}" for name in _LOOPBACK_NAMES for port in ("", ":*")) if self.local else ()
         return (*own, *self.allowed_origins)
 
@@ -59,7 +59,7 @@ class HttpSection(ListenerSection):
     """URL that clients use when the endpoint is behind a reverse proxy."""
 
     def url(self) -> str | None:
-        """Where clients reach it; None when only its front's owner could say."""
+        """The URL for clients, or None if it depends on a reverse proxy."""
         host = f"[{self.host}]" if ":" in self.host else self.host
         return self.public_url or (f"http://{host}:{self.port}{self.path}" if self.local else None)
 
@@ -73,7 +73,7 @@ class TokenEndpointSection(ListenerSection):
     """URL that clients use behind a reverse proxy. Must equal `[gateway] issuer`."""
 
     def url(self) -> str:
-        """The issuer's identifier, under which it is reached."""
+        """The issuer's identifier and URL."""
         host = f"[{self.host}]" if ":" in self.host else self.host
         return self.public_url or f"http://{host}:{self.port}"
 
@@ -90,17 +90,17 @@ class ConsoleSection(ListenerSection):
     """HTTPS URL of the reverse proxy. Required unless `host` is loopback: browsers sign only over TLS."""
 
     def url(self, port: int) -> str:
-        """Where people open it."""
+        """The console's URL."""
         return self.public_url or f"http://{CONSOLE_NAME if self.local else self.host}:{port}"
 
     def hosts(self) -> tuple[str, ...]:
-        """The Host headers that pass."""
+        """The Host headers that are allowed."""
         own = (CONSOLE_NAME, f"{CONSOLE_NAME}:*") if self.local else ()
         public = (self.public_url.removeprefix("https://"),) if self.public_url else ()
         return (*super().hosts(), *own, *public)
 
     def origins(self) -> tuple[str, ...]:
-        """The Origin headers that pass."""
+        """The Origin headers that are allowed."""
         own = (f"http://{CONSOLE_NAME}", f"http://{CONSOLE_NAME}:*") if self.local else ()
         return (*super().origins(), *own, *((self.public_url,) if self.public_url else ()))
 

@@ -46,7 +46,7 @@ _HEADER_SECRETS: Final = ("token_file", "api_key_file")
 
 
 class ConfigError(Exception):
-    """The configuration cannot be used until a person mends it. `where` is file and key, `fix` what to do."""
+    """The configuration is invalid. `where` is the file and key, and `fix` the remedy."""
 
     code = "config_invalid"
 
@@ -59,7 +59,7 @@ class ConfigError(Exception):
 
 @dataclass(frozen=True, slots=True)
 class Secret:
-    """A secret in memory: it does not show itself in logs, errors or representations."""
+    """A secret that is hidden from logs, errors and `repr`."""
 
     value: str = field(repr=False)
 
@@ -84,7 +84,7 @@ class Config:
         return self.home / DATABASE_NAME
 
     def path(self, text: str) -> Path:
-        """A path as the file means it."""
+        """Resolve a configured path relative to the home."""
         return self.home / Path(text).expanduser()
 
     def site_password(self, name: str) -> Secret:
@@ -170,7 +170,7 @@ class Config:
         return Network(proxy=proxy, no_proxy=section.no_proxy, ca_file=ca_file)
 
     def secret_readers(self) -> Iterator[Callable[[], Secret | None]]:
-        """What reads each secret that the configuration refers to. Each raises ConfigError when this user cannot."""
+        """Yield a reader for each configured secret. A reader raises ConfigError if this user cannot read it."""
         settings = self.settings
         yield from (partial(self.site_password, name) for name in settings.site)
         yield from (partial(self.cloudflare_token, name) for name, site in settings.site.items() if site.cloudflare)
@@ -186,7 +186,7 @@ class Config:
             yield self.monitoring_url
 
     def credential_files(self) -> tuple[Path, ...]:
-        """Every file here that holds production authority: for the warning at start."""
+        """Return the files that hold production credentials, for the startup warning."""
         settings = self.settings
         named = [site.password_file for site in settings.site.values()]
         named += [settings.github.token_file] if settings.github else []
@@ -239,7 +239,7 @@ def load_config(
     http_host: str | None = None,
     http_port: int | None = None,
 ) -> Config:
-    """The home's configuration as it is now, with what the command line says instead. Raises ConfigError."""
+    """Load the home's configuration and apply command-line overrides. Raises ConfigError."""
     home = find_home(option)
     settings, ignored_timings = _settings_of(home / CONFIG_NAME)
     instead = {name: value for name, value in (("host", http_host), ("port", http_port)) if value is not None}
@@ -262,7 +262,7 @@ def operator_key_from_environment() -> Path | None:
 
 
 def own_command() -> tuple[str, ...]:
-    """How this very installation is called, wherever the caller's folder and PATH are."""
+    """Return the command that runs this installation, independent of the working directory and PATH."""
     script = Path(sys.executable).with_name("remit")
     return (str(script),) if script.exists() else (*_import_path.RUN_MODULE, "remit")
 
@@ -305,7 +305,7 @@ def _check(settings: Settings, file: Path, text: str = "") -> None:
 
 
 def _place(file: Path, where: str, text: str) -> str:
-    """Where that is; in a table that the file has several times, the line of that one."""
+    """Locate a key in the file. For a repeated table, give the line of that occurrence."""
     table, _, rest = where.partition(".")
     number, _, key = rest.partition(".")
     heads = [line for line, said in enumerate(text.splitlines(), 1) if said.replace(" ", "").startswith(f"[[{table}]]")]
@@ -362,7 +362,8 @@ def _from_file(where: str, key: str, path: Path) -> Secret:
 
 def _explain(error: ValidationError, file: Path, text: str) -> ConfigError:
     every = error.errors(include_input=False, include_url=False, include_context=True)
-    first = next((found for found in every if found["type"] == "extra_forbidden"), every[0])  # a typo explains the rest
+    # a misspelled key explains the other errors
+    first = next((found for found in every if found["type"] == "extra_forbidden"), every[0])
     location = tuple(str(part) for part in first["loc"])
     where = _place(file, ".".join(location), text)
     if first["type"] == "extra_forbidden":
@@ -382,7 +383,7 @@ def _keys_at(location: tuple[str, ...]) -> tuple[str, ...]:
     for part in path:
         annotation = model.model_fields[part].annotation
         if getattr(annotation, "__origin__", None) in (dict, tuple):
-            next(path, None)  # a section's own name, or its place among several: [site.NAME], [[window]]
+            next(path, None)  # skip the name or index in [site.NAME] or [[window]]
         model = next(section for section in (annotation, *get_args(annotation)) if _is_section(section))
     return tuple(sorted(known.alias or name for name, known in model.model_fields.items()))
 

@@ -191,7 +191,7 @@ def _http(section: HttpSection) -> Iterator[Problem]:
 
 
 def _token_endpoint(settings: Settings) -> Iterator[Problem]:
-    """A client compares the names that it is told with the addresses that it used."""
+    """Check the advertised URLs, which clients compare with the ones they connected to."""
     section, gateway = settings.token_endpoint, settings.gateway
     yield from _listener(section, "token_endpoint")
     if not is_safe_url(section.url()) or urlsplit(section.url()).path:
@@ -218,7 +218,7 @@ def is_safe_url(url: str) -> bool:
 
 
 def _purge(section: CloudflareSection, where: str) -> Iterator[Problem]:
-    """What could only fail once an article is out is refused here."""
+    """Reject purge settings that would otherwise fail only after publication."""
     for entry in section.purge:
         if not is_entry(entry):
             fix = f"Use a full http(s) URL, or {LIVE} with an optional suffix."

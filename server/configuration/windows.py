@@ -17,11 +17,11 @@ _RECURRING: Final = re.compile(r"(?:(?P<day>[A-Za-z]{3}) )?(?P<time>(?:[01]\d|2[
 _FORMS: Final = 'Write "Fri 16:00" for every week, "22:00" for every day, or "2026-12-24T18:00" for once.'
 _SOME_MONDAY: Final = int(datetime(2027, 1, 4, tzinfo=UTC).timestamp() * 1000)
 _WEEK_MS: Final = 8 * 86_400_000
-"""Longer than anything that recurs can last and still leave a gap in each week."""
+"""Longer than any recurring freeze that leaves a gap each week."""
 
 
 class UnusableWindow(ValueError):
-    """It cannot be meant so. `key` is of its section, `fix` what to do."""
+    """A freeze window is invalid. `key` is the key in its section, and `fix` the remedy."""
 
     def __init__(self, key: str, problem: str, fix: str) -> None:
         super().__init__(problem)
@@ -36,12 +36,12 @@ class _Point:
 
 
 def windows_of(settings: Settings) -> Windows:
-    """All that are configured. Raises UnusableWindow."""
+    """Parse all configured windows. Raises UnusableWindow."""
     return Windows(tuple(window_of(section) for section in settings.window))
 
 
 def window_of(section: WindowSection) -> Window:
-    """One of them. Raises UnusableWindow."""
+    """Parse one window. Raises UnusableWindow."""
     try:
         zone = zone_named(section.zone)
     except NotAMoment as error:
@@ -61,7 +61,7 @@ def window_of(section: WindowSection) -> Window:
 
 
 def never_open(settings: Settings) -> Iterator[str]:
-    """Sites on which nothing would ever go live, whatever is dated. Every window must be usable."""
+    """Yield the sites that recurring windows alone freeze permanently. All windows must be valid."""
     every = [window for window in windows_of(settings).every if isinstance(window.when, Recurring)]
     for name in (name for name in settings.places() if name not in settings.service):
         systems = ("", "wordpress") if name in settings.site else ("",)

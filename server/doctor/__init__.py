@@ -46,7 +46,7 @@ _NOT_RUNNING: Final = Symptom(
 
 
 async def examine(home: Path, *, offline: bool) -> Report:
-    """Look at everything. `offline`: no external system is asked."""
+    """Run all checks. `offline` skips external systems."""
     checked, config = _beside_the_journal(home)
     if config is None:
         return Report(checked=checked)
@@ -63,7 +63,7 @@ async def examine(home: Path, *, offline: bool) -> Report:
 
 
 def at_start(config: Config) -> tuple[Checked, ...]:
-    """The cheap part, for whoever starts a process that stays: who can read and change what."""
+    """Run the cheap permission checks when a long-running process starts."""
     return (
         *about("packages", packages.symptoms()),
         *about("files", files.symptoms(config)),
@@ -72,7 +72,7 @@ def at_start(config: Config) -> tuple[Checked, ...]:
 
 
 def _beside_the_journal(home: Path) -> tuple[tuple[Checked, ...], Config | None]:
-    """What can be looked at without opening it; no configuration when it cannot be opened."""
+    """Run the checks that need no open journal. The configuration is omitted if the journal cannot be opened."""
     ours = SystemClock()
     checked = about("packages", packages.symptoms())
     if any(found.symptom.code == packages.MIXED for found in checked):

@@ -21,13 +21,13 @@ APPEND_ONLY: Final = _platform.APPEND_ONLY
 
 
 async def symptoms(at: Installation) -> tuple[Symptom, ...]:
-    """Of the newest checkpoint, and of where it lies; `remit verify` holds all of them against the journal."""
+    """Check the newest checkpoint and its location. `remit verify` compares all of them with the journal."""
     named = at.config.settings.checkpoints.file
     return (await _newest(at), *(() if named is None else _place(at.config.database, at.config.path(named))))
 
 
 def _place(database: Path, file: Path) -> Iterator[Symptom]:
-    """Whoever rewrites the journal must not be able to rewrite what was said about it."""
+    """Check that someone who can rewrite the journal cannot also rewrite its checkpoints."""
     if (
         file.exists()
         and database.exists()

@@ -31,7 +31,7 @@ log = logging.getLogger("remit.doctor")
 
 @dataclass(frozen=True, slots=True)
 class Noted:
-    """How the clocks stood when a worker started."""
+    """The clock readings at worker startup."""
 
     boot_id: str
     wall_ms: int
@@ -39,7 +39,7 @@ class Noted:
 
 
 def note(home: Path, clock: Clock) -> None:
-    """Remember how the clocks stand; for the start of a worker. A home that cannot be written to is told elsewhere."""
+    """Record the clock readings at worker startup. An unwritable home is reported by another check."""
     noted = Noted(_platform.boot_id(), clock.now_ms(), clock.boot_s())
     try:
         replace_file(home / NOTE_NAME, json.dumps(asdict(noted)).encode(), mode=PRIVATE_MODE)
@@ -48,7 +48,7 @@ def note(home: Path, clock: Clock) -> None:
 
 
 def symptoms(home: Path, clock: Clock) -> tuple[Symptom, ...]:
-    """Against what was noted, and what the kernel says of its synchronisation. Against the journal: `journal`."""
+    """Check the clock against the recorded readings and the kernel's sync status. See also `doctor.journal`."""
     return (_since_noted(home, clock), _synchronised())
 
 

@@ -17,7 +17,7 @@ NAMED_MAX: Final = 5
 
 
 async def symptoms(at: Installation) -> tuple[Symptom, ...]:
-    """Nothing while no token can be issued under any."""
+    """Check the decisions. Reports nothing if none of them can issue a token."""
 
     now_ms = at.clock.now_ms()
 

@@ -16,9 +16,9 @@ MOUNTS: Final = _platform.MOUNTS
 SYNCS: Final = 8
 SYNC_BYTES: Final = 4096
 TOO_FAST_S: Final = 15e-6
-"""No device that keeps what it is told answers sooner; memory, and libraries that swallow the call, do."""
+"""No durable device syncs faster. Memory file systems and libraries that skip fsync do."""
 SLOW_S: Final = 0.05
-"""A commit waits for one such call; 12 of them make a saga of five steps."""
+"""Each commit waits for one fsync, and a five-step saga makes 12 commits."""
 ROOM_LOW_BYTES: Final = 500 * 1024 * 1024
 ROOM_OUT_BYTES: Final = 50 * 1024 * 1024
 _IN_MEMORY: Final = frozenset({"tmpfs", "ramfs"})
@@ -26,7 +26,7 @@ _OVER_A_NETWORK: Final = ("nfs", "cifs", "smb", "9p", "fuse", "ceph", "glusterfs
 
 
 def symptoms(home: Path, clock: Clock) -> tuple[Symptom, ...]:
-    """Of the folder that holds the journal."""
+    """Check the folder that holds the journal."""
     return (_forcing(home, clock), _filesystem(home), _room(home))
 
 

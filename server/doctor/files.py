@@ -22,15 +22,17 @@ LISTED_MAX: Final = 5
 
 
 def symptoms(config: Config) -> Iterator[Symptom]:
-    """Of everything that a home keeps for itself."""
+    """Check the home's private files."""
     yield _owner(config.home)
     yield from _modes(config)
     yield _readable(config)
 
 
 def refuse_open(config: Config) -> None:
-    """A process that stays does not start on what others can write: whoever can change journal, keys or configuration
-    decides what is sent. Raises ConfigError with the command that mends it."""
+    """Refuse to start a long-running process if others can write the journal, keys or configuration.
+
+    Write access to any of them controls what is sent. Raises ConfigError with the command that fixes it.
+    """
     if opened := _writable(config):
         raise ConfigError(
             _listed(opened, config), "writable by other users, who could control what Remit sends", _shut(opened)
@@ -44,8 +46,10 @@ def _writable(config: Config) -> list[Path]:
 
 
 def _places_of_keys(config: Config, home: Path) -> Iterator[Path]:
-    """The keys that are believed, and the folders in which somebody could put others in their place: up to the home, or
-    its own alone where a key lies elsewhere. In one with the sticky bit nobody can."""
+    """Yield the trusted keys and the folders through which they could be replaced.
+
+    These are the parents up to the home, or just the parent of a key stored elsewhere. Sticky folders are safe.
+    """
     settings = config.settings
     named = [settings.gateway.jwks, *(client.public_key_file for client in settings.client.values())]
     named += [settings.issuer.key_file] if settings.issuer else []
@@ -98,7 +102,7 @@ def _credential_files(config: Config) -> tuple[Path, ...]:
 
 
 def _private(config: Config) -> Iterator[Path]:
-    """What nobody but the owner of the home may open. Whoever cannot enter the home opens nothing in it."""
+    """Yield the paths that only the home's owner may read. A private home protects everything inside it."""
     yield config.home
     outside = (path for path in _credential_files(config) if not path.is_relative_to(config.home))
     yield from (path for path in outside if path.exists())
@@ -109,7 +113,7 @@ def _private(config: Config) -> Iterator[Path]:
 
 
 def _readable(config: Config) -> Symptom:
-    """What the agent's own user could read, the agent could read. Those of the sandbox open nothing."""
+    """Report credentials that an agent running as this user could read. Sandbox credentials are harmless."""
     readable = [path for path in _credential_files(config) if os.access(path, os.R_OK)]
     if not readable:
         return Symptom(code="credentials_kept_away", detail="this user cannot read any credential or private key")

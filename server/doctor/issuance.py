@@ -10,12 +10,12 @@ from server.admin.tokens import ISSUED_LINES_MAX, issued_file, read_issued
 from server.installation import Installation
 
 USED_MAX: Final = 10_000
-"""How many used tokens are looked at, the newest."""
+"""How many of the most recently used tokens are checked."""
 NAMED_MAX: Final = 5
 
 
 async def symptoms(at: Installation) -> tuple[Symptom, ...]:
-    """Nothing where tokens are issued elsewhere."""
+    """Check token issuance. Reports nothing if tokens are issued elsewhere."""
     settings = at.config.settings
     if settings.issuer is None:
         return ()

@@ -31,16 +31,16 @@ FRAMES_KEPT_MAX: Final = 2_000
 CLOCK_BACK_S: Final = 2.0
 OVERDUE_S: Final = 60.0
 WORKER_SEEN_S: Final = 60.0
-"""Six of a worker's signs of life."""
+"""Six worker heartbeats."""
 REVIEW_OLD_S: Final = 86_400.0
 APPROVAL_SOON_S: Final = 6 * 3_600.0
 SHUT: Final = frozenset({"database_missing", "database_broken", "database_unavailable", "write_lock_held"})
-"""With one of these the journal cannot be opened, or only after a long wait."""
+"""Codes meaning that the journal cannot be opened, or only after a long wait."""
 _FULL: Final = "2"
 
 
 def file_symptoms(database: Path) -> Iterator[Symptom]:
-    """Of the file, through a connection of its own."""
+    """Check the database file, using a separate connection."""
     try:
         found = diagnostics.examine_file(database)
     except FileNotFoundError:
@@ -94,7 +94,7 @@ def _held(found: FileCondition, others: tuple[Holder, ...]) -> Iterator[Symptom]
 
 
 async def content_symptoms(at: Installation) -> tuple[Symptom, ...]:
-    """Of what is in it."""
+    """Check the journal's contents."""
     now_ms, known = at.clock.now_ms(), at.catalog.known
     changed = await has_changed(at.store)
     settings = await at.store.hot(diagnostics.settings)
@@ -148,7 +148,7 @@ def _history(changed: bool, at: Installation) -> Symptom:
 
 
 def _archives(at: Installation, kept: Mapping[str, int]) -> Iterator[Symptom]:
-    """Whether what was moved out of the journal is where it is looked for."""
+    """Check that the archives are in their expected location."""
     absent = [file for file in kept if not (folder(at.config) / file).exists()]
     if absent:
         fix = f"Copy these archives back to {folder(at.config)}. They hold the only details of old commands."
@@ -158,7 +158,7 @@ def _archives(at: Installation, kept: Mapping[str, int]) -> Iterator[Symptom]:
 
 
 def _erased(listed: int, back: int) -> Iterator[Symptom]:
-    """Whether what was erased is gone, after a restore too."""
+    """Check that erased content is still gone, including after a restore."""
     if back:
         fix = "A restored backup contains erased content. Run `remit ls` to erase it again."
         yield Symptom(code="erased_came_back", severity=Severity.WARNING, detail=f"{back} of {listed}", fix=fix)
@@ -237,7 +237,7 @@ def _people(waits: Backlog, now_ms: int) -> Iterator[Symptom]:
 
 
 def _audit(every_h: float | None, last: Round | None, now_ms: int) -> Symptom:
-    """Whether anybody compares what the journal calls done with what is really there."""
+    """Check that audits are comparing the journal with the external systems."""
     if every_h is None:
         fix = "Set [audit] every_h, or run `remit audit` regularly."
         return Symptom(code="audit_off", severity=Severity.NOTE, detail="automatic audits are off", fix=fix)

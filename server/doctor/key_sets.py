@@ -21,7 +21,7 @@ from server.installation import Installation
 from server.operators import known_operators
 
 ACCEPTED_MAX: Final = 10_000
-"""How many acceptances are looked at, the newest."""
+"""How many of the most recent acceptances are checked."""
 ACTS_MAX: Final = 1_000
 NAMED_MAX: Final = 3
 SLACK_MS: Final = 60_000
@@ -38,7 +38,7 @@ class InForce:
 
 
 async def symptoms(at: Installation) -> tuple[Symptom, ...]:
-    """Nothing while the set cannot be read: that is a symptom of the keys."""
+    """Check key set changes. An unreadable set is reported by the key checks instead."""
     try:
         now = InForce(at_ms=at.clock.now_ms(), digest=key_set_digest(at.config))
     except KeyFileError:
@@ -68,7 +68,7 @@ def _read(conn: Connection) -> tuple[tuple[InForce, ...], tuple[Act, ...]]:
 
 
 def _unordered(seen: tuple[InForce, ...], ordered_ms: list[int]) -> Iterator[tuple[InForce, InForce]]:
-    """What was signed accounts for one change and no later one."""
+    """Yield key set changes with no signed act. Each act accounts for only one change."""
     waiting = ordered_ms
     for before, after in pairwise(seen):
         if before.digest == after.digest:

@@ -22,7 +22,7 @@ TOKENS_LOOKED_AT_MAX: Final = 50
 
 
 def symptoms(config: Config, clock: Clock) -> Iterator[Symptom]:
-    """Of the issuer, the tokens that lie in the home, and the operators."""
+    """Check the issuer, the tokens stored in the home, and the operators."""
     try:
         keys = load_key_set(config.path(config.settings.gateway.jwks))
     except KeyFileError as error:
@@ -36,7 +36,7 @@ def symptoms(config: Config, clock: Clock) -> Iterator[Symptom]:
 
 
 def operator_symptoms(config: Config) -> Iterator[Symptom]:
-    """Of those who approve."""
+    """Check the approving operators."""
     known = config.settings.operator
     if not known:
         fix = "Run `remit keys operator NAME` and add the section it prints. Nothing can be approved until then."
@@ -71,7 +71,7 @@ def _issuer(config: Config, keys: KeySet, clock: Clock) -> Iterator[Symptom]:
 
 
 def _clients(config: Config) -> Iterator[Symptom]:
-    """Of the programs that fetch tokens themselves: the issuer starts only when it can read every key."""
+    """Check the registered clients' keys. The issuer starts only if it can read all of them."""
     for name, section in sorted(config.settings.client.items()):
         try:
             load_client_key(config.path(section.public_key_file), name)
@@ -100,7 +100,7 @@ def _tokens(config: Config, keys: KeySet, clock: Clock) -> Iterator[Symptom]:
 
 
 def _token(verifier: Verifier, path: Path, now_s: int, *, served: bool) -> Symptom:
-    """A token that the gateway would refuse matters most where a gateway is told to use it."""
+    """Check a token. An invalid one is most severe if a gateway is configured to use it."""
     severity = Severity.WARNING if served else Severity.NOTE
     try:
         capability = verifier.verify(read_token_file(path), now_s)

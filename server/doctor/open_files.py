@@ -16,7 +16,7 @@ _OURS: Final = frozenset({"remit", "server"})
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Holder:
-    """A process. ours: it is a `remit` command. Its arguments are not shown: they may hold anything."""
+    """A process with the file open. `ours` marks a `remit` command. Arguments are omitted, as they may be secret."""
 
     pid: int
     name: str

@@ -13,13 +13,13 @@ from execution.ports import Severity, Symptom
 
 PACKAGES: Final = ("server", "adapters", "execution", "capabilities")
 MIXED: Final = "packages_mixed"
-"""With this one nothing else can be looked at: it is not our code that would look."""
+"""This code stops all other checks, which would run code from another package."""
 _WRITABLE_BY_OTHERS: Final = 0o022
 LISTED_MAX: Final = 3
 
 
 def symptoms() -> tuple[Symptom, ...]:
-    """Of the four packages as this process would load them."""
+    """Check the packages that this process would load."""
     places = {name: found for name in PACKAGES if (found := _place(name)) is not None}
     return (_origin(places), _writers(places))
 
@@ -72,7 +72,7 @@ def _writers(places: dict[str, Path]) -> Symptom:
 
 
 def _changeable(place: Path) -> Iterator[Path]:
-    """Modules that somebody else may change, and folders above in which they could be exchanged."""
+    """Yield modules that other users can modify, and parent folders through which they could be replaced."""
     for path in (*place.rglob("*.py"), *place.rglob("*/"), place, *place.parents):
         try:
             mode = os.lstat(path).st_mode

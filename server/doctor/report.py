@@ -20,12 +20,12 @@ class Checked:
     symptom: Symptom
 
     def document(self) -> dict[str, Any]:
-        """For programs."""
+        """Return the JSON representation."""
         return {"subject": self.subject, **asdict(self.symptom)}
 
 
 def about(subject: str, symptoms: Iterable[Symptom]) -> tuple[Checked, ...]:
-    """These symptoms of that subject; where one cannot be looked for, that it cannot."""
+    """Attach a subject to symptoms. A check that cannot run is reported as a symptom."""
     found = []
     try:
         found += [Checked(subject, symptom) for symptom in symptoms]
@@ -38,7 +38,7 @@ def about(subject: str, symptoms: Iterable[Symptom]) -> tuple[Checked, ...]:
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Lookup:
-    """How far a step's read-back can be trusted, and what follows from a doubt about it."""
+    """The guarantees of a step's lookup, and what happens after an unknown outcome."""
 
     step: str
     system: str
@@ -52,9 +52,11 @@ class Lookup:
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Bound:
-    """How late a request to a system can still take effect. `quiescent_after_s` is Q; None: a person will be asked.
+    """How late a request to a system can still take effect.
 
-    name: the one adapter (`wordpress blog`); system: what lookups name.
+    quiescent_after_s: Q, or None if an operator must decide.
+    name: the adapter, such as `wordpress blog`.
+    system: the name that lookups use.
     """
 
     name: str
@@ -70,7 +72,7 @@ class Bound:
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Report:
-    """Everything that was looked at."""
+    """The results of all checks."""
 
     checked: tuple[Checked, ...]
     lookups: tuple[Lookup, ...] = field(default=())
@@ -78,7 +80,7 @@ class Report:
 
     @property
     def ok(self) -> bool:
-        """Whether nothing is broken. Warnings are not broken."""
+        """Whether there are no problems. Warnings do not count."""
         return self.count(Severity.PROBLEM) == 0
 
     def count(self, severity: Severity) -> int:
@@ -87,7 +89,7 @@ class Report:
 
     @property
     def verdict(self) -> str:
-        """All of it in a sentence."""
+        """A one-sentence summary."""
         if not self.ok:
             return "Problems were found."
         if any(checked.symptom.code == FROZEN for checked in self.checked):
@@ -96,11 +98,11 @@ class Report:
 
     @property
     def worst_first(self) -> tuple[Checked, ...]:
-        """The order in which a person wants to read it."""
+        """Return the results, most severe first."""
         return tuple(sorted(self.checked, key=lambda checked: _ORDER.index(checked.symptom.severity)))
 
     def document(self) -> dict[str, Any]:
-        """For programs."""
+        """Return the JSON representation."""
         return {
             "ok": self.ok,
             "counts": {severity.value: self.count(severity) for severity in Severity},

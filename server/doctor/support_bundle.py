@@ -65,16 +65,16 @@ _TELLING: Final = frozenset(
         "version",
     }
 )
-"""What an approver was shown that is no content: hashes, places, times."""
+"""Approval subject fields that hold no content: hashes, locations and times."""
 _PASSWORD_IN_URL: Final = re.compile(r"(://[^/@:\s]*:)[^/@\s]*(@)")
 
 
 class BundleExists(Exception):
-    """Nothing is ever overwritten."""
+    """The bundle file already exists and is not overwritten."""
 
 
 async def write_bundle(at: Installation, view: CommandView, why: str, file: Path, *, with_content: bool) -> list[str]:
-    """Make the archive (tar, gzip); the names in it. Raises BundleExists, or OSError when it cannot be written."""
+    """Write a .tar.gz and return its member names. Raises BundleExists, or OSError when it cannot be written."""
     saga, told = await at.status.saga(view.command_id), await journal_of(at, view.command_id)
     assert saga is not None, "the command was found just now"
     clean = cleaner(at.config)
@@ -106,7 +106,7 @@ async def write_bundle(at: Installation, view: CommandView, why: str, file: Path
 
 
 def manifest(at: Installation, view: CommandView, *, with_content: bool) -> dict[str, Any]:
-    """What it is about, made when, with which versions."""
+    """Describe the bundle's subject, creation time and software versions."""
     return {
         "command_id": view.command_id,
         "made_at": moment(at.clock.now_ms()),
@@ -124,7 +124,7 @@ def manifest(at: Installation, view: CommandView, *, with_content: bool) -> dict
 
 
 def configuration(config: Config) -> dict[str, Any]:
-    """As it is in force. Secrets stand in it by reference only; addresses of people are counted."""
+    """Return the effective configuration, with secrets as references and mail addresses as counts."""
     document: dict[str, Any] = config.settings.model_dump(mode="json")
     for section in document["notify"].values():
         section["recipients"] = f"{len(section['recipients'])} addresses"
@@ -145,7 +145,7 @@ def _host_only(url: str) -> str:
 
 
 def cleaner(config: Config) -> Callable[[str], str]:
-    """Takes tokens, passwords in addresses, and every secret that this user could read out of a text."""
+    """Return a function that redacts tokens, URL passwords and every secret this user can read."""
     secrets = sorted({s.value for s in _known(config) if len(s.value) >= SECRET_CHARS_MIN}, key=len, reverse=True)
     forms = [form for secret in secrets for form in (secret, json.dumps(secret)[1:-1])]
 
@@ -188,7 +188,7 @@ def _approval(approval: Approval, *, with_content: bool) -> dict[str, Any]:
 
 
 async def _contents(at: Installation, saga: Saga) -> dict[str, bytes]:
-    """The bytes that the plan names, as far as they were not erased."""
+    """Return the plan's artifacts, except erased ones."""
     plan = json.loads(saga.root.params)["plan"]
     digests = sorted({str(value) for name, value in plan.items() if name.endswith("_sha256") and value})
     found: dict[str, bytes] = {}

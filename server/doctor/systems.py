@@ -33,7 +33,7 @@ class External:
 
 
 def externals(ports: Ports) -> tuple[External, ...]:
-    """Every adapter that this process holds: what has bounds can take effect outside."""
+    """Return this process's adapters with external effects, which are those that declare bounds."""
     found = [
         External(name=name, system=str(getattr(adapter, "system", field)), adapter=adapter)
         for field, name, adapter in _held(ports)
@@ -51,7 +51,7 @@ def _held(ports: Ports) -> Iterator[tuple[str, str, Any]]:
 
 
 async def probes(ports: Ports) -> tuple[Checked, ...]:
-    """Ask each whether it could do its work."""
+    """Run each adapter's health probe."""
     performer = Performer(ports=ports, observe_deadline_s=PROBE_S)
     checked: list[Checked] = []
     for external in externals(ports):
@@ -65,12 +65,12 @@ _CANNOT_BE_ASKED: Final = Symptom(code="not_probed", severity=Severity.NOTE, det
 
 
 def bounds_of(ports: Ports) -> tuple[Bound, ...]:
-    """What each declares about how late a request can still take effect, with who enforces it."""
+    """Return each adapter's declared timing bounds and their sources."""
     return tuple(_bound(external, external.bounds) for external in externals(ports) if external.bounds is not None)
 
 
 def bound_symptoms(bounds: tuple[Bound, ...]) -> Iterator[Checked]:
-    """What is not known of them."""
+    """Report unknown timing bounds."""
     for bound in bounds:
         if bound.quiescent_after_s is None:
             fix = "Set max_run_s and max_run_source to the server's request time limit and what enforces it."

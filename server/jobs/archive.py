@@ -38,10 +38,10 @@ from server.jobs import schedule
 T = TypeVar("T")
 EVERY_MS: Final = 86_400_000
 TURN_S: Final = 600.0
-"""How often a worker asks whether it is time, and its own turn."""
+"""How often a worker checks whether it should archive."""
 LEAVES_READ: Final = 2_000
 EVENTS_MAX: Final = 100_000
-"""Of one saga; budgets keep it far below."""
+"""The event limit per saga. Retry budgets keep real sagas far below it."""
 LAST: Final = 2**62
 """Past every position."""
 
@@ -49,7 +49,7 @@ log = logging.getLogger("remit.archives")
 
 
 def folder(config: Config) -> Path:
-    """Where archives lie."""
+    """Return the archive folder."""
     return config.path(config.settings.retention.folder)
 
 
@@ -62,7 +62,7 @@ class Archived:
 
 
 async def archive(at: Installation, older_than_s: float) -> Archived:
-    """Move what was over so long ago. Raises StoreError; archiving_already when somebody is at it."""
+    """Archive commands that ended long enough ago. Raises StoreError, with archiving_already if a run is active."""
     now_ms, place = at.clock.now_ms(), folder(at.config)
     path = place / f"{spelt(now_ms)[:4]}-{at.identity.incarnation[-8:]}.db"
     with _alone(place):
@@ -78,7 +78,7 @@ async def archive(at: Installation, older_than_s: float) -> Archived:
 
 @contextmanager
 def _alone(place: Path) -> Iterator[None]:
-    """One process at a time (flock(2): it ends with the process)."""
+    """Hold an exclusive flock(2), which is released if the process dies."""
     place.mkdir(mode=0o700, parents=True, exist_ok=True)
     descriptor = os.open(place, os.O_RDONLY | os.O_DIRECTORY | os.O_CLOEXEC)
     try:
@@ -91,7 +91,7 @@ def _alone(place: Path) -> Iterator[None]:
 
 
 async def archive_from_time_to_time(at: Installation, older_than_days: float) -> None:
-    """Until it is cancelled: once a day, by one of all workers."""
+    """Archive once a day, on one worker, until cancelled."""
     while True:
         try:
             now_ms = at.clock.now_ms()
@@ -110,14 +110,14 @@ async def archive_from_time_to_time(at: Installation, older_than_days: float) ->
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Told:
-    """A saga's events in order. absent: the archive that holds its first ones and is not there, or cannot be read."""
+    """A saga's events in order. `absent` names a missing or unreadable archive that holds the first ones."""
 
     entries: tuple[Entry, ...]
     absent: str | None
 
     @property
     def events(self) -> tuple[Event, ...]:
-        """Without their places."""
+        """The events without their positions."""
         return tuple(entry.event for entry in self.entries)
 
 
@@ -127,7 +127,7 @@ async def journal_in(at: Installation, root_id: str) -> str | None:
 
 
 async def journal_of(at: Installation, root_id: str) -> Told:
-    """All that is known of what happened, wherever it lies."""
+    """Read a saga's events from the journal and its archive."""
     read = partial(journal.entries, after=0, limit=EVENTS_MAX, root_id=root_id)
     # One snapshot: events that were archived between two reads would be missed in both places.
     file, later = await at.store.read(lambda conn: (archives.file_of(conn, root_id=root_id), read(conn)))
@@ -136,7 +136,7 @@ async def journal_of(at: Installation, root_id: str) -> Told:
 
 
 async def content_of(at: Installation, sha256: str) -> Artifact | None:
-    """Stored content, from an archive where one took it over."""
+    """Read an artifact from the journal or its archive."""
     found = await at.store.read(partial(artifacts.get, sha256=sha256))
     erased = await at.store.read(partial(artifacts.erased_at_ms, sha256=sha256))
     if found is None or found.content is not None or erased is not None:
@@ -149,7 +149,7 @@ async def content_of(at: Installation, sha256: str) -> Artifact | None:
 
 
 async def _found_in(archive: Path, work: Callable[[Connection], T]) -> T | None:
-    """What is read there; None where it is not there or cannot be read: what else is known is told all the same."""
+    """Read from an archive. Return None if it is missing or unreadable, so that the rest can still be shown."""
     try:
         return await read_as_it_is(archive, work)
     except StoreError as error:
@@ -158,13 +158,13 @@ async def _found_in(archive: Path, work: Callable[[Connection], T]) -> T | None:
 
 
 def _there(config: Config) -> list[Path]:
-    """Every archive in the folder. A journal that was put back, or has all of a command again, names fewer."""
+    """List all archives in the folder. After a journal or command is restored, the journal may reference fewer."""
     return sorted(folder(config).glob("*.db"))
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Erasure:
-    """Whose journals say so, and the archives that may still hold it: they do not lie in the folder, or are damaged."""
+    """The commands that record an erasure, and the missing or corrupt archives that may still hold the content."""
 
     commands: tuple[str, ...]
     absent: tuple[str, ...]
@@ -190,7 +190,7 @@ async def erase_everywhere(at: Installation, sha256: str, *, operator: str, reas
 
 
 async def erase_in_archives(config: Config, sha256: str, now_ms: int) -> tuple[int, tuple[Path, ...]]:
-    """In how many it was, and those that could not be written to."""
+    """Erase content from archives. Return how many held it, and those that could not be written."""
     reached, closed = 0, []
     for path in _there(config):
         try:
@@ -224,8 +224,10 @@ def absence(config: Config, file: str) -> StoreUnusable:
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Examined:
-    """One archive, held against the journal. events: how many were moved there. ok None: it is not in the folder;
-    False: it holds something else, or cannot be read."""
+    """The result of verifying an archive against the journal.
+
+    `events` is the number archived. `ok` is None if the file is missing, and False if it differs or is unreadable.
+    """
 
     file: str
     events: int

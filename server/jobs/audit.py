@@ -31,7 +31,7 @@ REACHED: Final = "audit_reached"
 PATIENCE_S: Final = 120.0
 """How long an audit waits for a throttled system."""
 TURN_S: Final = 60.0
-"""How often a worker asks whether the next audit is due and its own."""
+"""How often a worker checks whether it should run an audit."""
 DAY_S: Final = 86_400.0
 
 log = logging.getLogger("remit.audit")
@@ -111,7 +111,7 @@ def _reached(conn: Connection) -> Cursor | None:
 
 
 def wanted_of(config: Config, now_ms: int) -> Wanted:
-    """The window that is configured, back from now."""
+    """Return the configured audit period, ending now."""
     section = config.settings.audit
     return Wanted(
         tenant=config.settings.gateway.tenant,

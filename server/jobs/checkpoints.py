@@ -47,12 +47,12 @@ from server.jobs.archive import absence, journal_of
 
 FILE_BYTES_MAX: Final = 256 * 1024 * 1024
 TAIL_BYTES: Final = 4_096
-"""Holds the newest note whole."""
+"""Enough to hold the newest note."""
 EVENTS_MAX: Final = 256
-"""So many new events are exported before their time has come, and so is a pivot."""
+"""This many new events, or a pivot, trigger an early export."""
 LOOK_S: Final = 1.0
 CONTRADICTED_S: Final = 60.0
-"""After this a journal that contradicts what was exported is read once more."""
+"""The delay before rechecking a journal that contradicts its checkpoints."""
 LOCK_POLL_S: Final = 0.05
 LOCK_TRIES: Final = 1_200
 
@@ -71,14 +71,14 @@ class JournalContradicts(Exception):
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Exported:
-    """What the file says. unreadable: notes in it that the key did not sign or that are none."""
+    """The export file's contents. `unreadable` covers notes that are malformed or not signed by the key."""
 
     checkpoints: tuple[Checkpoint, ...] = ()
     unreadable: int = 0
 
 
 def public_file(config: Config) -> Path:
-    """Where the public half lies, for whoever checks."""
+    """Return the path of the public checkpoint key."""
     return config.path(config.settings.checkpoints.public_file)
 
 
@@ -92,9 +92,9 @@ def make_key(private: Path, public: Path, installation: str) -> NoteKey:
 
 
 def signing_key(config: Config) -> NoteKey:
-    """The key of this journal's checkpoints, made where there was none. Raises KeyFileError.
+    """Load the checkpoint signing key, creating it on first use. Raises KeyFileError.
 
-    One of which only the public half is left is lost, not new: nothing is made in its place.
+    If only the public key exists, the private key was lost and is not replaced.
     """
     path, installation = config.path(config.settings.checkpoints.key_file), config.settings.installation.id
     if not path.exists() and not public_file(config).exists():
@@ -103,12 +103,12 @@ def signing_key(config: Config) -> NoteKey:
 
 
 def checking_key(config: Config) -> NotePublicKey:
-    """The public half. Raises KeyFileError, ConfigError."""
+    """Load the public checkpoint key. Raises KeyFileError, ConfigError."""
     return read_checking_key(public_file(config))
 
 
 def read_checking_key(path: Path) -> NotePublicKey:
-    """From a file. Raises KeyFileError, ConfigError."""
+    """Read a public checkpoint key from a file. Raises KeyFileError, ConfigError."""
     try:
         return decode_note_key(_files.decode(read_public_file(path, bytes_max=NOTE_BYTES_MAX), path).strip())
     except (NoteError, _files.FileError):
@@ -126,7 +126,7 @@ def export_file(config: Config) -> Path:
 
 
 def read_exported(path: Path, key: NotePublicKey) -> Exported:
-    """Everything in the file, in order; an unfinished last note is being written. Raises KeyFileError."""
+    """Read all notes in order. An incomplete last note is still being written. Raises KeyFileError."""
     if not path.exists():
         return Exported()
     return _parsed(read_public_file(path, bytes_max=FILE_BYTES_MAX).decode("utf-8", "replace"), key)
@@ -148,22 +148,22 @@ def _parsed(text: str, key: NotePublicKey) -> Exported:
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Compared(Exported):
-    """What the file says, and what of it the journal does not bear out, the earliest first."""
+    """The exported checkpoints and those that contradict the journal, earliest first."""
 
     findings: tuple[Contradicted, ...] = ()
 
     @property
     def ok(self) -> bool:
-        """Whether nothing speaks against the journal."""
+        """Whether the journal passed the comparison."""
         return not self.findings and not self.unreadable
 
     @property
     def restarts(self) -> tuple[Checkpoint, ...]:
-        """Where an operator said that the history went back on purpose."""
+        """The checkpoints at which an operator declared a deliberate rollback."""
         return tuple(each for each in self.checkpoints if each.restart)
 
     def document(self) -> dict[str, Any]:
-        """For programs."""
+        """Return the JSON representation."""
         return {
             "ok": self.ok,
             "count": len(self.checkpoints),
@@ -178,15 +178,15 @@ class Compared(Exported):
 
 
 async def compare(at: Installation, exported: Exported) -> Compared:
-    """Hold everything in the file against the journal."""
+    """Compare all exported checkpoints with the journal."""
     found = await _compare(Ledger(at.store), exported)
     return Compared(checkpoints=exported.checkpoints, unreadable=exported.unreadable, findings=found)
 
 
 async def write_checkpoint(at: Installation, *, restart: bool = False) -> tuple[Checkpoint, str]:
-    """Sign the journal as it is and export that. Raises ConfigError, KeyFileError, JournalContradicts, OSError.
+    """Sign and export a checkpoint. Raises ConfigError, KeyFileError, JournalContradicts, OSError.
 
-    restart: what was exported before is not held against the journal any more, and the note says so.
+    With `restart`, the note declares that earlier checkpoints no longer apply.
     """
     path, key, ledger = export_file(at.config), signing_key(at.config), Ledger(at.store)
     async with _alone(path) as descriptor:
@@ -198,8 +198,10 @@ async def write_checkpoint(at: Installation, *, restart: bool = False) -> tuple[
 
 
 async def prove(at: Installation, root_id: str) -> dict[str, Any]:
-    """Every event of a saga with its proof, under a fresh checkpoint. Raises what `write_checkpoint` does, and
-    StoreUnusable when some lie in an archive that is not there."""
+    """Every event of a saga with its proof, under a fresh checkpoint.
+
+    Raises what `write_checkpoint` does, and StoreUnusable when some are in a missing archive.
+    """
     checkpoint, note = await write_checkpoint(at)
     told = await journal_of(at, root_id)
     if told.absent is not None:
@@ -232,7 +234,7 @@ class Exporter:
 
     @property
     def position(self) -> int:
-        """Up to where the journal was read."""
+        """The last journal position read."""
         return self._ledger.position
 
     async def turn(self) -> Checkpoint | None:
@@ -258,10 +260,10 @@ class Exporter:
 
 
 async def export_from_time_to_time(at: Installation) -> None:
-    """Until it is cancelled. What cannot be exported is said at every turn, and tried again.
+    """Export checkpoints until cancelled, logging and retrying each failure.
 
-    A journal that is not what was signed may have forgotten what it sent: everything is frozen, once, until an operator
-    has looked.
+    A journal that contradicts a checkpoint may have lost records of sent requests, so everything is frozen, once,
+    for an operator to investigate.
     """
     every_s, exporter, frozen = at.config.settings.checkpoints.every_s, Exporter(at), False
     while True:
@@ -280,18 +282,18 @@ async def export_from_time_to_time(at: Installation) -> None:
 
 
 async def _due(at: Installation, position: int, every_s: float) -> None:
-    """Until it is time, or until what nobody outside knows of is much, or matters."""
+    """Wait for the interval, or until many or important events are unexported."""
     until_s = at.clock.awake_s() + every_s
     while (left_s := until_s - at.clock.awake_s()) > 0:
         await asyncio.sleep(min(LOOK_S, left_s))
-        with suppress(StoreError):  # the next turn says so
+        with suppress(StoreError):  # the next export reports it
             events, pivot = await at.store.read(lambda conn: journal.since(conn, position))
             if pivot or events >= EVENTS_MAX:
                 return
 
 
 async def _freeze(at: Installation) -> bool:
-    """Whether it could be written down."""
+    """Freeze everything, and return whether the freeze was stored."""
     reason, now_ms = "the journal does not match a signed checkpoint", at.clock.now_ms()
     try:
         await at.store.transact(lambda conn: stop_everything(conn, at.ids.new("act"), reason=reason, now_ms=now_ms))
@@ -313,7 +315,7 @@ def _checkpoint(at: Installation, ledger: Ledger, key: NoteKey, *, restart: bool
 
 
 def _append(descriptor: int, note: str) -> str:
-    """Whole or not at all, and on disk. What a power cut left unfinished is ended first."""
+    """Append atomically and durably, first terminating any torn earlier write."""
     size = os.fstat(descriptor).st_size
     ended = size == 0 or os.pread(descriptor, 2, size - 2) == b"\n\n"
     written = (note if ended else f"\n\n{note}").encode() + b"\n"
@@ -326,7 +328,7 @@ def _append(descriptor: int, note: str) -> str:
 
 @asynccontextmanager
 async def _alone(path: Path) -> AsyncIterator[int]:
-    """The file, open for appending, for one process at a time (flock(2): it ends with the process)."""
+    """Open the file for appending under an exclusive flock(2), which is released if the process dies."""
     path.parent.mkdir(mode=0o700, parents=True, exist_ok=True)
     flags = os.O_RDWR | os.O_APPEND | os.O_CREAT | os.O_CLOEXEC | os.O_NOFOLLOW
     descriptor = os.open(path, flags, PUBLIC_MODE)

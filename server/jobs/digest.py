@@ -35,7 +35,7 @@ WRITTEN_WITHIN_MS: Final = 10_000
 """Newer items wait for the next alert, because a row is committed slightly after its timestamp."""
 TOKENS_MAX: Final = 50
 ALIKE_SHOWN: Final = 3
-"""Of commands that wait alike so many are listed one by one, so that a flood hides nothing else."""
+"""How many similar commands are listed individually, so that a flood cannot hide the others."""
 
 log = logging.getLogger("remit.attention")
 

@@ -18,22 +18,22 @@ from server.installation import Installation
 
 TICK_S: Final = 10.0
 STEP_MS: Final = 2_000
-"""What may lie between two ticks beside the time that passed: the error of a clock that is kept (J in the protocol)."""
+"""The clock error tolerated between two heartbeats (J in the protocol)."""
 BELIEVED_S: Final = 3_600.0
-"""How long a jump ahead must last."""
+"""How long a forward clock jump must persist before it is trusted."""
 
 log = logging.getLogger("remit.server")
 
 
 class Vouched:
-    """The time that this process vouches for."""
+    """The time that this process trusts."""
 
     def __init__(self, clock: Clock) -> None:
         self._clock = clock
         self._wall_ms, self._boot_s = clock.now_ms(), clock.boot_s()
 
     def now_ms(self) -> int:
-        """The wall clock's time, or, while that is ahead of what the boot clock counted, the time that it counted."""
+        """Return wall time, or the time derived from the boot clock while wall time is ahead of it."""
         wall_ms, boot_s = self._clock.now_ms(), self._clock.boot_s()
         passed_s = boot_s - self._boot_s
         counted_ms = self._wall_ms + int(passed_s * 1000)
@@ -44,7 +44,7 @@ class Vouched:
 
 
 async def tick_from_time_to_time(at: Installation) -> None:
-    """Keep the clock's high-water mark and the journal's length on record, so that going back is noticed."""
+    """Keep the clock's high-water mark and the journal's length on record, so that a rollback is detected."""
     vouched = Vouched(at.clock)
     while True:
         try:

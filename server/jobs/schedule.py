@@ -15,7 +15,7 @@ from execution.store import periodic_jobs
 from execution.store.connection import Connection
 
 APART_MS: Final = 10_000
-"""How far the clocks of workers may be apart."""
+"""The tolerated clock skew between workers."""
 
 
 def began_ms(conn: Connection, name: str, now_ms: int) -> int:

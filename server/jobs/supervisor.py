@@ -10,7 +10,7 @@ from typing import Any, Final, TypeAlias
 AGAIN_S: Final = 60.0
 """Delay before a failed job is restarted."""
 Duty: TypeAlias = Callable[[], Coroutine[Any, Any, None]]
-"""Goes on until it is cancelled."""
+"""A background job that runs until cancelled."""
 
 log = logging.getLogger("remit.server")
 

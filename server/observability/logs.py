@@ -50,7 +50,7 @@ class JsonFormatter(logging.Formatter):
         self._secrets: set[str] = set()
 
     def hide(self, secrets: Iterable[Secret]) -> None:
-        """From now on these values are replaced wherever they occur."""
+        """Redact these values from all later log records."""
         self._secrets = self._secrets | {secret.value for secret in secrets if len(secret.value) >= SECRET_CHARS_MIN}
 
     def format(self, record: logging.LogRecord) -> str:

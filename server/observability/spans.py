@@ -15,21 +15,18 @@ if TYPE_CHECKING:
 
 
 class RedactingExporter(SpanExporter):
-    """Hands spans on without the tokens in their names and attributes."""
+    """Redacts tokens from span names and attributes before exporting."""
 
     def __init__(self, inner: SpanExporter) -> None:
         self._inner = inner
 
     def export(self, spans: Sequence[ReadableSpan]) -> SpanExportResult:
-        """As the exporter behind it does."""
         return self._inner.export([_redacted(span) for span in spans])
 
     def shutdown(self) -> None:
-        """The same."""
         self._inner.shutdown()
 
     def force_flush(self, timeout_millis: int = 30_000) -> bool:
-        """The same."""
         return self._inner.force_flush(timeout_millis)
 
 

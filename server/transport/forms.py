@@ -14,8 +14,10 @@ BODY_S_MAX: Final = 10.0
 
 
 class BadForm(Exception):
-    """Not a form that is read. Codes: content_type_not_supported, payload_too_large, body_too_slow, not_a_form,
-    duplicate_parameter."""
+    """The request body is not an acceptable form.
+
+    Codes: content_type_not_supported, payload_too_large, body_too_slow, not_a_form, duplicate_parameter.
+    """
 
     def __init__(self, code: str, status: int = 400) -> None:
         super().__init__(code)

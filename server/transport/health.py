@@ -24,19 +24,19 @@ from execution.store.periodic_jobs import last_seen_ms, note
 from execution.store.writer import Store
 
 WORKER_SEEN_S: Final = 30
-"""Three ticks of a worker."""
+"""Three worker heartbeats."""
 READ_S_MAX: Final = 2.0
 FREE_BYTES_MIN: Final = 16 * 1024 * 1024
 """Room for what a checkpoint of the write-ahead log takes, and for a few proposals."""
 WRITTEN_S: Final = 2.0
-"""How long one attempt to write speaks for the journal: whoever asks more often costs the disk nothing."""
+"""How long a write probe's result is cached, so that frequent polling adds no disk load."""
 ROUND: Final = "gateway"
-"""Under this name the time of the last attempt is kept: writing what stands there already would write nothing."""
+"""The job name under which a probe stores its time. Rewriting an unchanged value would not touch the disk."""
 
 
 @dataclass(slots=True, kw_only=True)
 class Health:
-    """What the health addresses of a gateway tell."""
+    """Implements the gateway's health endpoints."""
 
     store: Store
     clock: Clock
@@ -66,7 +66,7 @@ class Health:
         return seen or not self.with_worker, told
 
     async def _can_be_written(self) -> bool:
-        """A disk that failed is often mounted read-only, and then everything can still be read."""
+        """Probe with a write, because a failed disk is often remounted read-only."""
         now_s = self.clock.awake_s()
         if now_s - self._tried_s >= WRITTEN_S:
             self._tried_s = now_s
@@ -79,7 +79,7 @@ class Health:
         return self._writable
 
     def _keys(self) -> str:
-        """One that became unusable is told: the set that was read before stays in force, until the next start fails."""
+        """Report an invalid key set file. The previous set stays in use, but the next start would fail."""
         try:
             load_key_set(self.key_set)
         except KeyFileError as error:

@@ -25,7 +25,7 @@ from server.configuration.listeners import ListenerSection
 from server.transport.mcp_server import error_body
 
 REQUEST_S_MAX: Final = 60.0
-"""A call waits 20 s at most; an answer that nobody reads ends with the request."""
+"""Calls wait at most 20 s. This limit also ends responses that the client never reads."""
 _ONCE: Final = frozenset(
     {
         b"authorization",
@@ -48,7 +48,7 @@ log = logging.getLogger("remit.http")
 
 
 class HttpRefused(Exception):
-    """The request was refused at the door."""
+    """The HTTP guard refused the request."""
 
     def __init__(self, status: int, found: Refusal, headers: Mapping[str, str] | None = None) -> None:
         super().__init__(found.code)
@@ -67,7 +67,7 @@ def security_of(section: ListenerSection) -> TransportSecuritySettings:
 
 
 class Guard:
-    """The first look at a request. Raises HttpRefused."""
+    """The initial checks on a request. Raises HttpRefused."""
 
     def __init__(self, security: TransportSecuritySettings) -> None:
         self._security = TransportSecurityMiddleware(security)
@@ -82,7 +82,7 @@ class Guard:
 
 
 def _is_host(text: str) -> bool:
-    """Whether it is a name and perhaps a port. What followed them would be read as part of the request's address."""
+    """Whether this is only a host and optional port. Anything more would be parsed as part of the URL."""
     try:
         parts = urlsplit(f"//{text}")
         return parts.netloc == text and parts.username is None and (parts.port or 0) >= 0
@@ -91,7 +91,7 @@ def _is_host(text: str) -> bool:
 
 
 def _unambiguous(request: Request) -> None:
-    """No header twice that two readers could read differently, no two lengths (RFC 9112 §6.3)."""
+    """Reject ambiguous duplicate headers and conflicting body lengths (RFC 9112 §6.3)."""
     counted = Counter(name for name, _ in request.headers.raw if name in _ONCE)
     if any(count > 1 for count in counted.values()):
         raise HttpRefused(400, refusal("duplicate_header"), {"Connection": "close"})
@@ -106,7 +106,7 @@ async def bounded(
     send: Send,
     body: Callable[[Refusal], Mapping[str, Any]] = error_body,
 ) -> None:
-    """Let a request be worked on, for a limited time; answer what it was refused with, put into words by `body`."""
+    """Handle a request under a time limit, formatting any refusal with `body`."""
     try:
         async with asyncio.timeout(REQUEST_S_MAX):
             await work
@@ -125,7 +125,7 @@ async def bounded(
 def answering(
     handle: Callable[[Request], Awaitable[Response]], body: Callable[[Refusal], Mapping[str, Any]] = error_body
 ) -> ASGIApp:
-    """An application that answers each request by itself."""
+    """Wrap a request handler as an ASGI application."""
 
     async def app(scope: Scope, receive: Receive, send: Send) -> None:
         async def work() -> None:
@@ -143,6 +143,6 @@ def only(request: Request, *methods: str) -> None:
 
 
 def document(status: int, body: Mapping[str, Any], headers: Mapping[str, str] | None = None) -> Response:
-    """A JSON answer that is not kept anywhere."""
+    """Build an uncacheable JSON response."""
     fixed = {"Cache-Control": "no-store", "X-Content-Type-Options": "nosniff"}
     return Response(json.dumps(body), status, {**fixed, **(headers or {})}, "application/json")

@@ -27,7 +27,7 @@ log = logging.getLogger("remit.http")
 
 
 class BoundedProtocol(H11Protocol):
-    """HTTP/1.1 where a head that does not arrive ends the connection, however slowly its bytes drip in."""
+    """HTTP/1.1 with a total deadline for request headers, to stop slow-drip clients."""
 
     def __init__(self, *arguments: Any, **named: Any) -> None:
         super().__init__(*arguments, **named)
@@ -68,7 +68,7 @@ class BoundedProtocol(H11Protocol):
 
 
 class _Server(uvicorn.Server):
-    """Signals are the process's own: it sets `stop`."""
+    """A server that leaves signal handling to the process, which sets `stop`."""
 
     @contextlib.contextmanager
     def capture_signals(self) -> Generator[None, None, None]:
@@ -90,7 +90,7 @@ def url_of(listener: socket.socket, path: str = "") -> str:
 async def serve(
     app: ASGIApp, listener: socket.socket, stop: asyncio.Event, *, lifespan: Literal["on", "off"] = "off"
 ) -> None:
-    """Serve until `stop`, then answer what is under way, for at most GRACE_S."""
+    """Serve until `stop`, then finish in-flight requests for at most GRACE_S."""
     config = uvicorn.Config(
         app,
         http=BoundedProtocol,

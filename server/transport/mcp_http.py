@@ -39,15 +39,15 @@ from server.transport.token_endpoint import RESOURCE_PATH, resource_metadata
 
 BODY_S_MAX: Final = 20.0
 BODIES_BYTES_MAX: Final = 8 * MESSAGE_BYTES_MAX
-"""What all bodies under way may hold together."""
+"""The combined size limit of all in-flight request bodies."""
 CALLS_MAX: Final = 64
-"""Of one agent at once. There are `listening.CONNECTIONS_MAX` for all, and a call may wait."""
+"""Concurrent calls per agent. Calls can wait, and all agents share `CONNECTIONS_MAX` connections."""
 CAPABILITY: Final = "remit.capability"
 REALM: Final = 'Bearer realm="remit"'
 
 
 def app_of(tools: Tools, config: Config, health: Health, version: str) -> ASGIApp:
-    """The application: the door, and the protocol server behind it."""
+    """Build the ASGI application: request checks in front of the MCP server."""
     section = config.settings.http
     server = build(tools, version, lambda context: lambda: _capability(context))
     security = security_of(section)
@@ -64,7 +64,7 @@ def app_of(tools: Tools, config: Config, health: Health, version: str) -> ASGIAp
 
 
 def _capability(context: Context) -> Capability:
-    """What the door found in the header of this very request."""
+    """Return the capability verified from this request's Authorization header."""
     found = context.request.scope[CAPABILITY] if context.request is not None else None
     assert isinstance(found, Capability), "the door lets nobody through unproven"
     return found
@@ -72,7 +72,7 @@ def _capability(context: Context) -> Capability:
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Published:
-    """What a client is told that has no token yet: where the document lies, and what it says (RFC 9728 §3)."""
+    """The URL and content of the metadata for clients without a token (RFC 9728 §3)."""
 
     paths: frozenset[str]
     url: str
@@ -80,7 +80,7 @@ class Published:
 
     @classmethod
     def of(cls, config: Config) -> Published:
-        """For the address under which clients reach this gateway."""
+        """Build the metadata for the gateway's public URL."""
         audience = urlsplit(config.settings.gateway.audience)
         own = RESOURCE_PATH + audience.path
         url = f"{audience.scheme}://{audience.netloc}{own}"
@@ -89,7 +89,7 @@ class Published:
 
 @dataclass(slots=True)
 class Bodies:
-    """The memory that bodies under way take."""
+    """Tracks the memory used by in-flight request bodies."""
 
     held: int = 0
 
@@ -103,7 +103,7 @@ class Bodies:
 
 
 class Door:
-    """Everything that happens to a request before the protocol server sees it."""
+    """Authenticates and checks each request before it reaches the MCP server."""
 
     def __init__(
         self, inner: ASGIApp, gateway: Gateway, path: str, guard: Guard, health: Health, published: Published | None
@@ -150,7 +150,7 @@ class Door:
 
     @contextmanager
     def _place(self, agent: str) -> Generator[None, None, None]:
-        """One of those that an agent has, so that it takes none from others."""
+        """Hold one of the agent's concurrency slots, so that it cannot starve others."""
         if not self._places.take(agent):
             raise _busy()
         try:
@@ -159,7 +159,7 @@ class Door:
             self._places.give(agent)
 
     async def _nothing_misplaced(self, request: Request) -> None:
-        """No token anywhere but in the one header: not in the address, a cookie, or a header of its own."""
+        """Reject tokens in the URL, cookies or any header other than Authorization."""
         elsewhere = [value for name, value in request.headers.items() if name != "authorization"]
         try:
             await self._gateway.refuse_misplaced_tokens([request.url.query, *elsewhere])
@@ -187,7 +187,7 @@ class Door:
                 raise self._asking(403, error.refusal, "insufficient_scope") from None
 
     def _asking(self, status: int, found: Refusal, error: str | None) -> HttpRefused:
-        """A refusal that another token would change (RFC 6750 §3)."""
+        """Build a refusal that challenges the client for another token (RFC 6750 §3)."""
         asked = [REALM]
         if error is not None:
             asked += [f'error="{error}"', f'error_description="{found.code}"']

@@ -30,7 +30,7 @@ from server.agent_api.tools import INSTRUCTIONS, Answer, Call, Tools, ToolText
 MESSAGE_BYTES_MAX: Final = 32 * 1024 * 1024
 MESSAGE_DEPTH_MAX: Final = 2 * NESTING_MAX
 MESSAGE_VALUES_MAX: Final = 5_000
-"""Each value costs every later pass over the message far more than its bytes; no call needs a tenth of these."""
+"""Processing cost depends on value count more than size. No call needs a tenth of this limit."""
 ID_CHARS_MAX: Final = 128
 TOOLS_FRESH_MS: Final = 60_000
 LIST_TOOLS: Final = "tools/list"
@@ -66,7 +66,7 @@ def build(tools: Tools, version: str, caller_of: Callable[[Context], Caller]) ->
 
 
 def server_of(version: str, listing: Listing, calling: Calling, instructions: str = INSTRUCTIONS) -> Server[Any]:
-    """A protocol server that lists and calls in the given way."""
+    """Build an MCP server from list and call handlers."""
 
     async def list_tools(
         context: Context, params: mcp_types.PaginatedRequestParams | None
@@ -78,7 +78,7 @@ def server_of(version: str, listing: Listing, calling: Calling, instructions: st
             return await calling(context, params)
         except MCPError:
             raise
-        except Exception as error:  # the edge of the program: what went wrong is ours to know alone
+        except Exception as error:  # last resort: never expose internal errors to the agent
             log.error("a call of %s failed", params.name[:ID_CHARS_MAX], exc_info=error)
             raise MCPError(
                 code=mcp_types.INTERNAL_ERROR, message="Internal server error. See the gateway's log."
@@ -114,14 +114,14 @@ def parse_message(raw: bytes) -> Message:
     except ValidationError:
         raise refused("not_a_message") from None
     if isinstance(message, mcp_types.JSONRPCNotification) and isinstance(value, Mapping) and "id" in value:
-        raise refused("not_a_message")  # an id of another type: taken for a notification it would never be answered
+        raise refused("not_a_message")  # with an invalid id it would pass as a notification and get no response
     if isinstance(message, mcp_types.JSONRPCRequest) and len(str(message.id)) > ID_CHARS_MAX:
         raise refused("not_a_message")
     return message
 
 
 def error_body(found: Refusal) -> Mapping[str, Any]:
-    """A refusal of a message that reached no tool: a JSON-RPC error to nobody in particular."""
+    """Build a JSON-RPC error with no request id, for a message that reached no tool."""
     code = mcp_types.PARSE_ERROR if found.code == "not_json" else mcp_types.INVALID_REQUEST
     data = problem(found).model_dump(mode="json", exclude_none=True)
     return {"jsonrpc": "2.0", "id": None, "error": {"code": code, "message": found.code, "data": data}}

@@ -39,12 +39,12 @@ Incoming = SessionMessage | Exception
 
 
 class LineTooLong(Exception):
-    """A peer sent a line beyond every limit; there is no telling where the next message begins."""
+    """The peer sent an oversized line, so the start of the next message cannot be found."""
 
 
 @dataclass(frozen=True, slots=True)
 class Wire:
-    """The two ends of the protocol, away from descriptors 0 and 1."""
+    """The protocol's input and output, moved off descriptors 0 and 1."""
 
     reads: int
     writes: int
@@ -138,7 +138,7 @@ async def read_lines(descriptor: int, bytes_max: int = MESSAGE_BYTES_MAX) -> Asy
             try:
                 line = await reader.readuntil(b"\n")
             except asyncio.IncompleteReadError:
-                return  # an unfinished line at the end is no message
+                return  # discard an incomplete last line
             except asyncio.LimitOverrunError:
                 raise LineTooLong from None
             if line.strip():

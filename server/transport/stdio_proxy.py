@@ -36,10 +36,10 @@ from server.transport.mcp_server import CALL_TOOL, LIST_TOOLS, Context, listed, 
 CONNECT_S_MAX: Final = 5.0
 LIST_S_MAX: Final = 5.0
 ANSWER_S_MAX: Final = 15.0
-"""Beyond the wait that the call asks for."""
+"""The response timeout, added to the wait that the call requests."""
 ANSWER_BYTES_MAX: Final = 1_048_576
 IDLE_S_MAX: Final = 5.0
-"""A kept connection is given up before the gateway would close it."""
+"""Drop idle connections before the gateway closes them."""
 READS: Final = frozenset({QUERY.name})
 _COMPACT: Final = re.compile(r"[A-Za-z0-9_-]+\.[A-Za-z0-9_-]+\.[A-Za-z0-9_-]+")
 _TRACE: Final = ("traceparent", "tracestate")
@@ -51,19 +51,19 @@ log = logging.getLogger("remit.connect")
 
 
 class Unanswered(Exception):
-    """The request may have arrived, and no answer of the gateway came back."""
+    """The request may have reached the gateway, but no response came back."""
 
 
 @dataclass(frozen=True, slots=True)
 class Told:
-    """What the gateway answered: a result, or a refusal in its own words."""
+    """The gateway's response: a result or a refusal."""
 
     status: int
     document: Mapping[str, Any]
 
 
 class Remote:
-    """One gateway, as whoever the token file names at each call."""
+    """A client of a remote gateway. It rereads the token file for each call."""
 
     def __init__(self, url: str, token_file: Path, client: httpx2.AsyncClient, version: str) -> None:
         self._url = url
@@ -73,7 +73,10 @@ class Remote:
         self._sent = 0
 
     async def listing(self) -> Sequence[mcp_types.Tool]:
-        """The gateway's tools. While it cannot be asked: those that every gateway has, whose calls then say why."""
+        """List the gateway's tools.
+
+        If it is unreachable, list the standard tools, whose calls then report the error.
+        """
         try:
             told = await self._exchange(LIST_TOOLS, {}, LIST_S_MAX)
             return _answer(told, mcp_types.ListToolsResult).tools
@@ -84,7 +87,7 @@ class Remote:
         return [listed(PROPOSE), listed(QUERY)]
 
     async def calling(self, context: Context, params: mcp_types.CallToolRequestParams) -> mcp_types.CallToolResult:
-        """Hand one call on."""
+        """Forward a call to the gateway."""
         arguments: Mapping[str, Any] = params.arguments or {}
         meta: Mapping[str, Any] = context.meta or {}
         trace = {name: meta[name] for name in _TRACE if isinstance(meta.get(name), str)}
@@ -146,9 +149,9 @@ class Remote:
 async def remote(
     url: str, token_file: Path, version: str, ca: Path | None = None, proxy: Proxy | None = None
 ) -> AsyncIterator[Remote]:
-    """A way to the gateway at `url`. No redirect is followed, no proxy of the environment used, nothing sent twice.
+    """Open a client for the gateway at `url`, with no redirects, environment proxies or retries.
 
-    `ca`: certificates to trust instead of the system's. Raises OSError (ssl.SSLError) when they cannot be read.
+    `ca` replaces the system's trusted certificates. Raises OSError (ssl.SSLError) if it cannot be read.
     """
     trusted = ssl.create_default_context(cafile=None if ca is None else str(ca))
     limits = httpx2.Limits(max_connections=16, max_keepalive_connections=4, keepalive_expiry=IDLE_S_MAX)
@@ -162,7 +165,7 @@ async def remote(
 
 
 def _token(path: Path) -> str:
-    """What stands in the file, if it can be a token at all: nothing else becomes a header."""
+    """Read the token file, checking its format before it is used in a header."""
     try:
         raw = read_token(path)
         if not _COMPACT.fullmatch(raw):
@@ -189,7 +192,7 @@ async def _read(response: httpx2.Response) -> bytes:
 
 
 def _document(response: httpx2.Response, body: bytes) -> Mapping[str, Any]:
-    """The answer of the gateway itself; raises what anything else means."""
+    """Parse the gateway's response. Raises the matching error for any other response."""
     status = response.status_code
     try:
         found = json.loads(body)
@@ -203,7 +206,7 @@ def _document(response: httpx2.Response, body: bytes) -> Mapping[str, Any]:
 
 
 def _answer(told: Told, form: type[Answer]) -> Answer:
-    """The result of that form; raises what anything else means."""
+    """Validate the result's shape. Raises the matching error if it differs."""
     found = _problem(told.document)
     if found is not None:
         raise GatewayRefused(found)

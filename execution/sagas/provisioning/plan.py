@@ -34,8 +34,7 @@ class ServiceRules:
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class ProvisionSettings:
-    """What opening services needs of the configuration. mail_domain: right side of Message-IDs. The times are those of
-    the saga."""
+    """Provisioning settings and saga timings. `mail_domain` is the domain part of Message-IDs."""
 
     services: Mapping[str, ServiceRules] = field(default_factory=dict)
     mail_domain: str = "remit.invalid"
@@ -45,7 +44,7 @@ class ProvisionSettings:
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Provision:
-    """The frozen parameters: which application in which version, for which service, and what its customer is told."""
+    """Frozen parameters: the application and its version, the service, and the customer notification."""
 
     service: str
     application_id: str
@@ -66,12 +65,12 @@ class Provision:
 
 
 def resource(params: Mapping[str, Any]) -> str:
-    """The application's service, spelt as tokens spell it."""
+    """The resource name of the application's service, as used in tokens."""
     return resource_name(SERVICE, params["service"], params["application_id"])
 
 
 def plan(settings: ProvisionSettings, proposal: Proposal, content_sha256: str, previous: Previous) -> Plan:
-    """The plan of opening one service. Raises IntakeRefused."""
+    """Plan the provisioning of a service. Raises IntakeRefused."""
     if not is_segment(proposal.site) or not is_segment(proposal.object_id):
         raise IntakeRefused("invalid_name", field="application_id" if is_segment(proposal.site) else "service")
     rules = settings.services.get(proposal.site)
@@ -100,6 +99,6 @@ def policy(settings: ProvisionSettings, params: Mapping[str, Any]) -> str:
 
 
 def least(settings: ProvisionSettings, params: Mapping[str, Any]) -> Least:
-    """What the configuration asks of such a plan at least."""
+    """Return the configured minimum risk and approvals for the plan."""
     rules = settings.services.get(params["service"])
     return NOTHING if rules is None else rules.least

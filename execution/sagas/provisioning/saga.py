@@ -59,7 +59,7 @@ def services_of(ports: Ports, context: Context) -> Services:
 
 
 async def application_of(ports: Ports, context: Context) -> Application:
-    """The application as it stands now. Raises Unprepared when it cannot be read or is none."""
+    """Read the current application. Raises Unprepared if it is unreadable or missing."""
     wanted = Provision.of(context.params)
     found = await services_of(ports, context).application(wanted.application_id)
     if isinstance(found, CannotTell):
@@ -103,7 +103,7 @@ def _service(context: Context, application: Application) -> Service:
 
 
 async def recorded(ports: Ports, context: Context) -> Service:
-    """What the record says. Raises Unprepared where there is none."""
+    """Read the service record. Raises Unprepared if there is none."""
     record = needed(context.receipts.get(RECORD), "record_missing")
     return _read(await services_of(ports, context).recorded(key=record.resource_id))
 

@@ -37,7 +37,7 @@ def _cache(ports: Ports, context: Context) -> Cache:
 
 
 def addresses(context: Context, number: int) -> tuple[str, ...]:
-    """What that request names. Raises Unprepared before the publication and when there is nothing to name."""
+    """Return the URLs of one purge request. Raises Unprepared before publication or if there are none."""
     params = PublishParams.of(context.params)
     live = publication_of(context)
     named = batch(params.purge, number, params.purge_batch)
@@ -49,11 +49,11 @@ def _has_batch(params: Mapping[str, Any], number: int) -> bool:
 
 
 Named = Callable[[Context, int], tuple[str, ...]]
-"""What the request of that number names. Raises Unprepared."""
+"""Returns the URLs of the numbered purge request. Raises Unprepared."""
 
 
 def purge_step(number: int, *, after: str, operation: str, addresses: Named) -> Step[Ports]:
-    """One request, once the step `after` has succeeded. `operation` is part of its key."""
+    """Build a step that sends one purge request once the step `after` has succeeded. `operation` is part of its key."""
     suffix = "" if number == 1 else f"_{number}"
     name = PURGE + suffix
 
@@ -96,4 +96,4 @@ def purge_step(number: int, *, after: str, operation: str, addresses: Named) -> 
 PURGE_STEPS: Final[tuple[Step[Ports], ...]] = tuple(
     purge_step(number, after=PUBLISH, operation="purge", addresses=addresses) for number in range(1, BATCHES_MAX + 1)
 )
-"""The first is always there where a cache is configured, the others when there is that much to purge."""
+"""The first step runs whenever a cache is configured; the others only if there are enough URLs."""

@@ -15,11 +15,11 @@ _GONE: Final = frozenset({"gone", "deleted"})
 
 
 def once_told(seen: Sighting, context: Context, *steps: str) -> Sighting:
-    """`steps`: under which names the step that looks keeps its receipt. Without one, gone is not done yet."""
+    """Treat a missing post as done only if the step has a receipt, stored under one of the names in `steps`."""
     vanished = isinstance(seen, Present) and seen.receipt.data.get("status") in _GONE
     return Absent() if vanished and not context.receipts.keys() & set(steps) else seen
 
 
 def nowhere(seen: Sighting) -> bool:
-    """Not even a trace of it was seen: so does a read that lags behind see what is young."""
+    """Whether the lookup found no trace of the post, which is also how a stale read sees a new one."""
     return isinstance(seen, Absent) or (isinstance(seen, Foreign) and seen.code == "gone" and seen.receipt is None)

@@ -35,7 +35,7 @@ _METADATA: Final = (
     *("sources", "structured_data", "featured_image", "publish_at", "content_format", "content_bytes"),
     *("content_sha256", "source_sha256", "policy_version"),
 )
-"""What is kept of the parameters. Nobody's address: a repository is read by more people than a list of recipients."""
+"""The parameters to archive. Recipient addresses are excluded, because a repository has a wider audience."""
 
 _MAY_WRITE: Final = "the token must be able to write to the repository and read its base branch"
 _UNCACHED: Final = "authenticated, Cache-Control: no-cache; a replica's lag is declared as staleness"
@@ -58,14 +58,14 @@ def _repository(ports: Ports) -> Repository:
 
 
 def place_of(context: Context) -> str:
-    """Names the version inside the repository: `blog/article-0028/v1`, a repetition with its generation behind it."""
+    """Return the version's path, such as `blog/article-0028/v1`, plus the generation for a repeat."""
     params = PublishParams.of(context.params)
     suffix = generation_of(context.key).replace("#", "-")
     return f"{params.site}/{params.article_id}/v{params.version}{suffix}"
 
 
 def branch_of(context: Context) -> str:
-    """The version's branch. What git allows in no name (`a..b`, `a.`, `a.lock`) is spelt so that it stays itself."""
+    """Return the version's branch, escaping what Git forbids (`a..b`, `a.`, `a.lock`) without collisions."""
     return "/".join((BRANCHES, *(_branch_part(part) for part in place_of(context).split("/"))))
 
 
@@ -75,7 +75,7 @@ def _branch_part(name: str) -> str:
 
 
 async def version_of(ports: Ports, context: Context) -> ContentVersion:
-    """Everything that is kept, from frozen parameters and content: the same on every try."""
+    """Build the version to archive from frozen parameters and content, identically on every attempt."""
     params, place = PublishParams.of(context.params), place_of(context)
     source = await ports.artifacts.get(artifact_ref(params.source_sha256))
     if hashlib.sha256(source).hexdigest() != params.source_sha256:
@@ -103,7 +103,7 @@ def _archived(context: Context) -> Receipt:
 
 
 def _expected_commit(context: Context) -> str:
-    """The head that must still stand when the version is taken back. A ruling may have moved it."""
+    """Return the head that compensation expects. A ruling may have changed it."""
     return context.expected_version or _archived(context).version
 
 
@@ -132,8 +132,10 @@ async def _find_deleted(ports: Ports, context: Context) -> Sighting:
 
 
 def request_of(context: Context) -> PullRequest:
-    """A summary: whoever wants the content looks at the branch. Texts of the proposal are quoted, so that none of them
-    mentions anybody or refers to anything."""
+    """Build the pull request, with a summary instead of the content.
+
+    Proposal text is quoted so that it cannot trigger mentions or references.
+    """
     params, archived = PublishParams.of(context.params), _archived(context)
     lines = (
         f"Version {params.version} of `{params.article_id}` for the site `{params.site}`.",

@@ -18,14 +18,14 @@ IMAGE_BYTES_MAX: Final = 25 * 1024 * 1024
 EXTENSIONS: Final[Mapping[str, str]] = MappingProxyType(
     {"image/png": "png", "image/jpeg": "jpg", "image/gif": "gif", "image/webp": "webp"}
 )
-"""Every type that is taken, and how its files are named."""
+"""The accepted media types and their file extensions."""
 _FRAMES: Final = frozenset(range(0xC0, 0xD0)) - {0xC4, 0xC8, 0xCC}
 """JPEG markers that begin a frame."""
 _MARKER_IN_SCAN: Final = re.compile(rb"\xff+[^\x00\xd0-\xd7\xff]")
 _WEBP_PICTURES: Final[Mapping[bytes, tuple[int, bytes]]] = MappingProxyType(
     {b"VP8 ": (3, b"\x9d\x01\x2a"), b"VP8L": (0, b"\x2f"), b"ANMF": (0, b"")}
 )
-"""Chunks that hold a picture, and what must stand where in each."""
+"""Image chunk types, each with the offset and bytes of its signature."""
 
 
 def image_type(head: bytes) -> str | None:
@@ -40,8 +40,7 @@ def image_type(head: bytes) -> str | None:
 
 
 def is_whole(content: bytes, media_type: str) -> bool:
-    """Whether an image of that type, as `image_type` told it, has a size and a picture, and goes to its end: what no
-    program could show does not, nor does half a file."""
+    """Whether an image of the type from `image_type` has dimensions and pixel data and is not truncated."""
     try:
         return _READERS[media_type](content)
     except (EndsTooEarly, IndexError):

@@ -15,7 +15,7 @@ NOTIFY: Final = "SEND_NOTIFICATION"
 
 
 def message_of(context: Context) -> Message:
-    """The message. Raises Unprepared before the publication."""
+    """Build the notification mail. Raises Unprepared before the publication."""
     params = PublishParams.of(context.params)
     live = publication_of(context)
     return Message(

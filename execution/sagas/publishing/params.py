@@ -130,7 +130,7 @@ class PublishParams:
         return resource({"site": self.site, "article_id": self.article_id})
 
     def to_json(self) -> dict[str, Any]:
-        """As JSON values, with the hash beside them for people and later steps."""
+        """Return the parameters as JSON values, with their hash for operators and later steps."""
         return {**frozen_json(self), "proposal_hash": self.proposal_hash}
 
     @classmethod
@@ -160,7 +160,7 @@ _TUPLES: Final = frozenset(
 
 
 def resource(params: Mapping[str, Any]) -> str:
-    """One article on one site, spelt as tokens spell it."""
+    """Return an article's resource name, as used in tokens."""
     return f"site/{params['site']}/{params['article_id']}"
 
 
@@ -228,7 +228,7 @@ def _draft_categories(context: Context) -> tuple[int, ...] | None:
 
 
 def step_marker(context: Context, system: str, operation: str) -> str:
-    """The marker that an effect of this saga carries, from whichever step or gate it is asked."""
+    """Return the marker of one of the saga's effects. Every step and gate gets the same value."""
     params = PublishParams.of(context.params)
     key = effect_key(context, params.article_id, params.version, generation_of(context.key))
     return marker(context.installation, key.of(system, operation))

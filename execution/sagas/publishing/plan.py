@@ -32,7 +32,7 @@ from execution.text.timestamps import NotAMoment, instant, shown_in, zone_named
 
 CONTENT_BYTES_MAX: Final = 1_048_576
 STORED_BYTES_MAX: Final = 8_388_608
-"""Of what a site is to store: Markdown grows when it is rendered."""
+"""The size limit after rendering, which makes Markdown larger."""
 TITLE_CHARS_MAX: Final = 200
 STRUCTURED_BYTES_MAX: Final = 65_536
 ALT_CHARS_MAX: Final = 200
@@ -42,9 +42,9 @@ _DESCRIPTION_LOST: Final = (
     "This site does not use the Remit plugin, so meta_description is published only if an SEO plugin accepts it.",
 )
 LIMITS: Final[Mapping[str, int]] = {"excerpt": 1_000, "meta_description": 320}
-"""Characters of the optional texts."""
+"""Maximum lengths of the optional texts, in characters."""
 COUNTS: Final[Mapping[str, int]] = {"categories": 30, "tags": 30, "sources": 50, "notify": 10}
-"""Entries of the optional lists."""
+"""Maximum lengths of the optional lists."""
 WEBHOOKS_MAX: Final = 1
 POST_TYPES: Final = ("post", "page")
 _EXISTING_SLUG: Final = re.compile(r"(?!remit-[a-z2-7]{16})(?:[a-z0-9_-]|[^\x00-\xa0]){1,200}")
@@ -82,11 +82,14 @@ class SiteRules:
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class PublishSettings:
-    """What publishing needs of the configuration.
+    """Publishing settings and saga timings.
 
-    lists: addresses by list name; webhooks: names of lists that are receivers. archive, publications, monitoring, mail:
-    whether those systems are configured. pull_request: whether an archived version asks to be merged. mail_domain:
-    right side of Message-IDs. policy_version: of the rules above, shown to approvers. The times are those of the saga.
+    lists: mail addresses by list name.
+    webhooks: the names of lists that are webhook receivers.
+    archive, publications, monitoring, mail: whether each system is configured.
+    pull_request: whether to open a pull request for an archived version.
+    mail_domain: the domain part of Message-IDs.
+    policy_version: the version of these rules, shown to approvers.
     """
 
     sites: Mapping[str, SiteRules]
@@ -106,9 +109,11 @@ class PublishSettings:
 
 
 def policy(settings: PublishSettings, params: Mapping[str, Any]) -> str:
-    """The hash of what the configuration says about such a plan: where its site is, what its gate insists on, how much
-    is asked there at least, and who is behind the lists that it names. Other sites, other lists, times and limits do
-    not concern it."""
+    """Hash the configuration that governs the plan.
+
+    This covers its site's URL, required checks, minimum approvals and the members of its lists. Other sites and
+    lists, timings and limits are excluded.
+    """
     rules = settings.sites.get(params["site"])
     named = params.get("notify", ())
     judged: dict[str, Any] = {
@@ -124,7 +129,7 @@ def policy(settings: PublishSettings, params: Mapping[str, Any]) -> str:
 
 
 def least(settings: PublishSettings, params: Mapping[str, Any]) -> Least:
-    """What the configuration asks of such a plan at least."""
+    """Return the configured minimum risk and approvals for the plan."""
     rules = settings.sites.get(params["site"])
     return NOTHING if rules is None else rules.least
 
@@ -211,7 +216,7 @@ def _rules(settings: PublishSettings, proposal: Proposal) -> SiteRules:
 
 
 def _check_text(arguments: Mapping[str, Any]) -> None:
-    """Everything that is journaled must be Unicode that can be written down, and numbers finite."""
+    """Check that all journaled text is encodable Unicode and all numbers are finite."""
     try:
         canonical(arguments).encode()
         structured = len(canonical(arguments.get("structured_data")).encode())
@@ -237,7 +242,7 @@ def _format(arguments: Mapping[str, Any]) -> str:
 
 
 def _rendered(proposal: Proposal, content_sha256: str) -> tuple[bytes, Rendered]:
-    """The bytes that the site is to store, and how they came about."""
+    """Return the bytes to store on the site, and the rendering result."""
     if proposal.content is None:
         raise IntakeRefused("payload_missing", field="payload_ref")
     assert hashlib.sha256(proposal.content).hexdigest() == content_sha256
@@ -253,7 +258,7 @@ def _rendered(proposal: Proposal, content_sha256: str) -> tuple[bytes, Rendered]
 
 
 def _image(proposal: Proposal) -> Stored | None:
-    """The featured image, told by its first bytes."""
+    """Return the featured image, with its type detected from its first bytes."""
     image = proposal.stored.get("featured_image")
     if image is None and proposal.arguments.get("featured_image") is not None:
         raise IntakeRefused("payload_missing", field="featured_image")
@@ -285,7 +290,7 @@ def _inline_images(proposal: Proposal, html: str) -> tuple[dict[str, str], ...]:
 
 
 def _title(arguments: Mapping[str, Any]) -> str:
-    """In normal form C and trimmed, as every site stores it."""
+    """Return the title trimmed and in NFC, as sites store it."""
     title = unicodedata.normalize("NFC", _text(arguments, "title")).strip()
     if len(title.splitlines()) != 1:
         raise IntakeRefused("invalid_title", field="title")
@@ -344,7 +349,7 @@ def _mode(proposal: Proposal, previous: Previous) -> tuple[Mode, str | None]:
 
 
 def _base(previous: Previous) -> dict[str, str]:
-    """What was approved for the post that is to be written over; empty when we no longer know."""
+    """Return the approved content of the post to be replaced; empty if it is no longer known."""
     known = {name: previous.plan.get(name) for name in ("title", "excerpt", "content_sha256")}
     return {name: text for name, text in known.items() if isinstance(text, str)}
 
@@ -361,7 +366,7 @@ def _publish_at(arguments: Mapping[str, Any]) -> datetime | None:
 
 
 def _local(publish_at: datetime | None, rules: SiteRules) -> str | None:
-    """The same as the site's own clock shows it."""
+    """Return the publication time in the site's time zone."""
     if publish_at is None or not rules.timezone:
         return None
     return shown_in(publish_at, zone_named(rules.timezone))
@@ -374,7 +379,7 @@ def _milliseconds(moment: datetime) -> int:
 
 
 def _recipients(settings: PublishSettings, names: Iterable[str]) -> tuple[str, ...]:
-    """The addresses of those mail lists, each once; the first spelling of an address counts."""
+    """Return the lists' addresses without duplicates, keeping the first spelling of each."""
     unique: dict[str, str] = {}
     for name in names:
         if name in settings.webhooks:
@@ -389,7 +394,7 @@ def _recipients(settings: PublishSettings, names: Iterable[str]) -> tuple[str, .
 
 
 def _webhook(settings: PublishSettings, names: Iterable[str]) -> str:
-    """The one list among them that is a receiver; a publication tells one program at most."""
+    """Return the webhook among the lists. A publication can notify at most one."""
     found = [name for name in names if name in settings.webhooks]
     if len(found) > WEBHOOKS_MAX:
         raise IntakeRefused("too_many_webhooks", field="notify", limit=WEBHOOKS_MAX, actual=len(found))

@@ -12,7 +12,7 @@ from urllib.parse import urlsplit
 
 LIVE: Final = "{url}"
 BATCHES_MAX: Final = 4
-"""Requests of one publication, each a command of its own: a definition has its steps before anybody configures it."""
+"""Purge requests per publication. Each is a step, and steps are fixed before configuration is read."""
 
 
 def is_entry(entry: str) -> bool:
@@ -22,7 +22,10 @@ def is_entry(entry: str) -> bool:
 
 
 def planned(entries: Iterable[str], previous_url: str | None) -> tuple[str, ...]:
-    """What is frozen: entries for the live address as they are, those for the version before filled in, others once."""
+    """Return the purge entries to freeze.
+
+    Entries for the live URL stay as templates, those for the previous version are expanded, and others appear once.
+    """
     named: list[str] = []
     for entry in entries:
         named.append(entry)
@@ -47,20 +50,20 @@ def batch(named: tuple[str, ...], number: int, size: int) -> tuple[str, ...]:
 
 
 def filled(named: tuple[str, ...], live_url: str) -> tuple[str, ...]:
-    """Each address once, with the live one filled in; entries for it are left out when nobody knows it."""
+    """Substitute the live URL and remove duplicates. Templates are dropped if the URL is unknown."""
     known = (entry.replace(LIVE, live_url) for entry in named if live_url or LIVE not in entry)
     return tuple(dict.fromkeys(known))
 
 
 def live_address(reported: str, expected: str) -> str:
-    """Where readers find the article: as the site reports it, unless it reports another origin than its public one."""
+    """Return the article's public URL: the one the site reports, unless that is outside its public origin."""
     if expected and origin(reported) != origin(expected):
         return expected
     return reported or expected
 
 
 def origin(address: str) -> tuple[str, str]:
-    """Scheme and host with port; empty for what is no address."""
+    """Scheme and host with port; empty for an invalid URL."""
     try:
         parts = urlsplit(address)
     except ValueError:

@@ -68,8 +68,10 @@ async def _record(ports: Ports, context: Context) -> Prepared:
 
 
 async def _find_staged(ports: Ports, context: Context) -> Sighting:
-    """As staged, or as the later step of the same saga left it: the row has moved on, it has not drifted. A journal
-    that went back may not know that step, and the row bears our key."""
+    """Look up the row, accepting a later status set by the same saga as progress, not drift.
+
+    A restored journal may not know of that later step, but the row has our key.
+    """
     if RECORD in context.receipts:
         return await _find_published(ports, context)
     seen = await table_of(ports).observe(key=record_key(context), status="staged")

@@ -17,7 +17,7 @@ KIND: Final = "article.published"
 
 
 def event_of(context: Context) -> Event:
-    """What the receiver is told. Raises Unprepared before the publication."""
+    """Build the webhook event. Raises Unprepared before the publication."""
     params = PublishParams.of(context.params)
     live = publication_of(context)
     return Event(

@@ -21,7 +21,6 @@ KIND: Final = "article.withdrawn"
 
 
 def correction_of(context: Context) -> Message:
-    """The message."""
     params = WithdrawParams.of(context.params)
     return Message(
         message_id=message_id(context),
@@ -33,7 +32,7 @@ def correction_of(context: Context) -> Message:
 
 
 def event_of(context: Context) -> Event:
-    """What the receiver is told. Raises Unprepared before the article is down."""
+    """Build the webhook event. Raises Unprepared before the article is withdrawn."""
     params = WithdrawParams.of(context.params)
     down = needed(context.receipts.get(UNPUBLISH), "withdrawal_missing")
     return Event(

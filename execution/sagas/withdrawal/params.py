@@ -26,12 +26,15 @@ REASON_CHARS_MAX: Final = 500
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class WithdrawParams:
-    """See the module.
+    """The frozen parameters of a withdrawal.
 
-    publication: the command that published it, `publication_generation` its generation. base_version: what must stand
-    there until we write. incidents: whether the customer keeps a record of incidents; recorded: whether there is a row
-    of the publication to mark. purge: what the cache is to forget, as addresses. monitored: whether a check watches it.
-    recipients, webhook: who was told of the publication and is told of its end.
+    publication, publication_generation: the publishing command and its generation.
+    base_version: the post version expected before our write.
+    incidents: whether the customer records incidents.
+    recorded: whether there is a publication row to update.
+    purge: the URLs to purge.
+    monitored: whether the article has a monitoring check.
+    recipients, webhook: who was notified of the publication and gets the correction.
     """
 
     site: str
@@ -63,7 +66,7 @@ class WithdrawParams:
         return digest_of(self)
 
     def to_json(self) -> dict[str, Any]:
-        """As JSON values."""
+        """Return the parameters as JSON values."""
         return frozen_json(self)
 
     @classmethod

@@ -36,7 +36,7 @@ WITHDRAW: Final = "withdraw_article"
 
 
 async def subject(ports: Ports, context: Context) -> Mapping[str, Any] | CannotTell:
-    """What a person approves: what would be taken down, as it stands there now, why, and who would be told."""
+    """Build the approval subject: the post in its current state, the reason, and who will be notified."""
     params = WithdrawParams.of(context.params)
     seen = await site_of(ports, context).read(post_id=params.post_id)
     if isinstance(seen, CannotTell):
@@ -64,7 +64,7 @@ async def subject(ports: Ports, context: Context) -> Mapping[str, Any] | CannotT
 
 
 def planned(plan: Mapping[str, Any]) -> Mapping[str, Any]:
-    """What of that follows from the frozen plan."""
+    """Return the parts of the subject that derive from the frozen plan."""
     params = WithdrawParams.of(plan)
     return {
         "title": params.title,
@@ -140,7 +140,7 @@ def withdrawal_of(publication: Saga, *, reason: str) -> Proposal:
 
 
 def intent(settings: PublishSettings) -> Intent:
-    """The intent `withdraw_article`, which operators alone can have."""
+    """The intent `withdraw_article`, which only operators can use."""
     older, current = (
         replace(definition, deadline_s=settings.deadline_s, approval_ttl_s=settings.approval_ttl_s)
         for definition in (ARTICLE_WITHDRAW_V1, ARTICLE_WITHDRAW_V2)

@@ -53,7 +53,7 @@ def _publication_key(context: Context) -> str:
 
 
 def incident_of(context: Context) -> Incident:
-    """What is written down. Its key comes from the withdrawal's own, so that each withdrawal is one incident."""
+    """Build the incident row. Its key derives from the withdrawal's, so each withdrawal has one incident."""
     params = WithdrawParams.of(context.params)
     return Incident(
         key=context.marker,
@@ -85,7 +85,7 @@ async def _find_marked(ports: Ports, context: Context) -> Sighting:
 
 
 def check_of(context: Context) -> Check:
-    """The article's one check, which now watches that its page is gone; a later version takes it over again."""
+    """Build the article's check, now expecting the page to be gone. A later version reuses the check."""
     params = WithdrawParams.of(context.params)
     return Check(
         key=check_key(context, params.site, params.article_id),
