@@ -1,0 +1,275 @@
+"""The declared provisioning intent, unchanged, against four HTTP services. Results are read from the services' data."""
+
+import contextlib
+import json
+
+import pytest
+from server.intents.declared.loader import parse
+
+from adapters.sandbox.faults import Fault, FaultKind
+from adapters.sandbox.injection import FakeServer
+from adapters.sandbox.provisioning import Services
+from adapters.sandbox.rest import Circumstances
+from adapters.sandbox.wire import Response
+from execution.core.events import Fact
+from execution.store.journal import saga_chain
+from execution.views.review_case import case_of
+from remit import Secret
+from remit.testing import Harness, OperationRefused
+from server.intents.provisioning import DECLARATION
+
+APPLICATION = {"application_id": "app-1", "application_version": 1}
+ACTIVATED = (["active"], ["active"], 1)
+CANCELLED = (["cancelled"], [], 0)
+CREATE, CANCEL, GRANT = "POST /records", "POST /records/rec-1/cancel", "POST /entitlements"
+UNBOUNDED = ("max_run_s = 30", "")
+NOT_READY = [
+    ({"paid": False}, "not_paid"),
+    ({"paid": "false"}, "not_paid"),
+    ({"approved_version": 2}, "versions_differ"),
+    ({"signed_version": None}, "versions_differ"),
+    ({"material_version": 2}, "versions_differ"),
+    ({"approved_version": 2, "signed_version": 2, "material_version": 2}, "versions_differ"),
+    ({"id": "another"}, "application"),
+]
+
+
+class Company(Services):
+    """`after` maps a request to what happens right after it. With `slow`, grants get a 500 but stay queued."""
+
+    def __init__(self):
+        super().__init__(lambda: self.remit.clock.now_ms() / 1000)
+        self.servers, self.after, self.writes, self.queued, self.slow = {}, {}, [], [], False
+
+    def serve(self, service):
+        def answer(request, at):
+            if self.slow and request.line == GRANT:
+                self.queued.append(request)
+                return Response(status=500, body=b"")
+            if request.method == "POST":
+                self.writes.append(request.line)
+            response = service.answer(request, at)
+            self.after.pop(request.line, lambda: None)()
+            return response
+
+        self.servers[service] = FakeServer(answer)
+        return self.servers[service]
+
+    def fault(self, service, match, kind, **options):
+        self.servers[service].faults.arm(Fault(match=match, kind=FaultKind(kind), **options))
+
+    def repair(self, service):
+        service.refusal = None
+        self.servers[service].faults.clear()
+
+    def land_slow_grant(self):
+        assert self.entitlements.answer(self.queued[0], Circumstances()).status == 201
+
+    def data(self):
+        records, grants = ([row["status"] for row in each.rows] for each in (self.erp, self.entitlements))
+        return records, grants, len(self.notices.rows)
+
+    async def events(self, command):
+        return await self.remit.store.hot(lambda conn: saga_chain(conn, command))
+
+    async def shown_in_review(self, command):
+        saga = await self.remit.saga(command)
+        (review,) = (each for each in saga.reviews if each.closed_at_ms is None)
+        case = case_of(saga, review, await self.events(command), None, self.remit.clock.now_ms())
+        return {record.system: record.verdict for record in case.records if record.step in ("RECORD", "ENTITLE")}
+
+
+@contextlib.asynccontextmanager
+async def running(edit=("", "")):
+    intent, company, settings = parse(DECLARATION.read_text().replace(*edit)), Company(), {}
+    async with contextlib.AsyncExitStack() as stack:
+        for name, service in company.by_name.items():
+            server = await stack.enter_async_context(company.serve(service))
+            settings |= {f"{name}_url": server.url, f"{name}_token": Secret(service.token)}
+        company.remit = await stack.enter_async_context(Harness(intent, intent.settings(**settings)))
+        company.application = company.crm.apply("app-1")
+        yield company
+
+
+async def test_notice_follows_both_writes():
+    async with running() as c:
+        command = await c.remit.propose(**APPLICATION)
+        assert ((await c.remit.settle(command)).state, c.writes) == ("AWAITING_APPROVAL", [])
+        done = await c.remit.approve(command)
+        assert (done.state, done.verified, c.data()) == ("SUCCESS", True, ACTIVATED)
+        assert c.entitlements.find(record="rec-1", application="app-1", customer="customer-1", product="fibre-500")
+        assert c.notices.find(customer="customer-1", text="Your fibre-500 is ready.")
+        assert (await c.remit.run(**APPLICATION)).command_id == command
+        assert (c.writes, await c.remit.audit()) == ([CREATE, GRANT, "POST /notices"], [])
+
+
+@pytest.mark.parametrize("kind", ["status_before", "drop_before", "drop_after"])
+async def test_failed_notice_is_retried_alone(kind):
+    async with running() as c:
+        c.fault(c.notices, "POST", kind, left=4)
+        assert ((await c.remit.run(**APPLICATION)).state, c.data()) == ("SUCCESS", ACTIVATED)
+        assert c.writes == [CREATE, GRANT, "POST /notices"]
+
+
+async def test_rejected_notice_is_reviewed_and_undoes_nothing():
+    async with running() as c:
+        c.notices.refusal = "no_address"
+        stopped = await c.remit.run(**APPLICATION)
+        assert (stopped.state, c.data()) == ("NEEDS_REVIEW", (["active"], ["active"], 0))
+        c.repair(c.notices)
+        assert ((await c.remit.rule(stopped.command_id, "continue")).state, c.data()) == ("SUCCESS", ACTIVATED)
+
+
+@pytest.mark.parametrize("kind", ["replay", "drop_before", "drop_after"])
+async def test_refused_entitlement_cancels_the_record_once(kind):
+    async with running() as c:
+        c.entitlements.refusal, first = "no_coverage", {}
+        c.after[CANCEL] = lambda: (first.update(c.erp.rows[0]), c.remit.clock.skip(1))
+        c.fault(c.erp, CANCEL, kind)
+        done = await c.remit.run(**APPLICATION)
+        assert (done.state, done.error, c.data()) == ("COMPENSATED", "no_coverage", CANCELLED)
+        assert c.writes.count(CANCEL) == (2 if kind == "replay" else 1)
+        assert (c.erp.rows, await c.remit.audit()) == ([first], [])
+
+
+async def test_cancelled_key_is_not_revived_by_a_new_proposal():
+    async with running() as c:
+        c.entitlements.refusal = "no_coverage"
+        command = (await c.remit.run(**APPLICATION)).command_id
+        c.repair(c.entitlements)
+        assert ((await c.remit.run(**APPLICATION)).command_id, c.data()) == (command, CANCELLED)
+        assert (await c.remit.run(**APPLICATION, revision=2)).state == "SUCCESS"
+        assert c.data() == (["cancelled", "active"], ["active"], 1)
+        assert c.erp.rows[0]["key"] != c.erp.rows[1]["key"]
+
+
+async def test_key_cancelled_while_its_response_was_lost_is_not_sent_again():
+    async with running() as c:
+        c.fault(c.erp, CREATE, "drop_after")
+        c.after[CREATE] = lambda: c.erp.cancel(c.erp.rows[0])
+        stopped = await c.remit.run(**APPLICATION)
+        assert (stopped.reviews, c.writes, c.data()) == (("CONFLICT",), [CREATE], CANCELLED)
+
+
+async def failed_cancellation(c):
+    c.after[CREATE] = lambda: setattr(c.erp, "refusal", "period_closed")
+    stopped = await c.remit.run(**APPLICATION)
+    assert (stopped.reviews, stopped.error) == (("COMPENSATION_FAILED",), "period_closed")
+    assert c.data() == (["active"], [], 0)
+    c.repair(c.erp)
+    return stopped.command_id
+
+
+@pytest.mark.parametrize("by_hand", [False, True])
+async def test_failed_cancellation_shows_both_systems_and_the_ruling_queries_them_again(by_hand):
+    async with running() as c:
+        c.entitlements.refusal = "no_coverage"
+        command = await failed_cancellation(c)
+        assert await c.shown_in_review(command) == {"erp": "PRESENT", "entitlements": "ABSENT"}
+        assert (await c.remit.rule(command, "present")).state == "NEEDS_REVIEW"
+        c.fault(c.entitlements, "GET", "status_before", left=0)
+        await c.remit.rule(command, "continue")
+        assert c.data() == (["active"], [], 0)
+        if by_hand:
+            c.erp.cancel(c.erp.rows[0])
+        c.repair(c.entitlements)
+        assert ((await c.remit.settle(command)).state, c.data()) == ("COMPENSATED", CANCELLED)
+        assert c.writes.count(CANCEL) == (1 if by_hand else 2)
+
+
+@pytest.mark.parametrize("lag_s", [5, 900])
+@pytest.mark.parametrize("name", ["erp", "entitlements"])
+async def test_lost_response_is_found_by_key_after_the_declared_lag(name, lag_s):
+    async with running(("lag_s = 5", f"lag_s = {lag_s}")) as c:
+        c.by_name[name].lag_s = lag_s
+        c.fault(c.by_name[name], "POST", "drop_after")
+        assert ((await c.remit.run(**APPLICATION)).state, c.data()) == ("SUCCESS", ACTIVATED)
+        assert c.writes == [CREATE, GRANT, "POST /notices"]
+
+
+@pytest.mark.parametrize("name", ["erp", "entitlements"])
+async def test_lost_request_is_resent_only_after_the_declared_lag(name):
+    async with running(("lag_s = 5", "lag_s = 900")) as c:
+        c.fault(c.by_name[name], "POST", "drop_before")
+        assert ((await c.remit.run(**APPLICATION)).state, c.data()) == ("SUCCESS", ACTIVATED)
+        assert c.by_name[name].rows[0]["created_at"] > c.application["created_at"] + 900
+
+
+async def test_record_is_never_cancelled_while_the_entitlement_is_unknown():
+    async with running() as c:
+        c.fault(c.entitlements, GRANT, "drop_after")
+        c.after[GRANT] = lambda: c.fault(c.entitlements, "GET", "status_before", left=0)
+        command = (await c.remit.run(**APPLICATION)).command_id
+        with pytest.raises(OperationRefused, match="too_late"):
+            await c.remit.cancel(command)
+        c.remit.clock.skip(24 * 3600)
+        assert (await c.remit.settle(command)).reviews == ("OUTCOME_UNKNOWN",)
+        with pytest.raises(OperationRefused, match="verdict_not_offered"):
+            await c.remit.rule(command, "compensate")
+        await c.remit.rule(command, "abandon")
+        c.repair(c.entitlements)
+        await c.remit.rule(command, "abandon")
+        rulings = [json.loads(event.body) for event in await c.events(command) if event.type is Fact.RULED]
+        assert [ruling["refused"] for ruling in rulings] == ["cannot_be_read", "seen_there"]
+        assert c.writes == [CREATE, GRANT]
+        assert ((await c.remit.rule(command, "present")).state, c.data()) == ("SUCCESS", ACTIVATED)
+
+
+@pytest.mark.parametrize(("change", "code"), NOT_READY)
+async def test_application_that_is_not_ready_never_reaches_the_erp(change, code):
+    async with running() as c:
+        c.application.update(change)
+        done = await c.remit.settle(await c.remit.propose(**APPLICATION))
+        assert (done.state, done.error, c.erp.requests, c.writes) == ("FAILED", code, [], [])
+
+
+@pytest.mark.parametrize("step", ["record", "entitle"])
+@pytest.mark.parametrize(("change", "code"), [NOT_READY[0], NOT_READY[2], ({"product": "fibre-1000"}, "application")])
+async def test_application_is_checked_again_before_each_write(step, change, code):
+    async with running() as c:
+        command = (await c.remit.settle(await c.remit.propose(**APPLICATION))).command_id
+        if step == "record":
+            c.application.update(change)
+        c.after[CREATE] = lambda: c.application.update(change)
+        assert (await c.remit.approve(command)).error == code
+        assert c.data() == (([], [], 0) if step == "record" else CANCELLED)
+
+
+@pytest.mark.parametrize("revoked", [False, True])
+async def test_entitlement_that_lands_before_the_cancellation_stops_it(revoked):
+    async with running() as c:
+        c.slow = True
+        command = await failed_cancellation(c)
+        c.land_slow_grant()
+        stopped = await c.remit.rule(command, "continue")
+        assert (stopped.error, c.data()) == ("pivot_landed_late", (["active"], ["active"], 0))
+        assert await c.shown_in_review(command) == {"erp": "PRESENT", "entitlements": "PRESENT"}
+        if revoked:
+            c.entitlements.cancel(c.entitlements.rows[0])
+        done = await c.remit.rule(command, "continue" if revoked else "abandon")
+        expected = ("COMPENSATED", "cancelled") if revoked else ("FAILED", "active")
+        assert (done.state, c.erp.rows[0]["status"]) == expected
+
+
+@pytest.mark.parametrize("later_s", [0, 1200])
+@pytest.mark.parametrize("decided_by", ["remit", "operator"])
+async def test_entitlement_that_lands_after_the_cancellation_is_reviewed(decided_by, later_s):
+    async with running(UNBOUNDED if decided_by == "operator" else ("", "")) as c:
+        c.slow = True
+        c.after[CANCEL] = lambda: (c.land_slow_grant(), setattr(c.entitlements, "lag_s", later_s))
+        done = await c.remit.run(**APPLICATION)
+        if decided_by == "operator":
+            done = await c.remit.rule(done.command_id, "abandon")
+        assert (done.reviews, done.error) == (("DUPLICATE",), "exists_after_undoing")
+        assert c.data() == (["cancelled"], ["active"], 0)
+        assert (await c.remit.rule(done.command_id, "continue")).reviews == ()
+
+
+async def test_rechecks_end_and_leave_a_later_entitlement_to_the_audit():
+    async with running() as c:
+        c.slow = True
+        command = (await c.remit.run(**APPLICATION)).command_id
+        assert ((await c.remit.settle(command, within_s=7200)).reviews, c.data()) == ((), CANCELLED)
+        assert (await c.remit.saga(command)).root.next_check_at_ms is None
+        c.land_slow_grant()
+        assert await c.remit.audit() == ["exists_after_undoing"]
