@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterator, Sequence
 from dataclasses import asdict, dataclass
 from pathlib import Path
-from typing import TYPE_CHECKING, Annotated
+from typing import TYPE_CHECKING, Annotated, Literal
 
 import typer
 from rich.console import RenderableType
@@ -194,8 +194,9 @@ def demo(
     ] = None,
     home: HomeOption = None,
     as_json: JsonOption = False,
+    name: Annotated[Literal["publish", "order", "provisioning"], typer.Argument(help="The demo to run.")] = "publish",
 ) -> None:
-    """Watch a publication survive a worker crash. Needs no setup."""
+    """Watch a command survive a worker crash. Needs no setup."""
     from server.demo import run
 
-    raise typer.Exit(run(keep, as_json=as_json))
+    raise typer.Exit(run(keep, as_json=as_json, name=name))

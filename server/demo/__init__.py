@@ -2,7 +2,7 @@
 
 An agent proposes an article, an operator approves it, the worker is killed between WordPress's commit and its response,
 and the agent retries. A naive tool then faces the same lost response. Every reported result is read from a process, the
-journal or the sandbox. The script is in `story`.
+journal or the sandbox. The script is in `story`, and that of the order and provisioning demos in `intent_story`.
 """
 
 from __future__ import annotations
@@ -10,8 +10,12 @@ from __future__ import annotations
 from pathlib import Path
 
 
-def run(keep: Path | None = None, *, as_json: bool = False) -> int:
+def run(keep: Path | None = None, *, as_json: bool = False, name: str = "publish") -> int:
     """Run the demo and return 0 if the counts are correct. Raises CommandFailed if it cannot finish."""
+    if name != "publish":
+        from server.demo import intent_story
+
+        return intent_story.tell(name, keep, as_json=as_json)
     from server.demo.story import tell
 
     return tell(keep, as_json=as_json)

@@ -49,15 +49,16 @@ class Agent:
 
     async def propose(self) -> Any:
         """Submit the demo article, with identical arguments every time."""
-        answer = await self._call("propose_publish", {**article(), "wait_seconds": 0})
+        answer = await self.call("propose_publish", {**article(), "wait_seconds": 0})
         self.proposed.append(answer)
         return answer
 
     async def status(self, command_id: str) -> Any:
         """Query the command's status, waiting briefly for a change."""
-        return await self._call("query_command_status", {"command_id": command_id, "wait_seconds": 5})
+        return await self.call("query_command_status", {"command_id": command_id, "wait_seconds": 5})
 
-    async def _call(self, tool: str, arguments: dict[str, Any]) -> Any:
+    async def call(self, tool: str, arguments: dict[str, Any]) -> Any:
+        """Call a tool and return its result. Raises CommandFailed if it is refused."""
         answer = json.loads(await self.host.ask(json.dumps({"tool": tool, "arguments": arguments})))
         if answer["refused"]:
             raise CommandFailed(answer["answer"]["code"], f"{tool} was refused.", answer["answer"]["fix"])
@@ -77,5 +78,5 @@ def must(holds: bool, otherwise: str) -> None:
         raise CommandFailed(
             "demo_differs",
             otherwise,
-            "Run `remit demo --keep demo-home`, then inspect it with `remit ls --home demo-home`.",
+            "Repeat the demo with `--keep demo-home`, then run `remit ls --home demo-home`.",
         )

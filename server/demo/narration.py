@@ -23,6 +23,13 @@ _TOLD: Final = frozenset(
         Trigger.SUCCEEDED,
     }
 )
+_WRITES: Final[dict[str, str]] = {
+    Fact.RECEIPT_RECORDED: "done: {receipt[resource_id]}",
+    Fact.ATTEMPT_REFUSED: "refused: {code}",
+    Fact.ATTEMPT_LOST: "sent, but the response was lost",
+    Fact.TAKEN_OVER: "taken over by the new worker",
+    Trigger.FOUND_PRESENT: "found by a lookup, so not sent again",
+}
 
 
 class Teller:
@@ -52,6 +59,11 @@ class Teller:
             self.say(f"{event['step']:24} lookup result: {event['body']['verdict']}")
         elif event["type"] in _TOLD:
             self.say(f"{event['step']:24} {event['type']:14} -> {state}")
+
+    def write_event(self, event: dict[str, Any]) -> None:
+        """Print a journal event if it says what became of a write."""
+        if text := _WRITES.get(event["type"]):
+            self.say(f"{event['step']:24} {text.format_map(event['body'] or {})}")
 
     def _line(self, text: str, style: str) -> None:
         self._console.print(Text(visible(text), style=style))

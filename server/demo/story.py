@@ -5,10 +5,6 @@ from __future__ import annotations
 import asyncio
 import hashlib
 import json
-import shlex
-import signal
-import sys
-import tempfile
 from dataclasses import asdict, dataclass
 from pathlib import Path
 from typing import Any, Final
@@ -20,10 +16,11 @@ from server.configuration.settings import EngineSection
 from server.demo import sandbox as sandboxes
 from server.demo.context import Agent, Play, article, must
 from server.demo.narration import Teller, replayed
-from server.demo.processes import PYTHON, Child, Stage
+from server.demo.processes import PYTHON, Child
+from server.demo.runner import perform, report
 from server.demo.sandbox import Sandbox
 from server.demo.scoreboard import EXPECTED, Counts, count, differences, drawn
-from server.exits import CommandFailed, Exit
+from server.exits import Exit
 
 TIME_SCALE: Final = 0.25
 CALLS: Final = EXPECTED.calls
@@ -50,17 +47,9 @@ class Outcome:
 
 def tell(keep: Path | None, *, as_json: bool) -> int:
     """Run the demo and return 0 if the counts are correct."""
-    if keep is not None and keep.exists() and (not keep.is_dir() or any(keep.iterdir())):
-        raise CommandFailed(
-            "home_exists", f"{keep} already exists and is not empty.", "Pass another directory to --keep."
-        )
     teller = Teller(silent=as_json)
-    with tempfile.TemporaryDirectory(prefix="remit-demo-") as folder:
-        home = Path(folder) / "home" if keep is None else keep.absolute()
-        try:
-            outcome = asyncio.run(_perform(Path(folder), home, teller))
-        except asyncio.CancelledError:  # treat SIGTERM and SIGHUP like Ctrl-C
-            raise KeyboardInterrupt from None
+    (remit, command_ids, naive), seconds = perform(_script, keep, teller)
+    outcome = Outcome(remit=remit, naive=naive, command_ids=command_ids, seconds=seconds)
     return conclude(outcome, keep, teller, as_json=as_json)
 
 
@@ -71,30 +60,12 @@ def conclude(outcome: Outcome, keep: Path | None, teller: Teller, *, as_json: bo
     teller.chapter("Results, counted in the sandbox")
     for line in drawn(outcome.remit, outcome.naive):
         teller.say(line)
-    for line in wrong:
-        teller.say(f"WRONG: {line}", "bold red")
-    verdict = "Demo passed" if not wrong else "Demo failed"
-    teller.say(f"{verdict} in {outcome.seconds:.0f} s.", "bold red" if wrong else "bold green")
-    if keep is not None:
-        teller.say(f"To explore the demo's home, run: remit ls --home {shlex.quote(str(keep))}")
-    if as_json:
-        document = {"ok": not wrong, "differences": wrong, "time_scale": TIME_SCALE, **asdict(outcome)}
-        document["home"] = None if keep is None else str(keep.absolute())
-        sys.stdout.write(json.dumps(document, indent=2) + "\n")
-    return Exit.FAILED if wrong else Exit.OK
+    return report({"time_scale": TIME_SCALE, **asdict(outcome)}, wrong, keep, teller, as_json=as_json)
 
 
-async def _perform(folder: Path, home: Path, teller: Teller) -> Outcome:
-    loop, task = asyncio.get_running_loop(), asyncio.current_task()
-    assert task is not None
-    for number in (signal.SIGTERM, signal.SIGHUP):
-        loop.add_signal_handler(number, task.cancel)
-    started_s = loop.time()
-    async with Stage(folder) as stage:
-        play = Play(stage, home, teller)
-        remit, command_ids = await _with_remit(play)
-        naive = await _without(play)
-    return Outcome(remit=remit, naive=naive, command_ids=command_ids, seconds=round(loop.time() - started_s, 1))
+async def _script(play: Play) -> tuple[Counts, list[str], Counts]:
+    remit, command_ids = await _with_remit(play)
+    return remit, command_ids, await _without(play)
 
 
 async def _with_remit(play: Play) -> tuple[Counts, list[str]]:

@@ -7,5 +7,6 @@ from typing import Final
 from execution.simulation.intents.nested import NestedWorld
 from execution.simulation.intents.orders import OrderWorld
 from execution.simulation.intents.world import IntentWorld
+from server.intents.provisioning.world import ProvisioningWorld
 
-WORLDS: Final[tuple[type[IntentWorld], ...]] = (OrderWorld, NestedWorld)
+WORLDS: Final[tuple[type[IntentWorld], ...]] = (OrderWorld, NestedWorld, ProvisioningWorld)
