@@ -7,6 +7,7 @@ import subprocess
 import sys
 import time
 from collections.abc import Iterator
+from concurrent.futures import ThreadPoolExecutor
 from dataclasses import dataclass, fields, replace
 from pathlib import Path
 from typing import Any, Final
@@ -190,3 +191,19 @@ def test_two_commands_for_one_article_end_badly() -> None:
 def test_a_naive_tool_that_does_no_more_proves_nothing() -> None:
     assert len(differences(EXPECTED, replace(NAIVE, posts_published=1, emails=1))) == 2
     assert len(differences(EXPECTED, replace(NAIVE, calls=1))) == 1
+
+
+@pytest.mark.slow
+def test_order_and_provisioning_demos_count_each_effect_once(tmp_path: Path) -> None:
+    def counts(name: str) -> dict[str, int]:
+        words = [*DEMO, name, "--json", "--keep", str(tmp_path / name)]
+        done = subprocess.run(words, env=environment(), capture_output=True, timeout=DEMO_MAX_S, text=True)
+        assert done.returncode == 0, done.stdout + done.stderr
+        return json.loads(done.stdout)["remit"]
+
+    with ThreadPoolExecutor() as pool:
+        order, provisioning = pool.map(counts, ("order", "provisioning"))
+    assert order.items() >= {"kills": 1, "mugs_in_stock": 3, "payments_captured": 1, "corrections_sent": 1}.items()
+    assert provisioning.items() >= {"kills": 1, "erp_records_cancelled": 1, "entitlements_granted": 1}.items()
+    assert (tmp_path / "provisioning/intents/activation.toml").is_file()
+    assert running(str(tmp_path)) == []

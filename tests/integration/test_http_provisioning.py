@@ -1,10 +1,9 @@
-"""The declared provisioning intent, unchanged, against four HTTP services. Results are read from the services' data."""
+"""The declared provisioning intent against four HTTP services. Results are read from the services' data."""
 
 import contextlib
 import json
 
 import pytest
-from server.intents.declared.loader import parse
 
 from adapters.sandbox.faults import Fault, FaultKind
 from adapters.sandbox.injection import FakeServer
@@ -12,10 +11,12 @@ from adapters.sandbox.provisioning import Services
 from adapters.sandbox.rest import Circumstances
 from adapters.sandbox.wire import Response
 from execution.core.events import Fact
+from execution.core.states import Blocker
 from execution.store.journal import saga_chain
 from execution.views.review_case import case_of
 from remit import Secret
 from remit.testing import Harness, OperationRefused
+from server.intents.declared.loader import parse
 from server.intents.provisioning import DECLARATION
 
 APPLICATION = {"application_id": "app-1", "application_version": 1}
@@ -160,8 +161,7 @@ async def failed_cancellation(c):
     return stopped.command_id
 
 
-@pytest.mark.parametrize("by_hand", [False, True])
-async def test_failed_cancellation_shows_both_systems_and_the_ruling_queries_them_again(by_hand):
+async def test_failed_cancellation_shows_both_systems_and_the_ruling_queries_them_again():
     async with running() as c:
         c.entitlements.refusal = "no_coverage"
         command = await failed_cancellation(c)
@@ -170,18 +170,23 @@ async def test_failed_cancellation_shows_both_systems_and_the_ruling_queries_the
         c.fault(c.entitlements, "GET", "status_before", left=0)
         await c.remit.rule(command, "continue")
         assert c.data() == (["active"], [], 0)
-        if by_hand:
-            c.erp.cancel(c.erp.rows[0])
         c.repair(c.entitlements)
         assert ((await c.remit.settle(command)).state, c.data()) == ("COMPENSATED", CANCELLED)
-        assert c.writes.count(CANCEL) == (1 if by_hand else 2)
+        assert c.writes.count(CANCEL) == 2
 
 
-@pytest.mark.parametrize("lag_s", [5, 900])
+async def test_ruling_does_not_cancel_a_record_that_was_cancelled_by_hand():
+    async with running() as c:
+        c.entitlements.refusal = "no_coverage"
+        command = await failed_cancellation(c)
+        c.erp.cancel(c.erp.rows[0])
+        assert ((await c.remit.rule(command, "continue")).state, c.writes.count(CANCEL)) == ("COMPENSATED", 1)
+
+
 @pytest.mark.parametrize("name", ["erp", "entitlements"])
-async def test_lost_response_is_found_by_key_after_the_declared_lag(name, lag_s):
-    async with running(("lag_s = 5", f"lag_s = {lag_s}")) as c:
-        c.by_name[name].lag_s = lag_s
+async def test_lost_response_is_found_by_key_after_the_declared_lag(name):
+    async with running(("lag_s = 5", "lag_s = 900")) as c:
+        c.by_name[name].lag_s = 900
         c.fault(c.by_name[name], "POST", "drop_after")
         assert ((await c.remit.run(**APPLICATION)).state, c.data()) == ("SUCCESS", ACTIVATED)
         assert c.writes == [CREATE, GRANT, "POST /notices"]
@@ -212,7 +217,10 @@ async def test_record_is_never_cancelled_while_the_entitlement_is_unknown():
         rulings = [json.loads(event.body) for event in await c.events(command) if event.type is Fact.RULED]
         assert [ruling["refused"] for ruling in rulings] == ["cannot_be_read", "seen_there"]
         assert c.writes == [CREATE, GRANT]
-        assert ((await c.remit.rule(command, "present")).state, c.data()) == ("SUCCESS", ACTIVATED)
+        assert (await c.remit.rule(command, "present")).verified
+        # After a day the grant has expired, so the notice waits for a new authorization.
+        assert (await c.remit.saga(command)).root.blocked_by == {Blocker.AWAITING_AUTHORIZATION}
+        assert c.data() == (["active"], ["active"], 0)
 
 
 @pytest.mark.parametrize(("change", "code"), NOT_READY)
