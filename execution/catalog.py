@@ -138,7 +138,9 @@ class Catalog:
         every = [made for intent in self.intents.values() for made in (*intent.older, intent.definition)]
         self._definitions = {(definition.name, definition.version): definition for definition in every}
         if len(self._definitions) < len(every):
-            raise UnsafeDefinition("a definition that changes needs a version of its own")
+            raise UnsafeDefinition(
+                "two different definitions share a name and version; give the changed one a version of its own"
+            )
         if any(intent.name != intent.definition.intent for intent in self.intents.values()):
             raise UnsafeDefinition("an intent and its definition must use one name")
         for intent in self.intents.values():

@@ -21,17 +21,19 @@ from adapters.sandbox.running import INCOMPLETE_S, MAX_RUN_S, Sandbox, SandboxSe
 
 
 def parse_arguments() -> argparse.Namespace:
-    parser = argparse.ArgumentParser(prog="python -m adapters.sandbox", description="Stand-ins on loopback.")
-    parser.add_argument("--state", type=Path, required=True, help="SQLite file, made when missing")
-    parser.add_argument("--port-file", type=Path, required=True, help="written when the ports are open")
+    parser = argparse.ArgumentParser(
+        prog="python -m adapters.sandbox", description="Run fake external services on loopback."
+    )
+    parser.add_argument("--state", type=Path, required=True, help="SQLite file, created if missing")
+    parser.add_argument("--port-file", type=Path, required=True, help="file to write once the ports are open")
     parser.add_argument("--http-port", type=int, default=0)
     parser.add_argument("--smtp-port", type=int, default=0)
     parser.add_argument("--incomplete-s", type=float, default=INCOMPLETE_S, help="H")
     parser.add_argument("--max-run-s", type=float, default=MAX_RUN_S, help="M")
     parser.add_argument("--scale", type=float, default=1.0, help="multiplies H and M")
     parser.add_argument("--plugin", action="store_true", help="the site has the business-key plugin")
-    parser.add_argument("--front", action="store_true", help="pages are served through the caching front")
-    parser.add_argument("--until-eof", action="store_true", help="end when stdin does, which is a pipe")
+    parser.add_argument("--front", action="store_true", help="serve pages through the caching proxy")
+    parser.add_argument("--until-eof", action="store_true", help="exit when the stdin pipe is closed")
     return parser.parse_args()
 
 

@@ -103,7 +103,7 @@ def _is_undone(row: Command, found: Receipt) -> bool:
 
 
 def _counted(row: Command, seen: Sighting) -> Mapping[str, Any]:
-    assert isinstance(seen, Present), "only what is there can be counted"
+    assert isinstance(seen, Present), "a count requires an object that was found"
     return counted(seen, row.external_resource_id, stays=stands(row))
 
 

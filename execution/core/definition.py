@@ -128,13 +128,13 @@ class Action(Generic[P]):
 
     def __post_init__(self) -> None:
         if self.looks_first and self.observe is None:
-            raise UnsafeDefinition(f"{self.operation}: looking first needs a way to look")
+            raise UnsafeDefinition(f"{self.operation}: looks_first requires an observe function")
         if self.mend is not None and not self.looks_first:
-            raise UnsafeDefinition(f"{self.operation}: mending needs a look before")
+            raise UnsafeDefinition(f"{self.operation}: mend requires looks_first=True")
         if self.observe is not None and self.lookup is None:
-            raise UnsafeDefinition(f"{self.operation}: a read-back needs its LookupContract")
+            raise UnsafeDefinition(f"{self.operation}: observe requires a LookupContract in lookup")
         if not 0 < self.deadline_s <= 300:
-            raise UnsafeDefinition(f"{self.operation}: the deadline is 0 to 300 seconds")
+            raise UnsafeDefinition(f"{self.operation}: deadline_s must be greater than 0 and at most 300")
 
 
 def _no_evidence(context: Context) -> Mapping[str, str]:
@@ -303,17 +303,19 @@ def check_names(saga: SagaDefinition[Any]) -> None:
     names = [part.name for part in saga.parts]
     duties = [duty.name for duty in saga.follow_ups]
     if len(set(duties)) != len(duties) or not all(_NAME.fullmatch(name) for name in duties):
-        raise UnsafeDefinition(f"{saga.name}: names of duties must be unique and upper case")
+        raise UnsafeDefinition(f"{saga.name}: follow-up names must be unique and upper case")
     if not names or len(set(names)) != len(names) or not all(_NAME.fullmatch(name) for name in names):
-        raise UnsafeDefinition(f"{saga.name}: part names must be unique, upper case, and there must be one")
+        raise UnsafeDefinition(
+            f"{saga.name}: at least one part is required, and part names must be unique and upper case"
+        )
     for index, part in enumerate(saga.parts):
         needed = part.requires or () if isinstance(part, Step) else ()
         if not set(needed) <= set(names[:index]):
-            raise UnsafeDefinition(f"{part.name}: requires something that does not stand before it")
+            raise UnsafeDefinition(f"{part.name}: requires may only name earlier parts")
         if isinstance(part, ApprovalGate) and part.guards not in names[index + 1 :]:
             raise UnsafeDefinition(f"{part.name}: guards a step that does not come after it")
         if isinstance(part, CheckGate) and part.reads and part.reads not in {step.name for step in saga.steps}:
-            raise UnsafeDefinition(f"{part.name}: keeps to the pace of a step that is not there")
+            raise UnsafeDefinition(f"{part.name}: reads names a step that does not exist")
 
 
 def check_order(saga: SagaDefinition[Any]) -> None:
@@ -335,9 +337,11 @@ def check_step(step: Step[Any], saga: SagaDefinition[Any]) -> None:
     if step.effect is not EffectClass.COMPENSABLE and step.compensation is not None:
         raise UnsafeDefinition(f"{step.name}: only COMPENSABLE steps are compensated automatically")
     if step.effect is EffectClass.IRREVERSIBLE and step.action.repeat is not Repeat.NEVER:
-        raise UnsafeDefinition(f"{step.name}: an IRREVERSIBLE step is never repeated in doubt")
+        raise UnsafeDefinition(f"{step.name}: an IRREVERSIBLE step must use Repeat.NEVER")
     if step.effect is EffectClass.IRREVERSIBLE and step.requires is not None:
-        raise UnsafeDefinition(f"{step.name}: an IRREVERSIBLE step waits for everything before it")
+        raise UnsafeDefinition(
+            f"{step.name}: an IRREVERSIBLE step waits for everything before it, so it cannot set requires"
+        )
     if step.compensation is not None and step.compensation.observe is None and not step.compensation.unverified:
         raise UnsafeDefinition(f"{step.name}: a compensation must be verified by read-back")
     if step.effect is EffectClass.PIVOT and step.action.observe is None and not step.action.unverified:
@@ -354,15 +358,17 @@ def check_answers(saga: SagaDefinition[Any]) -> None:
     }
     for block, said in answers.items():
         if not said:
-            raise UnsafeDefinition(f"{saga.name}: {block} has no answer")
+            raise UnsafeDefinition(f"{saga.name}: {block} is not specified")
     if not all(duty.owner and duty.what and duty.after for duty in saga.follow_ups):
-        raise UnsafeDefinition(f"{saga.name}: a duty without an owner, a purpose or an ending")
+        raise UnsafeDefinition(f"{saga.name}: every follow-up must set owner, what and after")
     keys = [(action.system, action.operation) for action in saga.actions]
     if len(set(keys)) < len(keys):
-        raise UnsafeDefinition(f"{saga.name}: IDEMPOTENCY has no answer: two of its actions would share one key")
+        raise UnsafeDefinition(
+            f"{saga.name}: two actions would share one idempotency key; give them different operations"
+        )
     for part in saga.parts:
         if unanswered := _unanswered(part):
-            raise UnsafeDefinition(f"{part.name}: {unanswered} has no answer")
+            raise UnsafeDefinition(f"{part.name}: {unanswered} is not specified")
 
 
 def _unanswered(part: Part[Any]) -> str:

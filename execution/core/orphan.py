@@ -18,12 +18,13 @@ from execution.core.states import ReviewKind, Verdict
 
 CODE: Final = "no_command_here"
 OPTIONS: Final[Mapping[Verdict, str]] = MappingProxyType(
-    {Verdict.CONTINUE: "It stays as it is, and nobody is asked about it again unless it changes."}
+    {Verdict.CONTINUE: "Keep the object. No further review is opened unless it changes."}
 )
 """The verdicts, and what each does. No worker is needed for it: nothing is sent."""
 BY_HAND: Final = (
-    "Remit does not remove it: its marker does not say whose it is, and another installation may need it. Who knows "
-    "that nobody does takes it away where it lies; the next audit that asks people then closes this question."
+    "Remit does not remove this object: its marker does not identify the owner, and another "
+    "installation may need it. If you know it is unused, delete it in the external system. The next "
+    "audit that opens reviews then closes this one."
 )
 
 

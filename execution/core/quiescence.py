@@ -50,11 +50,11 @@ class Bounds:
         terms = (self.transit_s, self.pause_s, self.stale_s, self.clock_s, self.budget_s)
         optional = tuple(term for term in (self.max_run_s, self.incomplete_s) if term is not None)
         if any(not 0 <= term <= 86_400 for term in terms + optional):
-            raise ValueError("a bound is a number of seconds between 0 and 86400")
+            raise ValueError("a bound must be between 0 and 86400 seconds")
         if self.max_run_s is not None and not self.max_run_source:
-            raise ValueError("max_run_s needs its source: a limit that somebody enforces")
+            raise ValueError("max_run_s needs its source: name the setting that enforces the limit")
         if self.incomplete_s is not None and not self.incomplete_source:
-            raise ValueError("incomplete_s needs its source")
+            raise ValueError("incomplete_s needs its source: name the setting that enforces the limit")
 
     def quiescent_after_s(self) -> float | None:
         """Q, counted from the fence; None when a term is unknown."""

@@ -127,7 +127,7 @@ class Observer:
         finally:
             self.pace.leave(paced)
         self.pace.learn(paced, sighting)
-        assert sighting is not None, "it can be observed"
+        assert sighting is not None, "the action has an observe function"
         return asked, sighting
 
     async def _has_turn(self, paced: str, tenant: str) -> bool:

@@ -111,7 +111,7 @@ class Disk:
         jobs, self._collected = self._collected, []
         if self._rng.random() < self._trouble.away:
             for job in jobs:
-                job.error = StoreUnavailable("the database is away")
+                job.error = StoreUnavailable("the database is unavailable")
             self._told(jobs)
             self._next()
             return
@@ -128,7 +128,7 @@ class Disk:
             return
         if self._lost:
             for job in jobs:
-                job.error = job.error or UnknownCommit("the answer was lost")
+                job.error = job.error or UnknownCommit("the commit response was lost")
             self._lost = False
         self._after(self._delay(), lambda: self._acknowledge(jobs))
 

@@ -217,7 +217,7 @@ class VirtualLoop(asyncio.BaseEventLoop):
         while timers and (timers[0][3].cancelled() or not timers[0][4].alive):
             heapq.heappop(timers)
         if not timers:
-            raise Deadlock(f"nothing happens any more at {self._now:.3f} s")
+            raise Deadlock(f"the simulation stalled at {self._now:.3f} s")
         self._now = max(self._now, timers[0][0])
         while timers and timers[0][0] <= self._now:
             _, _, _, timer, process = heapq.heappop(timers)

@@ -14,13 +14,13 @@ STALE: Final = Bounds(stale=1)
 UNIQUE: Final = Bounds(unique=True)
 LAWFUL: Final[Mapping[str, Bounds]] = {
     "every delay bounded": Bounds(),
-    "pauses and ways unbounded, the server patient for a known time": PATIENT,
-    "reads that lag": STALE,
+    "unbounded pauses and network delays, known server idle timeout": PATIENT,
+    "stale reads": STALE,
 }
-LAWFUL_LONG: Final[Mapping[str, Bounds]] = {"a server that holds our key": UNIQUE}
+LAWFUL_LONG: Final[Mapping[str, Bounds]] = {"a server that enforces the idempotency key": UNIQUE}
 TIGHT: Final[Mapping[str, Bounds]] = {
     "every delay bounded, one tick too early": Bounds(early=1),
-    "the server patient for a known time, one tick too early": Bounds(pause=None, idle=1, early=1),
+    "known server idle timeout, one tick too early": Bounds(pause=None, idle=1, early=1),
 }
 SHOWN_IN: Final[Mapping[Drop, Bounds]] = {
     Drop.CONNECTION: PATIENT,
@@ -51,7 +51,7 @@ class Case:
     def lines(self) -> Iterator[str]:
         """As people read it; with the way to what should not have happened."""
         if self.found.broken is None:
-            outcome = f"every promise holds in {self.found.states:,} states"
+            outcome = f"every invariant holds in {self.found.states:,} states"
         else:
             outcome = f"broken after {len(self.found.way)} events: {self.found.broken}"
         yield f"{' ' if self.as_expected else '!'} {self.name:<64} {outcome}"

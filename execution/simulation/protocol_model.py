@@ -42,7 +42,7 @@ class Promise(StrEnum):
     """What must hold in every state."""
 
     ONE_EFFECT = "at most one effect"
-    NO_ORPHAN = "nothing takes effect that was given up"
+    NO_ORPHAN = "an abandoned step never takes effect"
     NO_FALSE_SUCCESS = "a success has its effect"
 
 
@@ -71,7 +71,7 @@ class Bounds:
         by_idle = None if self.idle is None else self.idle + self.run + self.stale
         known = [q for q in (by_budget, by_idle) if q is not None]
         if not known:
-            raise ValueError("neither the pause nor the server's patience is bounded: a person decides")
+            raise ValueError("neither the pause nor the server's idle timeout is bounded: an operator must decide")
         return max(known) - self.early
 
 
@@ -225,7 +225,7 @@ class _Model:
                 yield from self._looks(state, number, name)
             case _Pc.LOOKED if len(state.attempts) < self._bounds.attempts:
                 yield (
-                    f"{name} opens a connection and stamps",
+                    f"{name} opens a connection and takes a timestamp",
                     _with(state, number, worker._replace(pc=_Pc.STAMPED, stamp=0)),
                 )
             case _Pc.STAMPED:
@@ -233,7 +233,7 @@ class _Model:
             case _Pc.COMMITTED:
                 stamp = worker.stamp if self._keeps(Drop.STAMP) else 0
                 told = worker._replace(pc=_Pc.FENCED, stamp=stamp)
-                yield f"{name} is told of its commit", _with(state, number, told)
+                yield f"{name} receives the commit acknowledgement", _with(state, number, told)
             case _Pc.FENCED:
                 yield from self._looks_at_clock(state, number, name)
             case _Pc.CHECKED:
@@ -269,7 +269,7 @@ class _Model:
             return
         resting = worker._replace(pc=_Pc.LOOKED)
         if state.attempts and (self._bounds.unique or not self._keeps(Drop.LOOK)):
-            yield f"{name} does not look", _with(state._replace(row=_Row.QUEUED), number, resting)
+            yield f"{name} skips the lookup", _with(state._replace(row=_Row.QUEUED), number, resting)
         if state.evidence and self._keeps(Drop.EVIDENCE):
             yield f"{name} uses the receipt on record", _with(state._replace(row=_Row.SUCCESS), number, _Worker())
             return
@@ -335,11 +335,11 @@ class _Model:
             settled = _put(state.attempts, worker.attempt, attempt._replace(open=False, landed=True))
             row = _Row.SUCCESS if mine else state.row
             heard = state._replace(attempts=settled, row=row, evidence=True)
-            yield f"{name} hears the answer", _with(heard, number, _Worker())
+            yield f"{name} receives the response", _with(heard, number, _Worker())
         if mine:
             doubt = _Row.UNKNOWN if self._keeps(Drop.DOUBT) else _Row.FAILED
             waits = worker._replace(pc=_Pc.OWNS) if doubt is _Row.UNKNOWN else _Worker()
-            yield f"{name} hears nothing in time", _with(state._replace(row=doubt), number, waits)
+            yield f"{name} times out", _with(state._replace(row=doubt), number, waits)
 
     # -- the world -----------------------------------------------------------------------------------------------------
 

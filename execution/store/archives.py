@@ -74,7 +74,7 @@ def write(conn: Connection, whole: Whole) -> None:
     for table in _BESIDE:
         _insert(conn, table, whole.beside[table.name])
     for each in whole.contents:
-        assert each.content is not None, "only what is here is taken along"
+        assert each.content is not None, "only artifacts that have content are archived"
         artifacts.put(conn, each.content, media_type=each.media_type, now_ms=each.created_at_ms, bytes_max=each.size)
 
 

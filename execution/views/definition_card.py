@@ -102,7 +102,7 @@ def _target(definition: Definition) -> Iterator[str]:
 
 
 def _idempotency(definition: Definition) -> Iterator[str]:
-    yield f"one command for one version: {_key('remit', definition.operation)}"
+    yield f"one command per version: {_key('remit', definition.operation)}"
     for name, action in _actions(definition):
         yield f"{name}: {_key(action.system, action.operation)}; {_IN_DOUBT[action.repeat]}"
 
@@ -154,7 +154,7 @@ def _transaction(definition: Definition) -> Iterator[str]:
         yield f"no pivot: {', '.join(names)}"
     else:
         at = names.index(pivot.name)
-        yield f"before the pivot, undone in reverse order when it stops: {', '.join(names[:at]) or 'nothing'}"
+        yield f"before the pivot, undone in reverse order on failure: {', '.join(names[:at]) or 'nothing'}"
         yield f"pivot: {pivot.name}"
         yield f"after it, forward only: {', '.join(names[at + 1 :]) or 'nothing'}"
     yield f"must finish within {_long(definition.deadline_s)}, or a review opens"
@@ -165,7 +165,7 @@ def _observability(definition: Definition) -> Iterator[str]:
     yield "journal, state and attempts of every step by command, key and trace"
     for step in definition.steps:
         kept = ", ".join(("id", "version", "reference", *step.receipt_columns))
-        yield f"{step.name}: its receipt keeps {kept}"
+        yield f"{step.name}: its receipt records {kept}"
 
 
 def _recovery(definition: Definition) -> Iterator[str]:

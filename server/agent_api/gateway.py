@@ -254,7 +254,7 @@ class Gateway:
     async def _find(self, arguments: QueryCommandStatus, capability: Capability) -> CommandView | None:
         if arguments.command_id is not None:
             return await self._statuses.view(arguments.command_id)
-        assert arguments.idempotency_key is not None, "without an id there is a list instead"
+        assert arguments.idempotency_key is not None, "a query without an id returns a list"
         return await self._statuses.by_key(capability.claims.tenant, arguments.idempotency_key)
 
     async def _authorize_query(self, caller: Caller) -> Capability:

@@ -95,19 +95,19 @@ class Config:
     def github_token(self) -> Secret:
         """The repository's token."""
         section = self.settings.github
-        assert section is not None, "asked for only where the section exists"
+        assert section is not None, "called only when the section is configured"
         return self.secret("github", "token", section.token_file, section.token_env)
 
     def cloudflare_token(self, name: str) -> Secret:
         """The API token of the cache in front of one site."""
         section = self.settings.site[name].cloudflare
-        assert section is not None, "asked for only where the section exists"
+        assert section is not None, "called only when the section is configured"
         return self.secret(f"site.{name}.cloudflare", "token", section.token_file, section.token_env)
 
     def publications_url(self) -> Secret:
         """The URL of the publications database."""
         section = self.settings.publications
-        assert section is not None, "asked for only where the section exists"
+        assert section is not None, "called only when the section is configured"
         return self._database_url("publications", section)
 
     def service_url(self, name: str) -> Secret:
@@ -117,7 +117,7 @@ class Config:
     def monitoring_url(self) -> Secret:
         """The URL of the database of checks, or the address of the service."""
         section = self.settings.monitoring
-        assert section is not None, "asked for only where the section exists"
+        assert section is not None, "called only when the section is configured"
         return self._database_url("monitoring", section)
 
     def monitoring_key(self) -> Secret | None:

@@ -63,7 +63,7 @@ def auditor(at: Installation, ports: Ports, pace: Pace, actor: str | None) -> Au
 async def audit_from_time_to_time(at: Installation, ports: Ports, pace: Pace, notifier: Notifier) -> None:
     """Run until cancelled. Only one worker does each audit."""
     every_h = at.config.settings.audit.every_h
-    assert every_h is not None, "asked for only where it is configured"
+    assert every_h is not None, "called only when the section is configured"
     every_ms = int(every_h * 3_600_000)
     while True:
         try:

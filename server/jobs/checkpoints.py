@@ -212,7 +212,7 @@ async def prove(at: Installation, root_id: str) -> dict[str, Any]:
 
     leaves = await at.store.read(read)
     tree = await asyncio.to_thread(Levels, [leaf.digest for leaf in leaves])
-    assert tree.root() == checkpoint.root, "a journal only grows, so its beginning is what was signed"
+    assert tree.root() == checkpoint.root, "the journal is append-only, so the signed prefix is unchanged"
     places = {leaf.position: place for place, leaf in enumerate(leaves)}
     included = [
         Included(index=places[entry.position], event=entry.event, proof=tree.proof(places[entry.position]))

@@ -66,7 +66,7 @@ def app_of(tools: Tools, config: Config, health: Health, version: str) -> ASGIAp
 def _capability(context: Context) -> Capability:
     """Return the capability verified from this request's Authorization header."""
     found = context.request.scope[CAPABILITY] if context.request is not None else None
-    assert isinstance(found, Capability), "the door lets nobody through unproven"
+    assert isinstance(found, Capability), "the HTTP guard admits only authenticated requests"
     return found
 
 

@@ -123,7 +123,7 @@ async def test_it_is_shown_with_what_is_known_and_closed_by_itself_when_it_is_go
     show = ("review", "show", str(asked["review_id"]))
     shown = (await office.asks(*show)).document
     assert (shown["facts"]["state"], shown["facts"]["marker"]) == ("draft", LEFT.removeprefix("remit-"))
-    assert "takes it away where it lies" in " ".join((await office.asks(*show, as_json=False)).stdout.split())
+    assert "delete it in the external system" in " ".join((await office.asks(*show, as_json=False)).stdout.split())
     assert (await office.asks("review", "take", str(asked["review_id"]))).code == 0
     assert [question["owner"] for question in await questions(office)] == ["operator:olivia"]
     await person(world.sandbox.url, post, {}, "DELETE")
@@ -157,7 +157,7 @@ async def test_it_is_answered_at_the_console(world: World, office: Desk, olivia:
     assert "Object has no matching command" in text(await olivia.get("/"))
     place = f"/reviews/{asked['review_id']}"
     page = await olivia.get(place)
-    assert "takes it away where it lies" in text(page)
+    assert "delete it in the external system" in text(page)
     assert (await olivia.does(page, "review take")).json() == {"go": place}
     ruled = await olivia.does(await olivia.get(place), "review rule", verdict="continue", reason="somebody needs it")
     assert ruled.json() == {"go": place}

@@ -35,7 +35,7 @@ def test_a_timeout_that_is_taken_for_a_failure_is_followed_by_its_effect() -> No
 
 
 def test_where_neither_pause_nor_patience_is_bounded_nothing_is_ever_conclusive() -> None:
-    with pytest.raises(ValueError, match="a person decides"):
+    with pytest.raises(ValueError, match="an operator must decide"):
         Bounds(pause=None).quiescence(frozenset())
 
 

@@ -89,7 +89,8 @@ def _accepted(at: Deployment, sagas: list[Saga]) -> None:
         at.witness.expect(
             Law.NOTHING_LOST,
             found is not None and (found.site, found.object_version) == (offer.site, offer.version),
-            f"version {offer.version} for {offer.site} by {offer.agent} was acknowledged and is not there",
+            f"version {offer.version} for {offer.site} by {offer.agent} was acknowledged and is missing from "
+            "the journal",
         )
     keys = Counter(saga.root.idempotency_key for saga in sagas)
     meant = Counter(
@@ -177,7 +178,7 @@ def _approved(at: Deployment) -> None:
             at.witness.expect(
                 Law.APPROVED_BYTES,
                 effect.digest in yes,
-                f"post {effect.key} was published without a yes",
+                f"post {effect.key} was published without approval",
             )
 
 
@@ -189,7 +190,7 @@ def _ghosts(at: Deployment) -> None:
         at.witness.expect(
             Law.GHOSTS_KNOWN,
             any(attempt.settlement not in harmless for attempt in attempts),
-            f"{effect.operation} {effect.key} landed and its attempts are called harmless",
+            f"{effect.operation} {effect.key} landed, but its attempts are recorded as having no effect",
         )
 
 
@@ -220,7 +221,7 @@ def _updates(at: Deployment) -> None:
         at.witness.expect(
             Law.NO_LOST_UPDATE,
             not between or _unseen(at, effect),
-            f"post {effect.key} was changed by a person before it was written over",
+            f"a manual edit of post {effect.key} was overwritten",
         )
 
 
@@ -245,7 +246,7 @@ def _told(at: Deployment, saga: Saga) -> None:
     at.witness.expect(
         Law.STATUS_IS_TRUE,
         not view.done or saga.root.state in TERMINAL,
-        f"called done in {saga.root.state}",
+        f"reported as done in state {saga.root.state}",
     )
 
 
@@ -265,7 +266,7 @@ def _succeeded(at: Deployment, saga: Saga) -> None:
         at.witness.expect(
             Law.SUCCESS_IS_TRUE,
             _is_there(at, saga, row),
-            f"{row.command_type} is SUCCESS and its effect is not there",
+            f"{row.command_type} is SUCCESS, but its effect is missing",
         )
     if saga.root.state is State.SUCCESS:
         pivot = saga.named(PIVOT)
@@ -361,7 +362,7 @@ def _done_is_done(at: Deployment, saga: Saga) -> None:
     later = [e for e in _ours(at) if e.digest in digests and e.at_s > since and e.operation != "purge"]
     sent = [(effect.operation, at.witness.sender(effect.request)) for effect in later]
     names = [name for name, attempt in sent if attempt is None or attempt.root_id == saga.root.command_id]
-    at.witness.expect(Law.STATUS_IS_TRUE, not names, f"{names} took effect after the command was called done")
+    at.witness.expect(Law.STATUS_IS_TRUE, not names, f"{names} took effect after the command was reported as done")
 
 
 def _turned_back(at: Deployment, saga: Saga) -> None:
@@ -372,7 +373,7 @@ def _turned_back(at: Deployment, saga: Saga) -> None:
         return
     digests = {attempt.request_digest for attempt in saga.attempts_of(pivot.command_id)}
     later = [r for r in at.world.log.sent if r.request_digest in digests and (r.sent_at_s or 0.0) > since + GRACE_S]
-    at.witness.expect(Law.STATUS_IS_TRUE, not later, "said to turn back, and published afterwards")
+    at.witness.expect(Law.STATUS_IS_TRUE, not later, "reported as compensating, but published afterwards")
 
 
 def _mail(at: Deployment, saga: Saga) -> None:
@@ -386,5 +387,5 @@ def _mail(at: Deployment, saga: Saga) -> None:
         or row.state is State.NEEDS_REVIEW
         or row.command_id in at.actors.people.ruled
         or Blocker.LOCKED in saga.root.blocked_by,
-        f"the answer about the mail was lost and its step is {row.state}",
+        f"the mail server's response was lost, but the step is {row.state}",
     )

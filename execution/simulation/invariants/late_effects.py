@@ -79,7 +79,7 @@ def one_is_left(at: Environment, saga: Saga) -> None:
         return
     left = _standing(at, saga, row)
     kept = {row.external_resource_id or ""} if stands(row) else set()
-    at.witness.expect(Law.ONE_IS_LEFT, left <= kept, f"posts {sorted(left)} are left, and {kept} should be")
+    at.witness.expect(Law.ONE_IS_LEFT, left <= kept, f"posts {sorted(left)} remain; expected {kept}")
 
 
 def found_waiting(at: Environment, saga: Saga) -> None:
@@ -107,7 +107,7 @@ def found_waiting(at: Environment, saga: Saga) -> None:
         gone = {effect.key for effect in at.world.log.effects if effect.now == "trash" and effect.at_s <= due_s}
         stood = [effect for effect in made if effect.at_s <= due_s and effect.now not in gone]
         in_time = any(at.witness.asked_at_s[review.review_id] <= due_s for review in told)
-        what = f"{len(stood)} drafts stood there at {due_s:.0f} s, and nobody was told"
+        what = f"{len(stood)} drafts existed at {due_s:.0f} s, but were not reported"
         at.witness.expect(Law.FOUND_WAITING, in_time or len(stood) < 2, what)
 
 

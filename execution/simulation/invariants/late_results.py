@@ -13,7 +13,9 @@ def told_by_senders(at: Environment) -> None:
     for request, attempt in at.witness.late:
         filed = at.witness.attempts[attempt.attempt_id].sent_late
         at.witness.expect(
-            Law.LATE_IS_FILED, filed or not _lives(request), f"{request.operation} left late and nothing says so"
+            Law.LATE_IS_FILED,
+            filed or not _lives(request),
+            f"{request.operation} was sent late, but not recorded as late",
         )
     for request, receipt in at.world.log.heard:
         sent = at.witness.sender(request.number)
@@ -21,7 +23,7 @@ def told_by_senders(at: Environment) -> None:
         if known is None or not _lives(request):
             continue  # it died before it could say so, or the journal was put back
         kept = known.receipt is not None and receipt_of(known.receipt).resource_id == receipt.resource_id
-        what = f"{request.operation} {request.key} was answered with a receipt, and its attempt is {known.settlement}"
+        what = f"{request.operation} {request.key} returned a receipt, but its attempt is {known.settlement}"
         at.witness.expect(Law.RECEIPTS_KEPT, kept, what)
 
 

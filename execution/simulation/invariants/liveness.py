@@ -43,24 +43,24 @@ def converged(conn: Connection, at: Deployment, saga: Saga) -> None:
     at.witness.expect(
         Law.CONVERGES,
         root.is_terminal or bool(open_reviews) or _waits(conn, saga),
-        f"{root.state} {root.phase} {root.blockers!r} waits for nobody; steps {_steps(saga)}",
+        f"{root.state} {root.phase} {root.blockers!r} is stuck with nothing to wait for; steps {_steps(saga)}",
     )
     turning = root.ending is not None and root.state is State.RUNNING and root.phase is Phase.PRE_PIVOT
     at.witness.expect(
         Law.CONVERGES,
         not turning or bool(open_reviews),
-        f"{root.ending}, and nobody turns it back, whatever {root.blockers!r} it waits for",
+        f"{root.ending}, but compensation is not running (blockers: {root.blockers!r})",
     )
     ruled = [review.kind for review in open_reviews if review.verdict is not None]
-    at.witness.expect(Law.CONVERGES, not ruled, f"a person ruled about {ruled} and nobody carries it out")
+    at.witness.expect(Law.CONVERGES, not ruled, f"the ruling on {ruled} was never applied")
     in_vain = [f"{r.kind} {r.cause}" for r in open_reviews if r.review_id in at.actors.people.in_vain]
-    at.witness.expect(Law.CONVERGES, not in_vain, f"no answer ends the question {in_vain}")
+    at.witness.expect(Law.CONVERGES, not in_vain, f"no ruling closes the review {in_vain}")
     for row in saga.members:
         asked = any(review.command_id == row.command_id for review in open_reviews)
         at.witness.expect(
             Law.CONVERGES,
             row.state not in (State.NEEDS_REVIEW, State.CONFLICT) or asked or root.is_terminal,
-            f"{row.command_type} is in review and nobody was asked",
+            f"{row.command_type} is in review, but has no open review",
         )
         at.witness.expect(
             Law.CONVERGES,
@@ -70,14 +70,14 @@ def converged(conn: Connection, at: Deployment, saga: Saga) -> None:
         at.witness.expect(
             Law.CONVERGES,
             row.state not in IN_DOUBT or asked or not _overdue(at, row) or Blocker.LOCKED in root.blocked_by,
-            f"{row.command_type} is in doubt and nobody looks, whatever {root.blockers!r} its saga waits for",
+            f"{row.command_type} has an unknown outcome, but is not being reconciled (blockers: {root.blockers!r})",
         )
     for review in open_reviews:
         row = saga.member(review.command_id)
         at.witness.expect(
             Law.CONVERGES,
             row.state is State.NEEDS_REVIEW or row.is_root or review.kind in FINDINGS or untried(review, row),
-            f"a person is asked about {row.command_type}, which is {row.state}, and no answer can be carried out",
+            f"{row.command_type} has an open review, but no ruling can be applied in state {row.state}",
         )
     at.witness.expect(
         Law.CONVERGES,
@@ -90,7 +90,7 @@ def converged(conn: Connection, at: Deployment, saga: Saga) -> None:
         at.witness.expect(Law.FORWARD_ONLY, forward, f"the pivot succeeded and the phase is {root.phase}")
     if root.state is State.SUCCESS:
         left = [a for a in saga.attempts if a.settlement is Settlement.OPEN and a.quiescent_after_s is not None]
-        at.witness.expect(Law.CONVERGES, not left, "an attempt is left on the watch list for good")
+        at.witness.expect(Law.CONVERGES, not left, "an attempt is left on the watch list forever")
 
 
 def _healed(at: Deployment, saga: Saga) -> None:
@@ -156,7 +156,9 @@ def budgets(at: Deployment, saga: Saga) -> None:
         tried = [a for a in tried if not (_met_outage(a) and a.fenced_at_ms < window_ends_ms)]
         most = action_of(definition, saga, row).retry.attempts_max * (1 + at.witness.anew[row.command_id])
         at.witness.expect(
-            Law.BUDGETS_HOLD, len(tried) <= most, f"{row.command_type} was tried {len(tried)} times of {most}"
+            Law.BUDGETS_HOLD,
+            len(tried) <= most,
+            f"{row.command_type} was tried {len(tried)} times; the limit is {most}",
         )
 
 
@@ -168,10 +170,10 @@ def quarantined(at: Deployment, saga: Saga) -> None:
     """Nobody is quarantined by the deaths of a few workers, and whatever ends each of them does not go on for ever."""
     asked = any(review.kind is ReviewKind.POISON for review in saga.reviews)
     enough = at.fleet.kills >= at.settings.claims_max
-    at.witness.expect(Law.QUARANTINE, not asked or enough, f"quarantined after {at.fleet.kills} deaths")
+    at.witness.expect(Law.QUARANTINE, not asked or enough, f"quarantined after {at.fleet.kills} worker crashes")
     most = (at.settings.claims_max + 1) * (2 + len(saga.reviews) * (RULINGS_MAX + 1))
     endless = at.scenario.deadly is not None and at.fleet.kills > most
-    at.witness.expect(Law.QUARANTINE, not endless, f"{at.fleet.kills} workers ended, {len(saga.reviews)} questions")
+    at.witness.expect(Law.QUARANTINE, not endless, f"{at.fleet.kills} worker crashes, {len(saga.reviews)} reviews")
 
 
 def on_one_definition(conn: Connection, at: Deployment, saga: Saga) -> None:
@@ -190,7 +192,7 @@ def on_one_definition(conn: Connection, at: Deployment, saga: Saga) -> None:
     at.witness.expect(
         Law.ONE_DEFINITION,
         whole and not strangers and not mixed and definition.version in _offered(at, root),
-        f"version {definition.version}, offered was {_offered(at, root)}: {_steps(saga)}; {strangers} went on with it",
+        f"version {definition.version}, proposed with {_offered(at, root)}: {_steps(saga)}; continued by {strangers}",
     )
 
 

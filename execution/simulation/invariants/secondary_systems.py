@@ -28,7 +28,7 @@ def beside_the_site(at: Environment, saga: Saga) -> None:
             continue
         if saga.root.state is State.SUCCESS:
             at.witness.expect(
-                Law.SUCCESS_IS_TRUE, _stands(at.world, row), f"{row.command_type} is SUCCESS, and it is gone"
+                Law.SUCCESS_IS_TRUE, _stands(at.world, row), f"{row.command_type} is SUCCESS, but its object is gone"
             )
         told = any(review.kind is ReviewKind.DRIFT for review in saga.reviews)
         if row.command_type == IMAGE and not told and at.world.is_live(at.witness.digests(saga.root.command_id)):
@@ -67,15 +67,19 @@ def _watched(at: Environment, saga: Saga) -> None:
     digests = at.witness.digests_of(saga, row)
     registered = at.world.effects("register")
     keys = {effect.key for effect in registered if effect.digest in digests}
-    at.witness.expect(Law.SUCCESS_IS_TRUE, len(keys) == 1, f"{row.command_type} is SUCCESS, and nobody watches")
+    at.witness.expect(
+        Law.SUCCESS_IS_TRUE, len(keys) == 1, f"{row.command_type} is SUCCESS, but no monitoring check exists"
+    )
     for key in keys:
         last = at.witness.sender([effect for effect in registered if effect.key == key][-1].request)
         since = last is not None and last.fenced_at_ms >= (row.completed_at_ms or 0)
         true = since or (last is not None and last.command_id == row.command_id)
-        at.witness.expect(Law.SUCCESS_IS_TRUE, true, f"{row.command_type} is SUCCESS, and an earlier one wrote over it")
+        at.witness.expect(
+            Law.SUCCESS_IS_TRUE, true, f"{row.command_type} is SUCCESS, but an earlier command overwrote it"
+        )
         told = any(review.kind is ReviewKind.DUPLICATE for review in saga.reviews)
         many = len(at.world.checks.with_key(key))
-        at.witness.expect(Law.NO_DUPLICATE, told or many == 1, f"{many} checks watch one article")
+        at.witness.expect(Law.NO_DUPLICATE, told or many == 1, f"{many} monitoring checks exist for one article")
 
 
 def _stands(world: World, row: Command) -> bool:
@@ -112,4 +116,4 @@ def _purged(at: Environment, saga: Saga, digests: set[str]) -> None:
     live_s = max((e.at_s for e in at.world.effects("publish") if e.digest in mine), default=0.0)
     purges = [effect.at_s for effect in at.world.effects("purge") if effect.digest in digests]
     told = max(purges, default=-1.0) >= live_s
-    at.witness.expect(Law.SUCCESS_IS_TRUE, told, "the cache was purged, and not after the article went live")
+    at.witness.expect(Law.SUCCESS_IS_TRUE, told, "the cache was purged, but not after the article went live")

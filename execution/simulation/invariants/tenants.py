@@ -31,8 +31,8 @@ def apart(conn: Connection, at: Environment, sagas: list[Saga]) -> None:
         took_s = None if root is None else ((root.completed_at_ms or 0) - root.created_at_ms) / 1000
         undisturbed = root is not None and root.state is State.SUCCESS and 0 <= (took_s or 0.0) <= UNDISTURBED_S
         state = "refused" if root is None else f"{root.state} {root.blockers} after {took_s} s"
-        at.witness.expect(Law.TENANTS_APART, undisturbed, f"an article that nobody troubles is {state}")
+        at.witness.expect(Law.TENANTS_APART, undisturbed, f"an article with no injected faults is {state}")
     for tenant, site in ((OTHER, BLOG), (TENANT, SHOP)):
         found = history_of(conn, tenant, workflow_id(tenant, identity.ARTICLE, site, ARTICLE))
         nothing = found == History(previous=Previous(), unfinished=())
-        at.witness.expect(Law.TENANTS_APART, nothing, f"{tenant} sees what another tenant has on {site}")
+        at.witness.expect(Law.TENANTS_APART, nothing, f"{tenant} can see another tenant's data on {site}")

@@ -92,26 +92,26 @@ def _executed(asked: Asked) -> Iterator[str]:
     if pivot is None:
         return
     if said == "yes" and not asked.landed(pivot) and not asked.world.was_published_by_hand():
-        yield "executed, and it never was"
+        yield "status says executed, but it never was"
     if said == "no" and asked.world.is_live(asked.digests(pivot)):
-        yield "not executed, and it is live"
+        yield "status says not executed, but the article is live"
 
 
 def _succeeded(asked: Asked) -> Iterator[str]:
     for row in asked.steps:
         by_hand = row.command_type == PIVOT and asked.world.was_published_by_hand()
         if row.command_type in asked.view.answers.succeeded and not asked.landed(row) and not by_hand:
-            yield f"{row.command_type} succeeded, and nothing of it ever happened"
+            yield f"status says {row.command_type} succeeded, but it had no effect"
 
 
 def _remaining(asked: Asked) -> Iterator[str]:
     """What is left out is over: nothing of it is on its way."""
     for row in asked.steps:
         if row.command_type in asked.view.answers.remaining and row.state is State.SUCCESS:
-            yield f"{row.command_type} remains, and it succeeded"
+            yield f"status lists {row.command_type} as remaining, but it succeeded"
         left_out = row.command_type not in asked.view.answers.remaining and row.state is State.FAILED
         if left_out and _on_its_way(asked, row):
-            yield f"{row.command_type} does not remain, and it may still arrive"
+            yield f"status omits {row.command_type} from the remaining steps, but it may still land"
 
 
 def _unknown(asked: Asked) -> Iterator[str]:
@@ -119,22 +119,22 @@ def _unknown(asked: Asked) -> Iterator[str]:
     for row in asked.steps:
         denied = row.state in (State.AUTHORIZED, State.FAILED) and not asked.saga.open_attempts(row.command_id)
         if denied and row.command_type not in asked.view.answers.unknown and asked.stands(row):
-            yield f"{row.command_type} is {row.state} without doubt, and it stands"
+            yield f"status says {row.command_type} is {row.state} with a known outcome, but its effect exists"
 
 
 def _retry_safe(asked: Asked) -> Iterator[str]:
     said = asked.view.answers.retry_safe
     doubtful = [row.command_type for row in asked.saga.members if row.state in IN_DOUBT]
     if said == "automatic" and doubtful:
-        yield f"retried by itself, and {doubtful} are in doubt"
+        yield f"status says retries are automatic, but {doubtful} have unknown outcomes"
     if said == "nothing_to_retry" and any(_on_its_way(asked, row) for row in asked.steps):
-        yield "nothing is left to retry, and something may still arrive"
+        yield "status says nothing is left to retry, but a request may still land"
 
 
 def _forward(asked: Asked) -> Iterator[str]:
     undone = [row for row in asked.saga.members if row.compensates is not None and asked.landed(row)]
     if asked.view.answers.direction == "forward" and undone:
-        yield "it goes forward, and something of it was undone"
+        yield "status says recovery is forward, but a step was compensated"
 
 
 def _backward(asked: Asked) -> Iterator[str]:
@@ -143,17 +143,17 @@ def _backward(asked: Asked) -> Iterator[str]:
     if pivot is None or asked.saga.open_attempts(pivot.command_id) or pivot.state in IN_DOUBT:
         return
     if asked.view.answers.direction == "backward" and asked.stands(pivot):
-        yield "it turns back, and it is live"
+        yield "status says recovery is backward, but the article is live"
 
 
 def _compensation(asked: Asked) -> Iterator[str]:
     said = asked.view.answers.compensation
     for row in asked.steps:
         if said == "done" and row.compensation_state is CompensationState.DONE and asked.stands(row):
-            yield f"{row.command_type} is undone, and it stands"
+            yield f"status says {row.command_type} was compensated, but its effect exists"
     undone = [row for row in asked.saga.members if row.compensates is not None and asked.landed(row)]
     if said == "none" and undone:
-        yield "nothing is undone, and something was taken back"
+        yield "status says nothing was compensated, but something was"
 
 
 def _diverged(asked: Asked) -> Iterator[str]:
@@ -161,14 +161,14 @@ def _diverged(asked: Asked) -> Iterator[str]:
     strange = any(effect.by == "person" or effect.half for effect in log.effects)
     writers = {effect.digest for effect in log.effects if effect.operation in ("publish", "unpublish")}
     if asked.view.answers.diverged and not strange and len(writers) < 2 and not asked.forgotten:
-        yield "reality diverged, and nobody but this command ever wrote"
+        yield "status reports an external change, but only this command wrote"
 
 
 def _resumable(asked: Asked) -> Iterator[str]:
     """What is over and may still see something arrive has it on its watch list."""
     watched = any(asked.saga.open_attempts(row.command_id) for row in asked.steps)
     if not asked.view.answers.resumable and not watched and any(_on_its_way(asked, row) for row in asked.steps):
-        yield "nothing is left to resume, and something unknown may still arrive"
+        yield "status says nothing is left to resume, but a request may still land"
 
 
 def _human(asked: Asked) -> Iterator[str]:
@@ -176,9 +176,9 @@ def _human(asked: Asked) -> Iterator[str]:
     questions = any(review.closed_at_ms is None for review in asked.saga.reviews)
     stopped = asked.saga.root.blocked_by & {Blocker.HELD, Blocker.AWAITING_AUTHORIZATION}
     if asked.view.answers.human is not None and not (pending or questions or stopped):
-        yield "a person must act, and nobody is asked anything"
+        yield "status says an operator must act, but no review or approval is open"
     if asked.view.answers.human is None and questions:
-        yield "no person must act, and somebody is asked"
+        yield "status says no operator must act, but a review or approval is open"
 
 
 def _on_its_way(asked: Asked, row: Command) -> bool:

@@ -268,7 +268,11 @@ class Witness:
             if review.closed_at_ms is not None and review.signature is not None and review.kind not in NOTED:
                 self._answered.add(question)
             elif review.closed_at_ms is None:
-                self.expect(Law.CONVERGES, question not in self._answered, f"{review.kind} was asked again unchanged")
+                self.expect(
+                    Law.CONVERGES,
+                    question not in self._answered,
+                    f"review {review.kind} was reopened with the same facts",
+                )
 
     def _fence(self, unit: Unit, attempt: Attempt) -> None:
         row = next(row for row, _ in unit.cas if row.command_id == attempt.command_id)
@@ -281,13 +285,21 @@ class Witness:
             self._approved(row, attempt)
         if row.effect_class is EffectClass.IRREVERSIBLE:
             doubtful = [a for a in self.attempts.values() if a.command_id == row.command_id and _open(a)]
-            self.expect(Law.DOUBT_NOT_RESENT, not doubtful, f"{row.command_type} sent again in doubt")
+            self.expect(
+                Law.DOUBT_NOT_RESENT, not doubtful, f"{row.command_type} was resent while its outcome was unknown"
+            )
 
     def _authorized(self, word: Authorization, row: Command, attempt: Attempt) -> None:
         """It was given for that step, and lets no other bytes through than those it let through first."""
         mine, used = (row.root_id, row.command_type), (row.command_id, attempt.request_digest)
-        self.expect(Law.AUTHORIZED_ONCE, self.words.get(word.act_id) == mine, f"{mine} used a word for something else")
-        self.expect(Law.AUTHORIZED_ONCE, self._used.setdefault(word.act_id, used) == used, f"{mine} used a word twice")
+        self.expect(
+            Law.AUTHORIZED_ONCE,
+            self.words.get(word.act_id) == mine,
+            f"{mine} used an authorization given for something else",
+        )
+        self.expect(
+            Law.AUTHORIZED_ONCE, self._used.setdefault(word.act_id, used) == used, f"{mine} used an authorization twice"
+        )
 
     def _stops(self, row: Command, root: Command, attempt: Attempt, *, authorized: bool) -> None:
         """What undoes, what finishes after the pivot, and what completes an object that landed, need no grant."""
@@ -338,7 +350,7 @@ class Witness:
             and approval.request_digest == attempt.request_digest
             and self.approved(approval, {name for name, _ in approval.given})
         ]
-        self.expect(Law.APPROVED_BYTES, bool(alive), "the pivot was fenced without every yes to its bytes")
+        self.expect(Law.APPROVED_BYTES, bool(alive), "the pivot was fenced without all approvals of its request")
 
     def approved(self, approval: Approval, names: Collection[str]) -> bool:
         """Whether so many of those people as it takes have said yes to exactly that, in truth, and stand by it."""
@@ -352,7 +364,7 @@ class Witness:
         """The request's bytes leave now: of an open attempt, or of one that grew old while its sender stood still."""
         digest, may = request.request_digest, (Settlement.OPEN, Settlement.QUIET)
         written = [a for a in self.attempts.values() if a.request_digest == digest and a.settlement in may]
-        self.expect(Law.WRITE_AHEAD, bool(written), f"{request.operation} left without an open attempt")
+        self.expect(Law.WRITE_AHEAD, bool(written), f"{request.operation} was sent without an open attempt")
         self._late(request, written)
 
     def _late(self, request: Request, written: Sequence[Attempt]) -> None:
@@ -387,9 +399,9 @@ class Witness:
         """What its word and its sentence say beyond the eleven answers."""
         digests = self.digests(view.command_id)
         if view.live and not self.world.was_published(digests) and not self.world.was_published_by_hand():
-            yield "called live, and it never was"
+            yield "reported as live, but never published"
         if "not published" in view.say_to_user and self.world.is_live(digests):
-            yield "called not published, and it is live"
+            yield "reported as not published, but live"
 
     def digests(self, root_id: str) -> frozenset[str]:
         """Of everything that this saga ever fenced."""
