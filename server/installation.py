@@ -15,7 +15,7 @@ from typing import TYPE_CHECKING
 from capabilities.jwks import KeySource
 from capabilities.token import Verifier
 from execution.catalog import Catalog
-from execution.engine.throttle import Pace, Rules
+from execution.engine.throttle import Throttle, ThrottleRules
 from execution.ports import Ports
 from execution.settings import EngineSettings
 from execution.store.incarnation import Identity
@@ -31,7 +31,7 @@ if TYPE_CHECKING:
     from execution.admission.intake import Intake
     from execution.bus.memory import MemoryBus
     from execution.core.command import Due
-    from execution.engine.observer import Looker
+    from execution.engine.observer import Observer
     from execution.engine.worker import Worker
     from server.agent_api.callers import TokenFile
     from server.agent_api.tools import Tools
@@ -92,17 +92,17 @@ class Installation:
             approvers=AsConfigured(self.config, approvers_of),
             operators=AsConfigured(self.config, known_operators),
             bus=bus,
-            pace=Pace(self.clock, paces(self.config.settings, self.catalog)),
+            pace=Throttle(self.clock, paces(self.config.settings, self.catalog)),
         )
 
-    def looker(self, ports: Ports, pace: Pace, patience_s: float = 0.0) -> Looker:
+    def looker(self, ports: Ports, pace: Throttle, patience_s: float = 0.0) -> Observer:
         """Build an observer, which reads external systems without holding a lease."""
-        from execution.engine.observer import Looker
+        from execution.engine.observer import Observer
         from execution.engine.performer import Performer
 
         performer = Performer(ports=ports, observe_deadline_s=self.engine.observe_deadline_s)
         installation = self.identity.installation
-        return Looker(
+        return Observer(
             performer=performer, clock=self.clock, pace=pace, installation=installation, patience_s=patience_s
         )
 
@@ -149,7 +149,7 @@ class Installation:
         )
 
 
-def paces(settings: Settings, catalog: Catalog | None = None) -> dict[str, Rules]:
+def paces(settings: Settings, catalog: Catalog | None = None) -> dict[str, ThrottleRules]:
     """Return the rate limits of each external system, by throttle name."""
     systems: dict[str, Paced | None] = {f"wordpress/{name}": site for name, site in settings.site.items()}
     systems |= {f"services/{name}": section for name, section in settings.service.items()}
@@ -171,15 +171,15 @@ def paces(settings: Settings, catalog: Catalog | None = None) -> dict[str, Rules
     return paces | {name: _slowest(sections) for name, sections in shared.items() if sections}
 
 
-def _slowest(sections: Sequence[Paced]) -> Rules:
+def _slowest(sections: Sequence[Paced]) -> ThrottleRules:
     """Combine sections that share a throttle: Cloudflare limits per account, and webhooks count as one system."""
     limits = [section.per_minute for section in sections if section.per_minute is not None]
-    return Rules(
+    return ThrottleRules(
         concurrent=min(section.concurrent for section in sections),
         per_minute=min(limits, default=None),
         burst=min(section.burst for section in sections),
     )
 
 
-def _pace(section: Paced) -> Rules:
-    return Rules(concurrent=section.concurrent, per_minute=section.per_minute, burst=section.burst)
+def _pace(section: Paced) -> ThrottleRules:
+    return ThrottleRules(concurrent=section.concurrent, per_minute=section.per_minute, burst=section.burst)

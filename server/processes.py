@@ -31,7 +31,7 @@ from server.sandbox_process import running_sandbox
 if TYPE_CHECKING:
     from starlette.types import ASGIApp
 
-    from execution.engine.throttle import Pace
+    from execution.engine.throttle import Throttle
     from execution.ports import Ports
     from server.agent_api.tools import Tools
     from server.transport.mcp_stdio import Wire
@@ -206,7 +206,7 @@ async def _work(
             await outside.aclose()
 
 
-def _watching(at: Installation, ports: Ports, pace: Pace) -> dict[str, Duty]:
+def _watching(at: Installation, ports: Ports, pace: Throttle) -> dict[str, Duty]:
     """Return the worker's background jobs.
 
     These alert on pending work and on commands that no running release can finish, and audit and archive if

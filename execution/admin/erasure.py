@@ -12,7 +12,7 @@ from typing import Final
 
 from execution.admin.operations import REASON_CHARS_MAX, OperationRefused
 from execution.core.events import Fact
-from execution.core.unit_of_work import Draft
+from execution.core.unit_of_work import UnitOfWork
 from execution.ports import Clock
 from execution.store import artifacts, erased, registry
 from execution.store.connection import Connection
@@ -67,7 +67,7 @@ async def erase_again(store: Store, clock: Clock) -> tuple[str, ...]:
 async def _note(store: Store, clock: Clock, root_id: str, operator: str, body: dict[str, str]) -> None:
     for _ in range(TRIES):
         saga = await store.hot(lambda conn: registry.load_saga(conn, root_id))
-        draft = Draft(saga, actor=operator, now_ms=clock.now_ms())
+        draft = UnitOfWork(saga, actor=operator, now_ms=clock.now_ms())
         draft.note(root_id, Fact.CONTENT_ERASED, body)
         try:
             await store.commit(draft.unit())

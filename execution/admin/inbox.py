@@ -19,7 +19,7 @@ from execution.core.events import Fact, canonical
 from execution.core.inbound import Says, concerned, contradicts
 from execution.core.next_action import asking, open_review
 from execution.core.states import Blocker, EffectClass, ReviewKind
-from execution.core.unit_of_work import Draft
+from execution.core.unit_of_work import UnitOfWork
 from execution.ports import Clock, Ids
 from execution.store import inbox, registry
 from execution.store.connection import Connection
@@ -125,7 +125,7 @@ class Inbox:
 
     def _noted(self, conn: Connection, fact: Inbound, saga: Saga, row: Command) -> Delivery:
         """Journal the report, and open a review if it contradicts the recorded outcome."""
-        draft = Draft(saga, actor=fact.source, now_ms=self._clock.now_ms())
+        draft = UnitOfWork(saga, actor=fact.source, now_ms=self._clock.now_ms())
         told = {"source": fact.source, "delivery_id": fact.delivery_id, "says": fact.says, "reported": fact.code}
         body: dict[str, Any] = {**told, "digest": fact.digest()}
         draft.note(row.command_id, Fact.FACT_RECEIVED, body | ({"note": fact.note} if fact.note else {}))

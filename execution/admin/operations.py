@@ -18,9 +18,9 @@ from execution.admin import orphans as unclaimed
 from execution.core.apply import take_back, void_approvals
 from execution.core.command import Approval, Due, Review, Saga
 from execution.core.events import Fact
-from execution.core.next_action import asking, let_go, open_review
+from execution.core.next_action import asking, open_review, release_held_steps
 from execution.core.states import ApprovalState, Because, Blocker, Phase, ReviewKind, State, Verdict
-from execution.core.unit_of_work import Draft, Unit
+from execution.core.unit_of_work import Unit, UnitOfWork
 from execution.core.verdicts import unassigned, unruled
 from execution.policy.approvers import Approvers, joined
 from execution.policy.fence import hold_scope
@@ -73,7 +73,7 @@ class Revoked:
     held: tuple[str, ...] = ()
 
 
-Change = Callable[[Saga, Draft], None]
+Change = Callable[[Saga, UnitOfWork], None]
 Beside = Callable[[Connection], object]
 """An extra write that runs before the change, in the same transaction."""
 
@@ -100,7 +100,7 @@ class Operations:
     ) -> Approval:
         """Record a signature over `approval_statement`. The request is approved once it has enough signatures."""
 
-        def change(saga: Saga, draft: Draft) -> None:
+        def change(saga: Saga, draft: UnitOfWork) -> None:
             approval = _decidable(saga)
             if approval.content_hash != content_hash:
                 raise OperationRefused("hash_differs", f"the current hash is {approval.content_hash}")
@@ -121,7 +121,7 @@ class Operations:
         """Reject a pending or unused approval, which rolls the saga back."""
         _check_reason(reason)
 
-        def change(saga: Saga, draft: Draft) -> None:
+        def change(saga: Saga, draft: UnitOfWork) -> None:
             alive = saga.approval_pending_or_given()
             if saga.root.state in (State.FAILED, State.COMPENSATED):
                 raise OperationRefused("already_ended", standing(saga))
@@ -151,7 +151,7 @@ class Operations:
         """
         _check_reason(reason)
 
-        def change(saga: Saga, draft: Draft) -> None:
+        def change(saga: Saga, draft: UnitOfWork) -> None:
             root, given = saga.root, (ApprovalState.PENDING, ApprovalState.APPROVED, ApprovalState.CONSUMED)
             yes = next((each for each in reversed(saga.approvals) if each.state in given and each.decided_by), None)
             if root.state in (State.FAILED, State.COMPENSATED):
@@ -173,7 +173,7 @@ class Operations:
         """Cancel a command. Refused once the pivot's fence is committed."""
         _check_reason(reason)
 
-        def change(saga: Saga, draft: Draft) -> None:
+        def change(saga: Saga, draft: UnitOfWork) -> None:
             root = saga.root
             if root.is_terminal:
                 raise OperationRefused("already_ended", standing(saga))
@@ -191,7 +191,7 @@ class Operations:
         _check_reason(reason)
         now_ms = self._clock.now_ms()
 
-        def change(saga: Saga, draft: Draft) -> None:
+        def change(saga: Saga, draft: UnitOfWork) -> None:
             if saga.root.is_terminal:
                 raise OperationRefused("already_ended", standing(saga))
             draft.note(saga.root.command_id, Fact.HOLD_REQUESTED, {"by": operator, "reason": reason})
@@ -206,10 +206,10 @@ class Operations:
     async def resume(self, command_id: str, *, operator: str) -> None:
         """Lift a hold. Other restrictions still apply at the next fence."""
 
-        def change(saga: Saga, draft: Draft) -> None:
+        def change(saga: Saga, draft: UnitOfWork) -> None:
             draft.note(saga.root.command_id, Fact.RESUME_REQUESTED, {"by": operator})
             draft.unblock(Blocker.HELD)
-            let_go(draft)
+            release_held_steps(draft)
 
         def lift(scope: str, conn: Connection) -> None:
             if not authority.lift(conn, scope):
@@ -235,7 +235,7 @@ class Operations:
         _check_reason(reason)
         root_id = (await self._load(command_id)).root.command_id
 
-        def change(saga: Saga, draft: Draft) -> None:
+        def change(saga: Saga, draft: UnitOfWork) -> None:
             if saga.root.is_terminal:
                 raise OperationRefused("already_ended", standing(saga))
             if until_ms <= draft.now_ms:
@@ -273,7 +273,7 @@ class Operations:
             return Revoked(fresh=fresh, held=roots)
         body = {"code": "revoked", "scope": name, "by": operator, "reason": reason}
 
-        def change(saga: Saga, draft: Draft) -> None:
+        def change(saga: Saga, draft: UnitOfWork) -> None:
             if saga.root.phase is Phase.PRE_PIVOT and saga.root.ending is None and not saga.root.is_terminal:
                 draft.note(saga.root.command_id, Fact.CANCEL_REQUESTED, body)
                 draft.set(saga.root.command_id, ending="revoked", error_code="revoked")
@@ -298,7 +298,7 @@ class Operations:
             ruled = replace(known, verdict=verdict, closed_by=operator, reason=reason)
             return replace(ruled, answered_at_ms=at_ms, signature=signature)
 
-        def change(saga: Saga, draft: Draft) -> None:
+        def change(saga: Saga, draft: UnitOfWork) -> None:
             draft.put_review(answered(saga.review(review_id), standing(saga)))
 
         if review.kind is ReviewKind.ORPHAN:
@@ -314,7 +314,7 @@ class Operations:
                 raise OperationRefused(*why)
             return replace(known, owner=owner)
 
-        def change(saga: Saga, draft: Draft) -> None:
+        def change(saga: Saga, draft: UnitOfWork) -> None:
             known = saga.review(review_id)
             draft.put_review(given(known))
             body = {"review_id": review_id, "from": known.owner, "to": owner, "by": operator}
@@ -358,7 +358,7 @@ class Operations:
     async def _change(self, command_id: str, operator: str, change: Change, beside: Beside | None = None) -> Saga:
         for _ in range(TRIES):
             saga, now_ms = await self._load_now(command_id)
-            draft = Draft(saga, actor=operator, now_ms=now_ms)
+            draft = UnitOfWork(saga, actor=operator, now_ms=now_ms)
             with _concerning(saga):
                 change(saga, draft)
             draft.announce()
@@ -393,7 +393,7 @@ def _together(beside: Beside, unit: Unit, conn: Connection) -> None:
     apply_unit(conn, unit)
 
 
-def _ask_about(draft: Draft, yes: Approval, facts: dict[str, Any]) -> None:
+def _ask_about(draft: UnitOfWork, yes: Approval, facts: dict[str, Any]) -> None:
     """Open a review for an approval withdrawn too late. It reuses the approval's number, so it opens only once."""
     number = yes.approval_id.partition("_")[2]
     if any(review.review_id == f"rev_{number}" for review in draft.saga.reviews):

@@ -38,7 +38,7 @@ from execution.core.command import Command, Due
 from execution.core.events import Fact
 from execution.core.identity import BusinessKey, differing, fingerprint, generation_suffix, workflow_id
 from execution.core.states import Settlement
-from execution.core.unit_of_work import Draft
+from execution.core.unit_of_work import UnitOfWork
 from execution.core.windows import Closed
 from execution.policy import risk
 from execution.policy.fence import stop_scopes
@@ -390,7 +390,7 @@ class Intake:
 
     def _supersede(self, conn: Connection, root: Command, incoming: PlannedProposal) -> None:
         """Cancel an earlier command. It compensates its steps before the new saga gets its locks."""
-        draft = Draft(
+        draft = UnitOfWork(
             registry.load_saga(conn, root.command_id), actor=incoming.proposer.actor, now_ms=self._clock.now_ms()
         )
         ending = "withdrawn" if incoming.intent.definition.takes_down else "superseded"

@@ -14,7 +14,7 @@ from execution.core.events import Fact, canonical
 from execution.core.identity import BusinessKey, resource_name, workflow_id
 from execution.core.states import Blocker, EffectClass, Kind, Phase, State
 from execution.core.transitions import Trigger
-from execution.core.unit_of_work import Draft, Unit
+from execution.core.unit_of_work import Unit, UnitOfWork
 from execution.core.windows import NONE, Closed, Windows
 from execution.ports import Ids
 from execution.proposal import Proposal, Proposer
@@ -181,7 +181,7 @@ def grant_of(root: Command, incoming: PlannedProposal, policy: str, now: int) ->
 
 def admission_unit(saga: Saga, incoming: PlannedProposal, now: int, held: LocksHeld | None = None) -> Unit:
     """Build the unit of work that takes a new saga from RECEIVED to QUEUED. `held` is a lock conflict, if any."""
-    draft = Draft(saga, actor=incoming.proposer.actor, now_ms=now, opening=True)
+    draft = UnitOfWork(saga, actor=incoming.proposer.actor, now_ms=now, opening=True)
     root = saga.root
     body = {
         "intent": incoming.intent.name,

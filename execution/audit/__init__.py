@@ -19,7 +19,7 @@ from execution.audit.stalled import forgotten
 from execution.catalog import Catalog
 from execution.core.auditing import Oddity
 from execution.core.states import TERMINAL, ReviewKind
-from execution.engine.observer import Looker
+from execution.engine.observer import Observer
 from execution.ports import Clock, Ports
 from execution.store import registry
 from execution.store.connection import Connection
@@ -41,7 +41,7 @@ class Auditor:
     store: Store
     catalog: Catalog
     ports: Ports
-    looker: Looker
+    looker: Observer
     clock: Clock
     files: Files | None = None
 

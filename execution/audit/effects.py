@@ -13,7 +13,7 @@ from execution.catalog import Catalog
 from execution.core.auditing import Expected, Oddity, Subject, asked_before, in_motion, odd, subjects
 from execution.core.command import Saga, receipt_of
 from execution.core.outcomes import CannotTell, Present
-from execution.engine.observer import Look, Looker
+from execution.engine.observer import Lookup, Observer
 from execution.store import archives, registry
 from execution.store.connection import Connection
 from execution.store.writer import Store
@@ -29,7 +29,7 @@ class Odd:
     """A discrepancy in one row, with the lookup that found it."""
 
     saga: Saga
-    look: Look
+    look: Lookup
     oddity: Oddity
 
     def finding(self, *, known: bool, review_id: str | None) -> Finding:
@@ -69,7 +69,7 @@ class Effects:
 
     store: Store
     catalog: Catalog
-    looker: Looker
+    looker: Observer
     wanted: Wanted
     looks: int = 0
     in_motion: int = 0
@@ -110,7 +110,7 @@ class Effects:
         if archive is None and subject.expected is Expected.STANDS:
             self._note(saga, subject, "artifact_missing", "The approved content was erased, so it cannot be compared.")
 
-    def _note_public_page(self, saga: Saga, subject: Subject, look: Look) -> None:
+    def _note_public_page(self, saga: Saga, subject: Subject, look: Lookup) -> None:
         """Report a page that could not be verified, unless it was never reachable, as on a private site."""
         if subject.expected is not Expected.STANDS or not isinstance(look.sighting, Present):
             return
@@ -130,7 +130,7 @@ class Effects:
             )
         )
 
-    async def _looked(self, look: Look) -> None:
+    async def _looked(self, look: Lookup) -> None:
         self.looks += 1
         if isinstance(look.sighting, CannotTell):
             self.silent[look.system] = self.silent.get(look.system, 0) + 1

@@ -12,10 +12,10 @@ from execution.core.apply import sighting_body
 from execution.core.auditing import Oddity, asked_before
 from execution.core.command import Saga
 from execution.core.events import Fact
-from execution.core.next_action import Horizon, asking, open_review
+from execution.core.next_action import DecisionContext, asking, open_review
 from execution.core.states import Blocker, ReviewKind, State
-from execution.core.unit_of_work import Draft
-from execution.engine.observer import Look
+from execution.core.unit_of_work import UnitOfWork
+from execution.engine.observer import Lookup
 from execution.ports import Clock, Ids
 from execution.store import registry
 from execution.store.errors import Stale
@@ -34,13 +34,13 @@ class Files:
     ids: Ids
     actor: str
 
-    async def ask(self, root_id: str, command_id: str, oddity: Oddity, look: Look | None = None) -> str | None:
+    async def ask(self, root_id: str, command_id: str, oddity: Oddity, look: Lookup | None = None) -> str | None:
         """Return the id of the existing or new review, or None if the saga kept changing."""
         for _ in range(TRIES):
             saga = await self.store.hot(lambda conn: registry.load_saga(conn, root_id))
             if asked_before(saga, command_id, oddity):
                 return question_about(saga, command_id, oddity)
-            draft = Draft(saga, actor=self.actor, now_ms=self.clock.now_ms())
+            draft = UnitOfWork(saga, actor=self.actor, now_ms=self.clock.now_ms())
             _file(draft, command_id, oddity, look, asking(draft.now_ms, self.ids.new, OWNER))
             try:
                 await self.store.commit(draft.unit())
@@ -63,7 +63,7 @@ def question_about(saga: Saga, command_id: str, oddity: Oddity) -> str | None:
     return about[-1] if about else None
 
 
-def _file(draft: Draft, command_id: str, oddity: Oddity, look: Look | None, at: Horizon) -> None:
+def _file(draft: UnitOfWork, command_id: str, oddity: Oddity, look: Lookup | None, at: DecisionContext) -> None:
     facts = dict(oddity.facts)
     if look is not None:
         body = sighting_body(look.sighting, source=look.system, asked_at_ms=look.asked_at_ms, purpose="audit")

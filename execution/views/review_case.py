@@ -18,7 +18,7 @@ from execution.core.definition import SagaDefinition
 from execution.core.events import Event, Fact
 from execution.core.states import ApprovalState, EffectClass, Kind, Repeat, State, Verdict
 from execution.core.verdicts import asks, would
-from execution.engine.observer import Look, Looker
+from execution.engine.observer import Lookup, Observer
 from execution.ports import Clock, Ports
 from execution.store import journal, registry
 from execution.store.connection import Connection
@@ -88,7 +88,9 @@ class Case:
         return dict(json.loads(self.saga.root.params or "{}").get("plan", {}).get("arguments", {}))
 
 
-async def open_case(store: Store, catalog: Catalog, clock: Clock, review: Review, looker: Looker | None = None) -> Case:
+async def open_case(
+    store: Store, catalog: Catalog, clock: Clock, review: Review, looker: Observer | None = None
+) -> Case:
     """Load the current case. With a `looker`, query each external system as well."""
 
     def read(conn: Connection) -> tuple[Saga, tuple[Event, ...]]:
@@ -102,7 +104,7 @@ async def open_case(store: Store, catalog: Catalog, clock: Clock, review: Review
     return case_of(saga, review, events, definition, clock.now_ms(), looks)
 
 
-async def _look(looker: Looker, saga: Saga, definition: SagaDefinition[Ports]) -> list[Look]:
+async def _look(looker: Observer, saga: Saga, definition: SagaDefinition[Ports]) -> list[Lookup]:
     """Look up every step that has started."""
     plan = json.loads(saga.root.params)["plan"]
     begun = [row for row in saga.members if row.started_at_ms is not None]
@@ -116,7 +118,7 @@ def case_of(
     events: Iterable[Event],
     definition: SagaDefinition[Ports] | None,
     now_ms: int,
-    looks: Iterable[Look] = (),
+    looks: Iterable[Lookup] = (),
 ) -> Case:
     """Build a case. `looks` override the journal's lookups. `definition` is None if this release lacks it."""
     row = _concerned(saga, review)
@@ -151,7 +153,7 @@ def _has_effect(row: Command) -> bool:
     return row.kind in (Kind.STEP, Kind.COMPENSATION)
 
 
-def _records(saga: Saga, events: Iterable[Event], looks: Iterable[Look]) -> tuple[Record, ...]:
+def _records(saga: Saga, events: Iterable[Event], looks: Iterable[Lookup]) -> tuple[Record, ...]:
     seen: dict[str, Mapping[str, Any]] = {}
     for event in events:
         if event.type in SIGHTINGS:

@@ -11,7 +11,7 @@ from typing import Final
 
 from execution.audit import Auditor, AuditReport, Files, Finding, Wanted
 from execution.core.events import canonical
-from execution.engine.throttle import Pace
+from execution.engine.throttle import Throttle
 from execution.ports import Ports
 from execution.ports.alerts import Alert, Notifier
 from execution.store import periodic_jobs
@@ -46,21 +46,21 @@ async def run_audit(at: Installation, wanted: Wanted, *, actor: str | None) -> A
         raise ConfigError(f"{at.config.home}, [sandbox]", "the sandbox is not running", fix)
     outside = adapters_of(at)
     try:
-        return await auditor(at, outside.ports, Pace(at.clock, paces(at.config.settings, at.catalog)), actor).audit(
+        return await auditor(at, outside.ports, Throttle(at.clock, paces(at.config.settings, at.catalog)), actor).audit(
             wanted
         )
     finally:
         await outside.aclose()
 
 
-def auditor(at: Installation, ports: Ports, pace: Pace, actor: str | None) -> Auditor:
+def auditor(at: Installation, ports: Ports, pace: Throttle, actor: str | None) -> Auditor:
     """Build an auditor that respects the given rate limits."""
     files = None if actor is None else Files(store=at.store, clock=at.clock, ids=at.ids, actor=actor)
     looker = at.looker(ports, pace, PATIENCE_S)
     return Auditor(store=at.store, catalog=at.catalog, ports=ports, looker=looker, clock=at.clock, files=files)
 
 
-async def audit_from_time_to_time(at: Installation, ports: Ports, pace: Pace, notifier: Notifier) -> None:
+async def audit_from_time_to_time(at: Installation, ports: Ports, pace: Throttle, notifier: Notifier) -> None:
     """Run until cancelled. Only one worker does each audit."""
     every_h = at.config.settings.audit.every_h
     assert every_h is not None, "called only when the section is configured"
@@ -81,7 +81,7 @@ async def _is_ours(at: Installation, every_ms: int) -> bool:
     )
 
 
-async def audit_and_tell(at: Installation, ports: Ports, pace: Pace, notifier: Notifier) -> None:
+async def audit_and_tell(at: Installation, ports: Ports, pace: Throttle, notifier: Notifier) -> None:
     """Run one audit and send an alert about new findings."""
     wanted = replace(wanted_of(at.config, at.clock.now_ms()), beyond=await at.store.read(_reached))
     report = await auditor(at, ports, pace, ACTOR).audit(wanted)

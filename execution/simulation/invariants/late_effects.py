@@ -12,9 +12,9 @@ from execution.audit import Auditor, AuditReport, Files, Wanted
 from execution.core.command import Command, Saga
 from execution.core.duplicates import stands
 from execution.core.states import ReviewKind, Settlement, State, Verdict
-from execution.engine.observer import Looker
+from execution.engine.observer import Observer
 from execution.engine.performer import Performer
-from execution.engine.throttle import Pace
+from execution.engine.throttle import Throttle
 from execution.simulation.environment import Environment
 from execution.simulation.loop import Process
 from execution.simulation.monitors.witness import Law
@@ -54,7 +54,7 @@ class Hunt:
             store=store,
             catalog=at.releases[-1],
             ports=ports,
-            looker=Looker(performer=performer, clock=clock, pace=Pace(clock), installation="inst_simulation"),
+            looker=Observer(performer=performer, clock=clock, pace=Throttle(clock), installation="inst_simulation"),
             clock=clock,
             files=Files(store=store, clock=clock, ids=at.ids, actor=process.name),
         )
