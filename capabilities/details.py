@@ -22,6 +22,8 @@ RESOURCES_MAX: Final = 16
 LIMIT_MAX: Final = 1_000_000_000
 APPROVERS_MAX: Final = 3
 """How many people may have to say yes to one proposal."""
+RULE_OR_HUMAN: Final = "rule_or_human"
+"""The `approval` constraint that lets an approval rule take the place of one person."""
 
 _MEMBERS: Final = frozenset({"type", "locations", "actions", "resources", "limits", "constraints"})
 _WRITE_LIMITS: Final = frozenset({"max_uses", "max_bytes", "max_open_commands"})
@@ -54,7 +56,7 @@ _ACTIONS: Final = {
     Intent.PROVISION: "propose_provisioning",
     Intent.ORDER: "propose_order",
 }
-_APPROVALS: Final = {f"human:{count}": count for count in range(1, APPROVERS_MAX + 1)}
+_APPROVALS: Final = {f"human:{count}": count for count in range(1, APPROVERS_MAX + 1)} | {RULE_OR_HUMAN: 1}
 
 
 class CustomIntent(str):
@@ -103,11 +105,13 @@ class Constraints:
     """`approvals`: how many people must approve; `effect_not_after_s`: epoch seconds; `repeat`: may open generations.
 
     0 approvals means that the token demands none; policy may still demand some.
+    `allow_rules`: an approval rule may approve instead. It requires `approvals` to be 1.
     """
 
     approvals: int = 0
     effect_not_after_s: int | None = None
     repeat: bool = False
+    allow_rules: bool = False
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -218,6 +222,7 @@ def _parse_constraints(value: JsonValue, intent: IntentName) -> Constraints:
         if "effect_not_after" in members
         else None,
         repeat=repeat,
+        allow_rules=members.get("approval") == RULE_OR_HUMAN,
     )
 
 
@@ -253,7 +258,9 @@ def _limits_json(limits: Limits) -> dict[str, JsonValue]:
 
 def _constraints_json(constraints: Constraints) -> dict[str, JsonValue]:
     members: dict[str, JsonValue] = {}
-    if constraints.approvals:
+    if constraints.allow_rules and constraints.approvals == 1:
+        members["approval"] = RULE_OR_HUMAN
+    elif constraints.approvals:
         members["approval"] = f"human:{constraints.approvals}"
     if constraints.effect_not_after_s is not None:
         members["effect_not_after"] = constraints.effect_not_after_s

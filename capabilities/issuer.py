@@ -84,7 +84,7 @@ class TokenRequest:
     """What to put into one token.
 
     `queries` defaults to the decision's own commands. `uses`, `content_bytes_max`, `open_commands_max`, `approvals`,
-    `effect_not_after_s` (epoch seconds) and `repeat` apply to each of `permissions`.
+    `effect_not_after_s` (epoch seconds), `repeat` and `allow_rules` apply to each of `permissions`.
     """
 
     client_id: str
@@ -98,6 +98,7 @@ class TokenRequest:
     approvals: int = 1
     effect_not_after_s: int | None = None
     repeat: bool = False
+    allow_rules: bool = False
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -183,7 +184,10 @@ def _details(decision: DecisionRecord, request: TokenRequest, audience: str) -> 
         max_uses=request.uses, max_bytes=request.content_bytes_max, max_open_commands=request.open_commands_max
     )
     constraints = Constraints(
-        approvals=request.approvals, effect_not_after_s=request.effect_not_after_s, repeat=request.repeat
+        approvals=request.approvals,
+        effect_not_after_s=request.effect_not_after_s,
+        repeat=request.repeat,
+        allow_rules=request.allow_rules and request.approvals == 1,
     )
     writes = tuple(
         AuthorizationDetail(

@@ -53,6 +53,7 @@ def _limited(request: TokenRequest, writes: list[AuthorizationDetail]) -> TokenR
         and limits.max_open_commands <= request.open_commands_max
         and constraints.approvals >= request.approvals
         and constraints.repeat <= request.repeat
+        and constraints.allow_rules <= request.allow_rules
         and (request.effect_not_after_s is None or (until is not None and until <= request.effect_not_after_s))
     )
     if not within:
@@ -65,4 +66,5 @@ def _limited(request: TokenRequest, writes: list[AuthorizationDetail]) -> TokenR
         approvals=constraints.approvals,
         effect_not_after_s=until,
         repeat=constraints.repeat,
+        allow_rules=constraints.allow_rules,
     )

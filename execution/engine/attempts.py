@@ -42,6 +42,7 @@ from execution.engine.gates import check_not_taken_back, fence_refused
 from execution.engine.late_results import current_attempt, record_late_result
 from execution.engine.leased_saga import LeasedSaga, LeaseLost, WorkerContext
 from execution.engine.reauthorization import authorized
+from execution.engine.rule_approval import verify_rule_approval
 from execution.engine.rulings import check_removal
 from execution.policy.approvers import check_approval
 from execution.policy.fence import fence_for, has_waited
@@ -222,8 +223,13 @@ async def _attempt(
 async def _fence(drive: LeasedSaga, attempt: Attempt, look: Lookup | None, *, mends: bool) -> None:
     """Commit the attempt. If the commit's own outcome is unknown, send nothing and record that."""
     await check_not_taken_back(drive, attempt.command_id)
+    by_rule, guard = await verify_rule_approval(drive)
     try:
-        await drive.commit(lambda draft: _write_ahead(drive, draft, attempt, look, mends=mends), fold=False)
+        await drive.commit(
+            lambda draft: _write_ahead(drive, draft, attempt, look, mends=mends, by_rule=by_rule),
+            fold=False,
+            guard=guard,
+        )
     except UnknownCommit:
         await record_late_result(drive.env, attempt, Unsent(code="fence_unknown"), None)
         raise
@@ -291,7 +297,9 @@ def _cause(earlier: tuple[Attempt, ...], action: Action[Ports]) -> Cause:
     return Cause.OPERATOR if any(attempt.code in (RULED_ABSENT, REBASED) for attempt in earlier) else Cause.RETRY
 
 
-def _write_ahead(drive: LeasedSaga, draft: UnitOfWork, attempt: Attempt, look: Lookup | None, *, mends: bool) -> None:
+def _write_ahead(
+    drive: LeasedSaga, draft: UnitOfWork, attempt: Attempt, look: Lookup | None, *, mends: bool, by_rule: str | None
+) -> None:
     command_id = attempt.command_id
     if _has_landed(draft.saga, command_id) != mends:
         raise LateResultArrived(command_id)
@@ -308,7 +316,7 @@ def _write_ahead(drive: LeasedSaga, draft: UnitOfWork, attempt: Attempt, look: L
     draft.fence = fence_for(draft.saga, row, drive.definition, attempt, now_ms, policy_hash, spacing_s, word)
     draft.fence = replace(draft.fence, remembered=drive.env.restraints.among(draft.fence.scopes))
     least = drive.env.catalog.least(draft.root)
-    check_approval(draft.saga, drive.definition, row, draft.fence, drive.env.approvers, least)
+    check_approval(draft.saga, drive.definition, row, draft.fence, drive.env.approvers, least, by_rule)
     check_removal(drive, draft, row)
     draft.put_attempt(attempt)
     body = {

@@ -23,6 +23,7 @@ from execution.core.transitions import Trigger
 from execution.core.unit_of_work import UnitOfWork
 from execution.engine.conflict_diff import TEXT_BYTES_MAX, compared
 from execution.engine.leased_saga import LeasedSaga
+from execution.engine.rule_approval import request_approval
 from execution.policy.approvers import invalid, needed, taken_back
 from execution.store import artifacts
 from execution.store.errors import FenceRefused, Refusal
@@ -150,38 +151,52 @@ async def _asked(drive: LeasedSaga, command_id: str) -> Next:
     put = partial(artifacts.put, media_type="text/html", now_ms=drive.env.clock.now_ms(), bytes_max=TEXT_BYTES_MAX)
     for attached in subject.pop("attached", ()):
         await drive.env.store.transact(partial(put, content=attached.encode()))
+    request = _new_request(drive, command_id, subject, digest)
+    if gate.covers:
+        return await request_approval(drive, request, _record_request)
+    return await drive.commit(lambda draft: _record_request(draft, request))
 
-    def change(draft: UnitOfWork) -> None:
-        text = canonical(
-            {
-                **subject,
-                "command_id": drive.saga.root.command_id,
-                "request_digest": digest,
-                "approvals": max(needed(drive.saga), drive.env.catalog.least(drive.saga.root).people),
-                "plan_hash": plan_hash(drive.saga.root),
-                "policy_hash": drive.env.catalog.policy_hash(drive.saga.root),
-            }
-        )
-        after_ms = max((earlier.requested_at_ms for earlier in draft.saga.approvals), default=0)
-        approval = Approval(
-            approval_id=drive.env.ids.new("apr"),
-            root_id=draft.root.command_id,
-            command_id=command_id,
-            content_hash=hashlib.sha256(text.encode()).hexdigest(),
-            request_digest=digest,
-            subject=text,
-            state=ApprovalState.PENDING,
-            requested_at_ms=max(draft.now_ms, after_ms + 1),  # the newest, also after a clock was set back
-            expires_at_ms=_expires(drive, draft),
-        )
-        draft.put_approval(approval)
-        if draft.row(command_id).kind is Kind.GATE:
-            draft.set(command_id, error_class=None, error_code=None)
-        body = {"approval_id": approval.approval_id, "content_hash": approval.content_hash, "digest": digest}
-        draft.note(command_id, Fact.APPROVAL_REQUESTED, body | {"expires_at": approval.expires_at_ms})
+
+def _new_request(drive: LeasedSaga, command_id: str, subject: Mapping[str, Any], digest: str) -> Approval:
+    root, now_ms = drive.saga.root, drive.env.clock.now_ms()
+    text = canonical(
+        {
+            **subject,
+            "command_id": root.command_id,
+            "request_digest": digest,
+            "approvals": max(needed(drive.saga), drive.env.catalog.least(root).people),
+            "plan_hash": plan_hash(root),
+            "policy_hash": drive.env.catalog.policy_hash(root),
+        }
+    )
+    after_ms = max((earlier.requested_at_ms for earlier in drive.saga.approvals), default=0)
+    return Approval(
+        approval_id=drive.env.ids.new("apr"),
+        root_id=root.command_id,
+        command_id=command_id,
+        content_hash=hashlib.sha256(text.encode()).hexdigest(),
+        request_digest=digest,
+        subject=text,
+        state=ApprovalState.PENDING,
+        requested_at_ms=max(now_ms, after_ms + 1),  # the newest, also after a clock was set back
+        expires_at_ms=_expires(drive, now_ms),
+    )
+
+
+def _record_request(draft: UnitOfWork, request: Approval) -> None:
+    draft.put_approval(request)
+    if draft.row(request.command_id).kind is Kind.GATE:
+        draft.set(request.command_id, error_class=None, error_code=None)
+    body = {
+        "approval_id": request.approval_id,
+        "content_hash": request.content_hash,
+        "digest": request.request_digest,
+        "expires_at": request.expires_at_ms,
+        **({"reason": request.reason} if request.reason else {}),
+    }
+    draft.note(request.command_id, Fact.APPROVAL_REQUESTED, body)
+    if request.state is ApprovalState.PENDING:
         draft.block(Blocker.AWAITING_APPROVAL)
-
-    return await drive.commit(change)
 
 
 async def _request_digest(drive: LeasedSaga, command_id: str) -> str | CannotTell:
@@ -194,11 +209,11 @@ async def _request_digest(drive: LeasedSaga, command_id: str) -> str | CannotTel
     return digest
 
 
-def _expires(drive: LeasedSaga, draft: UnitOfWork) -> int:
+def _expires(drive: LeasedSaga, now_ms: int) -> int:
     """Return when the approval expires. It covers a scheduled publication, and freeze windows do not count."""
-    definition, root = drive.definition, draft.root
+    definition, root = drive.definition, drive.saga.root
     windows = drive.env.settings.windows.before_pivot(definition, root.site)
-    answered_by = windows.later(draft.now_ms, definition.approval_ttl_s)
+    answered_by = windows.later(now_ms, definition.approval_ttl_s)
     if root.not_before_ms is None:
         return answered_by
     return max(answered_by, windows.later(root.not_before_ms, definition.max_lateness_s) + 1)

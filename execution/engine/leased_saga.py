@@ -11,6 +11,7 @@ import asyncio
 from collections.abc import AsyncIterator, Awaitable, Callable, Collection, Mapping
 from contextlib import asynccontextmanager
 from dataclasses import dataclass
+from functools import partial
 from types import MappingProxyType
 from typing import Any, Final, TypeVar
 
@@ -24,7 +25,7 @@ from execution.core.outage import backoff_s, is_outage, outage_s
 from execution.core.outcomes import Answer, CannotTell, Sighting
 from execution.core.progress import advance
 from execution.core.states import Kind
-from execution.core.unit_of_work import Authorization, UnitOfWork
+from execution.core.unit_of_work import Authorization, Unit, UnitOfWork
 from execution.core.windows import Windows
 from execution.engine.observer import context_of
 from execution.engine.performer import Performer
@@ -34,12 +35,16 @@ from execution.policy.approvers import Approvers
 from execution.policy.restrictions import Restraints
 from execution.ports import Chance, Clock, Ids, Ports
 from execution.settings import EngineSettings
+from execution.store.connection import Connection
 from execution.store.errors import Stale, StoreError
 from execution.store.registry import load_saga
+from execution.store.units import apply_unit
 from execution.store.writer import Store
 
 T = TypeVar("T")
 Change = Callable[[UnitOfWork], None]
+Guard = Callable[[Connection, Unit], None]
+"""Runs in a commit's transaction after the unit is written. If it raises, the unit is rolled back."""
 COMMIT_TRIES: Final = 20
 """How often a change is reapplied after a concurrent commit."""
 
@@ -132,7 +137,7 @@ class LeasedSaga:
         """The freeze windows that apply to the saga."""
         return self.env.settings.windows.binding(self.definition)
 
-    async def commit(self, change: Change, *, fold: bool = True) -> Next:
+    async def commit(self, change: Change, *, fold: bool = True, guard: Guard | None = None) -> Next:
         """Apply the change to the current state and commit it. Raises LeaseLost.
 
         With `fold`, the commit also advances the saga as far as possible without I/O, and releases the lease if it must
@@ -144,7 +149,10 @@ class LeasedSaga:
             following = advance(draft, self.definition, self.horizon(draft.saga)) if fold else None
             set_lease(draft, following, self.env)
             try:
-                await self.env.store.commit(draft.unit())
+                if guard is None:
+                    await self.env.store.commit(draft.unit())
+                else:
+                    await self.env.store.transact(partial(_apply_guarded, draft.unit(), guard))
             except Stale:
                 await self._reload()
                 continue
@@ -274,6 +282,11 @@ class LeasedSaga:
         jitter = self.jitter()
         delay_s = max(settings.looks.delay_s(1, jitter, failed.retry_after_s), backoff_s(waited_s, jitter))
         return draft.now_ms + int(delay_s * 1000) + 1
+
+
+def _apply_guarded(unit: Unit, guard: Guard, conn: Connection) -> None:
+    apply_unit(conn, unit)
+    guard(conn, unit)
 
 
 def set_lease(draft: UnitOfWork, following: Next | None, env: WorkerContext) -> None:

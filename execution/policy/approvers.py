@@ -64,6 +64,7 @@ def approval_statement(approval: Approval, approver: str) -> bytes:
 
 
 _SAID: Final = (Fact.APPROVED, Fact.APPROVAL_SIGNED, Fact.APPROVAL_WITHDRAWN, Fact.APPROVAL_VOIDED, Fact.REJECTED)
+RULE_PREFIX: Final = "rule:"
 TOO_FEW: Final = "too_few"
 """Why an approval does not count yet: others have to say yes too."""
 
@@ -90,6 +91,12 @@ def said_yes(approval: Approval) -> tuple[str, ...]:
     return tuple(name for name, _ in approval.given) if approval.state in counting else ()
 
 
+def rule_name(approval: Approval) -> str | None:
+    """Return the name of the rule that gave this approval, if one did."""
+    by = approval.decided_by or ""
+    return by.removeprefix(RULE_PREFIX) if by.startswith(RULE_PREFIX) else None
+
+
 def awaited(saga: Saga) -> str:
     """Whose yes it waits for, in words."""
     people = needed(saga)
@@ -106,7 +113,7 @@ def invalid(approval: Approval, saga: Saga, approvers: Approvers) -> str | None:
     why = next((why for why in refused if why is not None), None)
     if why is not None:
         return why
-    if not _as_shown(approval):
+    if not as_shown(approval):
         return "not_what_was_shown"
     said = [name for name, _ in approval.given]
     if len(different(said, approvers)) < len(said):
@@ -155,22 +162,30 @@ def _refused(approval: Approval, yes: Yes, saga: Saga, approvers: Approvers) -> 
 
 
 def check_approval(
-    saga: Saga, definition: SagaDefinition[Any], row: Command, fence: Fence, approvers: Approvers, least: Least
+    saga: Saga,
+    definition: SagaDefinition[Any],
+    row: Command,
+    fence: Fence,
+    approvers: Approvers,
+    least: Least,
+    by_rule: str | None = None,
 ) -> None:
-    """What the store cannot judge: whether the yes that it finds is one, and where it looks for none, whether an
-    approver has seen what is sent. least: what this process's configuration asks for, whatever the database says was
-    asked. Raises FenceRefused; the store judges the rest."""
+    """Raise FenceRefused unless the fence's approval is valid or, if it needs none, an approver has seen the request.
+
+    least: what this process's configuration requires, whatever the database says.
+    by_rule: the ID of an approval whose rule the caller has verified (`execution.engine.rule_approval`).
+    """
     approval = next((a for a in saga.approvals if a.approval_id == fence.approval_id), None)
     gate = gate_of(definition, row.command_type)
     if approval is not None and gate is not None:
-        why, lax = _misled(approval, saga, gate, approvers), _too_lax(approval, saga, approvers, least)
+        why, lax = _misled(approval, saga, gate, approvers, by_rule), _too_lax(approval, saga, approvers, least)
         if why is None and lax is not None and fence.authorization is None and _of_other_rules(saga, fence):
             raise FenceRefused(Refusal.POLICY_CHANGED)  # people are asked anew once it is authorized anew
         why = why or lax
         if why is not None:
             _LOG.warning("approval %s of %s is invalid: %s", approval.approval_id, approval.root_id, why)
             raise FenceRefused(Refusal.APPROVAL_INVALID, (why,))
-    elif fence.approval_id is None and not _was_seen(saga, definition, row, fence.request_digest, approvers):
+    elif fence.approval_id is None and not _was_seen(saga, definition, row, fence.request_digest, approvers, by_rule):
         _LOG.warning("the request of step %s of %s was not shown to any approver", row.command_type, row.root_id)
         raise FenceRefused(Refusal.OUT_OF_SCOPE, ("not_approved",))
 
@@ -198,7 +213,12 @@ def _of_other_rules(saga: Saga, fence: Fence) -> bool:
 
 
 def _was_seen(
-    saga: Saga, definition: SagaDefinition[Any], row: Command, request_digest: str, approvers: Approvers
+    saga: Saga,
+    definition: SagaDefinition[Any],
+    row: Command,
+    request_digest: str,
+    approvers: Approvers,
+    by_rule: str | None,
 ) -> bool:
     """Whether an approver signed, whatever became of their yes since: for this very request where it is guarded (what
     mends repeats it), for what it tells where nobody can take it back. Nothing else needs to be seen."""
@@ -210,15 +230,18 @@ def _was_seen(
     if gate is None or row.compensates is not None or not (guarded or step.effect is EffectClass.IRREVERSIBLE):
         return True
     meant = [given for given in saga.approvals if not guarded or given.request_digest == request_digest]
-    return any(_misled(given, saga, gate, approvers) is None for given in meant)
+    return any(_misled(given, saga, gate, approvers, by_rule) is None for given in meant)
 
 
-def _misled(approval: Approval, saga: Saga, gate: ApprovalGate[Any], approvers: Approvers) -> str | None:
+def _misled(
+    approval: Approval, saga: Saga, gate: ApprovalGate[Any], approvers: Approvers, by_rule: str | None
+) -> str | None:
     """`invalid`, and not_what_was_shown where the frozen plan says something else."""
-    return invalid(approval, saga, approvers) or (None if _as_planned(approval, saga, gate) else "not_what_was_shown")
+    why = None if approval.approval_id == by_rule else invalid(approval, saga, approvers)
+    return why or (None if _as_planned(approval, saga, gate) else "not_what_was_shown")
 
 
-def _as_shown(approval: Approval) -> bool:
+def as_shown(approval: Approval) -> bool:
     """Whether the hash, which is signed, is of the text that was shown, and that text about this request."""
     if hashlib.sha256(approval.subject.encode()).hexdigest() != approval.content_hash:
         return False

@@ -43,6 +43,8 @@ def gist(event: Event) -> str:
     said = [str(body[name]) for name in _SAYS if isinstance(body.get(name), str) and body[name]]
     if event.type is Trigger.FENCED:
         said = [f"attempt {body['number']}", body["cause"]]
+    if "rule_id" in body:
+        said = [body["by"], f"signed by {body['signed_by']}"]
     if "to" in body:
         said.insert(0, f"{body['from']} → {body['to']}" if body.get("from") else str(body["to"]))
     if event.type is not Fact.VERIFIED and body.get("verdict") != "ABSENT":

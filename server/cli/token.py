@@ -101,6 +101,7 @@ def issue(
     operator: OperatorOption = None,
     home: HomeOption = None,
     as_json: JsonOption = False,
+    allow_rules: Annotated[bool, typer.Option("--allow-rules", help="Let approval rules approve proposals.")] = False,
 ) -> None:
     """Issue a token for an agent. Opens a new decision unless you pass --decision."""
     from server.admin.tokens import Wanted, allowed_by
@@ -111,6 +112,8 @@ def issue(
         raise CommandFailed("usage", "--any applies only to query-only tokens.", "Add --query-only.", Exit.USAGE)
     if query_only and intent is not None:
         raise CommandFailed("usage", "--query-only and --intent cannot be combined.", "Use one of them.", Exit.USAGE)
+    if allow_rules and approvals > 1:
+        raise CommandFailed("usage", "A rule cannot replace several approvers.", "Remove --allow-rules.", Exit.USAGE)
     wanted = Wanted(agent=agent_named(agent), intents=(), site=site, article=article, any_query=any_query)
     limits = {
         "ttl_s": None if ttl is None else seconds(ttl),
@@ -118,6 +121,7 @@ def issue(
         "open_commands_max": open_commands,
         "approvals": approvals,
         "repeat": repeat,
+        **({"allow_rules": True} if allow_rules else {}),
         **({"content_bytes_max": content_bytes} if content_bytes is not None else {}),
     }
     effects_s = None if effects is None else _lasting_s(effects)

@@ -36,6 +36,8 @@ class Verb(StrEnum):
     APPROVE = "approve"
     UNAPPROVE = "unapprove"
     REJECT = "reject"
+    RULE_ADD = "rule add"
+    RULE_REVOKE = "rule revoke"
     CANCEL = "cancel"
     HOLD = "hold"
     RESUME = "resume"
@@ -70,6 +72,8 @@ ROLES: Final[Mapping[Verb, Role]] = MappingProxyType(
         Verb.APPROVE: Role.APPROVE,
         Verb.UNAPPROVE: Role.APPROVE,
         Verb.REJECT: Role.APPROVE,
+        Verb.RULE_ADD: Role.APPROVE,
+        Verb.RULE_REVOKE: Role.APPROVE,
         Verb.CANCEL: Role.REPAIR,
         Verb.HOLD: Role.REPAIR,
         Verb.RESUME: Role.REPAIR,

@@ -101,6 +101,8 @@ class ClientSection(Section):
     """Whether the client may repeat a finished command with `repeat_of`."""
     approvals: int = Field(default=1, ge=1, le=APPROVERS_MAX)
     """Number of people who must approve each proposal."""
+    allow_rules: bool = False
+    """Whether approval rules may approve the client's proposals. Has no effect if `approvals` is above 1."""
 
 
 class OperatorSection(Section):

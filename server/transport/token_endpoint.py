@@ -213,6 +213,7 @@ class Endpoint:
             open_commands_max=section.open,
             repeat=section.repeat,
             approvals=section.approvals,
+            allow_rules=section.allow_rules,
         )
 
     def _asked(self, widest: TokenRequest, details: str | None) -> TokenRequest:

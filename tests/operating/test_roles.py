@@ -31,6 +31,8 @@ WORDS: dict[Verb, tuple[str, ...]] = {
     Verb.REINSTATE: ("reinstate", "agent", "writer"),
     Verb.UNAPPROVE: ("unapprove", "cmd_1"),
     Verb.REJECT: ("reject", "cmd_1"),
+    Verb.RULE_ADD: ("rule", "add", "small", "--intent", "refund", "--count", "1"),
+    Verb.RULE_REVOKE: ("rule", "revoke", "small"),
     Verb.CANCEL: ("cancel", "cmd_1"),
     Verb.HOLD: ("hold", "cmd_1"),
     Verb.RESUME: ("resume", "cmd_1"),

@@ -1,0 +1,157 @@
+"""Approves requests by rule, and verifies those approvals again before each write.
+
+The same guard runs in the transaction that stores the approval and in each fence up to the pivot. It runs after the
+unit is written and rolls it back on failure, so racing workers cannot exceed a budget or miss a revocation.
+"""
+
+from __future__ import annotations
+
+import json
+from collections.abc import Callable
+from dataclasses import replace
+from functools import partial
+
+from capabilities.details import RULE_OR_HUMAN
+from capabilities.issuer import RiskClass
+from execution.core.command import Approval, Command, Saga
+from execution.core.events import Fact
+from execution.core.next_action import Next
+from execution.core.states import ApprovalState
+from execution.core.unit_of_work import Unit, UnitOfWork
+from execution.engine.leased_saga import Guard, LeasedSaga
+from execution.policy.approval_rules import ADD, REASONS, Rule, RuleState, rules_of
+from execution.policy.approvers import RULE_PREFIX, Approvers, as_shown, needed, rule_name, taken_back
+from execution.policy.fence import hold_scope
+from execution.store import acts, authority, registry, rule_usage
+from execution.store.connection import Connection
+from execution.store.errors import FenceRefused, Refusal
+
+Record = Callable[[UnitOfWork, Approval], None]
+"""Adds an approval request to a unit of work."""
+
+
+async def request_approval(drive: LeasedSaga, request: Approval, record: Record) -> Next:
+    """Approve by the oldest rule that matches and has budget left. Otherwise ask a person, and record why."""
+    approvers = dict(drive.env.approvers)  # a copy, because the store's thread must not reload the configuration
+    rules, reasons = await drive.env.store.hot(partial(_candidates, drive, request, approvers))
+    for rule in rules:
+        approval = replace(
+            request,
+            approval_id=rule_usage.reservation_id(rule.act.act_id, request.approval_id),
+            expires_at_ms=min(request.expires_at_ms, rule.terms.until_ms),
+        )
+        try:
+            return await drive.commit(
+                partial(_approve, rule, approval, record), guard=partial(_enforce, drive, rule, approval)
+            )
+        except FenceRefused as refused:
+            reasons[:0] = refused.scopes
+    return await drive.commit(lambda draft: record(draft, replace(request, reason=" ".join(reasons) or None)))
+
+
+def _approve(rule: Rule, request: Approval, record: Record, draft: UnitOfWork) -> None:
+    by = RULE_PREFIX + rule.terms.name
+    approval = request.giving([(by, rule.act.signature)])
+    record(draft, replace(approval, state=ApprovalState.APPROVED, decided_at_ms=draft.now_ms))
+    body = {
+        "approval_id": request.approval_id,
+        "content_hash": request.content_hash,
+        "by": by,
+        "rule_id": rule.act.act_id,
+        "signed_by": rule.act.by,
+        "signature": rule.act.signature,
+        "amount": f"{rule.amount_of(json.loads(request.subject)):f}" if rule.terms.amount else None,
+    }
+    draft.note(request.command_id, Fact.APPROVED, body)
+
+
+def _candidates(
+    drive: LeasedSaga, request: Approval, approvers: Approvers, conn: Connection
+) -> tuple[list[Rule], list[str]]:
+    """Return the matching rules, oldest first, and why the others do not apply."""
+    stored = rules_of(*acts.about(conn, drive.saga.root.object_kind, ADD))
+    states = [(rule, _state(conn, drive, rule, approvers)) for rule in stored]
+    active = [rule for rule, state in reversed(states) if state is RuleState.ACTIVE]
+    if not active:
+        if not _token_allows(conn, drive):
+            return [], []
+        newest = [_declined(rule, REASONS[state]) for rule, state in states[:1]]
+        return [], newest or ["No approval rule exists for this intent."]
+    if why := _needs_person(conn, drive) or _history_needs_person(conn, drive.saga):
+        return [], [why]
+    checked = [(rule, rule.mismatch(drive.saga, json.loads(request.subject), approvers)) for rule in active]
+    return [rule for rule, why in checked if why is None], [_declined(rule, why) for rule, why in checked if why]
+
+
+def _state(conn: Connection, drive: LeasedSaga, rule: Rule, approvers: Approvers) -> RuleState:
+    state = rule.state(conn, drive.env.clock.now_ms())
+    unsigned = state is RuleState.ACTIVE and not rule.is_signed(approvers, drive.env.installation)
+    return RuleState.INVALID if unsigned else state
+
+
+def _declined(rule: Rule, why: str) -> str:
+    return f'Rule "{rule.terms.name}" does not apply: {why}.'
+
+
+def _token_allows(conn: Connection, drive: LeasedSaga) -> bool:
+    grant = authority.find_grant(conn, drive.saga.root.command_id)
+    return grant is not None and any(
+        drive.definition.intent in detail["actions"] and detail.get("constraints", {}).get("approval") == RULE_OR_HUMAN
+        for detail in json.loads(grant.details)
+    )
+
+
+def _needs_person(conn: Connection, drive: LeasedSaga) -> str | None:
+    """Return why no rule may approve this command, whatever its terms."""
+    root = drive.saga.root
+    decision = authority.find_decision(conn, root.decision_id)
+    if RiskClass.HIGH in (drive.env.catalog.least(root).risk, decision and decision.risk_class):
+        return "Approval rules do not apply to high-risk commands."
+    if needed(drive.saga) > 1:
+        return "Approval rules do not apply when several approvers are required."
+    if root.repeat_of is not None:
+        return "Approval rules do not apply to repeats."
+    return None if _token_allows(conn, drive) else "The token does not allow approval rules (--allow-rules)."
+
+
+def _history_needs_person(conn: Connection, saga: Saga) -> str | None:
+    """A rule must not overrule an operator, even if the agent proposes a new revision."""
+    if saga.approvals:
+        return "Approval rules do not apply after an approval was withdrawn or became invalid."
+    roots = registry.workflow_roots(conn, saga.root.tenant, saga.root.workflow_id)
+    if any(_was_stopped(conn, root) for root in roots if root.command_id != saga.root.command_id):
+        return "Approval rules do not apply because an operator stopped an earlier proposal for this object."
+    return None
+
+
+def _was_stopped(conn: Connection, root: Command) -> bool:
+    if root.ending in ("rejected", "cancelled") or authority.in_force(conn, (hold_scope(root.command_id),)):
+        return True
+    return any(approval.reason == "withdrawn" for approval in registry.load_saga(conn, root.command_id).approvals)
+
+
+def _enforce(drive: LeasedSaga, rule: Rule, approval: Approval, conn: Connection, unit: Unit) -> None:
+    """Raise FenceRefused unless the rule is in force and its budget, with this approval counted, is not exceeded."""
+    if unit.fence is not None and unit.fence.approval_id != approval.approval_id:
+        return  # compensations, steps after the pivot and steps that a person approved outlive the rule
+    rule_usage.lock(conn, rule.act.act_id)
+    why = REASONS.get(rule.state(conn, drive.env.clock.now_ms()))
+    if why is None and taken_back(conn, approval):
+        why = "its approval was withdrawn"
+    if why is None and not rule.allows(rule.usage(conn, drive.env.clock.now_ms())):
+        why = "too little of its budget is left"
+    if reason := _declined(rule, why) if why else _needs_person(conn, drive):
+        raise FenceRefused(Refusal.APPROVAL_INVALID, (reason,))
+
+
+async def verify_rule_approval(drive: LeasedSaga) -> tuple[str | None, Guard | None]:
+    """If a validly signed rule covers the saga's first approval, return that approval's ID and the fence's guard."""
+    env, approval = drive.env, next(iter(drive.saga.approvals), None)
+    if approval is None or rule_name(approval) is None or not as_shown(approval):
+        return None, None
+    stored = await env.store.hot(partial(acts.find, act_id=rule_usage.rule_id_of(approval.approval_id) or ""))
+    for rule in rules_of(stored):
+        signed = rule.is_signed(env.approvers, env.installation)
+        if signed and rule.mismatch(drive.saga, json.loads(approval.subject), env.approvers) is None:
+            return approval.approval_id, partial(_enforce, drive, rule, approval)
+    return None, None

@@ -1,0 +1,194 @@
+"""Adds, lists and revokes approval rules, for the command line and the console."""
+
+from __future__ import annotations
+
+from collections.abc import Mapping, Sequence
+from dataclasses import asdict, dataclass
+from typing import Any
+
+from capabilities.identifiers import is_segment
+from capabilities.issuer import RiskClass
+from execution.catalog import Intent
+from execution.core.definition import CheckGate
+from execution.policy.approval_rules import ADD, FACTS, REASONS, Rule, RuleState, Terms, Usage, parse_amount, rules_of
+from execution.store import acts, rule_usage
+from execution.store.connection import Connection
+from server.admin.signing import Acting
+from server.agent_api.results import moment
+from server.exits import CommandFailed, Exit
+from server.installation import Installation
+from server.operators import approvers_of
+
+
+@dataclass(frozen=True, slots=True)
+class RuleView:
+    """A rule with its current state and usage."""
+
+    rule: Rule
+    state: RuleState
+    usage: Usage
+
+    def document(self) -> dict[str, Any]:
+        """Return it as JSON data. Amounts are strings, so that they stay exact."""
+        act, terms, usage = self.rule.act, self.rule.terms, self.usage
+        shown = ("name", "agents", "where", "amount", "each", "total", "count", "period_s", "reason")
+        return {
+            "rule_id": act.act_id,
+            "intent": act.subject,
+            "state": self.state.value,
+            "places": sorted(terms.places),
+            **{name: getattr(terms, name) for name in shown},
+            "signed_by": act.by,
+            "expires_at": moment(terms.until_ms),
+            "used": {"count": usage.count, "amount": f"{usage.amount:f}", "reserved": f"{usage.reserved:f}"},
+        }
+
+    def rows(self) -> list[tuple[str, str]]:
+        """Return it as labelled lines."""
+        act, terms, usage = self.rule.act, self.rule.terms, self.usage
+        units = (("d", 86_400), ("h", 3_600), ("m", 60), ("s", 1))
+        per = next(f"per {terms.period_s // size}{unit}" for unit, size in units if terms.period_s % size == 0)
+        total = f" of {terms.total}" if terms.total else ""
+        rows = [
+            ("rule", f"{terms.name} ({act.act_id})"),
+            ("state", f"{self.state}: {REASONS[self.state]}" if self.state in REASONS else self.state),
+            ("approves", f"{act.subject} on {', '.join(terms.places)} by {', '.join(terms.agents) or 'any agent'}"),
+            *(("only if", f"{field} is {' or '.join(values)}") for field, values in terms.where.items()),
+            ("each", terms.each and f"{terms.amount} up to {terms.each}"),
+            ("used", terms.amount and f"{usage.amount:f}{total} {per}, including {usage.reserved:f} reserved"),
+            ("commands", f"{usage.count} of {terms.count} {per}" if terms.count else str(usage.count)),
+            ("signed by", act.by),
+            ("expires", moment(terms.until_ms)),
+            ("reason", terms.reason),
+        ]
+        return [(label, text) for label, text in rows if text]
+
+
+async def list_rules(at: Installation, *, ended: bool = False) -> list[RuleView]:
+    """Return the rules, oldest first. `ended` includes revoked and expired ones."""
+    return await at.store.read(lambda conn: [_view(conn, at, rule) for rule in _rules(conn, at, ended=ended)])
+
+
+def _rules(conn: Connection, at: Installation, *, ended: bool) -> list[Rule]:
+    hidden = () if ended else (RuleState.REVOKED, RuleState.EXPIRED)
+    stored = rules_of(*acts.of_verbs(conn, (ADD,)))
+    return [r for r in stored if r.terms.tenant == at.tenant and r.state(conn, at.clock.now_ms()) not in hidden]
+
+
+def _view(conn: Connection, at: Installation, rule: Rule) -> RuleView:
+    state, intent = rule.state(conn, at.clock.now_ms()), _intents(at).get(rule.act.subject)
+    if state is RuleState.ACTIVE:
+        if not rule.is_signed(approvers_of(at.config.settings), at.identity.installation):
+            state = RuleState.INVALID
+        elif (
+            intent is None
+            or intent.definition.version != rule.terms.definition
+            or any(intent.policy({"place": place}) != signed for place, signed in rule.terms.places.items())
+        ):
+            state = RuleState.OUTDATED
+    return RuleView(rule, state, rule.usage(conn, at.clock.now_ms()))
+
+
+def _intents(at: Installation) -> dict[str, Intent]:
+    return {name: at.catalog.intents[f"propose_{name}"] for name in at.config.settings.intent}
+
+
+async def add_rule(who: Acting, intent_name: str, places: Sequence[str], **limits: Any) -> RuleView:
+    """Sign and store a rule. `limits` are the `Terms` that the operator chooses. Raises CommandFailed."""
+    at, intents = who.at, _intents(who.at)
+    if (intent := intents.get(intent_name)) is None:
+        fix = f"Rules apply to the [intent.NAME] sections of remit.toml: {', '.join(intents) or 'there are none'}."
+        raise _usage(f'A rule cannot approve "{intent_name}".', fix)
+    terms = Terms(
+        installation=at.identity.installation,
+        tenant=at.tenant,
+        definition=intent.definition.version,
+        places={place: _policy_hash(intent, place) for place in places or intent.places},
+        **limits,
+    )
+    _check_terms(intent, terms)
+    act = await who.signed(intent_name, act_id=at.ids.new("rul"), **asdict(terms))
+
+    def store(conn: Connection) -> RuleView:
+        if any(rule.terms.name == terms.name for rule in _rules(conn, at, ended=False)):
+            fix = f"To replace it, first run `remit rule revoke {terms.name}`."
+            raise CommandFailed("rule_exists", f'Rule "{terms.name}" already exists.', fix)
+        acts.record(conn, act)
+        return _view(conn, at, Rule(act, terms))
+
+    return await at.store.transact(store)
+
+
+async def revoke_rule(who: Acting, name: str, reason: str) -> RuleView:
+    """Revoke the rule with that ID or name. Revoking it again changes nothing. Raises CommandFailed."""
+    at = who.at
+    rules = await at.store.read(lambda conn: _rules(conn, at, ended=False) + _rules(conn, at, ended=True)[::-1])
+    rule = next((each for each in rules if name in (each.act.act_id, each.terms.name)), None)
+    if rule is None:
+        raise CommandFailed("unknown_rule", f'Rule "{name}" does not exist.', "Run `remit rule ls`.")
+    act = await who.signed(rule.act.act_id, name=rule.terms.name, reason=reason)
+
+    def store(conn: Connection) -> RuleView:
+        rule_usage.lock(conn, act.subject)
+        if rule.state(conn, act.at_ms) is not RuleState.REVOKED:
+            acts.record(conn, act)
+        return _view(conn, at, rule)
+
+    return await at.store.transact(store)
+
+
+def _policy_hash(intent: Intent, place: str) -> str:
+    if place not in intent.places:
+        raise _usage(f'{intent.grant} has no place "{place}".', f"Use one of: {', '.join(intent.places)}.")
+    if intent.places[place].least.risk is RiskClass.HIGH:
+        raise _usage(f'Place "{place}" is high risk, so a person must approve.', "Choose other places with --place.")
+    return intent.policy({"place": place})
+
+
+def _check_terms(intent: Intent, terms: Terms) -> None:
+    if not is_segment(terms.name):
+        raise _usage(f'Invalid rule name "{terms.name}".', "Use lowercase letters, digits and hyphens.")
+    if terms.total is None and terms.count is None:
+        raise _usage("A rule needs a budget.", "Add --total with --amount, or --count.")
+    if (terms.amount is None) != (terms.each is None and terms.total is None):
+        raise _usage("--amount names the field that --each and --total limit.", "Use them together.")
+    for option, text in (("--each", terms.each), ("--total", terms.total)):
+        if text is not None and not parse_amount(text):
+            raise _usage(f'{option} "{text}" is not a positive decimal number.', "Write it like 50 or 49.99.")
+    for field in terms.where:
+        _types_of(intent, field)
+    if terms.amount is not None and _types_of(intent, terms.amount).isdisjoint({"integer", "number", "string", None}):
+        raise _usage(f'"{terms.amount}" is not a number.', "Pass a numeric argument to --amount.")
+
+
+def _types_of(intent: Intent, field: str) -> set[str | None]:
+    """Return the field's JSON types, where None means any. Raises CommandFailed if the intent has no such field."""
+    if field.startswith(FACTS):
+        gates = (part.name.lower() for part in intent.definition.parts if isinstance(part, CheckGate))
+        checks = [name.removeprefix(f"{intent.grant}_") for name in gates]
+        check, _, key = field.removeprefix(FACTS).partition(".")
+        if check not in checks or not key:
+            fix = f"Write facts.CHECK.KEY. The checks of {intent.grant} are: {', '.join(checks) or 'none'}."
+            raise _usage(f'"{field}" does not name the result of a check.', fix)
+        return {None}
+    assert intent.tool is not None, "every custom intent has a tool"
+    schema = intent.tool.arguments.model_json_schema()
+    options = _alternatives(schema, schema)
+    for name in field.split("."):
+        known = {key: value for option in options for key, value in option.get("properties", {}).items()}
+        if name not in known:
+            if any(option.get("additionalProperties") for option in options):
+                return {None}
+            fix = f"Use one of: {', '.join(known)}." if known else "A path can lead into objects only."
+            raise _usage(f'{intent.grant} has no argument "{field}".', fix)
+        options = _alternatives(known[name], schema)
+    return {option.get("type") for option in options}
+
+
+def _alternatives(node: Mapping[str, Any], schema: Mapping[str, Any]) -> list[Mapping[str, Any]]:
+    options = node.get("anyOf") or node.get("oneOf") or [node]
+    return [schema["$defs"][each["$ref"].rpartition("/")[2]] if "$ref" in each else each for each in options]
+
+
+def _usage(problem: str, fix: str) -> CommandFailed:
+    return CommandFailed("usage", problem, fix, Exit.USAGE)

@@ -1,0 +1,129 @@
+"""`remit rule`: adds, lists and revokes approval rules."""
+
+from __future__ import annotations
+
+from typing import TYPE_CHECKING, Annotated, Final
+
+import typer
+
+from server.cli.decisions import agent_named
+from server.cli.help_text import group
+from server.cli.options import (
+    HomeOption,
+    JsonOption,
+    OperatorOption,
+    ReasonOption,
+    acting,
+    duration_s,
+    with_installation,
+)
+from server.cli.output import Output, fields, line
+from server.configuration.roles import Verb
+from server.exits import CommandFailed, Exit
+
+if TYPE_CHECKING:
+    from server.installation import Installation
+
+DAYS_MAX: Final = 366
+
+rules = group("Manage rules that approve within limits.")
+
+
+def register(app: typer.Typer) -> None:
+    """Add these commands."""
+    app.add_typer(rules, name="rule")
+
+
+@rules.command("add")
+def add(
+    name: Annotated[str, typer.Argument(help="Name shown in the journal and in status.")],
+    intent: Annotated[str, typer.Option("--intent", help="The intent to approve.")],
+    amount: Annotated[
+        str | None, typer.Option("--amount", metavar="FIELD", help="The argument that --each and --total limit.")
+    ] = None,
+    each: Annotated[str | None, typer.Option("--each", metavar="NUMBER", help="Maximum amount per command.")] = None,
+    total: Annotated[str | None, typer.Option("--total", metavar="NUMBER", help="Maximum amount per period.")] = None,
+    count: Annotated[int | None, typer.Option("--count", min=1, help="Maximum commands per period.")] = None,
+    per: Annotated[str, typer.Option("--per", help="Length of the rolling period.")] = "1d",
+    where: Annotated[
+        list[str] | None, typer.Option("--where", metavar="FIELD=VALUE", help="Only with this value. Repeatable.")
+    ] = None,
+    place: Annotated[list[str] | None, typer.Option("--place", help="Only at this place. Repeatable.")] = None,
+    agent: Annotated[list[str] | None, typer.Option("--agent", help="Only for this agent. Repeatable.")] = None,
+    lifetime: Annotated[str, typer.Option("--for", help="Time until the rule expires (maximum 366d).")] = "30d",
+    reason: ReasonOption = "",
+    operator: OperatorOption = None,
+    home: HomeOption = None,
+    as_json: JsonOption = False,
+) -> None:
+    """Sign a rule that approves matching proposals within a budget."""
+    from server.admin.approval_rules import add_rule
+    from server.admin.tokens import agent_subject
+
+    async def work(at: Installation) -> None:
+        view = await add_rule(
+            acting(at, operator, Verb.RULE_ADD),
+            intent,
+            place or (),
+            name=name,
+            agents=[agent_subject(agent_named(one)) for one in agent or ()],
+            where=_conditions(where or []),
+            amount=amount,
+            each=each,
+            total=total,
+            count=count,
+            period_s=_bounded_s("--per", per),
+            until_ms=at.clock.now_ms() + _bounded_s("--for", lifetime) * 1000,
+            reason=reason,
+        )
+        hint = line("\nIt applies to new proposals whose token was issued with --allow-rules.")
+        Output(as_json).show(view.document(), fields(view.rows()), hint)
+
+    with_installation(home, work)
+
+
+@rules.command("ls")
+def ls(
+    ended: Annotated[bool, typer.Option("--all", help="Include revoked and expired rules.")] = False,
+    home: HomeOption = None,
+    as_json: JsonOption = False,
+) -> None:
+    """List approval rules and their usage."""
+    from server.admin.approval_rules import list_rules
+
+    views = with_installation(home, lambda at: list_rules(at, ended=ended))
+    parts = [part for view in views for part in (line(""), fields(view.rows()))][1:]
+    empty = line("No approval rule is in force. A person approves every proposal.")
+    Output(as_json).show({"rules": [view.document() for view in views]}, *(parts or [empty]))
+
+
+@rules.command("revoke")
+def revoke(
+    name: Annotated[str, typer.Argument(help="Rule name or ID.")],
+    reason: ReasonOption = "",
+    operator: OperatorOption = None,
+    home: HomeOption = None,
+    as_json: JsonOption = False,
+) -> None:
+    """Revoke a rule. Its commands that are before their pivot then need a person's approval."""
+    from server.admin.approval_rules import revoke_rule
+
+    view = with_installation(home, lambda at: revoke_rule(acting(at, operator, Verb.RULE_REVOKE), name, reason))
+    Output(as_json).show(view.document(), fields(view.rows()))
+
+
+def _conditions(given: list[str]) -> dict[str, list[str]]:
+    allowed: dict[str, list[str]] = {}
+    for condition in given:
+        field, equals, value = condition.partition("=")
+        if not equals:
+            raise CommandFailed("usage", f'Invalid condition "{condition}".', "Write --where FIELD=VALUE.", Exit.USAGE)
+        allowed.setdefault(field, []).append(value)
+    return allowed
+
+
+def _bounded_s(option: str, text: str) -> int:
+    seconds = duration_s(text)
+    if not 0 < seconds <= DAYS_MAX * 86_400:
+        raise CommandFailed("usage", f"{option} must be between 1s and {DAYS_MAX}d.", f"Try {option} 7d.", Exit.USAGE)
+    return seconds
