@@ -202,6 +202,10 @@ class ApprovalView:
     content_hash: str | None = None
     expires_at_ms: int | None = None
     rejection: str | None = None
+    rule: str | None = None
+    """The approval rule that approved it."""
+    why_manual: str | None = None
+    """Why no approval rule approved a pending request."""
 
     @property
     def enough(self) -> bool:

@@ -27,7 +27,7 @@ from execution.core.states import (
     ReviewKind,
     State,
 )
-from execution.policy.approvers import needed, said_yes
+from execution.policy.approvers import needed, rule_name, said_yes
 from execution.ports import Clock, Ports
 from execution.proposal import (
     Answers,
@@ -270,6 +270,8 @@ def approval_of(saga: Saga) -> ApprovalView:
         content_hash=newest.content_hash,
         expires_at_ms=newest.expires_at_ms,
         rejection=rejection,
+        rule=rule_name(newest),
+        why_manual=newest.reason if newest.state is ApprovalState.PENDING else None,
     )
 
 

@@ -150,7 +150,9 @@ def _sentence(plan: PlanSummary) -> str:
     said = [f"This is only a preview of {what}, as it would be {plan.definition.past}; nothing was proposed."]
     if plan.giving_way:
         said.append(f"It would replace {', '.join(map(_named, plan.giving_way))}.")
-    if plan.approvals:
+    if any(gate.covers for gate in plan.approvals):
+        said.append("A person would have to approve it, unless an approval rule applies.")
+    elif plan.approvals:
         said.append("A person would have to approve it.")
     if plan.closed is not None:
         until = f"{moment(plan.closed.until_ms)} ({plan.closed.until_local})"

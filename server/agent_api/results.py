@@ -34,13 +34,15 @@ class Result(BaseModel):
 
 
 class Approval(Result):
-    """The state of the human approval. Agents cannot approve."""
+    """The state of the approval. Agents cannot approve."""
 
     required: bool
     state: str
     content_hash: str | None = None
     expires_at: str | None = None
     rejection: str | None = None
+    rule: str | None = None
+    why_manual: str | None = None
 
 
 class Step(Result):
@@ -446,6 +448,8 @@ def _approval(view: CommandView) -> Approval:
         content_hash=approval.content_hash,
         expires_at=moment(approval.expires_at_ms),
         rejection=approval.rejection[:SENTENCE_CHARS_MAX] if approval.rejection else None,
+        rule=approval.rule,
+        why_manual=approval.why_manual and shorten(approval.why_manual, SENTENCE_CHARS_MAX),
     )
 
 

@@ -49,8 +49,11 @@ def _sentences(answer: CommandStatus) -> CommandStatus:
 def _waits(answer: CommandStatus) -> CommandStatus:
     """Shorten rejection reasons and wait descriptions, and drop long URLs."""
     waiting, approval = answer.waiting_for, answer.approval
+    why = approval.why_manual and shorten(approval.why_manual, 120)
     changes: dict[str, Any] = {
-        "approval": approval.model_copy(update={"rejection": (approval.rejection or "")[:60] or None}),
+        "approval": approval.model_copy(
+            update={"rejection": (approval.rejection or "")[:60] or None, "why_manual": why}
+        ),
         "url": answer.url if len(answer.url or "") <= 120 else None,
         "external_version": None,
         "publish_at_local": None,

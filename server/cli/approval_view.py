@@ -43,6 +43,7 @@ def rendered(shown: Shown, *, whole: bool, now_ms: int, held: str | None = None)
         ("article", None if whole else article),
         ("when", shown.unauthorized or _when(subject, held)),
         *shown.facts(() if whole else FOR_MACHINES | SHOWN_SEPARATELY | (_IN_WORDS if article else set())),
+        ("rules", approval.reason),
         ("approved by", approval_of(shown.saga).progress),
         ("expires", f"{f'in {age(left_s)}' if left_s > 0 else 'deadline passed'}, {moment(shown.deadline_ms)}"),
         ("hash", approval.content_hash),

@@ -30,7 +30,7 @@ WANTED: Final[Mapping[str, tuple[str, ...]]] = {
         "withdraw",
         "repeat",
     ),
-    "Manage access": ("decision", "reauthorize", "revoke", "reinstate", "keys"),
+    "Manage access": ("decision", "rule", "reauthorize", "revoke", "reinstate", "keys"),
     "Operate": (
         "worker",
         "connect",
@@ -106,6 +106,10 @@ decision open --agent writer --site blog --days 30 --evidence "ticket OPS-142"
 decision ls
 decision show DECISION
 decision close DECISION
+rule add small --intent refund --amount cents --each 5000 --total 50000
+rule add few --intent refund --count 20 --per 1h --where currency=EUR
+rule ls
+rule revoke small --reason "the campaign has ended"
 reauthorize COMMAND --for 12h --reason "the site was down all night"
 revoke agent writer --reason "it writes nonsense"
 revoke key KID --reason "the laptop was stolen"

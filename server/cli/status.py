@@ -390,5 +390,6 @@ def _headline(view: CommandView) -> list[tuple[str, object]]:
         ("waiting for", f"{waits_for(waiting)} since {moment(waiting.since_ms)}" if waiting else None),
         ("approval", f"{view.approval.state} {view.approval.content_hash or ''}".strip()),
         ("approvals", view.approval.progress),
+        ("approval rule", view.approval.rule or view.approval.why_manual),
         ("key", view.idempotency_key),
     ]

@@ -18,6 +18,7 @@ from execution.store.registry import Cursor, Filter
 from execution.views.review_case import Option, open_case
 from server.admin import approvals
 from server.admin.apply_act import freezable
+from server.admin.approval_rules import list_rules
 from server.admin.diff import read_compared
 from server.admin.event_text import gist, is_told, told
 from server.admin.freezes import in_words, stopping
@@ -159,6 +160,11 @@ async def freezes(visit: Visit) -> Response:
     return rendered("freezes.html", visit, restrictions=found, offered=offered, known=dict(scopes), may=_may(visit))
 
 
+async def rules(visit: Visit) -> Response:
+    """List the approval rules and their usage."""
+    return rendered("rules.html", visit, rules=await list_rules(visit.at))
+
+
 async def deeds(visit: Visit) -> Response:
     """List operator actions and check their signatures."""
     believed = known_operators(visit.at.config.settings)
@@ -193,6 +199,7 @@ PAGES: Final[Mapping[str, Page]] = MappingProxyType(
         "/reviews/{review_id}": review,
         "/articles": articles,
         "/freezes": freezes,
+        "/rules": rules,
         "/acts": deeds,
         "/sign/{act_id}": signing.show,
     }

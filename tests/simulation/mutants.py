@@ -512,8 +512,8 @@ def keys_without_the_site(patch: Patch) -> None:
 def locks_each_step_against_its_own_saga(patch: Patch) -> None:
     fence, take = attempting._write_ahead, units._take_locks
 
-    def nested(work: drive.LeasedSaga, draft: UnitOfWork, attempt: command.Attempt, look: Any, *, mends: bool) -> None:
-        fence(work, draft, attempt, look, mends=mends)
+    def nested(work: drive.LeasedSaga, draft: UnitOfWork, attempt: command.Attempt, look: Any, **options: Any) -> None:
+        fence(work, draft, attempt, look, **options)
         draft.take_locks(tuple(json.loads(draft.root.params)["resources"]))
 
     def jealous(conn: Any, sql: Any, wave: Any, refusals: list[Any]) -> None:
