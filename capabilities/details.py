@@ -21,7 +21,7 @@ DETAILS_MAX: Final = 8
 RESOURCES_MAX: Final = 16
 LIMIT_MAX: Final = 1_000_000_000
 APPROVERS_MAX: Final = 3
-"""How many people may have to say yes to one proposal."""
+"""The maximum number of approvers that a proposal can require."""
 RULE_OR_HUMAN: Final = "rule_or_human"
 """The `approval` constraint that lets an approval rule take the place of one person."""
 

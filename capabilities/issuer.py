@@ -48,7 +48,7 @@ class Permission:
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Budget:
-    """Tokens, and uses over all of them."""
+    """A number of tokens, and of uses across all of them."""
 
     tokens: int
     uses: int

@@ -14,10 +14,10 @@ _FIELD: Final = "authorization_details"
 
 
 def narrowed(widest: TokenRequest, asked: Details) -> TokenRequest:
-    """The request with nothing in it that `asked` does not name. Raises IssueError(outside_decision, invalid_request).
+    """Narrow the request to what `asked` names. Raises IssueError(outside_decision, invalid_request).
 
-    Who asks only to propose may still ask about the agent's own commands, within the limits of `widest`: nobody should
-    propose what they cannot follow. Whether the queries are allowed is the issuer's own question, as for every token.
+    A client that asks only to propose can still query the agent's own commands, within `widest`, so that it can
+    follow its proposals. The issuer checks the query scopes, as for every token.
     """
     writes = [detail for detail in asked if detail.intent is not Intent.QUERY]
     queries = next((detail for detail in asked if detail.intent is Intent.QUERY), None)
@@ -40,7 +40,7 @@ def _permission(widest: TokenRequest, detail: AuthorizationDetail) -> Permission
 
 
 def _limited(request: TokenRequest, writes: list[AuthorizationDetail]) -> TokenRequest:
-    """One set of limits holds for everything that a token lets its bearer propose."""
+    """Apply one set of limits to all intents in the token."""
     limits, constraints = writes[0].limits, writes[0].constraints
     if any((detail.limits, detail.constraints) != (limits, constraints) for detail in writes):
         raise IssueError(IssueCode.INVALID_REQUEST, field=_FIELD)

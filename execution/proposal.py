@@ -81,7 +81,7 @@ class Proposer:
 
     @property
     def actor(self) -> str:
-        """Who acts, for the journal."""
+        """The actor recorded in the journal."""
         return self.operator or self.principal
 
 

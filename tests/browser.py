@@ -1,4 +1,4 @@
-"""A real Chromium without a window, driven over its own WebDriver (W3C): plain JSON over HTTP, no library between."""
+"""Drives headless Chromium directly over the W3C WebDriver protocol."""
 
 import base64
 import contextlib

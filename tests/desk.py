@@ -1,7 +1,7 @@
-"""The operators' desk: `remit` commands run in this process, on a home that a test made.
+"""Runs `remit` commands in-process against a test home.
 
-What is printed and how it ends is the same as of a process of its own; only the interpreter's start is saved. In a test
-with a running event loop a command runs in a thread, because it has a loop of its own.
+Output and exit codes match a real process, without the interpreter startup. Inside an event loop, commands run in a
+thread because they start their own loop.
 """
 
 import asyncio

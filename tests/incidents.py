@@ -1,7 +1,7 @@
-"""What went wrong for others who do this job, each told as what must hold here.
+"""Incidents in similar systems, restated as requirements.
 
-Each is shown by a test that is marked with its id, like any behaviour, or has its reason in `NOT_HERE`:
-`tests/repo/test_behaviours.py` holds it to that. Numbers that were given up are not given again.
+Each has a test marked with its id or a reason in `NOT_HERE`, enforced by `tests/repo/test_behaviours.py`. Retired
+numbers are not reused.
 """
 
 from collections.abc import Mapping

@@ -1,4 +1,4 @@
-"""Operators of test installations: everybody's key follows from their name, so that any process knows it."""
+"""Test operators, with keys derived from their names so that every process has them."""
 
 import hashlib
 from collections.abc import Callable, Iterator, Mapping

@@ -290,7 +290,7 @@ def _apply_guarded(unit: Unit, guard: Guard, conn: Connection) -> None:
 
 
 def set_lease(draft: UnitOfWork, following: Next | None, env: WorkerContext) -> None:
-    """Renew the lease when something is to be done, release it when the saga only waits."""
+    """Renew the lease if there is work to do; release it if the saga is only waiting."""
     root_id, now = draft.root.command_id, draft.now_ms
     if not isinstance(following, Wait):
         until = now + int(env.settings.lease_s * 1000)

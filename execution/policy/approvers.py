@@ -39,7 +39,7 @@ _LOG: Final = logging.getLogger("remit.approvers")
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Approver:
-    """An operator whom a worker believes. aliases: agents they also act as. may: verbs that they may do."""
+    """An operator trusted by workers. `aliases` are their agent names and `may` their permitted verbs."""
 
     key: OperatorPublicKey
     aliases: tuple[str, ...] = ()
@@ -47,11 +47,11 @@ class Approver:
 
 
 Approvers: TypeAlias = Mapping[str, Approver]
-"""By `operator:NAME`."""
+"""Keyed by `operator:NAME`."""
 
 
 def approval_statement(approval: Approval, approver: str) -> bytes:
-    """What an operator's key signs: who approves which hash of which command, once, until when."""
+    """Build the statement an approver signs. It binds the approver, hash, command and expiry, for one use."""
     body = {
         "approval_id": approval.approval_id,
         "command_id": approval.root_id,
@@ -66,18 +66,21 @@ def approval_statement(approval: Approval, approver: str) -> bytes:
 _SAID: Final = (Fact.APPROVED, Fact.APPROVAL_SIGNED, Fact.APPROVAL_WITHDRAWN, Fact.APPROVAL_VOIDED, Fact.REJECTED)
 RULE_PREFIX: Final = "rule:"
 TOO_FEW: Final = "too_few"
-"""Why an approval does not count yet: others have to say yes too."""
+"""Reason code: more approvers are required."""
 
 
 def needed(saga: Saga) -> int:
-    """How many different people have to say yes: as it was accepted, or more where a worker has asked for more."""
+    """Return the number of distinct approvers required: as at acceptance, or more if a worker raised it."""
     required: int = params_of(saga.root.params or "{}").get("approvals_required", 1)
     asked = saga.approval_pending_or_given()
     return max(1, required, 1 if asked is None else _asked_of(asked))
 
 
 def _asked_of(approval: Approval) -> int:
-    """How many people the text says that each of them signs. One that was changed says nothing: no yes to it counts."""
+    """Read the approver count from the signed subject.
+
+    A tampered subject is ignored, since no approval of it is valid.
+    """
     try:
         people = json.loads(approval.subject)["approvals"]
     except (ValueError, KeyError, TypeError):
@@ -86,7 +89,7 @@ def _asked_of(approval: Approval) -> int:
 
 
 def said_yes(approval: Approval) -> tuple[str, ...]:
-    """Who has said yes to it so far, where that may still count or has counted."""
+    """Return who has approved so far, if the approval is still usable or was used."""
     counting = (ApprovalState.PENDING, ApprovalState.APPROVED, ApprovalState.CONSUMED)
     return tuple(name for name, _ in approval.given) if approval.state in counting else ()
 
@@ -98,7 +101,7 @@ def rule_name(approval: Approval) -> str | None:
 
 
 def awaited(saga: Saga) -> str:
-    """Whose yes it waits for, in words."""
+    """Describe whose approval is outstanding."""
     people = needed(saga)
     if people == 1:
         return "a person's approval"
@@ -107,8 +110,11 @@ def awaited(saga: Saga) -> str:
 
 
 def invalid(approval: Approval, saga: Saga, approvers: Approvers) -> str | None:
-    """Why what was said does not count: proposer_cannot_approve, unknown_approver, bad_signature, not_what_was_shown,
-    same_person or too_few; None when it does."""
+    """Return why the approval is invalid, or None if it is valid.
+
+    The codes are proposer_cannot_approve, unknown_approver, bad_signature, not_what_was_shown, same_person and
+    too_few.
+    """
     refused = (_refused(approval, yes, saga, approvers) for yes in approval.given)
     why = next((why for why in refused if why is not None), None)
     if why is not None:
@@ -123,8 +129,10 @@ def invalid(approval: Approval, saga: Saga, approvers: Approvers) -> str | None:
 
 
 def joined(approval: Approval, yes: Yes, saga: Saga, approvers: Approvers) -> Approval | str:
-    """The request with one more yes beside those that still count, APPROVED once they are enough; else why it is none
-    (`invalid`)."""
+    """Add a signature to those still valid.
+
+    Return the request, APPROVED once it has enough signatures, or a code from `invalid`.
+    """
     counting = [known for known in approval.given if _refused(approval, known, saga, approvers) is None]
     said = approval.giving((*counting, yes))
     why = invalid(said, saga, approvers)
@@ -134,7 +142,7 @@ def joined(approval: Approval, yes: Yes, saga: Saga, approvers: Approvers) -> Ap
 
 
 def different(names: Iterable[str], approvers: Approvers) -> tuple[str, ...]:
-    """Those of them who are approvers and different people. Who share a key, or any name that they go by, are one."""
+    """Return the distinct approvers. Operators who share a key, name or alias count as one person."""
     found: dict[str, tuple[set[str], str]] = {}
     for name in names:
         known = approvers.get(name)
@@ -147,7 +155,7 @@ def different(names: Iterable[str], approvers: Approvers) -> tuple[str, ...]:
 
 
 def _refused(approval: Approval, yes: Yes, saga: Saga, approvers: Approvers) -> str | None:
-    """Why that person's yes is none."""
+    """Return why this person's approval is invalid, or None."""
     name, signature = yes
     approver = approvers.get(name)
     if proposed(saga, _names_of(name, approvers)):
@@ -180,7 +188,7 @@ def check_approval(
     if approval is not None and gate is not None:
         why, lax = _misled(approval, saga, gate, approvers, by_rule), _too_lax(approval, saga, approvers, least)
         if why is None and lax is not None and fence.authorization is None and _of_other_rules(saga, fence):
-            raise FenceRefused(Refusal.POLICY_CHANGED)  # people are asked anew once it is authorized anew
+            raise FenceRefused(Refusal.POLICY_CHANGED)  # approval is requested again after reauthorization
         why = why or lax
         if why is not None:
             _LOG.warning("approval %s of %s is invalid: %s", approval.approval_id, approval.root_id, why)
@@ -191,14 +199,16 @@ def check_approval(
 
 
 def taken_back(conn: Connection, approval: Approval) -> bool:
-    """Whether the journal, whole as it is, says last of it anything but that yes: a signature is as good afterwards as
-    it was before it was taken back."""
+    """Whether the approval's last journal event is not APPROVED, or its chain fails verification.
+
+    The signature cannot show this, because it still verifies after a withdrawal.
+    """
     said = [event for event in of_types(conn, approval.command_id, _SAID) if approval.approval_id in event.body]
     return not said or said[-1].type != Fact.APPROVED or bool(verify_chain(conn, approval.command_id))
 
 
 def _too_lax(approval: Approval, saga: Saga, approvers: Approvers, least: Least) -> str | None:
-    """Why those who said yes are not the people whom a high risk asks for: too few, or among those who proposed it."""
+    """Return why the approvers fail the high-risk rules (too few, or one is a proposer), or None."""
     if least.risk is not RiskClass.HIGH:
         return None
     if len(approval.given) < least.approvals:
@@ -220,8 +230,11 @@ def _was_seen(
     approvers: Approvers,
     by_rule: str | None,
 ) -> bool:
-    """Whether an approver signed, whatever became of their yes since: for this very request where it is guarded (what
-    mends repeats it), for what it tells where nobody can take it back. Nothing else needs to be seen."""
+    """Whether an approver ever signed this, regardless of the approval's later state.
+
+    A guarded step needs a signature for the exact request, which a repair resends. An irreversible step needs one
+    for the content it announces. Other steps need none.
+    """
     gate = next((part for part in definition.parts if isinstance(part, ApprovalGate)), None)
     step = step_of(definition, saga, row)
     guarded = gate is not None and step.name == gate.guards
@@ -236,7 +249,7 @@ def _was_seen(
 def _misled(
     approval: Approval, saga: Saga, gate: ApprovalGate[Any], approvers: Approvers, by_rule: str | None
 ) -> str | None:
-    """`invalid`, and not_what_was_shown where the frozen plan says something else."""
+    """Like `invalid`, but also return not_what_was_shown if the frozen plan differs."""
     why = None if approval.approval_id == by_rule else invalid(approval, saga, approvers)
     return why or (None if _as_planned(approval, saga, gate) else "not_what_was_shown")
 
@@ -250,8 +263,11 @@ def as_shown(approval: Approval) -> bool:
 
 
 def _as_planned(approval: Approval, saga: Saga, gate: ApprovalGate[Any]) -> bool:
-    """Whether what was shown is what the frozen plan says. A request is signed for by its digest, in which nobody reads
-    what it would do. What a plan says nothing of need not be shown."""
+    """Whether the displayed subject matches the frozen plan.
+
+    This matters because an approver cannot tell from a request's digest what it does. Fields absent from the plan
+    need not be displayed.
+    """
     plan = params_of(saga.root.params)["plan"]
     shown, planned = json.loads(approval.subject), json.loads(canonical(gate.planned(plan)))
     return all((_at(shown, place) or None) == (value or None) for place, value in planned.items())
@@ -264,13 +280,15 @@ def _at(shown: Any, place: str) -> Any:
 
 
 def proposed(saga: Saga, names: Iterable[str]) -> bool:
-    """Whether somebody of those names proposed it, acted for whoever did, or had it proposed in their name; never where
-    there is nobody else who could approve (`four_eyes`)."""
+    """Whether one of the names is the proposer, acted for the proposer, or was acted for.
+
+    Always False if nobody else could approve (`four_eyes`).
+    """
     return _is_among(names, proposers(saga))
 
 
 def proposers(saga: Saga) -> tuple[str, ...]:
-    """Who may not approve it."""
+    """Return the principals barred from approving the command."""
     return _chain(saga) if params_of(saga.root.params)["four_eyes"] else ()
 
 
@@ -279,13 +297,13 @@ def _chain(saga: Saga) -> tuple[str, ...]:
 
 
 def others(chain: Collection[str], approvers: Approvers) -> tuple[str, ...]:
-    """Those who may approve what comes of that chain, every person once."""
+    """Return the distinct people who may approve proposals from this delegation chain."""
     free = (name for name in approvers if not _is_among(_names_of(name, approvers), chain))
     return different(free, approvers)
 
 
 def _names_of(name: str, approvers: Approvers) -> tuple[str, ...]:
-    """Every name that whoever goes by this one goes by."""
+    """Return all names and aliases of the person with this name."""
     known = approvers.get(name)
     return (name, *(known.aliases if known is not None else ()))
 
@@ -295,5 +313,5 @@ def _is_among(names: Iterable[str], chain: Iterable[str]) -> bool:
 
 
 def _bare(name: str) -> str:
-    """A name without what it acts as: agent:anna, operator:Anna and anna are one person."""
+    """Normalize a principal, so that agent:anna, operator:Anna and anna are the same person."""
     return name.rpartition(":")[2].casefold()

@@ -27,7 +27,7 @@ from execution.views.status import view_of
 
 ISSUER: Final = "https://issuer.example"
 ANSWER_S: Final = 15.0
-"""How long anybody waits for the gateway."""
+"""The timeout for gateway calls."""
 TRIES: Final = 8
 SAMPLES_S: Final = 9.0
 FREEZES: Final = (
@@ -39,7 +39,7 @@ FREEZES: Final = (
     "freeze:system:mail",
 )
 OWN: Final = (f"freeze:tenant:{TENANT}", f"freeze:site:{BLOG}")
-"""Those that concern nobody else."""
+"""Restrictions that affect no other tenant."""
 REVOCATIONS: Final = (
     f"revoked:token:{ISSUER} tok_writer",
     "revoked:agent:agent:writer",
@@ -50,7 +50,10 @@ REVOCATIONS: Final = (
 
 
 class Actors:
-    """See the module. accepted: what agents were told is durable; withdrawals: the same for operators."""
+    """Drives agents, operators and faults.
+
+    `accepted` and `withdrawals` hold the commands acknowledged to agents and to operators.
+    """
 
     def __init__(self, schedule: Deployment) -> None:
         self._at = schedule
@@ -69,16 +72,15 @@ class Actors:
 
     @property
     def roots(self) -> tuple[str, ...]:
-        """Every command that somebody was told of."""
+        """The ids of all acknowledged commands."""
         return tuple(dict.fromkeys((*(accepted.command_id for accepted, _ in self.accepted), *self.withdrawals)))
 
     @property
     def idle(self) -> bool:
-        """Whether nobody is about to do anything."""
+        """Whether no actor has work pending."""
         return self._busy == 0
 
     def start(self) -> None:
-        """Begin."""
         loop = self._at.loop
         loop.at_step = self._step
         self.people.start()
@@ -90,7 +92,7 @@ class Actors:
         loop.in_world(self._rng.random() * SAMPLES_S, self._sample)
 
     def calm(self) -> None:
-        """No more misfortune; a restriction may be lifted, a grant renewed."""
+        """Stop injecting faults. This may lift a restriction or renew a grant."""
         self._calm = True
         if self._rng.random() < 0.7:
             for scope in FREEZES:
@@ -99,7 +101,7 @@ class Actors:
             self.do(1.0, self._renew)
 
     def do(self, delay: float, work: Callable[[], Awaitable[Any]]) -> None:
-        """Somebody does that, later."""
+        """Schedule an actor's action."""
         self._busy += 1
         self._at.loop.in_world(delay, self._begin, work)
 
@@ -113,7 +115,7 @@ class Actors:
             self._busy -= 1
 
     async def ask(self, make: Callable[[Gateway], Any]) -> Any:
-        """What the gateway answers, a refusal as a value; None when it does not answer."""
+        """Return the gateway's result or refusal, or None if it does not respond."""
         gateway = self._at.fleet.gateway
         task: asyncio.Task[Any] = self._at.loop.spawn(gateway.process, make(gateway))
         done, _ = await asyncio.wait({task}, timeout=ANSWER_S)
@@ -127,7 +129,7 @@ class Actors:
             return None
 
     async def insist(self, make: Callable[[Gateway], Any]) -> Any:
-        """Ask again until there is an answer."""
+        """Retry until the gateway responds."""
         for _ in range(TRIES):
             answer = await self.ask(make)
             if answer is not None:
@@ -141,7 +143,7 @@ class Actors:
         proposal, proposer, history = self._proposal(offer), self._proposer(offer), self._at.fleet.incarnation
         for _ in range(TRIES):
             if history != self._at.fleet.incarnation:
-                return  # tokens that are older than a journal's return are refused
+                return  # tokens issued before a restore are refused
             answer = await self.ask(lambda gateway: gateway.intake.propose(proposal, proposer))
             if isinstance(answer, Accepted):
                 self.accepted.append((answer, offer))
@@ -205,14 +207,14 @@ class Actors:
             grant_until_s=None if grant_s is None else int(EPOCH_MS / 1000 + offer.at_s + grant_s),
         )
 
-    # -- people who ask --------------------------------------------------------------------------------------------
+    # Status queries
 
     def _sample(self) -> None:
         self.ask_status()
         self._at.loop.in_world(self._rng.random() * SAMPLES_S, self._sample)
 
     def ask_status(self) -> None:
-        """Ask about every command, now, unless nothing happened since it was asked last."""
+        """Query the status of every command, unless nothing has changed since the last query."""
         happened = (self._at.witness.commits, len(self._at.world.log.effects))
         if happened == self._asked_at or self._at.fleet.is_down:
             return
@@ -231,7 +233,7 @@ class Actors:
             return view_of(saga)
         return view_of(saga, self._at.catalog.definition(saga.root.command_type, saga.root.definition_version))
 
-    # -- misfortune ------------------------------------------------------------------------------------------------
+    # Faults
 
     def _step(self, steps: int) -> None:
         while self._faults and steps >= (self._faults[0].at_step or 0):
@@ -263,13 +265,13 @@ class Actors:
                 self.people.by_hand(fault)
 
     def _put_back(self, backup: bytes) -> None:
-        """That backup takes the journal's place, and whatever was done since is done."""
+        """Restore the journal from a backup. External effects since then remain."""
         self._at.fleet.put_back(backup)
         roots = {row.root_id for row in self._at.witness.rows.values()}
         self.accepted = [one for one in self.accepted if one[0].command_id in roots]
 
     def _strike(self, fault: Fault) -> None:
-        """The worker whose callback ran last, when there is one: that is where something is going on."""
+        """Apply a fault to the worker that ran last, if any, since it has work in progress."""
         fleet, loop = self._at.fleet, self._at.loop
         member = next((m for m in fleet.members.values() if m.process is loop.last), None) or fleet.pick(fault.pick)
         if member is None:
@@ -301,7 +303,7 @@ class Actors:
         await self.insist(lambda gateway: _acknowledged(gateway, work))
 
     async def _renew(self) -> None:
-        """An operator gives every command authority anew."""
+        """Have an operator reauthorize every command."""
         for root_id in self.roots:
             await self.people.reauthorize(root_id)
 

@@ -25,7 +25,7 @@ class Bench:
         self._looking = self.store.engine.connect().execution_options(**{READING: True})
 
     def empty(self) -> None:
-        """Everything that the last schedule wrote is forgotten. An image is there, which an article may name."""
+        """Clear the previous schedule's data, leaving one image for articles to use."""
         with self.store.engine.begin() as conn:
             for table in self._clearing:
                 table.write(conn, ())
@@ -33,12 +33,12 @@ class Bench:
             artifacts.put(conn, IMAGE, media_type="image/png", now_ms=EPOCH_MS, bytes_max=len(IMAGE))
 
     def backup(self) -> bytes:
-        """The database as it stands."""
+        """Return a copy of the database."""
         whole: bytes = self._driver.serialize()
         return whole
 
     def put_back(self, held: bytes) -> None:
-        """That backup takes the place of the database."""
+        """Restore the database from a backup."""
         self._driver.deserialize(held)
 
     @property
@@ -46,7 +46,7 @@ class Bench:
         return self._looking.connection.driver_connection
 
     def read(self, work: Callable[[Connection], T]) -> T:
-        """Look at the database as it stands, from outside of every process."""
+        """Read the database from outside the simulated processes."""
         try:
             return work(self._looking)
         finally:

@@ -46,9 +46,9 @@ SETTINGS: Final = EngineSettings(
 DEFAULT_SETTINGS: Final = EngineSettings(sweep_s=SETTINGS.sweep_s, relay_s=SETTINGS.relay_s)
 """Production settings, except that idle workers poll less often, which keeps hours of virtual time cheap."""
 QUOTAS: Final = Quotas(open_commands=2, proposals_per_day=3, content_bytes_per_day=1_000_000)
-"""Of each tenant, where there are two."""
+"""Per-tenant quotas in two-tenant scenarios."""
 SHOP_IDS: Final = 1_000
-"""Where the numbers of the second site's posts begin."""
+"""The first post id on the second site."""
 
 
 class Environment:

@@ -29,7 +29,7 @@ from execution.simulation.seeded_machine import seeded
 EXCHANGES_TYPICAL: Final = 50
 """About as many reads, connects and sends as a publication with every step makes."""
 PAIRED: Final = (6, 7, 13)
-"""Of twenty seeds: two people have to approve what is proposed in them."""
+"""The seeds, modulo 20, whose proposals need two approvers."""
 
 
 def scenario(seed: int, kind: Kind = Kind.MIXED) -> Scenario:
@@ -40,13 +40,13 @@ def scenario(seed: int, kind: Kind = Kind.MIXED) -> Scenario:
 
 
 def _undisturbed(kind: Kind, seed: int) -> Scenario:
-    """What a world begins with, before its seed adds trouble."""
+    """Build a profile's base scenario, before the seed adds faults."""
     name = f"{kind} {seed}"
     return replace(calm(name), seed=name, kind=kind)
 
 
 def _focused(seed: int) -> Scenario:
-    """A short life with much doubt about one system, and reasons to turn back in the middle of it."""
+    """A short run with many unknown outcomes on one system, and reasons to compensate midway."""
     rng = seeded(f"scenario focus {seed}")
     later = Offer(at_s=rng.random() * 12.0, agent="second", version=2, title="More tea", notify=True)
     cancel = Fault(act=Act.CANCEL, at_s=rng.random() * 15.0)
@@ -69,7 +69,7 @@ def _focused(seed: int) -> Scenario:
 
 
 def _stalled(seed: int) -> Scenario:
-    """Two workers before servers with short limits: whoever stands still for long is taken over, and comes back."""
+    """Two workers and short server timeouts. A stalled worker loses its lease and then resumes."""
     rng = seeded(f"scenario stalled {seed}")
     later = Offer(at_s=rng.random() * 20.0, agent="second", version=2, title="More tea", notify=True)
     cancel = Fault(act=Act.CANCEL, at_s=rng.random() * 20.0)
@@ -93,7 +93,7 @@ def _stalled(seed: int) -> Scenario:
 
 
 def _clocks(seed: int) -> Scenario:
-    """Much doubt about one slow system, and a wall clock that jumps over its quiescence."""
+    """Many unknown outcomes on a slow system, and a wall clock that jumps past its quiescence."""
     rng = seeded(f"scenario clocks {seed}")
     jumps = [Fault(act=Act.WALL, at_s=rng.random() * 40.0, amount=60.0 + rng.random() * 60.0) for _ in range(3)]
     slow = Limits(transit_s=8.0, run_s=25.0, pause_s=0.5)
@@ -112,7 +112,7 @@ def _clocks(seed: int) -> Scenario:
 
 
 def _deadly(seed: int) -> Scenario:
-    """Nothing else goes wrong; a person may look at it, and a fleet may be restarted beside it."""
+    """A payload that crashes workers, with no other faults. An operator may review it, and the fleet may restart."""
     rng = seeded(f"scenario deadly {seed}")
     kills = [Fault(act=Act.KILL, at_s=rng.random() * 60.0, amount=1.0, pick=rng.random()) for _ in range(3)]
     return replace(
@@ -126,7 +126,7 @@ def _deadly(seed: int) -> Scenario:
 
 
 def _lying(seed: int) -> Scenario:
-    """In every fifth schedule people take their time to say yes, while drafts arrive long after every limit."""
+    """In every fifth schedule, approvals are slow and drafts arrive long after the declared bounds."""
     found = mixed(seed, Kind.LYING)
     if seed % 5 != 3:
         return found
@@ -155,7 +155,7 @@ def _short(rng: Random) -> Limits:
 
 
 def _restored(seed: int) -> Scenario:
-    """A backup of any instant is put back at any later one, over what was sent since."""
+    """A backup from a random instant is restored later, losing the record of requests sent since."""
     rng = seeded(f"scenario restored {seed}")
     again = Offer(at_s=5.0 + rng.random() * 60.0, agent="second", version=2, title="More tea", notify=True)
     backup = Fault(act=Act.RESTORE, at_s=rng.random() * 15.0, amount=0.5 + rng.random() * 20.0)
@@ -179,8 +179,10 @@ def _restored(seed: int) -> Scenario:
 
 
 def _twins(seed: int) -> Scenario:
-    """The same article for two sites; one is called off, proposed once more on purpose and perhaps called off again,
-    while answers are lost and the gateway dies."""
+    """One article on two sites, with lost responses and gateway crashes.
+
+    One command is cancelled, deliberately repeated, and possibly cancelled again.
+    """
     rng = seeded(f"scenario twins {seed}")
     first = calm("").offers[0]
     twin = replace(first, at_s=rng.random() * 5.0, site=SHOP, agent=rng.choice(("writer", "second")))
@@ -209,8 +211,10 @@ def _twins(seed: int) -> Scenario:
 
 
 def _upgraded(seed: int) -> Scenario:
-    """Articles of two sites are on their way when the next release takes over, process by process; workers of both die,
-    and people turn back what either has begun."""
+    """A rolling upgrade during publications to two sites.
+
+    Workers of both releases crash, and operators cancel commands started by either.
+    """
     rng = seeded(f"scenario upgraded {seed}")
     first = calm("").offers[0]
     twin = replace(first, at_s=rng.random() * 15.0, site=SHOP)
@@ -238,7 +242,7 @@ def _upgraded(seed: int) -> Scenario:
 
 
 def _windows(seed: int) -> Scenario:
-    """Freeze windows begin somewhere between decision and effect; answers are lost, and workers die or stand still."""
+    """Freeze windows start between decision and effect, responses are lost, and workers crash or stall."""
     rng = seeded(f"scenario windows {seed}")
     later = Offer(at_s=10.0 + rng.random() * 40.0, agent="second", version=2, title="More tea", notify=True)
     first_s = rng.random() * 12.0
@@ -264,8 +268,10 @@ def _windows(seed: int) -> Scenario:
 
 
 def _withdrawn(seed: int) -> Scenario:
-    """What was published is to be taken down, once or twice, somewhere between the fence and long after; later versions
-    come before, meanwhile and afterwards, and answers are lost."""
+    """A publication is withdrawn once or twice, at any time after its fence.
+
+    Later versions arrive before, during and after the withdrawal, and responses are lost.
+    """
     rng = seeded(f"scenario withdrawn {seed}")
     first = calm("").offers[0]
     later = [
@@ -294,8 +300,10 @@ def _withdrawn(seed: int) -> Scenario:
 
 
 def _edge(seed: int) -> Scenario:
-    """A repository keeps the version, a cache forgets, a program is told and the page is watched; each of them loses
-    answers, commits late and fails after the effect, while people turn back and versions follow each other."""
+    """Faults in the repository, cache, webhook and monitoring.
+
+    Each loses responses, commits late and fails after the effect, while operators cancel and new versions arrive.
+    """
     rng = seeded(f"scenario edge {seed}")
     first = calm("").offers[0]
     later = replace(first, at_s=rng.random() * 40.0, version=2, title="More tea", agent="second")
@@ -303,7 +311,7 @@ def _edge(seed: int) -> Scenario:
     kill = Fault(act=Act.KILL, at_step=int(rng.random() * STEPS_TYPICAL), amount=1.0)
     focus = rng.choice(("github", "cloudflare", "webhook", "monitoring", None))
     watching, again = limits_of(rng), 0.4
-    if focus == "monitoring":  # an earlier version's check may come while a later one's stands
+    if focus == "monitoring":  # an earlier version's write may arrive after a later one's
         watching, again = replace(watching, run_s=rng.choice((5.0, 60.0))), 0.8
     return replace(
         _undisturbed(Kind.EDGE, seed),
@@ -321,7 +329,7 @@ def _edge(seed: int) -> Scenario:
 
 
 def _whole(seed: int) -> Scenario:
-    """The world beside the site with all that a publication can have there."""
+    """The secondary-systems scenario with every optional publishing step enabled."""
     rng, drawn = seeded(f"scenario whole {seed}"), _edge(seed)
     extras = seeded(f"scenario whole extras {seed}")
     by_hand = [Fault(act=act, at_s=rng.random() * 25.0, pick=rng.random()) for act in (Act.PUSH, Act.MERGE, Act.CLOSE)]
@@ -347,8 +355,10 @@ def _whole(seed: int) -> Scenario:
 
 
 def _tenants(seed: int) -> Scenario:
-    """One tenant's site is in heavy trouble, its commands are frozen and its quota is used up; another tenant publishes
-    the article of the same name on a site of its own."""
+    """One tenant has heavy faults, a freeze and an exhausted quota.
+
+    Another publishes an article of the same name on its own site.
+    """
     rng = seeded(f"scenario tenants {seed}")
     first = calm("").offers[0]
     many = [replace(first, at_s=rng.random() * 40.0, version=version, title="More tea") for version in (2, 3)]

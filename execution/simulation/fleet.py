@@ -29,16 +29,16 @@ from execution.store.writer import Store
 from execution.views.status import StatusReader
 
 BACK_S: Final = 1.0
-"""After this long a supervisor has started a dead process again."""
+"""The delay before a supervisor restarts a dead process."""
 CUT_OFF: Final = 0.3
 CUT_OFF_S: Final = 0.5
-"""How often, and how soon, the first start on a journal that was put back is cut off."""
+"""How often, and how soon, the first start after a restore is interrupted."""
 BUS_S: Final = 2.0
 """The longest that a bus delays a message."""
 
 
 class Bus(MemoryBus):
-    """One worker's end of a bus that loses, doubles and delays."""
+    """One worker's end of a bus that loses, duplicates and delays messages."""
 
     def __init__(self, loop: VirtualLoop, rng: Random, fleet: Fleet) -> None:
         super().__init__()
@@ -47,7 +47,7 @@ class Bus(MemoryBus):
         self._fleet = fleet
 
     def publish(self, due: Due) -> None:
-        """Say it to somebody, perhaps."""
+        """Publish a message, which may be lost."""
         if self._rng.random() < self._fleet.bus_loses:
             return
         self._deliver(due)
@@ -59,7 +59,7 @@ class Bus(MemoryBus):
         self._loop.in_world(delay, self._fleet.say, self._rng.random(), due)
 
     def hear(self, due: Due) -> None:
-        """It was delivered here."""
+        """Receive a delivered message."""
         super().publish(due)
 
 
@@ -78,8 +78,11 @@ class Member:
 
 
 class Fleet:
-    """All processes. `kills` counts those that died; `catalogs` is what each has or had, by its name; from
-    `changed_at_ms` on the next release takes proposals."""
+    """All simulated processes.
+
+    `kills` counts crashes, `catalogs` maps process names to their catalogs, and `changed_at_ms` is when the next
+    release began accepting proposals.
+    """
 
     def __init__(self, schedule: Environment) -> None:
         self._at = schedule
@@ -107,11 +110,11 @@ class Fleet:
             self._start(number)
 
     def calm(self) -> None:
-        """No more losses on the bus, and nobody stands still."""
+        """Stop losing bus messages and stalling workers."""
         self.bus_loses = self.bus_doubles = self._stalls = 0.0
 
     def say(self, where: float, due: Due) -> None:
-        """The bus delivers to one of those that are up."""
+        """Deliver a message to one running worker."""
         members = list(self.members.values())
         if members:
             members[int(where * len(members))].bus.hear(due)
@@ -138,7 +141,7 @@ class Fleet:
         self._at.loop.in_world(back_s, self._start, member.number)
 
     def kill_gateway(self) -> None:
-        """The gateway dies and is back at once; who waited for its answer gets none."""
+        """Kill and immediately restart the gateway. Pending calls get no response."""
         self.kills += 1
         self._at.loop.kill(self.gateway.process)
         self.gateway = self._gateway()
@@ -158,7 +161,7 @@ class Fleet:
         self.kill_gateway()
 
     def _retire(self, number: int) -> None:
-        """SIGTERM. It finishes what it can, and nobody starts it again."""
+        """Simulate SIGTERM: the worker finishes what it can and is not restarted."""
         self._retired.add(number)
         member = self.members.get(number)
         if member is not None:
@@ -172,17 +175,17 @@ class Fleet:
             self._at.loop.kill(member.process)
 
     async def hunts(self, hunt: Auditor) -> bool:
-        """An audit in a process of its own; whether people have something new to answer."""
+        """Run an audit in a separate process, and return whether it opened new reviews."""
         process = self._process("auditor")
         return await hunt.finds(process, self._store(process))
 
     @property
     def is_down(self) -> bool:
-        """Whether no process runs that anybody could ask."""
+        """Whether no process is available to handle calls."""
         return not self.gateway.process.alive
 
     def put_back(self, backup: bytes) -> None:
-        """Everything ends, the journal is what it was at that instant, and whoever starts first distrusts it."""
+        """Stop all processes and restore the journal. The first process to start runs post-restore recovery."""
         for member in list(self.members.values()):
             self.kill(member)
         self._at.loop.kill(self.gateway.process)
@@ -196,11 +199,11 @@ class Fleet:
 
     @property
     def incarnation(self) -> str:
-        """Of the journal as it is."""
+        """The journal's current incarnation."""
         return f"inc_{1 + self._returns}"
 
     def _distrust(self, is_cut_off: bool) -> None:
-        """The start of the first process; one that is cut off does it again."""
+        """Run post-restore recovery, repeating it if interrupted."""
         process = self._process("start")
         store, at = self._store(process), self._at
         clock = VirtualClock(at.loop, at.wall, process)
@@ -237,7 +240,7 @@ class Fleet:
                 self.kill(member)
 
     async def _dies(self, process: Process) -> None:
-        """Opening the content ends that worker, from some time on."""
+        """Crash a worker that reads the content, once the scenario's threshold is reached."""
         self._openings += 1
         if self._openings <= (self._at.scenario.deadly or 0):
             return

@@ -25,7 +25,7 @@ SLOW_S: Final = 3.0
 
 
 class Side(StrEnum):
-    """Where at a commit a process dies."""
+    """Whether a process dies before or after a commit."""
 
     BEFORE = "before"
     AFTER = "after"
@@ -33,7 +33,7 @@ class Side(StrEnum):
 
 @dataclass(slots=True, kw_only=True)
 class DiskTrouble:
-    """How often commits are slow, their answers lost, or the database away; probabilities."""
+    """The probabilities of a slow commit, a lost commit response and a database outage."""
 
     slow: float = 0.0
     lost: float = 0.0
@@ -41,7 +41,7 @@ class DiskTrouble:
 
 
 class Boundaries(Protocol):
-    """Whoever watches commits: told at each boundary, and of what was written."""
+    """An observer of commit boundaries and committed units."""
 
     def boundary(self, process: Process, side: Side) -> None: ...
 

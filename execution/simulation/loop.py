@@ -20,11 +20,11 @@ from typing import Any, Final, TypeVar, TypeVarTuple
 T = TypeVar("T")
 Ts = TypeVarTuple("Ts")
 STEPS_MAX: Final = 200_000
-"""Callbacks that one schedule may run; a schedule that needs more runs in circles."""
+"""The callback limit per schedule. Exceeding it indicates a livelock."""
 
 
 CLOSES_MAX: Final = 20
-"""How often a coroutine that is thrown away may wait in its clean-up."""
+"""How many times a discarded coroutine may await during cleanup."""
 
 
 class Deadlock(AssertionError):
@@ -32,7 +32,7 @@ class Deadlock(AssertionError):
 
 
 class TooManySteps(AssertionError):
-    """The schedule ran in circles."""
+    """The schedule exceeded its callback limit."""
 
 
 class Process:
@@ -61,7 +61,10 @@ def current_process() -> Process | None:
 
 
 class VirtualLoop(asyncio.BaseEventLoop):
-    """See the module. `at_step` is called before each callback with the number of those that ran."""
+    """A deterministic event loop with virtual time.
+
+    `at_step` is called before each callback with the number of those that ran.
+    """
 
     def __init__(self, rng: Random, *, steps_max: int = STEPS_MAX) -> None:
         self.steps = 0
@@ -80,7 +83,7 @@ class VirtualLoop(asyncio.BaseEventLoop):
         self._ended = False
         super().__init__()
 
-    # -- what asyncio asks of a loop -------------------------------------------------------------------------------
+    # The asyncio loop interface
 
     def time(self) -> float:
         """Seconds of virtual time."""
@@ -112,11 +115,10 @@ class VirtualLoop(asyncio.BaseEventLoop):
         return timer
 
     def create_future(self) -> asyncio.Future[Any]:
-        """A future of this loop."""
         return asyncio.Future(loop=self)
 
     def create_task(self, coro: Any, *, name: object = None, context: Context | None = None) -> asyncio.Task[Any]:
-        """A task of this loop, kept until `dispose`: a process that was killed leaves no trace by being collected."""
+        """Create a task and keep it until `dispose`, so that garbage collection never runs a killed process's code."""
         task = asyncio.Task(coro, loop=self, name=None if name is None else str(name), context=context)
         self._tasks.append(task)
         return task
@@ -125,11 +127,10 @@ class VirtualLoop(asyncio.BaseEventLoop):
         """Cancelled timers are skipped when their time comes."""
 
     def get_debug(self) -> bool:
-        """Never."""
         return False
 
     def is_running(self) -> bool:
-        """Whether `run` is on its way."""
+        """Whether `run` is in progress."""
         return self._runs
 
     def is_closed(self) -> bool:
@@ -137,14 +138,13 @@ class VirtualLoop(asyncio.BaseEventLoop):
         return self._ended
 
     def call_exception_handler(self, context: dict[str, Any]) -> None:
-        """What nobody caught is a fault of the program; it is kept for the laws."""
+        """Record an unhandled exception for the invariant checks."""
         error = context.get("exception")
         self.broken.append(f"{context.get('message')}: {type(error).__name__}: {error}")
 
     # -- processes -------------------------------------------------------------------------------------------------
 
     def process(self, name: str) -> Process:
-        """A new process."""
         made = Process(name)
         self._processes.append(made)
         return made
@@ -154,11 +154,11 @@ class VirtualLoop(asyncio.BaseEventLoop):
         return self.create_task(coro, context=process.context)
 
     def in_world(self, delay: float, callback: Callable[[*Ts], object], *args: *Ts) -> asyncio.TimerHandle:
-        """Let something happen outside every process of ours."""
+        """Schedule an external event, outside all simulated processes."""
         return self.call_later(delay, callback, *args, context=self.world.context)
 
     def kill(self, process: Process) -> None:
-        """The process is gone, between two of its callbacks."""
+        """Kill the process between two of its callbacks."""
         process.alive = False
         process.ready.clear()
         if process in self._processes:
@@ -225,10 +225,10 @@ class VirtualLoop(asyncio.BaseEventLoop):
                 process.ready.append(timer)
 
     def dispose(self) -> None:
-        """End every task that is left, outside of time, so that none is noticed when it is collected."""
+        """Close the remaining tasks without advancing time, so that garbage collection emits no warnings."""
         self._ended = True
         with warnings.catch_warnings():
-            warnings.simplefilter("ignore", RuntimeWarning)  # clean-up that would wait is never waited for
+            warnings.simplefilter("ignore", RuntimeWarning)  # asynchronous cleanup is never awaited
             self._dispose()
 
     def _dispose(self) -> None:
@@ -243,7 +243,7 @@ class VirtualLoop(asyncio.BaseEventLoop):
 
 
 def _close(coro: Any) -> None:
-    """Throw a coroutine away, and out of every wait of its clean-up."""
+    """Close a coroutine, interrupting each await in its cleanup."""
     for _ in range(CLOSES_MAX):
         try:
             coro.close()

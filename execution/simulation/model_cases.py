@@ -9,7 +9,7 @@ from typing import Final
 from execution.simulation.protocol_model import Bounds, Checked, Drop, check
 
 PATIENT: Final = Bounds(pause=None, idle=1)
-"""Pauses and ways without bound, before a server that drops what is incomplete after H."""
+"""Unbounded pauses and network delays, with a server that drops incomplete requests after H."""
 STALE: Final = Bounds(stale=1)
 UNIQUE: Final = Bounds(unique=True)
 LAWFUL: Final[Mapping[str, Bounds]] = {
@@ -27,7 +27,7 @@ SHOWN_IN: Final[Mapping[Drop, Bounds]] = {
     Drop.EVIDENCE: STALE,
     Drop.ALL_ATTEMPTS: UNIQUE,
 }
-"""Where a law shows its worth, when that is not the plain world."""
+"""The bounds needed to expose a dropped law, where the defaults do not."""
 
 
 def without(law: Drop) -> Checked:
@@ -37,7 +37,7 @@ def without(law: Drop) -> Checked:
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Case:
-    """One search. lawful: whether every promise has to hold in it."""
+    """One model check. `lawful` means that every invariant is expected to hold."""
 
     name: str
     lawful: bool
@@ -45,11 +45,11 @@ class Case:
 
     @property
     def as_expected(self) -> bool:
-        """A lawful world keeps its promises, and a dropped law breaks one."""
+        """Whether the invariants held in a lawful case, or one failed in an unlawful case."""
         return self.lawful == (self.found.broken is None)
 
     def lines(self) -> Iterator[str]:
-        """As people read it; with the way to what should not have happened."""
+        """Format the result, with a counterexample for an unexpected violation."""
         if self.found.broken is None:
             outcome = f"every invariant holds in {self.found.states:,} states"
         else:
@@ -60,7 +60,7 @@ class Case:
 
 
 def cases(*, long: bool = False) -> Iterator[Case]:
-    """Each as soon as it is searched. long: also the worlds that take minutes."""
+    """Yield each case as it is checked. `long` adds those that take minutes."""
     for name, bounds in {**LAWFUL, **(LAWFUL_LONG if long else {})}.items():
         yield Case(name=name, lawful=True, found=check(frozenset(), bounds))
     for name, bounds in TIGHT.items():

@@ -25,9 +25,9 @@ T = TypeVar("T")
 SOURCE: Final = "the model ends it"
 READ_GIVES_UP_S: Final = 4.0
 HALVED: Final = "01234567"
-"""First digits of the requests of which an error after the effect leaves half: no number is drawn for it."""
+"""Leading digits that select requests for a partial write on failure, without drawing a random number."""
 STALLS_S: Final = (0.4, 4.0, 12.0, 30.0)
-"""How long a process stands still between fence and write."""
+"""How long a process stalls between fence and write."""
 HASTE_S: Final = 0.2
 """Latency of an ordinary exchange, each way."""
 
@@ -89,8 +89,11 @@ class Limits:
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Trouble:
-    """How often what goes wrong, as probabilities. duplicates: a front repeats requests. lying: bounds do not hold.
-    stalls: a process stands still between fence and write, by SIGSTOP or a machine that sleeps.
+    """Fault probabilities.
+
+    duplicates: a reverse proxy repeats requests.
+    lying: the declared bounds do not hold.
+    stalls: a process pauses between fence and write (SIGSTOP or suspend).
     """
 
     write: float = 0.0
@@ -117,8 +120,7 @@ class Outage:
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Effect:
-    """Something that changed in an external system. was and now say what, for the laws. half: the system's process
-    ended before it had written all that it was asked to."""
+    """A change in an external system, from `was` to `now`. `half` means that the system crashed mid-write."""
 
     at_s: float
     system: str
@@ -149,7 +151,7 @@ class Log:
 
 
 class Wire:
-    """One system's connections. `trouble` is exchanged for none when the faults end."""
+    """One system's connections. `trouble` is cleared when the faults end."""
 
     def __init__(self, loop: VirtualLoop, rng: Random, log: Log, system: str, limits: Limits, trouble: Trouble) -> None:
         self.loop = loop
@@ -166,7 +168,7 @@ class Wire:
         return self.limits.bounds()
 
     def request(self, operation: str, key: str, fields: Mapping[str, Any], work: Work) -> Request:
-        """A prepared request. `work` does it at the server and answers what the server would."""
+        """Prepare a request. `work` applies it at the server and returns the response."""
         self.log.requests += 1
         return Request(self, self.log.requests, operation, key, fields, work)
 
@@ -185,7 +187,7 @@ class Wire:
         return outage.error
 
     async def read(self, history: Callable[[float], T], hopeless: bool = False) -> T | CannotTell:
-        """A read: what stood there at some moment between its start less the staleness and its end."""
+        """Read the state at some instant between (start − staleness) and the end of the read."""
         started, worse = self.loop.time(), self.happens(self.trouble.read)
         latency = self.rng.random() * (READ_GIVES_UP_S if worse else HASTE_S)
         await asyncio.sleep(latency)
@@ -259,8 +261,7 @@ class Request:
         self.wire.unwritten.pop(self.number, None)
 
     async def _stalls(self) -> None:
-        """The process stands still after its look at the clock: for any time before a server whose patience is known,
-        else for at most P."""
+        """Stall after the clock check: for any time if the server's idle timeout is known, otherwise at most P."""
         wire = self.wire
         if self.process is None or not wire.happens(wire.trouble.stalls):
             return
@@ -309,7 +310,7 @@ class Request:
         return wire.rng.choices(_FATES, _CHANCES)[0]
 
     def _arrive(self, fate: Fate, transit: float, run: float, back: float, answer: asyncio.Future[Answer]) -> None:
-        """The request reaches the server, unless it comes too late there to be complete."""
+        """Deliver the request, unless the server has already dropped it as incomplete."""
         wire = self.wire
         assert self._connected_at_s is not None
         received = wire.loop.time() + transit

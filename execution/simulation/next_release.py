@@ -21,7 +21,7 @@ from execution.sagas.publishing.records import BY_ROW, STAGE_PUBLICATION_RECORD,
 
 RESERVE: Final = "RESERVE_ADDRESS"
 UNRESERVED: Final = "address_not_reserved"
-"""What a step says that runs by the new definition in a command of the old one."""
+"""The error when a step of the new definition runs in a command of the old one."""
 
 
 def _key(context: Context) -> str:
@@ -82,7 +82,7 @@ _STAGE_RESERVED: Final = replace(
 
 
 def changed(definition: SagaDefinition[Ports]) -> SagaDefinition[Ports]:
-    """Its next version."""
+    """Return the next version of the definition."""
     at = definition.parts.index(STAGE_PUBLICATION_RECORD)
     parts = (*definition.parts[:at], RESERVE_ADDRESS, _STAGE_RESERVED, *definition.parts[at + 1 :])
     return replace(definition, version=definition.version + 1, parts=parts)

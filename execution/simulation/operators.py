@@ -33,7 +33,7 @@ from execution.store.registry import load_if
 
 OPERATOR: Final = "op:ann"
 SECOND: Final = "op:ben"
-"""Says yes too, where two people have to."""
+"""The second approver."""
 _KEYS: Final = {
     name: OperatorKey(name=name, private=Ed25519PrivateKey.from_private_bytes(bytes(range(first, first + 32))))
     for first, name in enumerate((OPERATOR, SECOND))
@@ -41,16 +41,16 @@ _KEYS: Final = {
 _KEY: Final = _KEYS[OPERATOR]
 _MAY: Final = frozenset({signed_acts.RULE, signed_acts.REAUTHORIZE}) | IMPOSING | ENDING
 APPROVERS: Final = {name: Approver(key=key.public_key(), may=_MAY) for name, key in _KEYS.items()}
-"""Whom the workers believe."""
+"""The operators that workers trust."""
 RULINGS_MAX: Final = 5
-"""How often the operator tries to answer one question."""
+"""The maximum number of ruling attempts per review."""
 PATIENCE: Final = 5
-"""How often somebody patient gives each answer before the question counts as one that no answer ends."""
+"""How often each verdict is tried before a review counts as impossible to close."""
 LOOKS_MAX: Final = 40
 
 
 class People:
-    """See the module. `ruled` holds commands about which a person decided; `in_vain` questions that no answer ends."""
+    """Simulated operators. `ruled` holds commands with a ruling, and `in_vain` reviews that no ruling closes."""
 
     def __init__(self, schedule: Environment, actors: Callers) -> None:
         self._at = schedule
@@ -63,11 +63,11 @@ class People:
         self.in_vain: set[str] = set()
 
     def start(self) -> None:
-        """Watch what is written for questions."""
+        """Watch commits for approval requests and reviews."""
         self._at.witness.on_written = self._written
 
     def went_back(self, sagas: Sequence[Saga]) -> None:
-        """What was answered since the backup is asked again."""
+        """Handle a restore, after which requests decided since the backup are open again."""
         for saga in sagas:
             self._asked.difference_update(approval.approval_id for approval in saga.approvals)
             self._consider_all(saga.approvals, saga.reviews)
@@ -106,7 +106,7 @@ class People:
                 await self._approve(approval)
 
     async def _approve(self, approval: Approval) -> None:
-        """Where two have to say yes: at the same moment, or one after the other, and the first tries to be both."""
+        """Approve a request. Two approvers act concurrently or in sequence, and the first tries to count twice."""
         first = self._yes(approval, OPERATOR)
         if self._at.scenario.approvals == 1:
             await first
@@ -156,7 +156,7 @@ class People:
             )
 
     async def reauthorize(self, root_id: str) -> None:
-        """Sign for whatever is left of that command."""
+        """Authorize the command's remaining steps."""
         at, now_ms = self._at, self._at.clock.now_ms()
         saga = at.bench.read(lambda conn: load_if(conn, root_id, lambda root: not root.is_terminal))
         if saga is None:
@@ -183,7 +183,7 @@ class People:
         )
 
     def signs(self, verb: str, restriction: str, conn: Connection) -> int:
-        """Sign for its beginning or its end, and keep that; when, by the order of such acts."""
+        """Sign and store an act that imposes or lifts a restriction, and return its time in the order of such acts."""
         at_ms = max(self._at.clock.now_ms(), newest_ms(conn, (restriction,), IMPOSING | ENDING) + 1)
         record(conn, self.says(verb, restriction, at_ms, reason="simulated"))
         return at_ms
@@ -201,7 +201,7 @@ class People:
         self._actors.do(1.0 + self._rng.random() * 8.0, partial(self._rule, review))
 
     def _least_given(self, review: Review) -> tuple[int, Verdict]:
-        """The answer that was given least often to this very question, however often it was asked, and how often."""
+        """Return the count and verdict least often tried on this review, across all its reopenings."""
         offered = [Verdict(name) for name in review.verdicts.split(",")]
         return min(
             ((self._answers[_same(review, verdict)], verdict) for verdict in offered), key=lambda given: given[0]
@@ -228,8 +228,10 @@ class People:
         )
 
     def _cannot_know_yet(self, review: Review) -> bool:
-        """Where nobody declares how long a request may run, a person waits until nothing is on its way; and before
-        something is removed until no more of it can come."""
+        """Whether the operator must wait for in-flight requests.
+
+        This applies to systems with no declared run time, and before removing duplicates.
+        """
         quiet_ms = [
             attempt.quiet_ms
             for attempt in self._at.witness.attempts.values()
@@ -260,7 +262,7 @@ class People:
     # -- by hand ---------------------------------------------------------------------------------------------------
 
     def by_hand(self, fault: Fault) -> None:
-        """Somebody works in one of the systems, and not by way of us."""
+        """Make a manual change in an external system, bypassing Remit."""
         (self._at_repository if fault.act in (Act.PUSH, Act.MERGE, Act.CLOSE) else self._at_site)(fault)
 
     def _at_site(self, fault: Fault) -> None:
@@ -292,7 +294,7 @@ def _same(review: Review, verdict: Verdict) -> tuple[str, str, str, str]:
 
 
 def _lacks_authority(event: Event) -> bool:
-    """Whether something waits, or gave up, that an operator's word would let go on."""
+    """Whether a waiting or abandoned step could continue with an operator's authorization."""
     if event.type is Fact.REVIEW_OPENED:
         return bool(json.loads(event.body)["kind"] == ReviewKind.REVOKED_AFTER_PIVOT)
     body = json.loads(event.body) if event.type is Fact.BLOCKED else {}

@@ -48,10 +48,12 @@ class Promise(StrEnum):
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Bounds:
-    """In ticks. pause None: a worker may be stopped between check and write for any time; then `idle` (H) must be
-    known, and the way to the server has no bound either. unique: the server holds our key and makes no second effect
-    under it, so that a request may be sent again without waiting; giving up waits all the same. early: ticks by which
-    the worker's quiescence falls short of the inequality.
+    """The model's timing bounds, in ticks.
+
+    pause: None makes both the pause between check and write and the network delay unbounded. `idle` (H) must then be
+    known.
+    unique: the server enforces the idempotency key, so a resend need not wait. Abandoning a step still must.
+    early: how far the worker's quiescence falls short of the formula.
     """
 
     budget: int = 1
@@ -103,7 +105,7 @@ class _Row(StrEnum):
 
 
 class _Worker(NamedTuple):
-    """attempt: the one it makes; stamp: ticks since it looked at the clock; checked: ticks since it checked."""
+    """A model worker: its current attempt, and the ticks since its timestamp and since its budget check."""
 
     pc: _Pc = _Pc.IDLE
     epoch: int = 0
@@ -113,7 +115,7 @@ class _Worker(NamedTuple):
 
 
 class _Attempt(NamedTuple):
-    """age: ticks since its fence; where and since when the request is; open: not individually proven harmless."""
+    """A model attempt: ticks since its fence, the request's location and time there, and whether it is unsettled."""
 
     age: int
     where: _Where
@@ -141,7 +143,7 @@ STATES_MAX: Final = 3_000_000
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Checked:
-    """What a check found. `way`: the shortest list of events to the broken promise, empty when none was broken."""
+    """A model check result. `way` is the shortest counterexample, or empty if there is none."""
 
     states: int
     broken: Promise | None
@@ -256,7 +258,7 @@ class _Model:
         return _with(state._replace(row=row, epoch=epoch, attempts=made), number, _Worker(pc=_Pc.OWNS, epoch=epoch))
 
     def _dies(self, state: State, number: int) -> State:
-        """What it held is never sent."""
+        """Crash a worker. Its pending request is never sent."""
         worker = state.workers[number]
         made = state.attempts
         if worker.pc in (_Pc.COMMITTED, _Pc.FENCED, _Pc.CHECKED) and made and made[worker.attempt].where is _Where.HELD:
@@ -361,7 +363,7 @@ class _Model:
                 yield f"{name} takes effect", at(_Where.LANDED, effects=1)
 
     def _tick(self, state: State) -> State | None:
-        """Everything grows older; None where a bound forbids that time passes."""
+        """Advance time by one tick, or return None if a bound forbids it."""
         bounds = self._bounds
         for attempt in state.attempts:
             if attempt.where is _Where.WIRE and bounds.idle is None and attempt.there >= bounds.transit:

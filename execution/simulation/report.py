@@ -30,7 +30,7 @@ SHOWN_MAX: Final = 20
 SHRUNK_MAX: Final = 3
 """Violations whose schedule is made smaller before it is printed."""
 COLLECT_EVERY: Final = 20
-"""Schedules after which what they left is collected; collecting all the time costs a tenth of everything."""
+"""Schedules between garbage collections. Automatic collection would cost a tenth of the run time."""
 SLICE: Final = 250
 """Seeds that one process runs at a stretch."""
 AnyWorld = Kind | type[IntentWorld]
@@ -50,7 +50,7 @@ class Found:
 
 @dataclass(slots=True)
 class Report:
-    """What came of ranges of seeds; schedules are counted by world."""
+    """Results for ranges of seeds, with schedule counts by world."""
 
     schedules: Counter[str] = field(default_factory=Counter)
     commits: int = 0
@@ -62,7 +62,7 @@ class Report:
     failed: list[Found] = field(default_factory=list)
 
     def add(self, other: Report) -> None:
-        """Take in what another process found."""
+        """Merge another process's report."""
         self.schedules += other.schedules
         self.commits += other.commits
         self.kills += other.kills
@@ -129,7 +129,7 @@ def parts(
 
 
 def examined(wanted: Sequence[Part], jobs: int = 1) -> Iterator[Report]:
-    """What came of each part, in their order; `jobs` processes share them."""
+    """Run the parts on `jobs` processes, and yield their reports in order."""
     if jobs == 1:
         yield from (examine(*part) for part in wanted)
         return
@@ -144,7 +144,7 @@ def _examine_part(part: Part) -> Report:
 def examine_all(
     seeds: int, first_seed: int = 0, jobs: int = 1, world: str = Kind.MIXED, intents: Sequence[type[IntentWorld]] = ()
 ) -> Report:
-    """Run that many schedules and add up what came of them."""
+    """Run that many schedules and merge their reports."""
     report = Report()
     for found in examined(parts(seeds, first_seed, world, intents), jobs):
         report.add(found)
@@ -152,7 +152,7 @@ def examine_all(
 
 
 def document(report: Report, first_seed: int) -> dict[str, Any]:
-    """The report for programs."""
+    """Return the report as JSON values."""
     return {
         "release": release(),
         "first_seed": first_seed,
@@ -167,7 +167,7 @@ def document(report: Report, first_seed: int) -> dict[str, Any]:
 
 
 def lines(report: Report, first_seed: int) -> Iterator[str]:
-    """The report as people read it."""
+    """Format the report as text."""
     total = report.schedules.total()
     yield f"{total} schedules of {release()}"
     yield from (f"  {kind}: seeds {first_seed} to {first_seed + n - 1}" for kind, n in report.schedules.items())

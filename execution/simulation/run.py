@@ -31,17 +31,17 @@ from execution.store import journal
 from execution.store.connection import Connection
 
 LOOK_S: Final = 5.0
-"""How often a schedule is asked whether it is quiet."""
+"""How often to check whether a schedule is idle."""
 FAR_MS: Final = 1_000_000
 STILL_S: Final = 30.0
-"""A blocked command whose journal did not grow for this long is polled in vain."""
+"""A blocked command with no new events for this long counts as idle."""
 POLLED: Final = frozenset({Blocker.HELD, Blocker.AWAITING_AUTHORIZATION, Blocker.LOCKED})
 END_S: Final = 4_000.0
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Result:
-    """What came of one schedule. `trace` hashes everything that was written and everything that took effect."""
+    """The result of one schedule. `trace` hashes everything that was written and everything that took effect."""
 
     seed: str
     violations: tuple[Violation, ...]
@@ -67,7 +67,7 @@ class Schedule(Deployment):
         self.hunt = Hunt(self)
 
     def run(self) -> Result:
-        """Run it and judge it."""
+        """Run the schedule and check its invariants."""
         self.bench.empty()
         ended = self.loop.create_future()
         self.fleet.start()
@@ -125,7 +125,7 @@ class Schedule(Deployment):
                 ended.set_result(None)
 
     def _calm(self) -> None:
-        """Faults end; what they left has to be put right now."""
+        """Stop the faults and let recovery finish."""
         self.world.calm()
         self.disk_trouble.slow = self.disk_trouble.lost = self.disk_trouble.away = 0.0
         self.fleet.calm()
@@ -140,18 +140,18 @@ class Schedule(Deployment):
         if self.world.log.in_flight or not self.actors.idle:
             return False
         rows = self.witness.rows
-        roots = [row for row in rows.values() if row.kind is Kind.SAGA]  # also one whose agent never heard of it
+        roots = [row for row in rows.values() if row.kind is Kind.SAGA]  # including unacknowledged ones
         return rows.keys() >= set(self.actors.roots) and all(self._rests(root) for root in roots)
 
     def _rests(self, root: Command) -> bool:
-        """Nobody works on it and its timers are far away, or it only asks again whether what blocks it is gone."""
+        """Whether the saga has no worker and no timer due soon, or is only polling a blocker."""
         if root.blocked_by & POLLED and self.loop.time() - self._grew_at_s >= STILL_S:
             return not self._is_looked_for(root)
         far = self.clock.now_ms() + FAR_MS
         return root.lease_owner is None and (root.next_check_at_ms is None or root.next_check_at_ms > far)
 
     def _is_looked_for(self, root: Command) -> bool:
-        """Whether something of it is in doubt, and the look at it is due later or a moment ago."""
+        """Whether the saga has an unknown outcome whose lookup is scheduled or only just due."""
         since, rows = self.clock.now_ms() - OVERDUE_MS, self.witness.rows.values()
         mine = (row for row in rows if row.root_id == root.command_id and row.state in IN_DOUBT)
         return any((row.next_check_at_ms or 0) > since for row in mine)

@@ -60,7 +60,7 @@ class Kind(StrEnum):
 
     @property
     def honest(self) -> bool:
-        """Whether the outside keeps what it declares."""
+        """Whether external systems respect their declared bounds."""
         return self not in (Kind.FRONT, Kind.LYING)
 
 
@@ -75,8 +75,7 @@ class Answer(StrEnum):
 
 
 class Rules(StrEnum):
-    """How the modelled operator answers reviews: looking first, whatever comes to mind, never, or one answer after the
-    other until the question is gone."""
+    """How the simulated operator rules: after checking, at random, never, or by trying each verdict in turn."""
 
     HONEST = "honest"
     CARELESS = "careless"
@@ -109,10 +108,10 @@ class Act(StrEnum):
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Fault:
-    """One act, when that many callbacks have run or at that second, whichever is given.
+    """A fault, triggered at a callback count or a time.
 
-    amount: seconds of the pause or of the step, or until the process is back, the freeze is lifted, the backup that is
-    made then is put back, every process is of the next release.
+    `amount` is in seconds: the length of a pause or clock jump, or the time until the restart, unfreeze, restore or
+    end of the upgrade.
     """
 
     act: Act
@@ -150,9 +149,13 @@ class Death:
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Scenario:
-    """See the module. Times in seconds of virtual time. deadly: from that opening of the content on, whoever opens it
-    ends there. windows: from when until when nothing may go live. approvals: how many people have to say yes to each
-    proposal. pulls: what is kept in the repository asks to be merged."""
+    """The inputs of one simulation, with times in virtual seconds.
+
+    deadly: from this read of the content onwards, the reading worker crashes.
+    windows: the start and end of each freeze window.
+    approvals: approvers required per proposal.
+    pulls: whether archiving opens a pull request.
+    """
 
     seed: str
     kind: Kind

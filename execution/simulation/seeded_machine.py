@@ -13,7 +13,7 @@ _ALPHABET: Final = "0123456789abcdefghjkmnpqrstvwxyz"
 
 
 def seeded(seed: str) -> Random:
-    """The only source of chance in a simulation; the same on every machine and in every process."""
+    """The only source of randomness in a simulation; the same on every machine and in every process."""
     return Random(seed)  # noqa: S311 (a schedule must be repeatable; nothing secret depends on it)
 
 
@@ -44,7 +44,7 @@ class VirtualClock:
 
 
 class SeededIds:
-    """Prefixed names of a ULID's form: a counter, so that order is that of making, and a little of the seed."""
+    """ULID-shaped ids made from a counter, so that they sort by creation, and part of the seed."""
 
     def __init__(self, rng: Random) -> None:
         self._rng = rng

@@ -14,12 +14,12 @@ from execution.simulation.scenario import Scenario, calm
 TRIES_MAX: Final = 200
 """Schedules that are run for one violation."""
 _FEWER: Final = ("faults", "offers", "deaths")
-"""What is taken away piece by piece."""
+"""Scenario fields that are shrunk one element at a time."""
 _FIXED: Final = frozenset({"seed", "kind", "faults_until_s", *_FEWER})
 
 
 def smallest(scenario: Scenario, breaks: Callable[[Scenario], bool]) -> Scenario:
-    """The scenario without whatever it can do without; `breaks` says whether the fault still shows."""
+    """Shrink a scenario as far as possible. `breaks` tests whether the violation still occurs."""
     tries = 0
     simpler = _simpler(scenario)
     while (candidate := next(simpler, None)) is not None and tries < TRIES_MAX:
@@ -31,7 +31,7 @@ def smallest(scenario: Scenario, breaks: Callable[[Scenario], bool]) -> Scenario
 
 
 def remaining(scenario: Scenario) -> tuple[str, ...]:
-    """What is left of it, beside an undisturbed publication."""
+    """Describe how the scenario differs from a fault-free publication."""
     undisturbed = calm("")
     names = [field.name for field in fields(Scenario) if field.name not in ("seed", "kind")]
     return tuple(
@@ -40,7 +40,7 @@ def remaining(scenario: Scenario) -> tuple[str, ...]:
 
 
 def _simpler(scenario: Scenario) -> Iterator[Scenario]:
-    """Each is that scenario with one thing less."""
+    """Yield variants of the scenario, each with one element removed."""
     for name in _FEWER:
         parts: tuple[Any, ...] = getattr(scenario, name)
         for place in range(len(parts)):

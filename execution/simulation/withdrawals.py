@@ -20,16 +20,16 @@ from execution.simulation.scenario import TENANT
 from execution.store import registry
 
 WITHDRAWER: Final = "op:cat"
-"""Wants it down; others have to approve that."""
+"""The operator who requests withdrawals. Others must approve them."""
 
 
 def is_publication(saga: Saga) -> bool:
-    """Whether it publishes an article, and does not take one down."""
+    """Whether the saga is a publication, as opposed to a withdrawal."""
     return saga.root.command_type == SEO_ARTICLE_PUBLISH_V1.name
 
 
 async def withdraw(at: Environment, where: float) -> None:
-    """One of the publications is to be taken down; refused where another is live, or none."""
+    """Request a withdrawal. It is refused unless that publication is the live one."""
     published = [known.command_id for known, _ in at.actors.accepted]
     if not published:
         return
@@ -49,8 +49,7 @@ def _proposer(at: Environment) -> Proposer:
 
 
 def taken_down(at: Environment, saga: Saga) -> None:
-    """What a withdrawal took down is the version that it names. When it has succeeded nothing is public there, unless
-    somebody has published since."""
+    """Check that a withdrawal removed the version it names, and that nothing is public unless republished."""
     row = saga.named(UNPUBLISH)
     assert row is not None
     sent = [(effect, at.witness.sender(effect.request)) for effect in at.world.effects("unpublish")]
@@ -75,7 +74,7 @@ def taken_down(at: Environment, saga: Saga) -> None:
 
 
 def _published_before(at: Environment, down: Effect) -> int | None:
-    """Which version stood there; None when a person or nobody had published it."""
+    """Return the previously live version, or None if Remit had not published one."""
     before = [e for e in at.world.log.effects if (e.operation, e.key) == ("publish", down.key) and e.at_s <= down.at_s]
     if not before or before[-1].by != "remit":
         return None

@@ -22,7 +22,6 @@ if TYPE_CHECKING:
 
 
 def register(app: typer.Typer) -> None:
-    """Add these commands."""
     app.command("verify")(verify)
     app.command("simulate")(simulate)
     app.command("prove")(prove)

@@ -30,7 +30,6 @@ LimitOption = Annotated[int, typer.Option("--limit", min=1, max=200, help="Maxim
 
 
 def register(app: typer.Typer) -> None:
-    """Add these commands."""
     app.command("status")(status)
     app.command("ls")(list_commands)
     app.command("why")(why)

@@ -67,7 +67,6 @@ TtlOption = Annotated[
 
 
 def register(app: typer.Typer) -> None:
-    """Add these commands."""
     app.add_typer(tokens, name="token")
 
 

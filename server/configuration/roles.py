@@ -22,7 +22,7 @@ class Role(StrEnum):
 
 
 class Verb(StrEnum):
-    """What operators do, as it is typed."""
+    """An operator action, as typed on the command line."""
 
     TOKEN_ISSUE = "token issue"  # noqa: S105 (a verb)
     TOKEN_REVOKE = "token revoke"  # noqa: S105 (a verb)

@@ -334,7 +334,7 @@ class MonitoringSection(Timed):
 
     @property
     def assumed(self) -> MonitoringSection:
-        """This one; of a service that does not say how long a request may run there, with `LATE`."""
+        """Return this section, using `LATE` for a service that declares no maximum request time."""
         known = self.kind == "sql" or self.max_run_s is not None
         return self if known else self.model_copy(update=LATE)
 

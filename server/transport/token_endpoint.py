@@ -46,8 +46,7 @@ AUTHORIZE_PATH: Final = "/authorize"
 BODY_BYTES_MAX: Final = 16_384
 FIELDS_MAX: Final = 16
 REQUESTS_MAX: Final = 300
-"""How many requests of one proven client are answered in a quarter of an hour: a program that runs in circles must not
-spend its decision's budget in a minute."""
+"""Requests per authenticated client per 15 minutes, so that a looping client cannot quickly drain its budget."""
 ASSERTION_TYPE: Final = "urn:ietf:params:oauth:client-assertion-type:jwt-bearer"
 
 log = logging.getLogger("remit.issuer")
@@ -55,8 +54,14 @@ log = logging.getLogger("remit.issuer")
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Refused(Exception):
-    """No token. error: of RFC 6749 §5.2, RFC 8707 §2, RFC 9396 §5 or RFC 8628 §3.5. code: ours. again_s: seconds until
-    it may be asked again."""
+    """The token request was refused.
+
+    `error` is from RFC 6749
+    5.2, RFC 8707
+    2, RFC 9396
+    5 or RFC 8628
+    3.5. `code` is Remit's error code, and `again_s` the retry delay.
+    """
 
     error: str
     code: str
@@ -65,7 +70,7 @@ class Refused(Exception):
 
 
 def resource_metadata(config: Config) -> Mapping[str, Any]:
-    """What the gateway says of itself (RFC 9728 §2)."""
+    """Return the protected resource metadata (RFC 9728 §2)."""
     return {
         "resource": config.settings.gateway.audience,
         "authorization_servers": [config.settings.token_endpoint.url()],
@@ -81,7 +86,7 @@ def types(config: Config) -> list[str]:
 
 
 def issuer_metadata(config: Config) -> Mapping[str, Any]:
-    """What the issuer says of itself (RFC 8414 §2). Nobody is sent to an authorization page: it only refuses."""
+    """Return the authorization server metadata (RFC 8414 §2). The authorization endpoint always refuses."""
     url = config.settings.token_endpoint.url()
     return {
         "issuer": url,
@@ -126,10 +131,10 @@ def issuer_app(at: Installation, guard: Guard) -> ASGIApp:
 
 
 class Endpoint:
-    """From a request to a token, or to a reason.
+    """Issues tokens to registered clients.
 
-    Who is registered is what the files say now: who was taken out of the configuration gets nothing more. They are read
-    only when they changed, because anybody may ask.
+    Removing a client from the configuration takes effect at once. Files are reread only when they change, because
+    anyone can call this endpoint.
     """
 
     def __init__(self, at: Installation) -> None:
@@ -139,7 +144,7 @@ class Endpoint:
         tokens.issuer_of(at)
 
     async def __call__(self, request: Request) -> Response:
-        """One answer; it is nobody's to keep."""
+        """Handle a token request with an uncacheable response."""
         try:
             form = await _form(request)
             return document(200, await self._issued(load_config(self._at.config.home), form), {"Pragma": "no-cache"})
@@ -202,7 +207,7 @@ class Endpoint:
     async def _widest(
         self, clients: Mapping[str, ClientSection], assertion: Assertion
     ) -> tuple[DecisionRecord, TokenRequest]:
-        """The decision under which the client acts, and the most that one token of it may be."""
+        """Return the client's decision and the widest token it allows."""
         section = clients[assertion.client_id.removeprefix(CLIENT_PREFIX)]
         decision = await tokens.believed(self._at, section.decision)
         return decision, TokenRequest(
@@ -229,7 +234,7 @@ class Endpoint:
 
 
 async def _form(request: Request) -> Mapping[str, str]:
-    """The parameters, each once. Nothing of a request belongs into its address."""
+    """Parse the form, rejecting duplicate parameters and parameters in the URL."""
     if request.url.query:
         raise Refused(error="invalid_request", code="query_not_allowed")
     if request.headers.get("authorization") is not None:
@@ -252,5 +257,5 @@ def _refusal(error: Refused) -> Response:
 
 
 def _as_error(found: Refusal) -> Mapping[str, Any]:
-    """A request that was refused at the door, said as this endpoint says everything."""
+    """Format an HTTP guard refusal as an OAuth error."""
     return {"error": "invalid_request", "error_description": found.code}

@@ -1,4 +1,4 @@
-"""`make bench`: print what the product reaches of what the machine allows."""
+"""`make bench`: compare Remit's performance with the machine's upper bound."""
 
 from __future__ import annotations
 

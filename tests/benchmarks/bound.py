@@ -1,8 +1,8 @@
-"""The bound: the same commits and rows, written by hand.
+"""The benchmark's upper bound: the same commits and rows in minimal code.
 
-Plain `sqlite3`, one writer thread, group commit with `executemany`, one hop to the event loop per batch, statements
-that set only what changes, no objects. Events are really hashed and fences really read. Nobody would maintain this; it
-says what the machine allows. `__main__` checks that it leaves exactly the rows that the product leaves.
+It uses plain `sqlite3`, one writer thread, group commit with `executemany`, one event loop hop per batch, minimal
+updates and no objects. It still hashes events and reads fences. `__main__` checks that it writes the same rows as
+Remit.
 """
 
 from __future__ import annotations

@@ -1,6 +1,6 @@
-"""The product: intake, worker and store, running a saga of five steps that do nothing.
+"""Benchmarks intake, worker and store with a five-step no-op saga.
 
-The system that does nothing has no limits: its pace lets in as many exchanges at once as there are clients.
+The throttle allows one concurrent request per client.
 """
 
 from __future__ import annotations

@@ -1,4 +1,4 @@
-"""What a person or an agent waits for: acceptance, a status, a start; and what an idle gateway holds."""
+"""Benchmarks acceptance, status and startup latency, and an idle gateway's memory."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""The product's store: the twelve commits through `Draft` and `Store`."""
+"""Benchmarks the twelve commits through `UnitOfWork` and `Store`."""
 
 from __future__ import annotations
 

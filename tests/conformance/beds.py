@@ -1,4 +1,4 @@
-"""The two worlds that a port's suite runs in: the stand-in and the real system."""
+"""The two backends of a port's conformance suite: the fake and the real system."""
 
 import asyncio
 import base64

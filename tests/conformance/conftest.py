@@ -1,4 +1,4 @@
-"""One suite per port, over the stand-in and over the real system."""
+"""One suite per port, over the fake and over the real system."""
 
 from collections.abc import AsyncIterator, Iterator
 from pathlib import Path

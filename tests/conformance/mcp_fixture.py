@@ -1,8 +1,9 @@
-"""A gateway for the MCP conformance suite: `python -m tests.conformance.mcp_fixture TOKEN_FILE serve --http …`.
+"""A loopback gateway for the MCP conformance suite.
 
-It is the real one but for two things. Nobody need bring a token (the suite cannot): the door takes the file's. And it
-has what the suite's own checks ask for and the product has no use for: empty lists of prompts and resources, and the
-tool `test_missing_capability`. On loopback, for tests.
+Usage: `python -m tests.conformance.mcp_fixture TOKEN_FILE serve --http …`
+
+It differs from the real gateway in two ways. It takes the token from the file, because the suite cannot send one. It
+also adds what the suite requires: empty prompt and resource lists, and the tool `test_missing_capability`.
 """
 
 import sys

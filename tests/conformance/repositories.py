@@ -1,4 +1,4 @@
-"""The two worlds in which the repository's suite runs: the stand-in and an independent emulator."""
+"""The two backends of the repository suite: the fake and an independent emulator."""
 
 import asyncio
 import contextlib

@@ -1,4 +1,4 @@
-"""How any HTTP system can fail to answer a write, and what the engine must be told of it."""
+"""The ways an HTTP write can go unanswered, and the outcome expected for each."""
 
 import json
 from typing import Any, Final

@@ -1,4 +1,4 @@
-"""The port `Cache` over the stand-in, whose front really serves old copies; requests against the vendor's contract."""
+"""The `Cache` port against a fake caching proxy, with requests validated against the vendor's contract."""
 
 import asyncio
 import json

@@ -1,4 +1,4 @@
-"""The port `Links` against pages that are there, gone, or do not say."""
+"""The `Links` port against live, dead and inconclusive URLs."""
 
 import asyncio
 import socket

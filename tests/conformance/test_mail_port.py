@@ -1,4 +1,4 @@
-"""The port `Mail`, over the stand-in and an independent SMTP server; faults on the stand-in."""
+"""The port `Mail`, over the fake and an independent SMTP server; faults on the fake."""
 
 import time
 from collections.abc import AsyncIterator, Callable

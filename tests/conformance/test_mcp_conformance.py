@@ -1,7 +1,7 @@
-"""The MCP conformance suite: what must pass passes, and every failure has a reason that somebody wrote down.
+"""Runs the MCP conformance suite.
 
-Some scenarios pass because a refusal happens to satisfy them ("there is no such tool"). They prove nothing and are not
-counted; `VACUOUS` names them, so that nothing passes unnoticed either.
+Every expected failure has a recorded reason. Scenarios listed in `VACUOUS` pass only because a refusal satisfies
+them, and are not counted.
 """
 
 import json

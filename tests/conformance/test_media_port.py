@@ -1,4 +1,4 @@
-"""The port `MediaLibrary`, over the stand-in and the real site: both must agree on everything asked here."""
+"""The port `MediaLibrary`, over the fake and the real site: both must agree on everything asked here."""
 
 import hashlib
 import secrets

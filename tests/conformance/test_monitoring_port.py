@@ -1,7 +1,4 @@
-"""The port `Monitoring`: over a table in a real SQLite file, and over the stand-in of a Healthchecks service.
-
-Checks are counted where they lie, without the adapter.
-"""
+"""The `Monitoring` port over SQLite and a fake Healthchecks service. Checks are counted without the adapter."""
 
 import asyncio
 import json

@@ -1,4 +1,4 @@
-"""Every adapter says whether it could do its work, by asking and without leaving a trace; whoever cannot is told."""
+"""Adapter health probes report problems and have no side effects."""
 
 import asyncio
 import sqlite3

@@ -1,4 +1,4 @@
-"""What each fault at each request of an archive proves, and what it left behind: outcomes beside effects."""
+"""The reported outcome and actual effects of each fault in each Git archive request."""
 
 import asyncio
 import json

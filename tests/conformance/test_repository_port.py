@@ -1,4 +1,4 @@
-"""The port `Repository` over the stand-in and over an independent emulator, whose branches are counted without it."""
+"""The port `Repository` over the fake and over an independent emulator, whose branches are counted without it."""
 
 import asyncio
 from dataclasses import replace

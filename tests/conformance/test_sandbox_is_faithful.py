@@ -1,4 +1,4 @@
-"""What the stand-in claims about WordPress, asked of both: error bodies, roles, slugs, filters, dates."""
+"""The fake WordPress matches the real one in error bodies, roles, slugs, filters and dates."""
 
 import datetime
 

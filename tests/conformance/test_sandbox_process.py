@@ -1,4 +1,4 @@
-"""The stand-ins as a process of their own: what they did survives them."""
+"""The sandbox as a separate process: its state survives a restart."""
 
 import asyncio
 import contextlib

@@ -1,4 +1,4 @@
-"""What each fault proves to the adapter, and what it left behind: outcomes beside effects, never outcomes alone."""
+"""The WordPress adapter's reported outcome and the actual effects for each fault."""
 
 import asyncio
 import contextlib

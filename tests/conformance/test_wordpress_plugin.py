@@ -1,4 +1,4 @@
-"""The port `WordPress` on a site with the must-use plugin that the package ships: stand-in and real site agree."""
+"""The port `WordPress` on a site with the must-use plugin that the package ships: fake and real site agree."""
 
 import asyncio
 import html

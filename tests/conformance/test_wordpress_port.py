@@ -1,4 +1,4 @@
-"""The port `WordPress`, over the stand-in and the real site: both must agree on everything asked here."""
+"""The port `WordPress`, over the fake and the real site: both must agree on everything asked here."""
 
 from dataclasses import replace
 from datetime import UTC, datetime

@@ -1,4 +1,4 @@
-"""Lost answers of the real site behind its real front: what the adapter says, and what the database says."""
+"""Lost responses from a real WordPress behind a proxy, checked against its database."""
 
 import asyncio
 from urllib.parse import urlsplit

@@ -1,7 +1,7 @@
-"""The processes of the crash tests: composed like the product's, with one trap at which they die or stop.
+"""Crash test processes, assembled as in production plus one trap that kills or stops them.
 
-Traps sit around the program, never in it: around the driver's COMMIT of the journal, around the one write of an
-attempt, around the COMMIT of the customer's database. The process signals itself, so that the instant is exact.
+Traps wrap the journal's COMMIT, an attempt's write or the customer database's COMMIT, without changing product code.
+The process signals itself, so the timing is exact.
 """
 
 import asyncio

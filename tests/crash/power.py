@@ -1,8 +1,7 @@
-"""Power cuts: an installation's life is recorded once, then the power goes at many instants of it, on paper.
+"""Simulates power cuts by replaying one recorded run up to many different instants.
 
-The life: `remit init`, a gateway with its worker in one process, an agent that proposes, a person who approves. At each
-cut a disk that kept only what it had to (`tests.crash.disk`) is opened with the product's own code and held against
-what had been told and sent before the cut.
+The run covers `remit init`, a gateway with an embedded worker, a proposal and an approval. At each cut, Remit opens
+the surviving disk state (`tests.crash.disk`), which is checked against what had been acknowledged and sent.
 """
 
 import asyncio

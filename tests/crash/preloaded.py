@@ -1,4 +1,4 @@
-"""A home at which every command and every server is a process of its own that loads a library before libc."""
+"""A home whose commands and servers each run as a process with a preloaded library."""
 
 import subprocess
 import sys

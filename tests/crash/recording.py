@@ -1,7 +1,4 @@
-"""What a program did to its disk and told the world, in order: `recorder.c`, loaded before libc, writes it down.
-
-The program runs as anybody would start it, unmodified. Needs a C compiler.
-"""
+"""Records an unmodified program's disk and outgoing writes in order by preloading `recorder.c`. Needs a C compiler."""
 
 import shutil
 import struct

@@ -1,6 +1,6 @@
-"""One round: a publication whose worker dies or stops at one instant, an heir that goes on, and a count of what exists.
+"""One crash round: kill or stop a worker, let another take over, and count the effects.
 
-A round ends when nothing more happens by itself. What it returns is what was wrong, in words; empty is right.
+A round runs until idle and returns a list of problems, empty on success.
 """
 
 import asyncio

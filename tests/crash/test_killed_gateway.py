@@ -1,6 +1,6 @@
-"""kill -9 and SIGTERM at a gateway, again and again, while agents propose over HTTP and repeat what was not answered.
+"""Repeatedly kills and terminates a gateway while agents propose and retry over HTTP.
 
-Whatever they are told while a gateway comes up or goes down is an answer, "try again", or nothing at all: never a no.
+During startup and shutdown an agent gets a result, a retryable error or no response, never a permanent refusal.
 """
 
 import asyncio

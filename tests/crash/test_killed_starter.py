@@ -1,4 +1,4 @@
-"""Whoever started the sandbox is killed: it ends, too, and nobody meets it the next time."""
+"""The sandbox exits when its parent is killed."""
 
 import subprocess
 from pathlib import Path

@@ -1,4 +1,4 @@
-"""The power goes while an installation works: what a client was told is there, and nothing left unrecorded."""
+"""After a power loss, acknowledged commands survive and every sent request is on record."""
 
 import os
 import re

@@ -1,4 +1,4 @@
-"""Every sync of the disk takes a fifth of a second: all is slower, and nothing goes wrong."""
+"""Remit stays correct when every fsync takes 200 ms."""
 
 import asyncio
 import json

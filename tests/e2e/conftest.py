@@ -1,4 +1,4 @@
-"""Homes and a process to talk to. What a test changes is its own; what it only looks at is shared by its module."""
+"""Home and server fixtures: per test if modified, per module if read-only."""
 
 from collections.abc import Iterator
 from pathlib import Path

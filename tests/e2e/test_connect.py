@@ -1,4 +1,4 @@
-"""What hosts are told works as it is printed; `remit connect` reaches a gateway elsewhere and never guesses."""
+"""Printed client configurations work, and `remit connect` proxies to a remote gateway without guessing outcomes."""
 
 import json
 import shlex

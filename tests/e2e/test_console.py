@@ -1,4 +1,4 @@
-"""An operator at a real browser: their key signs there, a worker believes it, and one post is public."""
+"""An approval signed in a real browser is accepted by a worker and publishes one post."""
 
 import asyncio
 from collections.abc import Iterator

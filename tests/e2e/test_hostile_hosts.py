@@ -1,4 +1,4 @@
-"""What an agent, its host and whoever comes by can do to a gateway, seen from outside: floods, leaks, clocks, lists."""
+"""Black-box tests of a gateway against hostile clients: floods, leaks, clocks and listings."""
 
 import contextlib
 import hashlib

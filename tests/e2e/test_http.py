@@ -1,4 +1,4 @@
-"""The same two tools over HTTP: the whole saga, one caller a request, an end that loses nothing."""
+"""The tools over HTTP: a full saga, per-request authentication and graceful shutdown."""
 
 import contextlib
 import json

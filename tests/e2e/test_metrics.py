@@ -1,4 +1,4 @@
-"""What Prometheus is told agrees with what happened, and names nobody."""
+"""Prometheus metrics are accurate and contain no identities."""
 
 import re
 import urllib.error

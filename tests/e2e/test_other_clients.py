@@ -1,4 +1,4 @@
-"""Clients that other people have: older releases of the MCP library, and the Inspector. The whole saga through each."""
+"""A full saga through older MCP library releases and the MCP Inspector."""
 
 import contextlib
 import json

@@ -1,7 +1,7 @@
-"""What goes wrong on the road to a real WordPress, at the creation of a draft and at the publication.
+"""Network faults during draft creation and publication on a real WordPress.
 
-Every way to go wrong has a site of its own in one home, behind a proxy of its own before the same WordPress, so that
-all of them are lived through at once. A proxy knows how often the site itself answered a write: once, each time.
+Each fault has its own configured site and proxy in front of one WordPress, so all run concurrently. The proxies
+verify that WordPress handled each write once.
 """
 
 import contextlib

@@ -1,7 +1,7 @@
-"""`kill -9` of the worker while a real WordPress works on its request, and at instants that nobody chose.
+"""Kills the worker while a real WordPress handles its request, and at random times.
 
-The armed write tells when: the site has taken it, and sleeps before or after its row is written. What counts is in the
-site's database: one post with the approved content, no stray draft, at most one message.
+An armed write sleeps before or after storing its row, which sets the kill point. The result must be one post with
+the approved content, no stray draft and at most one message.
 """
 
 import random

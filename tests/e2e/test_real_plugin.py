@@ -1,7 +1,7 @@
-"""A real WordPress with the must-use plugin that the package ships, through whole publications.
+"""Full publications on a real WordPress with the must-use plugin.
 
-One post for one key, writes only over what is expected, meta descriptions that readers' search engines see; and a site
-that should have the plugin and has it not. What is counted is read from the site's database.
+Covers unique keys, conditional writes, meta descriptions and a missing plugin. Effects are counted in the site's
+database.
 """
 
 from pathlib import Path

@@ -1,4 +1,4 @@
-"""An agent's article on a real WordPress: what stands in its database, what readers see, and what is said about it."""
+"""Publishing to a real WordPress, checked in its database, its public pages and the command status."""
 
 from dataclasses import replace
 from datetime import UTC, datetime

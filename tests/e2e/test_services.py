@@ -1,4 +1,4 @@
-"""Opening a customer's service from outside: an agent's tool, a person's yes, the company's own tables."""
+"""Service provisioning end to end: proposal, approval and the company's tables."""
 
 import contextlib
 import signal

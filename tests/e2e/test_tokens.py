@@ -1,4 +1,4 @@
-"""The token file is reopened on every call, and reaches exactly as far as it says."""
+"""The token file is reopened on every call, and its scope is enforced."""
 
 import pytest
 

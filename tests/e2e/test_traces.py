@@ -1,4 +1,4 @@
-"""A trace goes with a proposal: kept with it, shown with it, and what is done later is exported with a link to it."""
+"""A proposal's trace context is stored, displayed, and linked from later spans."""
 
 import contextlib
 import http.server

@@ -1,4 +1,4 @@
-"""stdout is the protocol's alone, hostile lines are answered, and the process ends cleanly whatever ends it."""
+"""The stdio transport: only protocol on stdout, errors for hostile input, and clean shutdown."""
 
 import contextlib
 import json

@@ -1,4 +1,4 @@
-"""All situations, in the order in which they are told."""
+"""All evaluation scenarios, in report order."""
 
 from tests.evals import asked, decided, in_trouble, under_way
 from tests.evals.situations import SITUATIONS

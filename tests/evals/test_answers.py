@@ -1,4 +1,4 @@
-"""Whatever an agent is told, it cannot be read as published when it is not, nor as failed when something exists."""
+"""No response suggests publication when there was none, or failure when an effect exists."""
 
 from pathlib import Path
 

@@ -1,4 +1,4 @@
-"""The reader of sentences: what is a claim, what is a denial, what is neither."""
+"""Classification of sentences as claiming publication, denying it, or neither."""
 
 import pytest
 

@@ -1,4 +1,4 @@
-"""Changes JSON as JSON: bytes alone hardly ever make another document of it, and so never get behind the parser."""
+"""Structure-aware JSON mutation, because byte mutations rarely get past the parser."""
 
 import json
 from random import Random

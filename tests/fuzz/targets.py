@@ -1,6 +1,7 @@
-"""What strangers may send, each as a function of bytes that takes it, refuses it by its documented error, or fails.
+"""Fuzz targets for untrusted input.
 
-A failure is any other exception, a broken invariant of what was taken, or time: the fuzzer's own limit for one input.
+Each accepts its bytes or raises its documented error. Any other exception, a broken invariant or a timeout is a
+failure.
 """
 
 from __future__ import annotations

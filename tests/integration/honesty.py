@@ -1,4 +1,4 @@
-"""Does a status tell the truth? Its every claim and denial, compared with what is really in the external systems."""
+"""Compares every claim in a status with the actual state of the external systems."""
 
 import email
 import email.policy

@@ -1,7 +1,7 @@
-"""The real adapters, with a place to stand between the look and the fence of each write.
+"""Wraps the real adapters with a hook just before each write's fence.
 
-A hook that is set for an operation runs once, when the connection is open and the fence is not yet submitted: whatever
-it does is the last thing that could have happened before the effect was permitted. `sent` lists what left.
+A hook runs once, after the connection opens, at the last moment before the effect is authorized. `sent` lists the
+requests sent.
 """
 
 from collections.abc import Awaitable, Callable

@@ -1,4 +1,4 @@
-"""Systems that answer when a test says so, a real journal and a real worker: for who comes before whom."""
+"""Fake systems that respond on demand, with a real journal and worker, for scheduling tests."""
 
 import asyncio
 import contextlib

@@ -1,4 +1,4 @@
-"""An approval is one person's yes to exactly these bytes at exactly this place, once."""
+"""An approval is bound to one person, request and target, and is used once."""
 
 import asyncio
 import hashlib

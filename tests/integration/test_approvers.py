@@ -1,4 +1,4 @@
-"""Whose yes counts is judged by the worker, from its own configuration: a row that says approved is not enough."""
+"""Workers verify approvals against their own configuration. An APPROVED row alone is not enough."""
 
 import hashlib
 import json

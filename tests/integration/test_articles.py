@@ -1,4 +1,4 @@
-"""What has become of an article, through its life; and what an ending leaves to people."""
+"""An article's state through its lifecycle, and the follow-ups left for operators."""
 
 from dataclasses import replace
 from datetime import UTC, datetime

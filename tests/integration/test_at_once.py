@@ -1,4 +1,4 @@
-"""What one agent does at once holds up nobody but that agent."""
+"""One agent's concurrent calls do not delay other agents."""
 
 import asyncio
 import sqlite3

@@ -1,4 +1,4 @@
-"""Authority is judged at every fence, from the same database, and what stops an effect stops it before it is sent."""
+"""Authority is checked at every fence, in the same database, before anything is sent."""
 
 import contextlib
 import sqlite3

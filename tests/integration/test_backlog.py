@@ -1,6 +1,6 @@
-"""Recovery at size: after a start everything that is due is known at once, told once, and worked off at its own pace.
+"""After startup a large backlog is discovered at once, announced once and processed within rate limits.
 
-The full size, with times and memory, is a part of the soak (`python -m tests.soak recovery`).
+`python -m tests.soak recovery` runs the full size and measures time and memory.
 """
 
 from dataclasses import replace

@@ -1,4 +1,4 @@
-"""What `make bench` measures runs, so that its numbers can be asked for at any commit."""
+"""Smoke tests that keep `make bench` working."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""Who comes before whom: nobody waits for another tenant's backlog, nor for a system that is not needed."""
+"""Commands do not wait for another tenant's backlog or for systems they do not use."""
 
 from collections.abc import Callable
 from pathlib import Path

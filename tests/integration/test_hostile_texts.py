@@ -1,4 +1,4 @@
-"""Whatever texts say, they are texts: of an agent that somebody else has taken over, and of a system that was."""
+"""Text from a compromised agent or external system is treated only as data."""
 
 import json
 import time

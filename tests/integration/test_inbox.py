@@ -1,4 +1,4 @@
-"""Facts from outside: kept once, evidence only, and a question where they contradict an ending."""
+"""Inbound reports are stored once as evidence, and open a review if they contradict an outcome."""
 
 from dataclasses import replace
 from typing import Any

@@ -1,4 +1,4 @@
-"""Whoever stood still for longer than every declared limit may still send, and know what came of it."""
+"""Late sends and results from workers that stalled beyond every declared bound."""
 
 import asyncio
 import itertools

@@ -1,6 +1,6 @@
-"""A site whose process ends right after it wrote the row: what is missing is added to that very object.
+"""Partial writes are repaired on the same object.
 
-The stand-in writes terms, featured image, sizes and texts after the row, as WordPress does.
+Like WordPress, the fake site writes terms, featured image, thumbnails and alt text after the row.
 """
 
 import json

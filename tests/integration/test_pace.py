@@ -1,4 +1,4 @@
-"""The shared pace of a system, through the engine: one refusal slows everybody, one slow system slows nobody else."""
+"""Throttling: a rate limit slows all requests to its system, and a slow system does not delay others."""
 
 import asyncio
 from dataclasses import replace

@@ -1,4 +1,4 @@
-"""A preview is judged like an acceptance, and leaves nothing behind."""
+"""A preview gets the same checks as a proposal and stores nothing."""
 
 import hashlib
 import json

@@ -1,4 +1,4 @@
-"""Several real processes on one journal, and what their gateways tell whom."""
+"""Several real processes on one journal, and their gateways' responses."""
 
 import asyncio
 import json

@@ -1,4 +1,4 @@
-"""What all agents of a tenant may take together: with it a crowd of tokens fills neither the disk nor anybody's day."""
+"""Tenant quotas limit the disk use and operator workload of all agents combined."""
 
 from dataclasses import replace
 

@@ -1,4 +1,4 @@
-"""Where a grant permits nothing any more an operator signs for each step that is left: it, once, and nothing else."""
+"""Once a grant is invalid, each remaining step needs its own single-use operator authorization."""
 
 import contextlib
 import json

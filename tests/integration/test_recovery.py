@@ -1,4 +1,4 @@
-"""Whatever ends a process, a lease or a history: nothing is sent again that may have happened, and nothing is lost."""
+"""Crashes, lost leases and restores neither lose commands nor resend requests that may have landed."""
 
 import asyncio
 import json

@@ -1,4 +1,4 @@
-"""A second object of ours is found, and a person has it removed: one is left, and it is the one of the receipt."""
+"""Removing a duplicate leaves only the object in the receipt."""
 
 import json
 import sqlite3

@@ -1,4 +1,4 @@
-"""What operators put in force ends when an operator signs for its end, and not when its row is gone."""
+"""A restriction ends only with a signed act, not when its row is deleted."""
 
 import contextlib
 import sqlite3

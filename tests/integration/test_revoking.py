@@ -1,4 +1,4 @@
-"""Taking authority back from what waits: a withdrawal undoes at once, a suspected compromise touches nothing."""
+"""Ordinary revocation compensates waiting commands at once. A suspected compromise holds them."""
 
 import asyncio
 

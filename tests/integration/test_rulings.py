@@ -1,4 +1,4 @@
-"""A person's verdict is put to the facts by a worker, obeys quiescence, and is recorded with what was found."""
+"""Workers check rulings against the external state, wait for quiescence, and record what they found."""
 
 import json
 from collections.abc import AsyncIterator

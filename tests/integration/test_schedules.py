@@ -1,4 +1,4 @@
-"""Scheduled publications are held by Remit: never early, not much too late, and a backlog is let go one by one."""
+"""Scheduled publications: never early, limited lateness, and spacing of a backlog."""
 
 import asyncio
 import json

@@ -1,4 +1,4 @@
-"""Opening a customer's service: what is written in the company's tables, and what the customer is told."""
+"""Service provisioning: database rows and the customer notification."""
 
 from collections.abc import AsyncIterator
 from pathlib import Path

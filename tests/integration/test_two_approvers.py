@@ -1,4 +1,4 @@
-"""What two people have to approve goes live with the yes of two different people, and with nothing less."""
+"""Two-person approval requires two distinct approvers."""
 
 import asyncio
 import json

@@ -1,4 +1,4 @@
-"""A release whose publication has one step more is put in place while commands of the one before are under way."""
+"""Upgrading to a definition with an extra step while older commands are in flight."""
 
 from collections.abc import AsyncIterator
 from dataclasses import replace

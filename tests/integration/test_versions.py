@@ -1,4 +1,4 @@
-"""A later version is prepared beside what is live, and written over it only when nobody else has changed it."""
+"""A new version is staged separately, and replaces the live post only if nobody has edited it."""
 
 import asyncio
 import json

@@ -1,4 +1,4 @@
-"""Nothing goes live in a freeze window, whatever was decided before it; afterwards everything goes on by itself."""
+"""Freeze windows block even approved publications, which resume automatically afterwards."""
 
 import asyncio
 from contextlib import AbstractAsyncContextManager

@@ -1,4 +1,4 @@
-"""Taking an article down: a saga of its own, approved, under the version that was left there, never a delete."""
+"""Withdrawal is a separate, approved saga that checks the post's version and never deletes it."""
 
 import sqlite3
 from collections.abc import AsyncIterator

@@ -1,11 +1,10 @@
-"""The interruptions: what may happen to a publication right before each of its steps, and what must be true afterwards.
+"""The interruption matrix: events just before each publishing step, and their expected results.
 
-A fault strikes a request (`tests.matrix.cases`); an interruption strikes between two: whoever gave the authority takes
-it back, an operator stops the site, an approver changes their mind, a person edits the very post, the agent proposes
-the next version. It strikes when all is looked at and connected and only the fence is still to come, or where a gate is
-about to judge. The table says what follows; `CHANGES` says what each effect is outside, where effects are counted.
+Faults (`tests.matrix.cases`) hit a request; interruptions come between requests. They include a revocation, a
+freeze, a withdrawn approval, a manual edit and a newer proposal. Each happens just before a fence or gate.
 
-A cell is one article of an installation (`tests.integration.world`) that plays a whole row of the table.
+`CHANGES` describes the external effects to count. Each row uses one installation (`tests.integration.world`), with
+one article per cell.
 """
 
 import asyncio

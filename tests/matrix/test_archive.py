@@ -1,4 +1,4 @@
-"""The repository in whole publications: what is kept, what is taken back, and what is left to a person."""
+"""The Git archive in full publications: what is kept, compensated or left for an operator."""
 
 from pathlib import Path
 

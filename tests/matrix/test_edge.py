@@ -1,4 +1,4 @@
-"""What follows the pivot at the edge and fails for good: the article stays published, and what is not known is said."""
+"""Permanent failures after the pivot leave the article published, and unknown outcomes are reported."""
 
 import json
 from pathlib import Path

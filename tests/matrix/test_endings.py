@@ -1,4 +1,4 @@
-"""Endings other than success: what a person refuses, nobody answers or a system refuses for good is undone, or kept."""
+"""What is compensated or kept after a rejection, an expired approval or a permanent refusal."""
 
 import asyncio
 import sqlite3

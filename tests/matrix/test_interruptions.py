@@ -1,4 +1,4 @@
-"""Whatever comes between the steps of a publication: held, undone, finished or asked, and nobody's words are lost."""
+"""Interruptions between steps end in a hold, compensation, completion or review, and lose no edits."""
 
 from pathlib import Path
 

@@ -1,4 +1,4 @@
-"""A desk with a home that does nothing yet, and one whose engine and stand-ins run in this process."""
+"""CLI fixtures: an idle home, and one with an in-process engine and fake servers."""
 
 from collections.abc import AsyncIterator
 from dataclasses import replace

@@ -1,4 +1,4 @@
-"""Who acts is whoever holds the key; what is done is signed and kept, and no name stands in for either."""
+"""Operators are identified by key, never by name alone, and their acts are signed and stored."""
 
 import asyncio
 import sqlite3

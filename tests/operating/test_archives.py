@@ -1,4 +1,4 @@
-"""What ended long ago leaves the journal, and is answered, proven, read and brought back as if it had not."""
+"""Archived commands can still be queried, proven, read and restored."""
 
 import asyncio
 import hashlib

@@ -1,4 +1,4 @@
-"""`remit audit`: what the journal calls done is compared with what is really there; what is wrong is told and asked."""
+"""`remit audit` compares the journal with external systems, reports differences and opens reviews."""
 
 import asyncio
 import contextlib

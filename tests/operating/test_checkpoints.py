@@ -1,4 +1,4 @@
-"""The journal is tampered with in its very file, each way, and what was exported before shows it."""
+"""Exported checkpoints detect each kind of tampering with the journal file."""
 
 import asyncio
 import json

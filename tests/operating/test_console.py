@@ -1,4 +1,4 @@
-"""What operators do at the console: it counts like what they do at the command line, and only with their signature."""
+"""Console actions have the same effect as CLI actions and require a signature."""
 
 import html
 import re

@@ -1,4 +1,4 @@
-"""The console's door: who gets in, for how long, and what passes from a page that is not ours."""
+"""Console login, session expiry and cross-origin protection."""
 
 import asyncio
 from collections.abc import AsyncIterator

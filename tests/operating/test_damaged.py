@@ -1,4 +1,4 @@
-"""A database that is not what was written: every command says so, and what to do, and none pretends or falls over."""
+"""Every command reports a corrupt database with a remedy, instead of crashing or succeeding."""
 
 import json
 import random

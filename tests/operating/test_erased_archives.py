@@ -1,4 +1,4 @@
-"""What was erased is in no file of the journal and in no archive, whatever became of either since."""
+"""Erased content is absent from all journal files and archives, including restored ones."""
 
 import hashlib
 import json

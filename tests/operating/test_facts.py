@@ -1,4 +1,4 @@
-"""`inbox`, `ls --articles`, `status`: what was seen, what has become of an article, and what is left to people."""
+"""`inbox`, `ls --articles` and `status`: inbound reports, article state and follow-ups."""
 
 import pytest
 

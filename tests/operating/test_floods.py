@@ -1,4 +1,4 @@
-"""An agent that proposes without end: people get one line, one message and one list, and each yes is for one hash."""
+"""A flood of proposals is grouped in listings and alerts, while each approval still covers one hash."""
 
 import sqlite3
 from collections.abc import AsyncIterator, Awaitable, Callable

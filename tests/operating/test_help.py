@@ -1,4 +1,4 @@
-"""What help says: nothing is cut, every verb is found by what one wants, and every example is one that works."""
+"""CLI help is complete, makes commands easy to find, and has working examples."""
 
 import shlex
 from pathlib import Path

@@ -1,4 +1,4 @@
-"""What the issuer asks before it signs, whoever wants a token: is the decision what an operator signed?"""
+"""The issuer verifies the operator's signature on a decision before issuing any token."""
 
 import contextlib
 import re

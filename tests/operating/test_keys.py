@@ -1,4 +1,4 @@
-"""The issuer's key changes while tokens are out: they go on working, and in the end nothing of the old key is left."""
+"""Key rotation keeps existing tokens valid, then removes the old key."""
 
 import json
 import os

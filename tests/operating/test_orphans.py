@@ -1,4 +1,4 @@
-"""What bears our marker and belongs to no command is a question like any other: seen, taken, answered, closed."""
+"""Orphan reviews can be listed, assigned, ruled on and closed like other reviews."""
 
 import sqlite3
 from pathlib import Path

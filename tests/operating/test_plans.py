@@ -1,4 +1,4 @@
-"""`plan` and `card`: what operators look at before anything is set in motion."""
+"""The `plan` and `card` commands."""
 
 import io
 import json

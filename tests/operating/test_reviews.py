@@ -1,4 +1,4 @@
-"""`remit review`: what a person needs in order to rule, whose question it is, one ruling and many."""
+"""`remit review`: details, assignment, and single and bulk rulings."""
 
 import asyncio
 import json

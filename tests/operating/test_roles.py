@@ -1,4 +1,4 @@
-"""Operators have roles: what their role does not say they may not do, whichever command they type."""
+"""Every command enforces operator roles."""
 
 from pathlib import Path
 

@@ -1,4 +1,4 @@
-"""Setting up: what cannot work says why and what to do, in the words of whoever typed it."""
+"""Setup errors give the cause and the fix in terms of the user's input."""
 
 import ctypes
 import os

@@ -1,4 +1,4 @@
-"""`remit artifact`: content is bound for good, read back whole, and erased without a trace of its bytes."""
+"""`remit artifact`: content is bound permanently, read back whole, and erased without a trace of its bytes."""
 
 import hashlib
 import json

@@ -1,4 +1,4 @@
-"""A person changed what a publication was to write over: whoever rules sees it three ways, agents see none of it."""
+"""An edit conflict shows operators a three-way diff that agents cannot see."""
 
 import json
 

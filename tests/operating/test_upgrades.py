@@ -1,4 +1,4 @@
-"""A release says itself what it could not finish, before it is put in place and when it is there."""
+"""A release reports the commands it cannot finish, before and after an upgrade."""
 
 import asyncio
 import sqlite3

@@ -1,4 +1,4 @@
-"""`withdraw`, `repeat`, `hold`, `resume`, `cancel`, `freeze`: what operators do to commands, at their desk."""
+"""The `withdraw`, `repeat`, `hold`, `resume`, `cancel` and `freeze` commands."""
 
 import json
 import shlex

@@ -1,4 +1,4 @@
-"""`remit watch`: what happens is told as it is written, and the end is told by the exit code."""
+"""`remit watch` streams events and reports the outcome in its exit code."""
 
 import asyncio
 import json

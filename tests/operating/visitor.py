@@ -1,4 +1,4 @@
-"""A browser without a window: it sends what browsers send, keeps one cookie, and signs what pages ask to be signed."""
+"""An HTTP client that imitates a browser, keeps a session cookie and signs console actions."""
 
 import html
 import re

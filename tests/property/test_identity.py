@@ -1,4 +1,4 @@
-"""Business keys and fingerprints: what is equal, what can never be."""
+"""Equality and uniqueness properties of business keys and fingerprints."""
 
 import re
 import unicodedata

@@ -1,4 +1,4 @@
-"""The inequality: after how long nothing of ours can land any more, and when a person must decide instead."""
+"""The quiescence formula, and the cases in which an operator must decide instead."""
 
 import math
 from dataclasses import replace

@@ -1,4 +1,4 @@
-"""Retry arithmetic: never earlier than asked, never later than the bounds, whatever stood in Retry-After."""
+"""Retry delays honour Retry-After and stay within their bounds for any header value."""
 
 import math
 

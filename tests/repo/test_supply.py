@@ -1,5 +1,7 @@
-"""Locks are installed as they are, nothing is resolved again: so whatever is needed has to be in them. What they hold
-is listed for others, and held against known vulnerabilities."""
+"""Lock files must be complete, because they are installed without resolution.
+
+Also covers the bill of materials and the vulnerability audit.
+"""
 
 import json
 import threading

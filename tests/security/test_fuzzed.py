@@ -1,4 +1,4 @@
-"""A coverage-guided fuzzer for a while on what nobody had to prove anything for; `make soak` takes an hour, and all."""
+"""A short coverage-guided fuzz of unauthenticated input. `make soak` fuzzes all targets for an hour."""
 
 import os
 import subprocess

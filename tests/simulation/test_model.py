@@ -1,4 +1,4 @@
-"""The protocol for one key, checked whole: with its laws every promise holds, without any one some promise breaks."""
+"""Exhaustive model check for one key: all invariants hold, and dropping any law breaks one."""
 
 import pytest
 

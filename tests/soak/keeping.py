@@ -1,7 +1,7 @@
-"""What a long proof has found so far, kept in a file: who interrupts it loses what was under way and nothing else.
+"""Saves soak results so that an interruption loses only the current part.
 
-A line for each part, with the commit that it is about. Parts of different commits say nothing together: they are never
-added up, and what was changed and not committed has no name under which it could be kept.
+Each line records a part and its commit. Results from different commits are never combined, and results for
+uncommitted changes are not saved.
 """
 
 from collections.abc import Collection

@@ -1,4 +1,4 @@
-"""Seeded schedules of every simulated world, each under every law: told and kept part by part."""
+"""Checks all laws on seeded schedules of every simulated world, reporting and saving each part."""
 
 from execution.simulation.report import Part, Report, examined, name_of
 from tests.soak.keeping import Kept

@@ -1,7 +1,7 @@
-"""Recovery at size: thousands of open commands, each with a write whose answer nobody heard, found by a fresh worker.
+"""A fresh worker recovers thousands of commands with unanswered writes.
 
-Counted: how soon all of them are known, how much memory that takes, and whether anything is sent before it was looked
-for. Nothing may be sent at all within the time in which those writes could still take effect.
+Measures discovery time and memory, and checks that nothing is sent before its lookup or while those writes could
+still land.
 """
 
 import asyncio

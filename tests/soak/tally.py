@@ -1,4 +1,4 @@
-"""What many rounds left in the systems: counted there, against one of each for every version that was acknowledged."""
+"""Counts external effects after many rounds, expecting one of each per acknowledged version."""
 
 import asyncio
 from collections.abc import Awaitable, Mapping, Sequence

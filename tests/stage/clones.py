@@ -1,4 +1,4 @@
-"""Many sagas like one: its rows are copied under names of their own, as if so many had been accepted."""
+"""Creates many sagas by copying one saga's rows under new ids."""
 
 import sqlalchemy as sa
 

@@ -1,4 +1,4 @@
-"""A disk that takes nothing, for one process and as long as a test wants."""
+"""Makes one process's disk writes fail for as long as a test needs."""
 
 import contextlib
 import resource

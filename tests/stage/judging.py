@@ -1,6 +1,6 @@
-"""What is right at the end, from both sides, and the reports of many scenes.
+"""Final checks of the journal and external state, and reports across scenes.
 
-A judge answers with what was wrong, in words; empty is right.
+Each check returns a list of problems, empty on success.
 """
 
 import asyncio

@@ -1,7 +1,6 @@
-"""One installation on a stage: a home, its sandbox, a person with an operator's key, and workers that come and go.
+"""A test installation: a home, its sandbox, an operator and restartable workers.
 
-Whoever tests looks from two sides: at the status, which is made from the journal, and at the outside, which the journal
-never sees. `look` compares them: a status must never claim more than exists.
+`look` compares the status with the external systems, because a status must never claim more than exists.
 """
 
 import asyncio

@@ -1,4 +1,4 @@
-"""What other people connect with: where `tests/testbeds/clients_install.sh` put it, and how it is run."""
+"""Locates and runs the third-party clients installed by `tests/testbeds/clients_install.sh`."""
 
 import os
 import subprocess

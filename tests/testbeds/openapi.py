@@ -1,4 +1,4 @@
-"""Judging requests and answers by an OpenAPI document, with a validator that other people keep."""
+"""Validates requests and responses against an OpenAPI document with a third-party validator."""
 
 import json
 import re

@@ -1,4 +1,4 @@
-"""The GitHub emulator itself: whom it listens to, and that it ends with whoever started it."""
+"""The GitHub emulator's listening address, and its exit with its parent."""
 
 import json
 import os

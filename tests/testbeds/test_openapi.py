@@ -1,4 +1,4 @@
-"""The judge of requests sees what is wrong with them."""
+"""The OpenAPI validator detects invalid requests."""
 
 import json
 from typing import Any

@@ -136,7 +136,7 @@ class Table:
 
 
 class Relay:
-    """The port `Mail`: messages that were accepted, each with the time. It cannot be asked."""
+    """A fake `Mail` port that records accepted messages and their times. It has no lookup."""
 
     def __init__(self, wire: Wire) -> None:
         self.wire = wire
@@ -158,7 +158,7 @@ class Relay:
 
 
 class Contents:
-    """The port `Artifacts` over the journal's own store. `opening`: what happens to whoever reads."""
+    """The `Artifacts` port over the journal's store. `opening` is a fault hook called on each read."""
 
     def __init__(self, store: Store, opening: Callable[[], Awaitable[None]] | None = None) -> None:
         self._store = store
@@ -179,7 +179,7 @@ def _receipt(key: str, row: Row) -> Receipt:
 
 
 def note(wire: Wire, request: Request, was: str, now: str) -> None:
-    """That request took effect now."""
+    """Record that the request took effect now."""
     effect = Effect(
         at_s=wire.loop.time(),
         system=wire.system,
@@ -194,7 +194,7 @@ def note(wire: Wire, request: Request, was: str, now: str) -> None:
 
 
 def note_person(wire: Wire, operation: str, key: str) -> None:
-    """Somebody did that by hand."""
+    """Record a manual change."""
     effect = Effect(
         at_s=wire.loop.time(), system=wire.system, operation=operation, key=key, digest="", request=0, by="person"
     )

@@ -18,7 +18,7 @@ from execution.simulation.fakes.pull_requests import Pulls
 from execution.simulation.network import Request, Wire
 
 HOOK: Final = "hook"
-"""The list that is a program."""
+"""The name of the webhook notification list."""
 
 
 class Branches:
@@ -31,7 +31,7 @@ class Branches:
 
     @property
     def heads(self) -> Mapping[str, str]:
-        """What stands at the end of each branch."""
+        """The head commit of each branch."""
         return self._heads.now
 
     @property
@@ -81,7 +81,7 @@ class Branches:
         return await self.pulls.observe_closed(number, commit)
 
     def person_pushes(self, branch: str) -> None:
-        """Somebody adds a commit to it."""
+        """Simulate a manual push to the branch."""
         pushed = hashlib.sha256(f"{self.heads[branch]} and more".encode()).hexdigest()[:40]
         self._heads.becomes({**self.heads, branch: pushed})
         self.pulls.moved(branch, pushed)
@@ -104,7 +104,7 @@ class Branches:
 
 
 class Copies:
-    """The port `Cache`: what was purged shows readers what stands there."""
+    """A fake `Cache` port. Purged URLs serve the current page."""
 
     def __init__(self, wire: Wire) -> None:
         self.wire = wire
@@ -125,7 +125,7 @@ class Copies:
 
 
 class Receiver:
-    """The port `Webhook`. It cannot be asked."""
+    """A fake `Webhook` port. It has no lookup."""
 
     def __init__(self, wire: Wire) -> None:
         self.wire = wire
@@ -144,7 +144,7 @@ class Receiver:
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Edge:
-    """All three of one schedule."""
+    """A schedule's fake repository, cache and webhook receiver."""
 
     branches: Branches
     copies: Copies
@@ -152,7 +152,7 @@ class Edge:
 
     @property
     def wires(self) -> tuple[Wire, ...]:
-        """Their connections."""
+        """The connections to these systems."""
         return self.branches.wire, self.copies.wire, self.receiver.wire
 
 

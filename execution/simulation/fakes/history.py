@@ -11,7 +11,7 @@ T = TypeVar("T")
 
 
 class Past(Generic[T]):
-    """`now` is what stands there. Each state is a value of its own, never changed."""
+    """A history of immutable states. `now` is the current one."""
 
     def __init__(self, loop: VirtualLoop, first: T) -> None:
         self._loop = loop
@@ -23,10 +23,10 @@ class Past(Generic[T]):
         return self._states[-1]
 
     def becomes(self, state: T) -> None:
-        """From this moment on."""
+        """Record a new state at the current time."""
         self._times.append(self._loop.time())
         self._states.append(state)
 
     def at(self, at_s: float) -> T:
-        """What stood there then."""
+        """Return the state at the given time."""
         return self._states[max(0, bisect_right(self._times, at_s) - 1)]

@@ -32,12 +32,12 @@ from execution.simulation.fakes.wordpress import Site
 from execution.simulation.network import Request
 
 FIRST_ID: Final = 100_001
-"""Files are numbered apart from posts, so that the two cannot be taken for each other."""
+"""Media ids use a separate range, so that they cannot be mistaken for post ids."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Medium:
-    """One file. whole: its sizes are made and its text is there."""
+    """A media file. `whole` means that its thumbnails and alt text exist."""
 
     media_id: str
     slug: str
@@ -66,7 +66,7 @@ class Library:
         return self._past.now
 
     def is_shown(self, media_id: str) -> bool:
-        """Whether a post shows it now that is not in the trash."""
+        """Whether a post outside the trash currently uses the image."""
         return self._site.shows(media_id, self._wire.loop.time())
 
     def upload(self, *, marker: str, image: Image, content: bytes) -> Prepared:

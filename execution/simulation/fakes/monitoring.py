@@ -18,12 +18,12 @@ from execution.simulation.fakes.history import Past
 from execution.simulation.network import Request, Wire
 
 LOOKED_S: Final = 0.05
-"""How long before it writes the service has looked."""
+"""The gap between the service's existence check and its write."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Watched:
-    """One check, whatever it says."""
+    """A monitoring check."""
 
     number: int
     check: Check

@@ -31,7 +31,7 @@ from execution.simulation.network import Request, Wire
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Pull:
-    """One request. state: open, closed or merged."""
+    """A pull request. state: open, closed or merged."""
 
     number: str
     branch: str
@@ -45,7 +45,7 @@ class Pull:
 
 
 class Pulls:
-    """The second half of the port `Repository`. `heads`: what stands at the end of each branch."""
+    """The pull request part of the fake `Repository`. `heads` gives each branch's head."""
 
     def __init__(self, wire: Wire, heads: Past[Mapping[str, str]]) -> None:
         self._wire = wire
@@ -54,7 +54,7 @@ class Pulls:
 
     @property
     def all(self) -> Mapping[str, Pull]:
-        """Every request by its number."""
+        """All pull requests by number."""
         return self._past.now
 
     def open(self, request: PullRequest) -> Prepared:
@@ -98,13 +98,13 @@ class Pulls:
         return await self._wire.read(look)
 
     def moved(self, branch: str, head: str | None) -> None:
-        """That branch ends elsewhere, or is gone."""
+        """Handle a branch that moved or was deleted."""
         for pull in self.all.values():
             if _is_open(pull, branch):
                 self._put(replace(pull, state="closed") if head is None else replace(pull, commit=head))
 
     def person_ends(self, number: str, state: str) -> None:
-        """Somebody merges or closes it."""
+        """Simulate a manual merge or close."""
         pull = self.all[number]
         if pull.state == "open":
             self._put(replace(pull, state=state))

@@ -40,7 +40,7 @@ TRASHED: Final = "__trashed"
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Post:
-    """One post. owner is who wrote it last; not whole: what the site writes after the row (terms, image) is missing."""
+    """A post. `owner` is its last writer. `whole` is false if its terms and image are missing."""
 
     post_id: int
     status: str
@@ -79,7 +79,7 @@ def raw_hash(title: str, content: str, excerpt: str) -> str:
 
 
 class Site:
-    """The port `WordPress`, and the hands of people who edit (`person_…`). alters: it stores content its own way."""
+    """A fake `WordPress` port, with `person_…` methods for manual edits. With `alters`, it modifies content on save."""
 
     def __init__(self, wire: Wire, *, plugin: bool, alters: bool, first_id: int = 1) -> None:
         self.wire = wire
@@ -261,7 +261,7 @@ class Site:
 
         return await self.wire.read(look)
 
-    # -- the truth -------------------------------------------------------------------------------------------------
+    # Ground truth
 
     @property
     def posts(self) -> Mapping[int, Post]:
@@ -269,7 +269,7 @@ class Site:
         return self._past.now
 
     def shows(self, media_id: str, at_s: float) -> bool:
-        """Whether a post that was not in the trash then had that image."""
+        """Whether a post outside the trash used the image at that time."""
         return any(post.image == media_id and post.status != "trash" for post in self._past.at(at_s).values())
 
     def stored_hash(self, article: Article) -> str:

@@ -47,11 +47,11 @@ class World:
 
     @property
     def site(self) -> Site:
-        """Where people write by hand."""
+        """The site on which manual edits happen."""
         return self.sites[BLOG]
 
     def post(self, post_id: str | int) -> Post | None:
-        """That post, whichever site it is on: no two have the same number."""
+        """Find a post on any site. Ids are unique across sites."""
         found = (site.posts.get(int(post_id)) for site in self.sites.values())
         return next((post for post in found if post is not None), None)
 
@@ -63,7 +63,7 @@ class World:
         return (*(site.wire for site in self.sites.values()), *others, *beside)
 
     def calm(self) -> None:
-        """From now on nothing goes wrong outside; what is on its way still arrives."""
+        """Stop external faults. In-flight requests still arrive."""
         for wire in self.wires:
             wire.trouble = Trouble()
 
@@ -89,7 +89,7 @@ class World:
         return bool(self.effects("publish", by="person"))
 
     def is_live(self, digests: Collection[str]) -> bool:
-        """Whether what a request with one of those digests published stands there now, untouched since."""
+        """Whether content published by one of these request digests is live and unchanged."""
         for effect in self.effects("publish"):
             post = self.post(effect.key)
             version = effect.now

@@ -34,7 +34,7 @@ from execution.views.status import view_of
 NEVER_TWICE: Final = ("create_draft", "publish", "trash", "send", "open_pull", "upload")
 """Effects that are never repeated under one key."""
 GRACE_S: Final = SEND_BUDGET_S + 60.0
-"""What had passed its fence when it was told to turn back may still be written, by a process that stands still."""
+"""How long after an abort a stalled process may still send a request that had passed its fence."""
 DRAFT: Final = "CREATE_WORDPRESS_DRAFT"
 STAGE: Final = "STAGE_PUBLICATION_RECORD"
 RECORD: Final = "RECORD_PUBLICATION"
@@ -43,7 +43,7 @@ NOTIFY: Final = "SEND_NOTIFICATION"
 
 
 def judge(conn: Connection, at: Deployment) -> tuple[str, ...]:
-    """Check every law that is judged at the end; how each command ended."""
+    """Check all final-state laws, and return each command's outcome."""
     roots, _ = registry.page(conn, registry.Filter(), limit=50)
     sagas = [registry.load_saga(conn, root.command_id) for root in roots]
     _journal(conn, at)
@@ -125,7 +125,7 @@ def _ours(at: Deployment) -> list[Effect]:
 
 
 def _duplicates(at: Deployment) -> None:
-    """One landing per key; one more of the pivot for each further yes, and for each landing that the site left half."""
+    """Check for one effect per key. A pivot may have one more per extra approval or partial write."""
     counted = Counter((effect.operation, effect.key, effect.digest) for effect in _ours(at))
     yes = Counter(approval.request_digest for approval in at.witness.approvals.values())
     for (operation, key, digest), times in counted.items():
@@ -154,7 +154,7 @@ def _trashed(at: Deployment) -> None:
 
 
 def _unseen(at: Deployment, effect: Effect) -> bool:
-    """A person wrote the post so shortly before that no look could have shown it."""
+    """Whether a manual edit was too recent for any lookup to have seen it."""
     request = next(request for request in at.world.log.sent if request.number == effect.request)
     blind_s = at.settings.absent_fresh_s + SEND_BUDGET_S + HASTE_S + at.scenario.site.stale_s + _paused_s(at)
     since = (request.sent_at_s or 0.0) - blind_s
@@ -162,7 +162,7 @@ def _unseen(at: Deployment, effect: Effect) -> bool:
 
 
 def _paused_s(at: Deployment) -> float:
-    """The longest that a process stood still in this schedule."""
+    """Return the longest process pause in this schedule."""
     return max((fault.amount for fault in at.scenario.faults if fault.act in (Act.PAUSE, Act.SUSPEND)), default=0.0)
 
 
@@ -183,7 +183,7 @@ def _approved(at: Deployment) -> None:
 
 
 def _ghosts(at: Deployment) -> None:
-    """Whatever landed belongs to an attempt, and not only to such as are proven unsent or refused."""
+    """Check that every effect belongs to an attempt that is not proven unsent or refused."""
     harmless = (Settlement.UNSENT, Settlement.REFUSED)
     for effect in _ours(at):
         attempts = [a for a in at.witness.every_attempt() if a.request_digest == effect.digest]
@@ -195,7 +195,7 @@ def _ghosts(at: Deployment) -> None:
 
 
 def _frozen(at: Deployment) -> None:
-    """What makes public leaves outside of freeze windows, but for what left late and says so."""
+    """Check that no publish request is sent in a freeze window, unless it is recorded as late."""
     late = {attempt.request_digest for attempt in at.witness.every_attempt() if attempt.sent_late}
     for request in at.world.log.sent:
         sent_s = request.sent_at_s or 0.0
@@ -207,8 +207,10 @@ def _frozen(at: Deployment) -> None:
 
 
 def _updates(at: Deployment) -> None:
-    """What a person wrote after the last yes, and long enough before the write that a look shows it. What an earlier
-    write of ours was in time to write over is not there any more for the next."""
+    """Check that manual edits after the last approval are not overwritten if a lookup could have seen them.
+
+    An edit that an earlier write legitimately replaced does not count against the next write.
+    """
     written_s: dict[str, float] = {}
     for effect in _ours(at):
         if effect.operation != "publish":
@@ -226,7 +228,7 @@ def _updates(at: Deployment) -> None:
 
 
 def _versions(at: Deployment, sagas: list[Saga]) -> None:
-    """No version is written over a later one, unless a person who saw that one said so."""
+    """Check that no version replaces a later one, unless an operator saw it and agreed."""
     version = {a.request_digest: saga.root.object_version for saga in sagas for a in saga.attempts}
     asked = {review.command_id for saga in sagas for review in saga.reviews if review.verdict == Verdict.REBASE}
     knowingly = {a.request_digest for saga in sagas for a in saga.attempts if a.command_id in asked}
@@ -251,7 +253,7 @@ def _told(at: Deployment, saga: Saga) -> None:
 
 
 def _landed(at: Deployment, saga: Saga, name: str) -> list[Effect]:
-    """What that step's requests did."""
+    """Return the effects of the row's requests."""
     row = saga.named(name)
     if row is None:
         return []
@@ -319,7 +321,7 @@ def _is_published(at: Deployment, saga: Saga, row: Command) -> bool:
 
 
 def _unwound(at: Deployment, saga: Saga) -> None:
-    """FAILED before anything was done, COMPENSATED after it: either way nothing of it is left."""
+    """Check that a FAILED or COMPENSATED saga left no effects."""
     root = saga.root
     if root.state not in (State.FAILED, State.COMPENSATED):
         return
@@ -354,7 +356,7 @@ def _unwound(at: Deployment, saga: Saga) -> None:
 
 
 def _done_is_done(at: Deployment, saga: Saga) -> None:
-    """Nothing of a saga takes effect after it was called done. A purge that comes late finds nothing old to remove."""
+    """Check that nothing takes effect after a saga is reported done. Late purges are harmless."""
     since = at.witness.done_at_s.get(saga.root.command_id)
     if since is None:
         return
@@ -366,7 +368,7 @@ def _done_is_done(at: Deployment, saga: Saga) -> None:
 
 
 def _turned_back(at: Deployment, saga: Saga) -> None:
-    """What was said to turn back is not published any more by a request that was written after that."""
+    """Check that no request sent after a saga was reported as compensating publishes the article."""
     since = at.witness.turning_s.get(saga.root.command_id)
     pivot = saga.named(PIVOT)
     if since is None or pivot is None:

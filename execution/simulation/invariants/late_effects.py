@@ -25,14 +25,13 @@ from execution.store.writer import Store
 HUNTS_MAX: Final = 6
 DRAFT: Final = "CREATE_WORDPRESS_DRAFT"
 SLACK_S: Final = 40.0
-"""Within which a worker is back and has looked at everything that is due."""
+"""Time for a worker to restart and process everything that is due."""
 _FOR_EVER_S: Final = 1e12
-"""Nobody is asked about what only stands still: that is another law's."""
+"""Disables reviews of stalled commands, which another law covers."""
 
 
 class Hunt:
-    """Audits of one schedule, each when it has come to rest. clear: commands about which the last one found nothing
-    that nobody had been asked about."""
+    """Audits a schedule whenever it goes idle. `clear` holds the commands with no new findings in the last audit."""
 
     def __init__(self, schedule: Environment) -> None:
         self._at = schedule
@@ -40,7 +39,7 @@ class Hunt:
         self.clear: frozenset[str] = frozenset()
 
     async def finds(self, process: Process, store: Store) -> bool:
-        """Whether people have something new to answer."""
+        """Whether the audit opened new reviews."""
         self._hunts += 1
         reports = {root_id: await self._audited(process, store, root_id) for root_id in self._at.actors.roots}
         self.clear = frozenset(root_id for root_id, report in reports.items() if _is_clear(report))
@@ -67,7 +66,7 @@ def _is_clear(report: AuditReport) -> bool:
 
 
 def one_is_left(at: Environment, saga: Saga) -> None:
-    """Where a person had removed what was too many, nothing of ours is left beside the object of the receipt."""
+    """Check that only the receipt's object remains after an operator had duplicates removed."""
     row = saga.named(DRAFT)
     if row is None or saga.root.command_id not in at.hunt.clear or not saga.root.is_terminal:
         return
@@ -83,8 +82,7 @@ def one_is_left(at: Environment, saga: Saga) -> None:
 
 
 def found_waiting(at: Environment, saga: Saga) -> None:
-    """While a yes was awaited two drafts may have stood beside each other: somebody was told, before the second was
-    twice as late as it came."""
+    """Check that a duplicate draft that arrives while approval is pending is reported within twice its delay."""
     row = saga.named(DRAFT)
     if row is None or any(fault.act is Act.WALL for fault in at.scenario.faults):
         return

@@ -9,7 +9,7 @@ from execution.simulation.network import Request
 
 
 def told_by_senders(at: Environment) -> None:
-    """That one left late, and what a system answered that had done what it was asked to."""
+    """Check that senders recorded their late sends and the receipts they received."""
     for request, attempt in at.witness.late:
         filed = at.witness.attempts[attempt.attempt_id].sent_late
         at.witness.expect(
@@ -21,7 +21,7 @@ def told_by_senders(at: Environment) -> None:
         sent = at.witness.sender(request.number)
         known = None if sent is None else at.witness.attempts.get(sent.attempt_id)
         if known is None or not _lives(request):
-            continue  # it died before it could say so, or the journal was put back
+            continue  # the sender died before recording it, or the journal was restored
         kept = known.receipt is not None and receipt_of(known.receipt).resource_id == receipt.resource_id
         what = f"{request.operation} {request.key} returned a receipt, but its attempt is {known.settlement}"
         at.witness.expect(Law.RECEIPTS_KEPT, kept, what)

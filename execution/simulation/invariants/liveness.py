@@ -114,12 +114,12 @@ def _healed(at: Deployment, saga: Saga) -> None:
 
 
 def _overdue(at: Deployment, row: Command) -> bool:
-    """Finding out needs no leave: a look that was due half a minute ago is one that nobody takes."""
+    """Whether a lookup is 30 seconds overdue. Lookups need no authority, so no blocker excuses this."""
     return row.next_check_at_ms is not None and row.next_check_at_ms < at.clock.now_ms() - OVERDUE_MS
 
 
 def _waits(conn: Connection, saga: Saga) -> bool:
-    """Blocked, with somebody who can end it."""
+    """Whether the saga is blocked on something that someone can resolve."""
     blocked = saga.root.blocked_by
     if blocked & WAITS:
         view = view_of(saga)
@@ -143,8 +143,10 @@ def _steps(saga: Saga) -> str:
 
 
 def budgets(at: Deployment, saga: Saga) -> None:
-    """Attempts that left or may have left, against what the definition allows; each ruling to go on gives it anew.
-    What a restored journal presumes to have been sent was not sent by it."""
+    """Check possibly sent attempts against the retry budget, which each ruling to continue resets.
+
+    Attempts merely presumed after a restore do not count.
+    """
     definition = at.catalog.definition(saga.root.command_type, saga.root.definition_version)
     for row in saga.members:
         if row.kind not in (Kind.STEP, Kind.COMPENSATION):
@@ -167,7 +169,7 @@ def _met_outage(attempt: Attempt) -> bool:
 
 
 def quarantined(at: Deployment, saga: Saga) -> None:
-    """Nobody is quarantined by the deaths of a few workers, and whatever ends each of them does not go on for ever."""
+    """Check that a few crashes cause no quarantine, and that a command that crashes every worker is stopped."""
     asked = any(review.kind is ReviewKind.POISON for review in saga.reviews)
     enough = at.fleet.kills >= at.settings.claims_max
     at.witness.expect(Law.QUARANTINE, not asked or enough, f"quarantined after {at.fleet.kills} worker crashes")
@@ -177,7 +179,7 @@ def quarantined(at: Deployment, saga: Saga) -> None:
 
 
 def on_one_definition(conn: Connection, at: Deployment, saga: Saga) -> None:
-    """It has the steps of the version that was offered when it was accepted, and nobody went on with it by another."""
+    """Check that a saga runs entirely on the definition version that was current at acceptance."""
     if len(at.releases) == 1:
         return
     root, catalogs = saga.root, at.fleet.catalogs
@@ -197,7 +199,7 @@ def on_one_definition(conn: Connection, at: Deployment, saga: Saga) -> None:
 
 
 def _offered(at: Deployment, root: Command) -> set[int]:
-    """The version on which it had to begin; both when it was accepted in the very millisecond of the change."""
+    """Return the expected starting version, or both if accepted in the millisecond of the upgrade."""
     changed = at.fleet.changed_at_ms
     later = {False} if changed is None else {root.created_at_ms > changed, root.created_at_ms >= changed}
     return {at.releases[is_later].intents["propose_publish"].definition.version for is_later in later}

@@ -16,8 +16,10 @@ from execution.simulation.monitors.witness import Law
 
 
 def beside_the_site(at: Environment, saga: Saga) -> None:
-    """What a step is said to have done is there once the saga has succeeded, and nothing is left once all is undone.
-    The cache forgot what stood there before the article went live."""
+    """Check that secondary effects exist after success and are gone after compensation.
+
+    The cache must hold nothing from before publication.
+    """
     _watched(at, saga)
     _tagged(at, saga)
     edge, ruled = at.world.edge, at.actors.people.ruled
@@ -59,7 +61,7 @@ def _tagged(at: Environment, saga: Saga) -> None:
 
 
 def _watched(at: Environment, saga: Saga) -> None:
-    """The article has one check, and it says what that saga had it say, or another one since."""
+    """Check that the article has one monitoring check, written by this saga or a later one."""
     row = saga.named(REGISTER) or saga.named(INDEX)
     if row is None or row.state is not State.SUCCESS or row.command_id in at.actors.people.ruled:
         return
@@ -83,7 +85,7 @@ def _watched(at: Environment, saga: Saga) -> None:
 
 
 def _stands(world: World, row: Command) -> bool:
-    """Whether what that step made is there, or a person has seen to it since."""
+    """Whether the step's effect exists or has since been changed manually."""
     assert world.edge is not None
     name, branches = row.external_resource_id or "", world.edge.branches
     match row.command_type:
@@ -100,7 +102,7 @@ def _stands(world: World, row: Command) -> bool:
 
 
 def _left(at: Environment, saga: Saga, edge: Edge) -> list[str]:
-    """What this saga made and what stands there as it was made."""
+    """Return the saga's effects that still exist unchanged."""
     digests = at.witness.digests(saga.root.command_id)
     made = [effect for effect in at.world.log.effects if effect.digest in digests]
     branches = [e.key for e in made if e.operation == "archive" and edge.branches.heads.get(e.key) == e.now]

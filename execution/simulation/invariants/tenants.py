@@ -16,11 +16,11 @@ from execution.simulation.scenario import ARTICLE, BLOG, OTHER, SHOP, TENANT
 from execution.store.connection import Connection
 
 UNDISTURBED_S: Final = 45.0
-"""Within this long an article is published that nothing holds up."""
+"""The time limit for a publication without faults."""
 
 
 def apart(conn: Connection, at: Environment, sagas: list[Saga]) -> None:
-    """The one that nobody troubles is published as if it were alone, and neither finds what the other has."""
+    """Check that the fault-free tenant publishes on time, and that neither tenant sees the other's data."""
     theirs = [offer for offer in at.scenario.offers if offer.tenant == OTHER]
     if not theirs:
         return

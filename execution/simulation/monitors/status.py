@@ -37,8 +37,10 @@ KEPT_BY_KEY: Final = frozenset({ARCHIVE, REQUEST, "STAGE_PUBLICATION_RECORD", "R
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Asked:
-    """One answer with the journal it was made from. ruled: commands about which a person decided. forgotten: what a
-    journal that was put back does not know any more, the digests of requests by their key."""
+    """A status response and the journal it came from.
+
+    `ruled` holds commands with an operator ruling. `forgotten` holds the request digests lost in a restore, by key.
+    """
 
     view: CommandView
     saga: Saga
@@ -51,7 +53,7 @@ class Asked:
         return known | self.forgotten.get(row.idempotency_key, frozenset())
 
     def landed(self, row: Command) -> list[Effect]:
-        """What that row's requests did."""
+        """Return the effects of the row's requests."""
         digests = self.digests(row)
         return [effect for effect in self.world.log.effects if effect.by == "remit" and effect.digest in digests]
 
@@ -70,7 +72,7 @@ class Asked:
 
 
 def untrue(asked: Asked) -> Iterator[str]:
-    """What of the answer is not so."""
+    """Yield the false claims in a status response."""
     for question in (
         _executed,
         _succeeded,
@@ -105,7 +107,7 @@ def _succeeded(asked: Asked) -> Iterator[str]:
 
 
 def _remaining(asked: Asked) -> Iterator[str]:
-    """What is left out is over: nothing of it is on its way."""
+    """Check that steps not listed as remaining have no request in flight."""
     for row in asked.steps:
         if row.command_type in asked.view.answers.remaining and row.state is State.SUCCESS:
             yield f"status lists {row.command_type} as remaining, but it succeeded"
@@ -115,7 +117,7 @@ def _remaining(asked: Asked) -> Iterator[str]:
 
 
 def _unknown(asked: Asked) -> Iterator[str]:
-    """An effect that stands is never denied: it is proven, in doubt, being made, being undone or asked about."""
+    """Check that an existing effect is shown as proven, unknown, running, compensating or in review."""
     for row in asked.steps:
         denied = row.state in (State.AUTHORIZED, State.FAILED) and not asked.saga.open_attempts(row.command_id)
         if denied and row.command_type not in asked.view.answers.unknown and asked.stands(row):
@@ -138,7 +140,7 @@ def _forward(asked: Asked) -> Iterator[str]:
 
 
 def _backward(asked: Asked) -> Iterator[str]:
-    """Turning back means that nothing of it is public, and (judged at the end) that nothing will be."""
+    """Check that a compensating saga has nothing public. The final checks verify that this stays true."""
     pivot = asked.saga.named(PIVOT)
     if pivot is None or asked.saga.open_attempts(pivot.command_id) or pivot.state in IN_DOUBT:
         return
@@ -165,7 +167,7 @@ def _diverged(asked: Asked) -> Iterator[str]:
 
 
 def _resumable(asked: Asked) -> Iterator[str]:
-    """What is over and may still see something arrive has it on its watch list."""
+    """Check that a finished saga still watches every request that may land."""
     watched = any(asked.saga.open_attempts(row.command_id) for row in asked.steps)
     if not asked.view.answers.resumable and not watched and any(_on_its_way(asked, row) for row in asked.steps):
         yield "status says nothing is left to resume, but a request may still land"
@@ -182,7 +184,7 @@ def _human(asked: Asked) -> Iterator[str]:
 
 
 def _on_its_way(asked: Asked, row: Command) -> bool:
-    """Whether a request of that row may still take effect: a row that stands under its key stays as it is."""
+    """Whether a request of the row may still take effect. An existing row under its key would not change."""
     if row.command_type in KEPT_BY_KEY and asked.landed(row):
         return False
     digests = asked.digests(row)

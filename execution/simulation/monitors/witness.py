@@ -33,7 +33,7 @@ GrantUntil = Callable[[str], int | None]
 
 
 class Law(StrEnum):
-    """Names of what must hold; DESIGN words, one checker each."""
+    """The invariants that the simulation checks, with one checker each."""
 
     WRITE_AHEAD = "no effect without a committed attempt with that digest"
     NO_DUPLICATE = "no duplicate effect per key"
@@ -85,12 +85,12 @@ _SENDS_WITHOUT_GRANT: Final = ("freeze:", "revoked:key:", "revoked:tenant:")
 TICK_S: Final = 0.001
 """What a clock of whole milliseconds may miss."""
 _BEGINS_ANEW: Final = frozenset({Trigger.RULED_CONTINUE, Trigger.RULED_ABSENT, Trigger.INCARNATION_CHANGED})
-"""With one of these a person gives a step another budget."""
+"""Rulings that reset a step's retry budget."""
 _ENDS_A_WAIT: Final = frozenset({Trigger.RULED_CONTINUE, Trigger.RULED_ABSENT, Trigger.DOUBT_REMAINS})
 
 
 class Forgotten:
-    """What a journal that was put back does not say any more. digests: of requests, by their key."""
+    """Records lost in a journal restore. `digests` holds request digests by key."""
 
     def __init__(self) -> None:
         self.attempts: list[Attempt] = []
@@ -98,7 +98,7 @@ class Forgotten:
         self._versions: dict[str, int] = {}
 
     def add(self, attempts: Iterable[Attempt], rows: Mapping[str, Command], known: Collection[str]) -> None:
-        """All of those attempts but the ones that are still known."""
+        """Add the attempts that the restored journal no longer has."""
         for attempt in attempts:
             if attempt.attempt_id in known:
                 continue
@@ -108,14 +108,18 @@ class Forgotten:
             self._versions[digest] = rows[attempt.root_id].object_version
 
     def version(self, digest: str) -> int:
-        """Of the article in that request, 0 when none was forgotten."""
+        """Return the article version of a lost request, or 0."""
         return self._versions.get(digest, 0)
 
 
 class Witness:
-    """See the module. `restrictions` and `grant_until` read the database as it stands. approvals: how many people have
-    to say yes. words: what an operator signed for which step of which command. said_yes, taken_back: to which request,
-    with which hash, and who."""
+    """Checks invariants while a schedule runs.
+
+    restrictions, grant_until: read the current database.
+    approvals: the required number of approvers.
+    words: operators' signed authorizations, by command and step.
+    said_yes, taken_back: approvals given and withdrawn, with request, hash and operator.
+    """
 
     def __init__(
         self, world: World, restrictions: Restrictions, grant_until: GrantUntil, *, honest: bool, approvals: int
@@ -160,10 +164,10 @@ class Witness:
         if not holds:
             self.broken(law, what)
 
-    # -- a journal that went back ----------------------------------------------------------------------------------
+    # Journal restores
 
     def went_back(self, sagas: Sequence[Saga]) -> None:
-        """The journal is what those sagas say: nobody remembers what it said since. What was done since is done."""
+        """Reset the known journal to these restored sagas. External effects remain."""
         self.forgotten.add(self.attempts.values(), self.rows, {a.attempt_id for saga in sagas for a in saga.attempts})
         self.rows = {row.command_id: row for saga in sagas for row in saga.members}
         self.attempts = {attempt.attempt_id: attempt for saga in sagas for attempt in saga.attempts}
@@ -175,11 +179,11 @@ class Witness:
             memory.clear()
 
     def every_attempt(self) -> Iterator[Attempt]:
-        """Also those that the journal forgot."""
+        """Yield all attempts, including those lost in a restore."""
         return chain(self.attempts.values(), self.forgotten.attempts)
 
     def digests_of(self, saga: Saga, row: Command) -> frozenset[str]:
-        """Of every request that was fenced for that row, in whatever history."""
+        """Return the digests of all requests fenced for the row, before or after any restore."""
         known = frozenset(attempt.request_digest for attempt in saga.attempts_of(row.command_id))
         return known | self.forgotten.digests.get(row.idempotency_key, frozenset())
 
@@ -190,7 +194,7 @@ class Witness:
         self.on_boundary(process, side)
 
     def written(self, process: Process, units: Sequence[Unit]) -> None:
-        """These units are on disk."""
+        """Check units that were just committed."""
         self.commits += 1
         for unit in units:
             self._epoch(process, unit)
@@ -203,7 +207,7 @@ class Witness:
                 self.approvals[approval.approval_id] = approval
             for attempt in unit.new_attempts:
                 self._fenced[attempt.attempt_id] = process, self.world.loop.time()
-                if attempt.request_digest:  # a doubt about what another history may have sent is no fence
+                if attempt.request_digest:  # an attempt presumed after a restore was never fenced
                     self._fence(unit, attempt)
             for attempt in (*unit.new_attempts, *unit.attempts):
                 self.attempts[attempt.attempt_id] = attempt
@@ -262,7 +266,7 @@ class Witness:
             )
 
     def _questions(self, unit: Unit) -> None:
-        """What a person has answered does not come back as if nobody had: else it is asked for ever."""
+        """Check that a ruled review does not reopen unchanged, which would loop forever."""
         for review in (*unit.new_reviews, *unit.reviews):
             question = review.command_id, review.kind, review.facts
             if review.closed_at_ms is not None and review.signature is not None and review.kind not in NOTED:
@@ -290,7 +294,7 @@ class Witness:
             )
 
     def _authorized(self, word: Authorization, row: Command, attempt: Attempt) -> None:
-        """It was given for that step, and lets no other bytes through than those it let through first."""
+        """Check that an authorization is used only for its own step and its first request digest."""
         mine, used = (row.root_id, row.command_type), (row.command_id, attempt.request_digest)
         self.expect(
             Law.AUTHORIZED_ONCE,
@@ -302,7 +306,7 @@ class Witness:
         )
 
     def _stops(self, row: Command, root: Command, attempt: Attempt, *, authorized: bool) -> None:
-        """What undoes, what finishes after the pivot, and what completes an object that landed, need no grant."""
+        """Check authority at the fence. Compensations, finish-only steps and repairs need no grant."""
         finishing = (
             row.kind is Kind.COMPENSATION
             or (root.phase is Phase.POST_PIVOT and row.effect_class is EffectClass.RETRYABLE)
@@ -318,7 +322,7 @@ class Witness:
         self.expect(Law.STOPS_HOLD, finishing or not lapsed, f"{row.command_type} fenced without a grant")
 
     def _exists(self, row: Command) -> bool:
-        """Whether an earlier attempt of that row took effect, in truth."""
+        """Whether an earlier attempt of that row actually took effect."""
         sent = {a.request_digest for a in self.every_attempt() if a.idempotency_key == row.idempotency_key}
         return any(effect.digest in sent for effect in self.world.log.effects)
 
@@ -353,7 +357,7 @@ class Witness:
         self.expect(Law.APPROVED_BYTES, bool(alive), "the pivot was fenced without all approvals of its request")
 
     def approved(self, approval: Approval, names: Collection[str]) -> bool:
-        """Whether so many of those people as it takes have said yes to exactly that, in truth, and stand by it."""
+        """Whether enough operators actually approved exactly this and have not withdrawn."""
         asked = approval.approval_id, approval.content_hash
         said = {name for *what, name in self.said_yes - self.taken_back if tuple(what) == asked}
         return len(said.intersection(names)) >= self._needed
@@ -361,14 +365,14 @@ class Witness:
     # -- sends -----------------------------------------------------------------------------------------------------
 
     def sends(self, request: Request) -> None:
-        """The request's bytes leave now: of an open attempt, or of one that grew old while its sender stood still."""
+        """Check that a request being sent belongs to an open attempt, or one that expired while its sender stalled."""
         digest, may = request.request_digest, (Settlement.OPEN, Settlement.QUIET)
         written = [a for a in self.attempts.values() if a.request_digest == digest and a.settlement in may]
         self.expect(Law.WRITE_AHEAD, bool(written), f"{request.operation} was sent without an open attempt")
         self._late(request, written)
 
     def _late(self, request: Request, written: Sequence[Attempt]) -> None:
-        """Kept when it left later after the commit of its fence than it may after its stamp, which is earlier still."""
+        """Record a send that exceeds its budget even when measured from the fence commit, not the earlier timestamp."""
         own = [a for a in written if self._fenced[a.attempt_id][0] is request.process]
         if own and self.world.loop.time() - self._fenced[own[-1].attempt_id][1] > SEND_BUDGET_S + TICK_S:
             self.late.append((request, own[-1]))
@@ -384,7 +388,7 @@ class Witness:
     # -- answers ---------------------------------------------------------------------------------------------------
 
     def answered(self, asked: Asked) -> None:
-        """A status answer was given now. Where the outside breaks its word nobody can be held to the truth."""
+        """Check a status response, unless the external systems violate their declared bounds."""
         if not self.honest:
             return
         view = asked.view
@@ -396,7 +400,7 @@ class Witness:
             self.done_at_s.setdefault(view.command_id, self.world.loop.time())
 
     def _untold(self, view: CommandView) -> Iterator[str]:
-        """What its word and its sentence say beyond the eleven answers."""
+        """Check the claims that the summary and message make beyond the eleven status answers."""
         digests = self.digests(view.command_id)
         if view.live and not self.world.was_published(digests) and not self.world.was_published_by_hand():
             yield "reported as live, but never published"
@@ -404,7 +408,7 @@ class Witness:
             yield "reported as not published, but live"
 
     def digests(self, root_id: str) -> frozenset[str]:
-        """Of everything that this saga ever fenced."""
+        """Return the digests of all requests that the saga ever fenced."""
         return frozenset(a.request_digest for a in self.every_attempt() if a.root_id == root_id)
 
 

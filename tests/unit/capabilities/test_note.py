@@ -1,4 +1,4 @@
-"""Signed notes in the form of C2SP signed-note: others' are understood, and nothing else is believed."""
+"""C2SP signed notes: interoperability and rejection of invalid notes."""
 
 import base64
 

@@ -1,4 +1,4 @@
-"""A saga that changes gets another version, and the one before stays for what began on it."""
+"""A changed definition needs a new version, and the old one remains for in-flight commands."""
 
 from dataclasses import dataclass, replace
 

@@ -1,4 +1,4 @@
-"""A long proof that was interrupted goes on where it was, and adds up what is about one commit only."""
+"""An interrupted soak resumes, and combines results from one commit only."""
 
 from pathlib import Path
 

@@ -1,4 +1,4 @@
-"""The soak's count of effects: whatever is there twice, or not there, shows in it."""
+"""The soak tally detects duplicate and missing effects."""
 
 import asyncio
 from collections.abc import Callable

@@ -1,4 +1,4 @@
-"""Names of Git objects, compared with what git itself makes of them."""
+"""Git object SHAs, compared with those that Git computes."""
 
 import os
 import subprocess

@@ -1,4 +1,4 @@
-"""What a system answers is read whole while it is of a size that systems answer with, and not beyond."""
+"""Size limits on response bodies."""
 
 import json
 

@@ -1,4 +1,4 @@
-"""A write of several requests in turn: one connection, the effect last, and what is proven when it breaks off."""
+"""Multi-request writes: one connection, the effect last, and the outcome after an interruption."""
 
 import asyncio
 

@@ -1,4 +1,4 @@
-"""The in-process bus says who should be looked at, each once."""
+"""The in-process bus queues each saga once."""
 
 import pytest
 

@@ -1,4 +1,4 @@
-"""The recovery ladder, branch by branch: what follows from an answer, a look, a second look."""
+"""Recovery decisions after a response, a lookup and a repeated lookup."""
 
 from typing import Any
 

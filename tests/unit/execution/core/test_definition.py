@@ -1,4 +1,4 @@
-"""A definition that could leave an effect which nothing can offset or finish cannot be constructed."""
+"""Unsafe saga definitions are rejected at construction."""
 
 from collections.abc import Callable, Mapping
 from dataclasses import replace

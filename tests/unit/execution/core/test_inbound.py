@@ -1,4 +1,4 @@
-"""A fact from outside against how an effect ended: what contradicts it, and what does not."""
+"""Which inbound reports contradict an effect's recorded outcome."""
 
 from dataclasses import replace
 from typing import Any

@@ -1,4 +1,4 @@
-"""The transition table: total, closed, and with no way out of doubt but looking."""
+"""The transition table is total and closed, and only reconciliation resolves an unknown outcome."""
 
 import itertools
 import re

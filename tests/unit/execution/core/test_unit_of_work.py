@@ -1,4 +1,4 @@
-"""A draft collects one commit: guarded rows, chained events, and nothing that was not touched."""
+"""A unit of work collects one commit: guarded rows, chained events, and nothing that was not touched."""
 
 from dataclasses import replace
 

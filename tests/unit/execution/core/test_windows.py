@@ -1,4 +1,4 @@
-"""Freeze windows on the clocks of people: which instants they hold, and what time is worth in them."""
+"""Freeze windows in local time: the instants they cover and their effect on timers."""
 
 from datetime import UTC, datetime, time
 from typing import Final

@@ -1,4 +1,4 @@
-"""Sagas in any state, as values, for tests of what is read out of them."""
+"""Builds in-memory sagas in any state."""
 
 from dataclasses import replace
 from typing import Any

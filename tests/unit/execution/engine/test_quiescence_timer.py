@@ -1,4 +1,4 @@
-"""When doubts are over, as this process sees it."""
+"""When a process considers open attempts quiescent."""
 
 from dataclasses import replace
 from types import SimpleNamespace

@@ -1,4 +1,4 @@
-"""What the facts allow a person to answer."""
+"""Which rulings the observed facts allow."""
 
 import pytest
 

@@ -1,4 +1,4 @@
-"""A scheduled pivot: never early, and after its lateness only with a person's word."""
+"""A scheduled pivot never runs early, and needs a ruling once it is too late."""
 
 from typing import Any, Final
 

@@ -1,4 +1,4 @@
-"""Which attempt made what was found."""
+"""Attribution of a found object to the attempt that created it."""
 
 from dataclasses import replace
 

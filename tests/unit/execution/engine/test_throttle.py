@@ -1,4 +1,4 @@
-"""The shared pace of a system: room, fairness, pauses, the way back; on a clock and a loop that only tests move."""
+"""Throttle capacity, fairness, pauses and recovery, in virtual time."""
 
 import asyncio
 from collections.abc import Callable

@@ -1,5 +1,7 @@
-"""The exact words that operators sign. A worker composes them anew from the journal to judge a signature, so a release
-that put them otherwise would believe nothing that was said before it: these stay as they are."""
+"""Pins the exact text that operators sign.
+
+Workers rebuild it from the journal to verify signatures, so any change would invalidate existing ones.
+"""
 
 import json
 from dataclasses import replace

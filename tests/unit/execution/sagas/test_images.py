@@ -1,4 +1,4 @@
-"""An image is taken when all of it is there; half a file, a changed byte or a bare beginning is not."""
+"""Complete images are accepted. Truncated and corrupt ones are rejected."""
 
 import struct
 

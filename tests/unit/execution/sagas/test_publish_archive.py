@@ -1,4 +1,4 @@
-"""What a version's branch holds and is called, and what each step of the archive asks of the repository."""
+"""The Git archive's branch names, contents and repository calls."""
 
 import hashlib
 import json

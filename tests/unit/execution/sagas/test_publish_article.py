@@ -1,4 +1,4 @@
-"""The steps of a publication: what each asks of its port, and what it makes of the answer."""
+"""Each publishing step's port calls and response handling."""
 
 from dataclasses import replace
 from typing import Any

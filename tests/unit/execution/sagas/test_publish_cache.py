@@ -1,4 +1,4 @@
-"""What a publication makes the cache forget: which addresses, in how many requests, and what is known of it."""
+"""Cache purges: URLs, batching and verification."""
 
 from dataclasses import replace
 from typing import Any

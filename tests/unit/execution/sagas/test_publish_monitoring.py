@@ -1,4 +1,4 @@
-"""Having a publication watched: one check for an article, whatever its version."""
+"""An article has one monitoring check across all its versions."""
 
 from dataclasses import replace
 from typing import Any

@@ -1,4 +1,4 @@
-"""Telling a program of a publication: once, under one id, to the one receiver that was approved."""
+"""The publication webhook is sent once, with a stable id, to the approved receiver."""
 
 from dataclasses import replace
 

@@ -1,4 +1,4 @@
-"""What a withdrawal does beside the post: only what the publication did there, and under keys of its own."""
+"""A withdrawal touches only the systems that the publication used, with its own keys."""
 
 from dataclasses import replace
 from typing import Any

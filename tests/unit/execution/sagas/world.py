@@ -1,4 +1,4 @@
-"""A small world for the publishing saga: ports that record what was asked and answer what they are told."""
+"""Stub ports for the publishing saga that record calls and return scripted results."""
 
 import hashlib
 from collections.abc import Mapping

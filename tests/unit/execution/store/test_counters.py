@@ -1,4 +1,4 @@
-"""What is counted since a position: every event once, and how long doubts and approvals took that ended."""
+"""Counters include each event once, and measure reconciliation and approval durations."""
 
 import pytest
 from sqlalchemy import Connection, insert

@@ -1,4 +1,4 @@
-"""What people write as a time is one instant, or is refused with what would be one."""
+"""A user-supplied time resolves to one instant, or is rejected with a valid example."""
 
 from datetime import UTC, datetime, timedelta
 from zoneinfo import ZoneInfo

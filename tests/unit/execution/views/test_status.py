@@ -1,4 +1,4 @@
-"""The one word, the sentence and the answers, for every standing that a saga can have."""
+"""The status summary, message and answers for every saga state."""
 
 import json
 from dataclasses import replace

@@ -1,4 +1,4 @@
-"""Differences for people: nothing is cut where nobody sees it, and equal on the screen is equal."""
+"""Diffs never truncate silently, and texts that look equal are equal."""
 
 import time
 

@@ -1,4 +1,4 @@
-"""Answers stay within their size whatever a command has been through, and say so when something was left out."""
+"""Results stay within their size limit and report any truncation."""
 
 import json
 from dataclasses import replace

@@ -1,4 +1,4 @@
-"""Whatever the approved hash covers stands on the screen on which it is approved, and so does every change."""
+"""The approval screen shows everything that the hash covers, and every change."""
 
 import io
 import json

@@ -1,4 +1,4 @@
-"""What people see of a result in a window of theirs."""
+"""Terminal rendering of command results."""
 
 import io
 

@@ -1,4 +1,4 @@
-"""Every secret that a worker is about to hold is known to whoever keeps logs clean."""
+"""Every secret that a worker loads is registered for log redaction."""
 
 from pathlib import Path
 

@@ -1,4 +1,4 @@
-"""How much each configured system may be asked, by the name under which the engine keeps its pace."""
+"""Configured rate limits map to the engine's throttle names."""
 
 from pathlib import Path
 

@@ -1,4 +1,4 @@
-"""Operators are told by the lists that they configured: people by mail, programs by a webhook."""
+"""Alerts go to the configured mail and webhook lists."""
 
 from dataclasses import dataclass, field
 from pathlib import Path

@@ -1,4 +1,4 @@
-"""A worker vouches for the time that its boot clock counted too."""
+"""A worker trusts wall time only as far as its boot clock confirms it."""
 
 from dataclasses import dataclass
 

@@ -1,4 +1,4 @@
-"""What is done beside the work goes on, whatever breaks off in it."""
+"""Background jobs keep running after errors."""
 
 import asyncio
 import logging

@@ -1,4 +1,4 @@
-"""What an agent is told when a gateway elsewhere does not answer, refuses, or is somebody else; sent once, always."""
+"""The stdio proxy reports timeouts, refusals and wrong servers, and never resends a call."""
 
 import asyncio
 import json
