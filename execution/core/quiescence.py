@@ -1,4 +1,4 @@
-"""When can no open attempt on a key land any more? The inequality of the protocol, as arithmetic.
+"""Computes quiescence: the time after which no open attempt on a key can still take effect.
 
 Terms, all in seconds:
 
