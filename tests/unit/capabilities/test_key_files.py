@@ -253,7 +253,7 @@ def test_what_is_not_a_key_set_is_refused(raw: bytes) -> None:
 def test_a_kid_occurs_once() -> None:
     raw = json.dumps({"keys": [jwk(), jwk()]}).encode()
     assert refusal(parse_key_set, raw, path="jwks.json") is KeyFileCode.DUPLICATE_KID
-    with pytest.raises(ValueError, match="twice"):
+    with pytest.raises(ValueError, match="same kid"):
         KeySet.of([KEY.verification_key(), KEY.verification_key()])
 
 
@@ -306,7 +306,7 @@ def test_kids_tell_tenant_month_and_order() -> None:
     assert next_kid("acme", now_s, ()) == "acme-cap-2026-11-a"
     assert next_kid("acme", now_s, {"acme-cap-2026-11-a"}) == "acme-cap-2026-11-b"
     taken = {f"acme-cap-2026-11-{letter}" for letter in "abcdefghijklmnopqrstuvwxyz"}
-    with pytest.raises(ValueError, match="no kid"):
+    with pytest.raises(ValueError, match="are taken"):
         next_kid("acme", now_s, taken)
 
 
