@@ -204,7 +204,10 @@ def _one_of(names: list[str]) -> str:
 
 def losses(saga: Saga) -> tuple[str, ...]:
     """Return what the site's rendering drops, as shown in the latest approval request."""
-    return tuple(json.loads(saga.approvals[-1].subject).get("losses", ())) if saga.approvals else ()
+    try:
+        return tuple(json.loads(saga.approvals[-1].subject).get("losses", ())) if saga.approvals else ()
+    except (ValueError, AttributeError, TypeError):  # status must stay readable if the stored request was altered
+        return ()
 
 
 def warnings(saga: Saga) -> tuple[str, ...]:
