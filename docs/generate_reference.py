@@ -4,13 +4,14 @@ import ast
 import inspect
 import json
 import sys
-from collections.abc import Iterable, Iterator
+from collections.abc import Iterable, Iterator, Mapping
 from itertools import pairwise
 from pathlib import Path
 from typing import Any, get_args, get_origin
 
 from pydantic import BaseModel
 
+from execution.views import articles, causes
 from server.agent_api import errors
 from server.cli.help_text import each, explained
 from server.cli.main import app
@@ -107,13 +108,21 @@ def cli() -> Iterator[str]:
             yield "\n".join(("```sh", *examples, "```"))
 
 
+def code_table(messages: Mapping[str, str]) -> str:
+    return table(("Code", "Message"), ((f"`{code}`", message) for code, message in sorted(messages.items())))
+
+
 def error_codes() -> Iterator[str]:
     yield "# Error codes"
     yield "Codes are stable; the wording of messages is not."
     yield "## Refused tool calls"
-    yield table(
-        ("Code", "Advice given to the agent"), ((f"`{code}`", fix) for code, fix in sorted(errors._FIXES.items()))
-    )
+    yield code_table(errors._FIXES)
+    yield "## Problems with an article"
+    yield "These appear in a status as `error_code`. Braces stand for the value at fault."
+    yield code_table(articles._PROBLEMS)
+    yield "## Errors from external systems"
+    yield "These appear as the `error_code` of a step."
+    yield code_table(causes._CAUSES)
 
 
 if __name__ == "__main__":
