@@ -2,6 +2,7 @@
 
 import sys
 
+from remit import _import_path
 from remit._platform import POSIX
 
 _ON_WINDOWS = ("connect", "help", "version", "--version")
@@ -28,4 +29,5 @@ def _require_portable_command(arguments: list[str]) -> None:
 
 
 if __name__ == "__main__":
+    _import_path.clean()
     main()

@@ -24,7 +24,7 @@ from execution.store.diagnostics import wal_bytes
 from execution.store.opening import open_store
 from server.app import looked_into
 from server.configuration.loader import ConfigError, load_config
-from server.doctor import disk
+from server.doctor import disk, packages
 from server.doctor.clock import note
 from server.doctor.files import refuse_open
 from server.doctor.journal import file_symptoms
@@ -300,7 +300,7 @@ async def test_people_are_told_of_a_read_that_stays_open_until_it_ends(
         assert await told() == []
 
 
-def test_packages_that_something_else_stands_in_for_are_a_problem(desk: Desk, tmp_path: Path) -> None:
+def test_a_package_of_the_same_name_on_pythonpath_is_not_loaded(desk: Desk, tmp_path: Path) -> None:
     (tmp_path / "shadow" / "adapters").mkdir(parents=True)
     (tmp_path / "shadow" / "adapters" / "__init__.py").touch()
     root = environment()["PYTHONPATH"]
@@ -308,8 +308,17 @@ def test_packages_that_something_else_stands_in_for_are_a_problem(desk: Desk, tm
     words = [sys.executable, "-m", "server", "doctor", "--home", str(desk.home), "--json"]
     done = subprocess.run(words, cwd=tmp_path, env=shadowed, capture_output=True, text=True, timeout=60)
     report = Finished(done.returncode, done.stdout, done.stderr)
-    assert report.code == 1
-    assert str(tmp_path / "shadow") in found(report)["packages_mixed"]["detail"]
+    assert "packages_mixed" not in found(report)
+
+
+def test_packages_loaded_from_different_places_are_a_problem(tmp_path, monkeypatch):
+    (tmp_path / "adapters").mkdir()
+    (tmp_path / "adapters" / "__init__.py").touch()
+    monkeypatch.syspath_prepend(tmp_path)
+    monkeypatch.delitem(sys.modules, "adapters")
+    origin, _ = packages.symptoms()
+    assert (origin.code, origin.severity) == ("packages_mixed", Severity.PROBLEM)
+    assert str(tmp_path) in origin.detail
 
 
 @pytest.mark.behaviour("incident.85")
