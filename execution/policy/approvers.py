@@ -79,7 +79,7 @@ def needed(saga: Saga) -> int:
 def _asked_of(approval: Approval) -> int:
     """Read the approver count from the signed subject.
 
-    A tampered subject is ignored, since no approval of it is valid.
+    A malformed subject counts as 1. This is safe, because no approval of a tampered subject is valid.
     """
     try:
         people = json.loads(approval.subject)["approvals"]

@@ -42,7 +42,7 @@ class Promise(StrEnum):
     """What must hold in every state."""
 
     ONE_EFFECT = "at most one effect"
-    NO_ORPHAN = "an abandoned step never takes effect"
+    NO_ORPHAN = "nothing takes effect that was given up"
     NO_FALSE_SUCCESS = "a success has its effect"
 
 
