@@ -41,7 +41,7 @@ PERSON: Final = "operator:"
 _ASKS: Final[Mapping[ReviewKind, str]] = MappingProxyType(
     {
         ReviewKind.VALIDATION_FINDINGS: (
-            "The check {step} reported problems. Read the findings, then continue or abandon."
+            "The check {step} reported problems. Choose continue to go on, or abandon to stop the command."
         ),
         ReviewKind.CONFLICT: "Step {step} found unexpected content in the target system. Decide which version to keep.",
         ReviewKind.DRIFT: (
@@ -222,7 +222,7 @@ def _continue(review: Review, row: Command) -> str:
     if review.kind is ReviewKind.STUCK and not row.is_root and row.state is not State.NEEDS_REVIEW:
         return f"Retry {row.command_type}. The usual authorization checks still apply before anything is sent."
     if review.kind in FINDINGS and (row.is_root or row.state is not State.NEEDS_REVIEW):
-        return "Acknowledge and close this review. The ruling itself sends nothing; steps waiting for it continue."
+        return "Acknowledge and close this review. Closing it sends nothing, but steps that waited for it resume."
     if row.kind is Kind.GATE:
         return f"Accept the findings of {row.command_type} and continue. A precondition is tested again instead."
     if row.kind is Kind.COMPENSATION:

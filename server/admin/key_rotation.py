@@ -115,7 +115,7 @@ def retire(home: Path, kid: str, now_s: int, *, at_once: bool) -> None:
         key = next((key for key in known_keys(config) if key.kid == kid), None)
         if key is None:
             raise RotationRefused(
-                "unknown_key", f"Key {kid} is not in the key set.", "Run `remit keys ls` to list the keys."
+                "unknown_key", f"There is no token signing key {kid}.", "Run `remit keys ls` to list the keys."
             )
         if key.signs:
             raise RotationRefused(
@@ -206,7 +206,9 @@ def _alone(home: Path) -> Iterator[Config]:
     try:
         descriptor = os.open(home, os.O_RDONLY | os.O_DIRECTORY | os.O_CLOEXEC)
     except OSError as error:
-        raise ConfigError(str(home), error.strerror or "unreadable", "Check --home.") from None
+        raise ConfigError(
+            str(home), error.strerror or "unreadable", "Pass a readable Remit home with --home."
+        ) from None
     try:
         _platform.lock_file(descriptor, wait=True)
         yield load_config(home)

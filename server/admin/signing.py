@@ -118,7 +118,7 @@ def _keep(conn: Connection, act: Act) -> None:
         raise CommandFailed(
             "overtaken",
             "Nothing was changed: the restriction was set again after you signed.",
-            "Check `remit freeze ls`, then try again.",
+            "Run `remit freeze ls` to see the new restriction. Repeat this command if you still want to lift it.",
         )
     record(conn, act)
 

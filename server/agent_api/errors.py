@@ -36,7 +36,7 @@ _FIXES: Final[Mapping[str, str]] = MappingProxyType(
         "token_file_foreign_owner": "The token file belongs to another user. " + _OPERATOR,
         "token_file_too_large": "The token file is larger than 4 KiB. " + _OPERATOR,
         "credential_in_arguments": "The arguments contain a token, which is now treated as leaked. Remove it and "
-        "retry. Never put tokens in arguments.",
+        "retry. If your token is then refused, ask an operator for a new one. Never put tokens in arguments.",
         "intent_not_granted": "The token does not allow this tool. " + _NOT_GRANTED,
         "resource_not_granted": "The token does not cover this target. " + _NOT_GRANTED,
         "query_not_granted": "The token does not allow status queries. " + _NOT_GRANTED,

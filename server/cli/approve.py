@@ -61,7 +61,9 @@ def approve(
     show: Annotated[bool, typer.Option("--show", help="Show the proposal without approving it.")] = False,
     full: FullOption = False,
     many: Annotated[bool, typer.Option("--many", help="Approve several low-risk proposals at once.")] = False,
-    decision: Annotated[str | None, typer.Option("--decision", help="With --many: filter by decision ID.")] = None,
+    decision: Annotated[
+        str | None, typer.Option("--decision", help="With --many: filter by an ID from `remit decision ls`.")
+    ] = None,
     agent: Annotated[str | None, typer.Option("--agent", help="With --many: filter by agent.")] = None,
     site: Annotated[str | None, typer.Option("--site", "--place", help="With --many: filter by site or place.")] = None,
     limit: Annotated[

@@ -161,5 +161,7 @@ async def said_before(who: Acting, scope: str, reason: str) -> str:
 def _restriction(text: str | None, *, everything: bool) -> str:
     """Return the journal's name for the selected freeze scope."""
     if text is not None and everything:
-        raise CommandFailed("usage", "--all and --scope cannot be combined.", "Use one of them.", Exit.USAGE)
+        raise CommandFailed(
+            "usage", "--all and --scope cannot be combined.", "Remove one of the two options.", Exit.USAGE
+        )
     return f"freeze:{text or 'all'}"

@@ -85,14 +85,22 @@ def issue(
     effects: EffectsOption = None,
     approvals: Annotated[int, typer.Option("--approvals", min=1, max=3, help="Number of approvers per proposal.")] = 1,
     decision: Annotated[
-        str | None, typer.Option("--decision", help="Use this decision ID instead of opening a new decision.")
+        str | None,
+        typer.Option(
+            "--decision",
+            help=(
+                "Issue under an existing decision (an operator's signed permission for an agent) instead of a"
+                " new one. `remit decision ls` lists the IDs."
+            ),
+        ),
     ] = None,
     repeat: Annotated[bool, typer.Option("--repeat", help="Allow repeating finished commands.")] = False,
     query_only: Annotated[bool, typer.Option("--query-only", help="Allow status queries only.")] = False,
     any_query: Annotated[bool, typer.Option("--any", help="With --query-only: include all agents' commands.")] = False,
     out: OutOption = None,
     watch: Annotated[
-        bool, typer.Option("--watch", help="Keep renewing the token file until its decision ends.")
+        bool,
+        typer.Option("--watch", help="Keep renewing the token file until its decision ends (see `remit decision ls`)."),
     ] = False,
     host: Annotated[Host | None, typer.Option("--for", help="Print the configuration for this MCP client.")] = None,
     way: Annotated[Way, typer.Option("--transport", help="With --for: how the client connects.")] = Way.CONNECT,
@@ -110,7 +118,9 @@ def issue(
     if any_query and not query_only:
         raise CommandFailed("usage", "--any applies only to query-only tokens.", "Add --query-only.", Exit.USAGE)
     if query_only and intent is not None:
-        raise CommandFailed("usage", "--query-only and --intent cannot be combined.", "Use one of them.", Exit.USAGE)
+        raise CommandFailed(
+            "usage", "--query-only and --intent cannot be combined.", "Remove one of the two options.", Exit.USAGE
+        )
     if allow_rules and approvals > 1:
         raise CommandFailed("usage", "A rule cannot replace several approvers.", "Remove --allow-rules.", Exit.USAGE)
     wanted = Wanted(agent=agent_named(agent), intents=(), site=site, article=article, any_query=any_query)

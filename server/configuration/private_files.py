@@ -35,7 +35,7 @@ def told(error: KeyFileError) -> tuple[str, str]:
     """Return the problem, as a sentence without its full stop, and the fix."""
     problem, fix = _WORDS[error.code]
     if error.code is KeyFileCode.UNREADABLE and not os.path.exists(error.path):
-        problem, fix = "does not exist", "Check the path."
+        problem, fix = "does not exist", "Create the file, or correct its path."
     elif error.field == "folder":
         problem, fix = "is in a directory that anyone can write to", "Run `chmod o-w` on that directory."
     return f"{error.path} {error.problem or problem}", fix.format(path=shlex.quote(error.path))

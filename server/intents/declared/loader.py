@@ -82,7 +82,9 @@ def _read(file: Path) -> str:
     except _files.FileError as error:
         raise ConfigError(str(file), f"the file {error.problem}", error.fix) from None
     except OSError as error:
-        raise ConfigError(str(file), error.strerror or "unreadable", "Check the path and permissions.") from None
+        raise ConfigError(
+            str(file), error.strerror or "unreadable", "Make sure that the file exists and this user can read it."
+        ) from None
 
 
 def _declaration(data: dict[str, Any]) -> Declaration:

@@ -11,7 +11,10 @@ MESSAGES: Final = {
     "expression_failed": f"An expression in the intent's file got a value of the wrong type. {_SEE_LOG}",
     "lookup_incomplete": "The lookup could not reach the last page. Correct its paging in the intent's file.",
     "lookup_items_not_a_list": "The lookup's `items` is not a list. If the system omits empty lists, append || `[]`.",
-    "lookup_needs_items": "The lookup returned a list. Set `items` in the intent's file.",
+    "lookup_needs_items": (
+        "The lookup returned a list. In the intent's TOML file, set the lookup's `items` to the "
+        "expression that selects that list, so that `match` tests each entry."
+    ),
     "lookup_page_repeated": "The lookup got the same page twice. Correct its paging parameter in the intent's file.",
     "lookup_pages_max_reached": "The lookup has too many pages. Add a filter or raise `pages_max`.",
     "next_page_outside_url": "The link to the lookup's next page is outside the system's URL.",

@@ -105,7 +105,15 @@ class _Validator:
         require(lookup.match or lookup.gone, f"{key}.match", "is required: a response alone proves nothing", fix)
         require(not lookup.items or reads(lookup.match or "@", "item"), f"{key}.match", "must test each item", fix)
         paired = bool(lookup.cursor) == ("cursor" in roots(lookup.templates()))
-        require(paired, f"{key}.cursor", "paging is incomplete", "Set cursor, and use ${cursor} in the request.")
+        require(
+            paired,
+            f"{key}.cursor",
+            "paging is incomplete",
+            (
+                "Set cursor to an expression that reads the next page's token from the response, and use "
+                "${cursor} in the request."
+            ),
+        )
 
     def call(self, key: str, call: schema.Call, names: Names, *parents: schema.Call) -> None:
         require(not (call.request and call.tool), key, "has both request and tool", "Remove one.")
