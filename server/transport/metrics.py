@@ -40,7 +40,7 @@ _CODES: Final = frozenset({*KNOWN_CODES, *CredentialCode, *ScopeCode})
 
 
 class Metrics:
-    """The figures of one journal. `deduplicated`: proposals of this process that were known already."""
+    """The metrics of one journal. `deduplicated` counts duplicate proposals to this process."""
 
     def __init__(self, store: Store, clock: Clock, tenant: str, deduplicated: Callable[[], int]) -> None:
         self._store = store
@@ -71,13 +71,13 @@ class Metrics:
             self._prevented.labels(by)
 
     async def begin(self) -> None:
-        """Count from here. Raises StoreError."""
+        """Start counting at the journal's current end. Raises StoreError."""
         self._position = await self._store.read(here)
 
     async def text(self) -> bytes:
         """Everything, in Prometheus' text format. Raises StoreError."""
         now_ms, position = self._clock.now_ms(), self._position
-        assert position is not None, "begun before it is asked"
+        assert position is not None, "initialized before first use"
         read = await self._store.read(lambda conn: figures(conn, self._tenant, position, now_ms - OVERDUE_MS))
         self._position = read.happened.position
         self._count(read.happened)
