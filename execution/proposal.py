@@ -154,6 +154,16 @@ class StepView:
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
+class NestedSagaView:
+    """A nested saga in a status. `state` has the values of a step's state, and COMPENSATING or COMPENSATED."""
+
+    name: str
+    state: str
+    on_failure: str
+    steps: tuple[str, ...]
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
 class Answers:
     """Recovery facts derived from the journal: what ran, what is unknown, and what can be retried."""
 
@@ -303,6 +313,7 @@ class CommandView:
     title: str = ""
     problems: tuple[str, ...] = ()
     warnings: tuple[str, ...] = ()
+    nested_sagas: tuple[NestedSagaView, ...] = ()
     next_version: int | None = None
     page_verified: bool | None = None
     verified: bool | None = None

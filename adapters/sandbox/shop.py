@@ -23,7 +23,8 @@ def shop_service(shop: MemoryShop) -> Service:
             status, body = 429, {"error": "busy"}
         except ConnectionError:
             status, body = 502, {"error": "upstream_failed"}
-        return Response(status=status, body=canonical(body).encode(), headers={"Content-Type": "application/json"})
+        headers = {"Content-Type": "application/json"} | ({"Retry-After": "1"} if status == 429 else {})
+        return Response(status=status, body=canonical(body).encode(), headers=headers)
 
     return handle
 

@@ -45,6 +45,7 @@ from execution.tracing import trace_id
 from execution.views.deadline import approve_by_ms
 from execution.views.follow_ups import follow_ups
 from execution.views.messages import Told, next_action, poll_after_s, presenter_of, say_to_user
+from execution.views.nested import failure_sentences, nested_sagas
 from execution.views.objects import Article, Content, articles, content_of
 from execution.views.outages import with_outage_advice
 from execution.views.presenter import Findings
@@ -163,6 +164,7 @@ def view_of(
     takes_down = definition is not None and definition.takes_down
     problems = () if takes_down else presenter.problems(findings)
     told = replace(_told(saga, folded, definition, standing, waiting, problems), wording=wording)
+    failed = failure_sentences(saga)
     view = CommandView(
         command_id=root.command_id,
         workflow_id=root.workflow_id,
@@ -174,7 +176,7 @@ def view_of(
         repeat_of=root.repeat_of,
         takes_down=takes_down,
         problems=problems,
-        warnings=tuple(warning for warning in presenter.warnings() if warning not in problems),
+        warnings=tuple(warning for warning in (*presenter.warnings(), *failed) if warning not in problems),
         page_verified=presenter.page_verified() if folded.live else None,
         verified=folded.proven and not presenter.is_only_accepted() if _executed(folded) == "yes" else None,
         title=_title(root),
@@ -195,7 +197,7 @@ def view_of(
         trace_id=trace_id(root.trace_id),
         publish_at_ms=root.not_before_ms,
         publish_at_local=_local_schedule(root),
-        say_to_user=say_to_user(saga, told),
+        say_to_user=" ".join((say_to_user(saga, told), *failed)),
         next_action="fix_input" if folded.done and problems else next_action(folded.word, folded.done, folded.ruled),
         next_poll_after_s=poll_after_s(folded.word, folded.done, folded.ruled),
         external_version=pivot.external_version
@@ -206,6 +208,7 @@ def view_of(
         blockers=tuple(sorted(root.blocked_by)),
         approval=approval_of(saga),
         steps=tuple(_step(saga.root, row) for row in saga.members),
+        nested_sagas=nested_sagas(saga),
         answers=_answers(saga, folded, waiting),
         waiting_for=waiting,
         reviews=tuple(_reviews(saga)),

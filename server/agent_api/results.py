@@ -124,6 +124,7 @@ class CommandStatus(Result):
     problems: list[str] | None = Field(default=None, description="why it failed or needs review")
     fix: str | None = Field(default=None, description="how to submit a correction")
     next_version: int | None = None
+    nested_sagas: list[Step] | None = None
     warnings: list[str] | None = Field(default=None, description="where readers get something other than you sent")
     state: str
     phase: str | None = None
@@ -326,6 +327,7 @@ def full(view: CommandView) -> CommandStatus:
         fix=_fix(view),
         next_version=view.next_version,
         warnings=list(view.warnings) or None,
+        nested_sagas=[Step(name=child.name, state=child.state) for child in view.nested_sagas] or None,
         page_verified=view.page_verified,
         verified=None if view.object_kind == ARTICLE else view.verified,
         object=_object(view),

@@ -237,7 +237,7 @@ def steps_of(view: CommandView) -> RenderableType:
     """Format the steps. AUTHORIZED is shown as "not started", so that it is not mistaken for an approval."""
     rows = [
         (
-            step.name,
+            " / ".join((*(child.name for child in view.nested_sagas if step.name in child.steps), step.name)),
             "not started" if step.state == "AUTHORIZED" else step.state,
             step.attempts,
             step.reference or step.external_resource_id,

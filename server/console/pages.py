@@ -137,7 +137,11 @@ async def review(visit: Visit) -> Response:
         case=case,
         url=view.reference or case.row.result_reference,
         view=view,
-        facts=[(name, told(value)) for name, value in case.facts.items() if value and name != "three_way"],
+        facts=[
+            (name, told(value))
+            for name, value in {**case.facts, "arguments": case.arguments}.items()
+            if value and name != "three_way"
+        ],
         compared=compared,
         others=others,
         may=_may(visit),

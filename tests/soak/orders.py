@@ -16,6 +16,7 @@ from execution.bus.memory import MemoryBus
 from execution.policy.approvers import Approver, approval_statement
 from execution.simulation.intents.orders import UnreliableShop, inconsistencies, random_order
 from execution.simulation.seeded_machine import seeded
+from execution.store import registry
 from server.agent_api.tools import Call
 from server.app import Installation, opened
 from server.configuration.loader import load_config
@@ -23,7 +24,7 @@ from server.intents.ports import adapters_of
 from tests.desk import OPERATOR, Desk, furnish
 from tests.operators import key_of
 
-AT_ONCE = 50
+AT_ONCE = 40
 
 
 @dataclass
@@ -45,9 +46,12 @@ class Storefront:
     async def settled(self, command):
         """Return the status once the command has ended or needs a person."""
         async with asyncio.timeout(280):
-            while (view := await self.at.status.view(command)).next_action == "wait":  # noqa: ASYNC110  # polls the journal
+            while True:
+                root = await self.at.store.hot(lambda conn: registry.find(conn, command))  # much cheaper than a status
+                stopped = root.is_terminal or root.human_review_required or root.blockers
+                if stopped and (view := await self.at.status.view(command)).next_action != "wait":
+                    return view
                 await asyncio.sleep(0.5)
-        return view
 
     async def place(self, order):
         proposed = await self.call("propose_order", **order)

@@ -1,0 +1,56 @@
+"""The state of a command's nested sagas, derived from their steps."""
+
+from __future__ import annotations
+
+from execution.core import nested
+from execution.core.command import Saga
+from execution.core.states import IN_DOUBT, CompensationState, State
+from execution.proposal import NestedSagaView
+from execution.views.summary import NOT_RUN
+
+_OUTCOMES: dict[str, str] = {State.COMPENSATED: " and was rolled back", State.COMPENSATING: " and is being rolled back"}
+
+
+def nested_sagas(saga: Saga) -> tuple[NestedSagaView, ...]:
+    """Return each nested saga's state and steps."""
+    return tuple(
+        NestedSagaView(
+            name=child.name,
+            state=_state(saga, child),
+            on_failure=child.on_failure,
+            steps=tuple(row.command_type for row in child.rows(saga)),
+        )
+        for child in nested.children(saga)
+    )
+
+
+def failure_sentences(saga: Saga) -> list[str]:
+    """Describe the nested sagas that failed without failing the command."""
+    if saga.root.ending is not None and saga.root.state is not State.SUCCESS:
+        return []
+    sentences = []
+    for child, cause in nested.failures(saga).items():
+        error, outcome = cause.error_code or "abandoned", _OUTCOMES.get(_state(saga, child), "")
+        sentences.append(f'The "{child.name}" part failed at {cause.command_type} ({error}){outcome}.')
+        if left := [row.command_type for row in child.rows(saga) if row.compensation_state is CompensationState.FAILED]:
+            sentences.append(f"The effect of {', '.join(left)} was not undone and remains.")
+    return sentences
+
+
+def _state(saga: Saga, child: nested.Child) -> str:
+    rows = child.rows(saga)
+    own = {name for row in rows for name in (row.command_id, row.compensation_command)}
+    done = {row.compensation_state for row in rows if row.state is State.SUCCESS}
+    unfinished = not all(row.is_terminal for row in rows)
+    conditions = {
+        State.OUTCOME_UNKNOWN: any(row.state in IN_DOUBT for row in saga.members if row.command_id in own),
+        State.NEEDS_REVIEW: any(r.command_id in own and r.closed_at_ms is None for r in saga.reviews),
+        State.AUTHORIZED if unfinished else NOT_RUN: not done and all(row.started_at_ms is None for row in rows),
+        State.RUNNING: unfinished,
+        State.COMPENSATING: bool(done & {CompensationState.PENDING, CompensationState.RUNNING}),
+        State.COMPENSATED: done == {CompensationState.DONE},
+        State.SUCCESS: CompensationState.NOT_NEEDED in done
+        and child.name not in nested.failed_names(saga)
+        and not any(nested.blocks_pivot(saga, row) for row in rows),
+    }
+    return next((state for state, holds in conditions.items() if holds), State.FAILED)
