@@ -56,6 +56,7 @@ soak: $(VENV)/.dev ## run the long simulation, mutation, crash and fuzz tests
 services: ## install the system services that the test beds start (root, Debian)
 	tests/testbeds/services_install.sh
 	tests/testbeds/clients_install.sh
+	tests/testbeds/third_party/install.sh
 
 # The locks are universal (markers for other Pythons and systems) and name no index.
 lock: $(VENV)/.dev ## update the lock files

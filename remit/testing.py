@@ -89,6 +89,7 @@ class Harness:
         client: Replaces what `connect` would return.
         hooks: Wraps each write and lookup, for faults of your own.
         on_wait: Awaited with the number of seconds before the clock skips them.
+        place: The value of `ctx.place`.
     """
 
     def __init__(
@@ -98,8 +99,10 @@ class Harness:
         client: object = None,
         hooks: Hooks | None = None,
         on_wait: Callable[[float], Awaitable[object]] | None = None,
+        place: str = _TEST,
     ) -> None:
         self.clock = _SkippingClock()
+        self._place = place
         self._intent, self._settings, self._client, self._on_wait = intent, settings, client, on_wait
         self._faults = _Faults(hooks or Hooks())
         self._ids, self._key = Ulids(), generate_operator_key("tester")
@@ -128,7 +131,7 @@ class Harness:
         if self._client is not None:
             older = [replace(each, connect=lambda _: self._client) for each in intent.older]
             intent = replace(intent, connect=lambda _: self._client, older=older)
-        self._compiled = compile_intent(intent, {_TEST: Place(settings=self._settings)}, hooks=self._faults)
+        self._compiled = compile_intent(intent, {self._place: Place(settings=self._settings)}, hooks=self._faults)
         self._env = Worker(
             store=self.store,
             catalog=Catalog([self._compiled]),
@@ -170,7 +173,7 @@ class Harness:
         tool = self._compiled.tool
         assert tool is not None
         intake = Intake(self.store, self._env.catalog, self.clock, self._ids, self._env.settings)
-        return (await intake.propose(tool.proposal(_TEST, tool.arguments(**arguments)), _AGENT)).command_id
+        return (await intake.propose(tool.proposal(self._place, tool.arguments(**arguments)), _AGENT)).command_id
 
     async def settle(self, command_id: str, *, within_s: float = 3_600.0) -> Outcome:
         """Do all of the command's work that falls due within that many simulated seconds."""

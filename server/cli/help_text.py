@@ -49,6 +49,7 @@ WANTED: Final[Mapping[str, tuple[str, ...]]] = {
         "confirm-move",
         "version",
     ),
+    "Extend": ("intent",),
     "Test the engine": ("simulate", "prove"),
 }
 
@@ -139,6 +140,12 @@ upgrade --check
 migrate
 confirm-move --reason "moved to the new server"
 version
+intent new ticket --python --enable
+intent new branch --mcp "mcp-server-git --repository /srv/test" --tool git_create_branch
+intent check
+intent check refund.toml
+intent test ticket --place test --arguments '{"record_id": "test-{id}", "text": "Hello"}'
+intent test refund --place staging --setup ./new-order --count ./count-refunds
 simulate --seeds 100 --world all
 prove
 """.splitlines()

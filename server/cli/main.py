@@ -25,6 +25,7 @@ from server.cli import (
     doctor,
     freeze,
     inbox,
+    intent,
     keys,
     move,
     notify,
@@ -84,6 +85,7 @@ for module in (
     archive,
     proofs,
     move,
+    intent,
 ):
     module.register(app)
 parser = explained(app)

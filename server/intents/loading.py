@@ -39,8 +39,8 @@ def load_intent(config: Config, name: str) -> Intent:
     return intent
 
 
-def load_file(config: Config, name: str, path: Path) -> Intent:
-    """Load an intent from a file of any type in FILE_LOADERS. Raises ConfigError."""
+def load_file(config: Config | None, name: str, path: Path) -> Intent:
+    """Load an intent from a file of any type in FILE_LOADERS. Without a config, no copy is kept. Raises ConfigError."""
     if path.suffix not in FILE_LOADERS:
         raise ConfigError(str(path), "unsupported type of intent file", f"Use a {' or '.join(FILE_LOADERS)} file.")
     try:
@@ -52,6 +52,7 @@ def load_file(config: Config, name: str, path: Path) -> Intent:
         raise ConfigError(str(path), f"the file {error.problem}", error.fix) from None
     except OSError as error:
         fix = f"Check `file` under [intent.{name}] in {CONFIG_NAME}. A relative path starts at the home."
+        fix = fix if config else "Check the path."
         raise ConfigError(str(error.filename or path), error.strerror or "unreadable", fix) from None
     except DefinitionError as error:
         raise ConfigError(str(path), "the intent is invalid", str(error)) from None
@@ -78,14 +79,14 @@ def _installed(config: Config, name: str, where: str) -> Intent | Path:
     return found
 
 
-def _toml_file(config: Config, name: str, path: Path) -> Intent:
+def _toml_file(config: Config | None, name: str, path: Path) -> Intent:
     from server.intents.declared.loader import HISTORY_FOLDER, load  # only homes that use it pay for the import
     from server.intents.declared.runtime import Runtime
 
-    return load(path, Runtime(history=config.home / HISTORY_FOLDER, network=config.network))
+    return load(path, Runtime(history=config.home / HISTORY_FOLDER, network=config.network) if config else Runtime())
 
 
-def _python_file(config: Config, name: str, path: Path) -> Intent:
+def _python_file(config: Config | None, name: str, path: Path) -> Intent:
     variables = vars(_module(path, _files.read_text(path, bytes_max=CONFIG_BYTES_MAX)))
     intents = [each for each in (variables.get("intent"), *reversed(variables.values())) if isinstance(each, Intent)]
     if not intents:
@@ -121,4 +122,7 @@ def _importing(where: str, authors_path: str) -> Iterator[None]:
         raise ConfigError(where, f"the import raised {type(error).__name__}: {error}{line}", fix) from None
 
 
-FILE_LOADERS: Final[dict[str, Callable[[Config, str, Path], Intent]]] = {".py": _python_file, ".toml": _toml_file}
+FILE_LOADERS: Final[dict[str, Callable[[Config | None, str, Path], Intent]]] = {
+    ".py": _python_file,
+    ".toml": _toml_file,
+}

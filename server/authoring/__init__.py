@@ -1,0 +1,1 @@
+"""Tools for the authors of intents: skeletons, a static review, and fault tests against a test system."""

@@ -1,0 +1,214 @@
+"""Runs an intent against a test system, once for each fault at each write.
+
+Every scenario is a new command on the real engine with a temporary journal. The test plays an operator who knows the
+truth, so a correct intent ends each scenario as it ends its baseline: the run without a fault, or the plain rollback.
+"""
+
+from __future__ import annotations
+
+import asyncio
+from collections.abc import AsyncIterator, Iterator, Mapping, Sequence
+from dataclasses import dataclass
+from fnmatch import fnmatchcase
+from typing import Any, Final
+
+from pydantic import ValidationError
+
+from execution.api.model import Effect, Intent
+from execution.core.outcomes import CannotTell, Foreign, Landed, Present
+from execution.core.states import ReviewKind, Verdict
+from remit.testing import Harness, IntakeRefused, OperationRefused, Outcome
+from server.authoring.findings import Finding, Level, effects, findings, not_idempotent
+from server.authoring.fixtures import Fixtures
+from server.authoring.probe import Fault, Probe, Scenario, Write, writes_of
+from server.exits import CommandFailed, Exit
+
+RULINGS_MAX: Final = 4
+SETTLE_S: Final = 3_600.0
+_ENDED: Final = ("SUCCESS", "FAILED", "COMPENSATED")
+_EVERY_WRITE: Final = (Fault.LOST_REQUEST, Fault.LOST_RESPONSE, Fault.LATE_COMMIT, Fault.KILL_BEFORE, Fault.KILL_AFTER)
+
+
+@dataclass(frozen=True, kw_only=True)
+class Report:
+    """One scenario. `counts` has the change in each of the author's counters, and `rulings` what an operator did."""
+
+    scenario: str
+    state: str
+    arguments: Mapping[str, Any]
+    effects: Mapping[str, int | None]
+    counts: Mapping[str, float]
+    rulings: Sequence[str]
+    findings: list[Finding]
+
+    @property
+    def result(self) -> str:
+        return result_of(self.findings)
+
+
+def result_of(found: Sequence[Finding]) -> str:
+    """Return "failed", "unproven" or "passed"."""
+    levels = {finding.level for finding in found}
+    return next((level.value for level in (Level.FAILED, Level.UNPROVEN) if level in levels), "passed")
+
+
+def scenarios(intent: Intent, only: Sequence[str] = (), skip: Sequence[str] = ()) -> list[Scenario]:
+    """Return the selected scenarios, each after its baseline. Raises CommandFailed if a pattern matches none."""
+    rejectable = [name for name, effect in intent.effects.items() if effect in (Effect.COMPENSABLE, Effect.PIVOT)]
+    every = [Scenario(), *(Scenario(Fault.REJECTED, name, name) for name in rejectable)]
+    for write in writes_of(intent).values():
+        twice = [Fault.SENT_TWICE] if write.undoes or write.operation.idempotent else []
+        every += [Scenario(f, write.name, rejectable[-1] if write.undoes else "") for f in (*_EVERY_WRITE, *twice)]
+
+    def matching(pattern: str) -> list[Scenario]:
+        if found := [s for s in every if any(fnmatchcase(text, pattern) for text in (s.name, s.target, s.fault))]:
+            return found
+        fix = f"Use a step ({', '.join(writes_of(intent))}), a fault ({', '.join(Fault)}) or STEP:FAULT."
+        raise CommandFailed("usage", f'No scenario matches "{pattern}".', fix, Exit.USAGE)
+
+    chosen = set[Scenario]().union(*map(matching, only or ["*"])).difference(*map(matching, skip))
+    chosen |= {Scenario(), *map(_baseline, chosen)}
+    return [scenario for scenario in every if scenario in chosen]
+
+
+def _baseline(scenario: Scenario) -> Scenario:
+    if scenario.rejected and scenario.fault is not Fault.REJECTED:
+        return Scenario(Fault.REJECTED, scenario.rejected, scenario.rejected)
+    return Scenario()
+
+
+@dataclass(frozen=True)
+class FaultTest:
+    intent: Intent
+    place: str
+    settings: Any
+    fixtures: Fixtures
+
+    async def run(self, chosen: Sequence[Scenario]) -> AsyncIterator[Report]:
+        """Run the scenarios, except those whose baseline failed or did not reach their step. Raises CommandFailed."""
+        usable: dict[Scenario, Report] = {}
+        for scenario in chosen:
+            baseline = usable.get(_baseline(scenario))
+            if scenario.target and (baseline is None or baseline.effects[scenario.target] == 0):
+                continue
+            report = await self._run(scenario, baseline)
+            if report.result != Level.FAILED:
+                usable[scenario] = report
+            yield report
+
+    async def _run(self, scenario: Scenario, baseline: Report | None) -> Report:
+        arguments = await asyncio.to_thread(self.fixtures.arguments)
+        before = await asyncio.to_thread(self.fixtures.counts, arguments)
+        probe = Probe(self.intent, scenario)
+        harness = Harness(self.intent, self.settings, hooks=probe, on_wait=probe.before_wait, place=self.place)
+        async with harness:
+            if scenario.fault is Fault.KILL_BEFORE:
+                harness.crash_before(scenario.target)
+            if scenario.fault is Fault.KILL_AFTER:
+                harness.crash_after(scenario.target)
+            outcome, rulings = await _finish(harness, probe, scenario, await _start(harness, arguments))
+            await _final_lookups(probe)
+            codes = [row.error_code for row in (await harness.saga(outcome.command_id)).members if row.error_code]
+        after = await asyncio.to_thread(self.fixtures.counts, arguments)
+        twice, writes = scenario.target if scenario.fault is Fault.SENT_TWICE else None, probe.writes.values()
+        report = Report(
+            scenario=scenario.name,
+            state=outcome.state,
+            arguments=arguments,
+            effects={write.name: effects(write, sent_twice=write.name == twice) for write in writes},
+            counts={name: round(after.get(name, 0) - before.get(name, 0), 6) for name in before | after},
+            rulings=rulings,
+            findings=[f for w in writes for f in findings(w, sent_twice=w.name == twice, counted=bool(after))],
+        )
+        if report.result != Level.FAILED:
+            cause = _cause(probe) or outcome.error or ", ".join(codes) or "see the log above"
+            report.findings.extend(_ending(scenario, report, baseline, probe, cause))
+        return report
+
+
+async def _start(harness: Harness, arguments: Mapping[str, Any]) -> Outcome:
+    try:
+        return await harness.run(**arguments)
+    except ValidationError as error:
+        problem = "; ".join(": ".join((*map(str, each["loc"]), each["msg"])) for each in error.errors())
+    except IntakeRefused as error:
+        problem = error.detail or error.code
+    raise CommandFailed("invalid_arguments", f"Invalid arguments: {problem}", "Correct --arguments.", Exit.USAGE)
+
+
+async def _finish(harness: Harness, probe: Probe, scenario: Scenario, outcome: Outcome) -> tuple[Outcome, list[str]]:
+    """Rule on the reviews that the injected fault is expected to cause."""
+    rulings: list[str] = []
+    await probe.deliver_delayed()
+    await probe.before_wait(0)
+    for _ in range(RULINGS_MAX if scenario.target else 0):
+        if outcome.state not in _ENDED:
+            target = probe.writes[scenario.target]
+            outcome = await harness.settle(outcome.command_id, within_s=SETTLE_S + target.quiescent_s)
+        saga = await harness.saga(outcome.command_id)
+        review = next((each for each in saga.reviews if each.closed_at_ms is None), None)
+        write = probe.writes.get(saga.member(review.command_id).command_type.lower()) if review else None
+        if review is None or write is None or (verdict := _verdict(scenario, write, review.kind)) is None:
+            break
+        try:
+            outcome = await harness.rule(outcome.command_id, verdict)
+        except OperationRefused:
+            break
+        rulings.append(verdict.value)
+    return outcome, rulings
+
+
+def _verdict(scenario: Scenario, write: Write, kind: ReviewKind) -> Verdict | None:
+    if write.name == scenario.rejected:
+        return Verdict.ABANDON
+    if write.name == scenario.target and kind is ReviewKind.OUTCOME_UNKNOWN and not write.unclear:
+        return Verdict.PRESENT if write.receipts else Verdict.ABSENT
+    return None
+
+
+async def _final_lookups(probe: Probe) -> None:
+    """Look for what the engine does not: a second copy that has no ID, and what an unverified compensation left."""
+    await probe.before_wait(0)
+    for write in probe.writes.values():
+        if len(write.receipts) > 1 and not write.ids and write.read:
+            await asyncio.sleep(write.lag_s)
+            await write.look()
+        if write.undoes and write.receipts and not write.read and isinstance(await write.undoes.look(), Present):
+            await asyncio.sleep(write.undoes.lag_s)
+            await write.undoes.look()
+
+
+def _cause(probe: Probe) -> str:
+    for write in probe.writes.values():
+        if write.responses and not isinstance(response := write.responses[-1], Landed):
+            return f'"{write.name}" got {response.code}'
+        if isinstance(write.last_lookup, CannotTell | Foreign):
+            return f'the lookup of "{write.name}" got {write.last_lookup.code}'
+    return ""
+
+
+def _ending(scenario: Scenario, report: Report, baseline: Report | None, probe: Probe, cause: str) -> Iterator[Finding]:
+    """Compare the final state and the author's counters with the baseline."""
+    expected = _ENDED if scenario.fault is Fault.REJECTED else (baseline.state if baseline else "SUCCESS",)
+    target = probe.writes.get(scenario.target)
+    if target and not target.attempted:
+        message = f'The command did not reach "{target.name}" ({cause}). Give each scenario fresh data with --setup.'
+        yield Finding(Level.FAILED, "step_not_reached", message)
+    elif report.state not in expected:
+        fix = "Check the test system, the place's settings and the arguments."
+        if target and not target.operation.lookup and scenario.fault is not Fault.REJECTED:
+            fix = f'Give "{target.name}" a lookup, so that Remit can recover its result.'
+        message = f"The command is {report.state} instead of {expected[-1]} ({cause}). {fix}"
+        yield Finding(Level.FAILED, "unexpected_state", message)
+    elif baseline is None:
+        if report.counts and not any(report.counts.values()):
+            message = "No number from --count changed when the command succeeded. Make it count what the steps write."
+            yield Finding(Level.UNPROVEN, "counter_unchanged", message)
+    elif scenario.fault is not Fault.REJECTED:
+        for name in {**baseline.counts, **report.counts}:
+            if (found := report.counts.get(name, 0)) != (wanted := baseline.counts.get(name, 0)):
+                evidence = f'the count "{name}" changed by {found} instead of {wanted}'
+                if target and len(target.responses) > 1:
+                    yield not_idempotent(target.name, evidence)
+                else:
+                    yield Finding(Level.FAILED, "count_differs", f"Compared with {baseline.scenario}, {evidence}.")

@@ -1,0 +1,229 @@
+"""Sits between the engine and a test system, injects one scenario's fault, and records what really happened.
+
+The probe sees the responses that it hides from the engine. It therefore knows which writes the system acknowledged,
+independently of the intent's lookups, and can tell when a lookup is wrong.
+"""
+
+from __future__ import annotations
+
+import asyncio
+import math
+from collections.abc import Awaitable, Callable
+from dataclasses import dataclass, field
+from enum import StrEnum
+from functools import partial
+from typing import Final
+
+from execution.api.calls import AnyContext, Hooks, WrappedRequest
+from execution.api.model import Compensation, Effect, Intent, Step
+from execution.api.user_code import UserCodeError, call
+from execution.core.outcomes import (
+    Absent,
+    Answer,
+    CannotTell,
+    FailureClass,
+    Landed,
+    Lost,
+    Present,
+    Receipt,
+    Refused,
+    Sighting,
+    Unprepared,
+)
+from execution.core.request import Prepared
+
+POLL_S: Final = 0.25
+LOOKUP_TIMEOUT_S: Final = 15.0
+INJECTED_REJECTION: Final = "rejected_by_test"
+
+
+class Fault(StrEnum):
+    NONE = "no-fault"
+    REJECTED = "rejected"
+    LOST_REQUEST = "lost-request"
+    LOST_RESPONSE = "lost-response"
+    LATE_COMMIT = "late-commit"
+    KILL_BEFORE = "kill-before"
+    KILL_AFTER = "kill-after"
+    SENT_TWICE = "sent-twice"
+
+
+@dataclass(frozen=True)
+class Scenario:
+    """One command, with `fault` at the write `target`. The step `rejected` is refused, which starts a rollback."""
+
+    fault: Fault = Fault.NONE
+    target: str = ""
+    rejected: str = ""
+
+    @property
+    def name(self) -> str:
+        return f"{self.target}:{self.fault}" if self.target else self.fault.value
+
+
+@dataclass
+class Write:
+    """What the probe saw of one step or compensation."""
+
+    name: str
+    operation: Step | Compensation
+    undoes: Write | None = None
+    key: str = ""
+    lag_s: float = 0.0
+    quiescent_s: float = 0.0
+    attempted: bool = False
+    responses: list[Answer] = field(default_factory=list)
+    read: Callable[[], Awaitable[Sighting]] | None = None
+    last_lookup: Sighting | None = None
+    rows: int = 0
+    """The most matches that a lookup returned."""
+    visible_by_s: float | None = None
+    """Until the lookup finds an acknowledged write: the loop time by which it must."""
+    missed: bool = False
+    found_unwritten: bool = False
+
+    @property
+    def receipts(self) -> list[Receipt]:
+        return [response.receipt for response in self.responses if isinstance(response, Landed)]
+
+    @property
+    def ids(self) -> set[str]:
+        """The IDs that the system returned. A response without one has the key in its place."""
+        return {each.resource_id for each in self.receipts if each.resource_id != self.key or "id" in each.data}
+
+    @property
+    def unclear(self) -> bool:
+        """Whether one of the system's own responses left the outcome unknown."""
+        return any(isinstance(response, Lost) for response in self.responses)
+
+    async def look(self) -> Sighting | None:
+        """Repeat the engine's latest lookup, if there was one."""
+        if self.read is None:
+            return None
+        try:
+            return self.record(await asyncio.wait_for(self.read(), LOOKUP_TIMEOUT_S))
+        except Unprepared as error:
+            return self.record(CannotTell(code=error.code))
+        except TimeoutError:
+            return self.record(CannotTell(code="no_answer_in_time"))
+
+    def record(self, found: Sighting) -> Sighting:
+        self.last_lookup = found
+        if isinstance(found, Present):
+            self.rows, self.visible_by_s = max(self.rows, found.rows), None
+        return found
+
+    async def wait_until_visible(self) -> None:
+        """The engine's clock skips waits, but the system needs its declared lag in real time."""
+        while self.visible_by_s is not None:
+            overdue = asyncio.get_running_loop().time() >= self.visible_by_s
+            if isinstance(await self.look(), Present):
+                return
+            if overdue:
+                self.missed, self.visible_by_s = True, None
+            else:
+                await asyncio.sleep(POLL_S)
+
+
+def writes_of(intent: Intent) -> dict[str, Write]:
+    """Return an empty record for each step, and then for each compensation in the order of a rollback."""
+    writes = {step.name: Write(step.name, step) for step in intent.all_steps}
+    for step in reversed(intent.all_steps):
+        if step.compensation and intent.effects[step.name] is Effect.COMPENSABLE:
+            writes[f"undo_{step.name}"] = Write(f"undo_{step.name}", step.compensation, writes[step.name])
+    return writes
+
+
+class Probe(Hooks):
+    """The hooks of one scenario. Kills are left to the harness."""
+
+    def __init__(self, intent: Intent, scenario: Scenario) -> None:
+        self.writes = writes_of(intent)
+        self._scenario = scenario
+        self._delayed: Callable[[], Awaitable[None]] | None = None
+        self._delay_left_s = math.inf
+
+    def write(self, ctx: AnyContext, prepared: Prepared) -> Prepared:
+        write, bounds = self.writes[ctx.step], prepared.bounds
+        write.key, write.lag_s, write.quiescent_s = ctx.key, bounds.stale_s, bounds.quiescent_after_s() or 0
+        return _Intercepted(prepared, partial(self._send, ctx, prepared))
+
+    async def lookup(self, ctx: AnyContext, read: Callable[[], Awaitable[Sighting]]) -> Sighting:
+        write = self.writes[ctx.step]
+        write.read, step = read, write.undoes
+        found = write.record(await read())
+        if isinstance(found, Present) and not write.receipts and not write.unclear:
+            # A compensation is rightly done if its step never happened, or another compensation removed the object.
+            write.found_unwritten |= step is None or (bool(step.receipts) and not isinstance(await step.look(), Absent))
+        return found
+
+    async def before_wait(self, seconds: float) -> None:
+        """Deliver a delayed request as late as its bounds allow, and let the lookups catch up."""
+        self._delay_left_s -= seconds
+        if self._delay_left_s <= 0:
+            await self.deliver_delayed()
+        for write in self.writes.values():
+            await write.wait_until_visible()
+
+    async def deliver_delayed(self) -> None:
+        delayed, self._delayed = self._delayed, None
+        if delayed is not None:
+            await delayed()
+
+    async def _send(self, ctx: AnyContext, prepared: Prepared, send: Callable[[], Awaitable[Answer]]) -> Answer:
+        write, scenario, bounds = self.writes[ctx.step], self._scenario, prepared.bounds
+        fault = scenario.fault if write.name == scenario.target and not write.attempted else Fault.NONE
+        write.attempted = True
+        if write.name == scenario.rejected:
+            return Refused(failure=FailureClass.BUSINESS, code=INJECTED_REJECTION)
+        if fault is Fault.LATE_COMMIT:
+            self._delayed = partial(_deliver_copy, write, ctx, prepared)
+            self._delay_left_s = math.inf if bounds.max_run_s is None else bounds.transit_s + bounds.max_run_s
+        if fault in (Fault.LOST_REQUEST, Fault.LATE_COMMIT):
+            return Lost(code="connection_lost")
+        response = await _deliver(write, send)
+        await self.deliver_delayed()  # the resent request has overtaken it
+        if fault is Fault.SENT_TWICE:
+            await _deliver_copy(write, ctx, prepared)
+        return Lost(code="connection_lost") if fault is Fault.LOST_RESPONSE else response
+
+
+async def _deliver(write: Write, send: Callable[[], Awaitable[Answer]]) -> Answer:
+    write.responses.append(Lost(code="no_answer_in_time"))  # stays if a timeout cancels the call
+    response = write.responses[-1] = await send()
+    if isinstance(response, Landed) and write.operation.lookup and not write.missed:
+        write.visible_by_s = asyncio.get_running_loop().time() + write.lag_s
+    if write.undoes:
+        write.undoes.visible_by_s = None
+    return response
+
+
+async def _deliver_copy(write: Write, ctx: AnyContext, original: Prepared) -> None:
+    """An action can be called again, but a prepared request has one connection and must be built again."""
+    prepare, timeout_s = write.operation.prepare, write.operation.timeout_s
+
+    async def send() -> Answer:
+        try:
+            async with asyncio.timeout(timeout_s):
+                copy: Prepared = await call(write.name, partial(prepare, ctx), threads=True) if prepare else original
+                try:
+                    return await copy.connect() or await copy.send(timeout_s)
+                finally:
+                    await copy.close()
+        except Unprepared as error:
+            return Refused(failure=error.failure, code=error.code)
+        except UserCodeError:
+            return Lost(code="prepare_raised")
+        except TimeoutError:
+            return Lost(code="no_answer_in_time")
+
+    await _deliver(write, send)
+
+
+class _Intercepted(WrappedRequest):
+    def __init__(self, inner: Prepared, around: Callable[[Callable[[], Awaitable[Answer]]], Awaitable[Answer]]) -> None:
+        super().__init__(inner)
+        self._around = around
+
+    async def send(self, deadline_s: float) -> Answer:
+        return await self._around(partial(super().send, deadline_s))

@@ -1,0 +1,167 @@
+"""The text of a new intent: for an HTTP API, in Python, or for tools of an MCP server."""
+
+from __future__ import annotations
+
+import json
+import re
+from collections.abc import Mapping, Sequence
+from dataclasses import dataclass
+from importlib.resources import files
+from typing import TYPE_CHECKING, Any, Final
+
+import tomlkit
+
+from execution.api.model import RESERVED_ARGUMENTS, REVISION
+
+if TYPE_CHECKING:
+    from mcp_types import Tool
+
+DEPTH_MAX: Final = 6
+DESCRIPTION_CHARS_MAX: Final = 300
+_KEY: Final = "request_id"
+_LIMITS: Final = {
+    "string": {"minLength": "min", "maxLength": "max", "enum": "choices"},
+    "integer": {"minimum": "min", "maximum": "max", "enum": "choices"},
+    "number": {"minimum": "min", "maximum": "max"},
+    "boolean": {},
+}
+_LOOKUP_HINT: Final = (
+    "# Without a lookup, the tool is called at most once and a lost response opens a review.",
+    '# lookup = { tool = "READ_ONLY_TOOL", items = "body", match = "item.name == args.name" }',
+)
+
+
+@dataclass(frozen=True)
+class Skeleton:
+    """A file's text, the settings of a test place for it, and what its author must still do."""
+
+    suffix: str
+    text: str
+    settings: Mapping[str, str]
+    notes: Sequence[str] = ()
+
+    def section(self, name: str, file: str) -> str:
+        """Return the lines of remit.toml that enable the intent."""
+        return f"[intent.{name}]\nfile = {_toml(file)}\n\n[intent.{name}.test]\n{tomlkit.dumps(self.settings)}"
+
+
+def for_http(name: str, url: str | None) -> Skeleton:
+    """Return two steps on a REST API."""
+    note = "Replace the requests with those of your API, and check the url of the test place."
+    return Skeleton(".toml", _template("http", name), {"url": url or "https://test.example.invalid/api"}, [note])
+
+
+def for_python(name: str) -> Skeleton:
+    """Return two steps that write files, so that they run without any service."""
+    return Skeleton(".py", _template("python", name), {"folder": f"{name}-test"})
+
+
+def for_tools(
+    name: str, tools: Sequence[Tool], *, command: Sequence[str], url: str, env: Sequence[str], bearer_env: str | None
+) -> Skeleton:
+    """Return one step for each tool, pinned to its present schema. Secrets are referred to by their variables."""
+    from server.intents.declared.mcp_client import schema_digest
+
+    system: dict[str, Any] = {"url": "${settings.url}"} if url else {"command": list(command)}
+    settings = {"url": url} if url else {}
+    for variable in env:
+        secret = _identifier(variable.lower())
+        system.setdefault("env", {})[variable], settings[f"{secret}_env"] = f"${{secrets.{secret}}}", variable
+    if bearer_env:
+        system["bearer"], settings["token_env"] = "${secrets.token}", bearer_env
+    arguments: dict[str, Any] = {_KEY: {"description": "Identifies this request. Use the same value when you retry."}}
+    notes = ["Review the file: agents see its descriptions and control every argument. Move fixed values to settings."]
+    steps, names = [], list[str]()
+    for tool in tools:
+        step = _identifier(tool.name.lower())[:50]
+        names.append(f"{step}_{len(names) + 1}" if len(step) < 3 or step in names else step)
+        passed = _add_arguments(tool, arguments, notes)
+        call = {"name": names[-1], "tool": tool.name, "schema": schema_digest(tool), "arguments": passed}
+        steps += ["", "[[steps]]", *_lines(call), *_LOOKUP_HINT]
+    lines = [
+        *_lines({"name": name, "summary": _brief(tools[0].description) or f"Call {names[0]}"}),
+        f'key = "{_KEY}"  # Prefer an argument that names the business object.',
+        *("", "[arguments]", *_lines(arguments), "", "[systems.upstream]", *_lines(system), *steps, ""),
+    ]
+    return Skeleton(".toml", "\n".join(lines), settings, notes)
+
+
+def _add_arguments(tool: Tool, arguments: dict[str, Any], notes: list[str]) -> dict[str, str]:
+    """Declare the tool's parameters, and return the templates that pass them on. Tools share equal parameters."""
+    passed, schema = dict[str, str](), tool.input_schema
+    for parameter, declared in _members(schema, schema, 0).items():
+        if declared is None:
+            kind = "required" if parameter in schema.get("required", ()) else "optional"
+            notes.append(f'The {kind} parameter "{parameter}" of {tool.name} has no fixed type. Add it by hand.')
+            continue
+        own = _identifier(parameter)
+        while (
+            own in (*RESERVED_ARGUMENTS, REVISION)
+            or arguments.get(own, declared) != declared
+            or f"${{args.{own}}}" in passed.values()
+        ):
+            own = f"tool_{own}"
+        arguments[own], passed[parameter] = declared, f"${{args.{own}}}"
+    return passed
+
+
+def _members(schema: Mapping[str, Any], root: Mapping[str, Any], depth: int) -> dict[str, Any]:
+    members: dict[str, Any] = {}
+    for name, member in (schema.get("properties") or {}).items():
+        declared = _argument(member, root, depth + 1)
+        if declared and name not in schema.get("required", ()):
+            declared["type"] += "?"
+        members[name] = declared["type"] if declared and len(declared) == 1 else declared
+    return members
+
+
+def _argument(schema: Any, root: Mapping[str, Any], depth: int) -> dict[str, Any] | None:
+    """Translate a JSON Schema, or return None if no argument type fits. A union becomes its first type that does."""
+    if not isinstance(schema, dict) or depth > DEPTH_MAX:
+        return None
+    described = {"description": text} if (text := _brief(schema.get("description"))) else {}
+    kind = schema.get("type", "string" if all(isinstance(each, str) for each in schema.get("enum", [0])) else None)
+    options = schema.get("anyOf") or schema.get("oneOf") or schema.get("allOf") or []
+    if "$ref" in schema:
+        options = [root.get("$defs", root.get("definitions", {})).get(schema["$ref"].rpartition("/")[2])]
+    elif isinstance(kind, list):
+        options = [schema | {"type": each} for each in kind]
+    for option in options:
+        if found := _argument(option, root, depth + 1):
+            return found | described
+    if kind == "array":
+        item = _argument(schema.get("items"), root, depth + 1)
+        return item | {"type": f"{item['type']}[]"} | described if item and "[]" not in item["type"] else None
+    if kind == "object":
+        fields = _members(schema, root, depth)
+        usable = fields and all(member and name == _identifier(name) for name, member in fields.items())
+        return {"type": kind, "fields": fields, **described} if usable else None
+    if not isinstance(kind, str) or kind not in _LIMITS:
+        return None
+    limits = {ours: schema[theirs] for theirs, ours in _LIMITS[kind].items() if schema.get(theirs) is not None}
+    return {"type": kind, **limits, **described}
+
+
+def _template(kind: str, name: str) -> str:
+    return (files("server.authoring") / f"{kind}.template").read_text("utf-8").replace("INTENT_NAME", name)
+
+
+def _identifier(text: str) -> str:
+    name = re.sub(r"\W", "_", text, flags=re.ASCII)
+    return name if name[:1].isalpha() else f"tool_{name}"
+
+
+def _brief(description: object) -> str:
+    return " ".join(str(description or "").strip().partition("\n\n")[0].split())[:DESCRIPTION_CHARS_MAX]
+
+
+def _lines(table: Mapping[str, Any]) -> list[str]:
+    return [f"{tomlkit.key(key).as_string()} = {_toml(value)}" for key, value in table.items()]
+
+
+def _toml(value: Any) -> str:
+    if isinstance(value, dict):
+        return f"{{ {', '.join(_lines(value))} }}" if value else "{}"
+    if isinstance(value, list):
+        return f"[{', '.join(_toml(each) for each in value if each is not None)}]"
+    return json.dumps(value, ensure_ascii=False).replace("\x7f", "\\u007f")

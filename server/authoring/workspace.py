@@ -1,0 +1,203 @@
+"""Finds, creates and describes the intents that an author works on."""
+
+from __future__ import annotations
+
+import asyncio
+import json
+import os
+import re
+import shlex
+import tomllib
+from collections.abc import Sequence
+from pathlib import Path
+from typing import Any
+
+from execution.api.compiler import compile_intent
+from execution.api.model import Intent, secret_fields
+from execution.core.outcomes import Unprepared
+from remit import _files
+from server.authoring import skeletons
+from server.authoring.fixtures import words_of
+from server.authoring.probe import writes_of
+from server.configuration.loader import CONFIG_BYTES_MAX, CONFIG_NAME, Config, ConfigError, load_config
+from server.configuration.validation import RESERVED_INTENTS
+from server.exits import CommandFailed, Exit
+from server.intents.declared.loader import parse
+from server.intents.declared.models import check_url
+from server.intents.declared.schema import Invalid
+from server.intents.loading import FILE_LOADERS, load_file, load_intent
+from server.intents.places import places_of
+
+
+def usage(message: str, fix: str) -> CommandFailed:
+    """Return the error for a wrong command line."""
+    return CommandFailed("usage", message, fix, Exit.USAGE)
+
+
+def check_name(name: str) -> None:
+    """Raise CommandFailed unless an intent can have this name."""
+    if not re.fullmatch(r"[a-z][a-z0-9_]{2,30}", name):
+        raise usage(
+            f'Invalid intent name "{name}".', "Use 3 to 31 characters from a-z, 0-9 and _, with a letter first."
+        )
+    if name in RESERVED_INTENTS:
+        raise usage(f'The intent name "{name}" is reserved.', "Choose another.")
+
+
+def check_address(option: str, url: str) -> None:
+    """Raise CommandFailed unless a declared intent may use this URL."""
+    try:
+        check_url(option, url, plain_http=False)
+    except Invalid as error:
+        fix = "Use https://HOST/PATH without a login or query, or http:// on loopback."
+        raise usage(f"{option} {error.problem}.", fix) from None
+
+
+def from_server(
+    config: Config | None, name: str, server: str, wanted: Sequence[str], env: Sequence[str], bearer_env: str | None
+) -> skeletons.Skeleton:
+    """Return a skeleton for the wanted tools of an MCP server. Calls none of them."""
+    from server.intents.declared.mcp_client import list_tools
+
+    url = server if re.match(r"\w+://", server) else ""
+    if env if url else bearer_env:
+        raise usage("That credential does not fit this server.", "Use --env with a command, --bearer-env with a URL.")
+    if url:
+        check_address("--mcp", url)
+    # Workers start the server in the intent's folder, where relative paths would mean something else.
+    command = [] if url else [_absolute(word) for word in words_of("--mcp", server)]
+    options: dict[str, Any] = {"network": config.network()} if config and url else {}
+    headers = {"Authorization": f"Bearer {_variable(config, bearer_env)}"} if bearer_env else {}
+    values = {variable: _variable(config, variable) for variable in env}
+    try:
+        listed = asyncio.run(list_tools(command=command, url=url, env=values, headers=headers, **options))
+    except Unprepared as error:
+        fix = "Check the URL and --bearer-env." if url else "Run its command yourself, and pass variables with --env."
+        raise CommandFailed(error.code, f"Cannot list the MCP server's tools ({error.code}).", fix) from None
+    tools = {tool.name: tool for tool in listed}
+    writing = [tool.name for tool in listed if not (tool.annotations and tool.annotations.read_only_hint)]
+    chosen = wanted or ([name] if name in tools else writing if len(writing) == 1 else [])
+    if not chosen or not tools.keys() >= set(chosen):
+        problem = next((f'The server has no tool "{each}".' for each in chosen if each not in tools), "Choose a tool.")
+        raise usage(problem, f"Pass --tool with one of: {', '.join(tools) or '(none)'}.")
+    selected = [tools[each] for each in chosen]
+    return skeletons.for_tools(name, selected, command=command, url=url, env=env, bearer_env=bearer_env)
+
+
+def _absolute(word: str) -> str:
+    return str(Path(word).absolute()) if re.search(r"[./]", word) and os.path.exists(word) else word
+
+
+def _variable(config: Config | None, name: str) -> str:
+    if not name.isidentifier():
+        raise usage("Invalid environment variable name.", "Export the variable and pass only its name.")
+    config = config or load_config()
+    try:
+        return config.secret("intent", "credential", None, name).value
+    except ConfigError:
+        raise usage(f"The environment variable {name} is not set.", "Export it and try again.") from None
+
+
+def create(name: str, skeleton: skeletons.Skeleton, path: Path, *, enable_in: Config | None, file: str) -> Intent:
+    """Write the skeleton without replacing anything, and optionally append its section to remit.toml."""
+    if path.suffix != skeleton.suffix:
+        raise usage(f"{path} has the wrong extension.", f"Use {skeleton.suffix}.")
+    if path.exists():
+        raise CommandFailed("exists", f"{path} already exists.", "Choose another name, or remove the file.")
+    if skeleton.suffix == ".toml":
+        parse(skeleton.text, source=str(path))
+    added = f"\n{skeleton.section(name, file)}"
+    if enable_in:
+        raw = _files.read_bytes(enable_in.home / CONFIG_NAME, bytes_max=CONFIG_BYTES_MAX)
+        try:
+            tomllib.loads(raw.decode("utf-8-sig") + added)
+        except ValueError:
+            problem = f"Cannot add [intent.{name}] to {CONFIG_NAME}: it is already there, or the file is not UTF-8."
+            raise CommandFailed("exists", problem, "Omit --enable and edit the file yourself.") from None
+    path.parent.mkdir(mode=0o755, parents=True, exist_ok=True)
+    path.touch(mode=0o644, exist_ok=False)
+    path.write_text(skeleton.text, encoding="utf-8")
+    if enable_in:
+        with (enable_in.home / CONFIG_NAME).open("a", encoding="utf-8") as settings:
+            settings.write(added)
+    return load_file(None, name, path)
+
+
+def sample_command(intent: Intent, place: str) -> str:
+    """Return a command line that tests the intent, with a placeholder for each required argument."""
+    schema = intent.arguments.model_json_schema()
+    samples = {"string": "test-{id}", "boolean": True, "array": [], "object": {}}
+    arguments = {}
+    for name in schema.get("required", ()):
+        member = schema["properties"][name]
+        kind = "object" if "$ref" in member else member.get("type")
+        arguments[name] = member.get("enum", [samples.get(kind, 1)])[0]
+    return f"remit intent test {intent.name} --place {place} --arguments {shlex.quote(json.dumps(arguments))}"
+
+
+def everything(config: Config) -> list[str]:
+    """Return the enabled intents, or else the files in the home's `intents` folder."""
+    drafts = [str(path) for path in sorted(config.home.glob("intents/*")) if path.suffix in FILE_LOADERS]
+    if found := list(config.settings.intent) or drafts:
+        return found
+    raise CommandFailed("unknown_intent", "This home has no custom intents.", "Run `remit intent new NAME`.")
+
+
+def describe(home: Path | None, target: str) -> dict[str, Any]:
+    """Validate an intent, given by name or file, and return its steps or its error. Contacts no system."""
+    try:
+        config = None if Path(target).suffix else load_config(home)
+        if config and target in config.settings.intent:
+            intent = load_intent(config, target)
+            places = places_of(config, intent)
+        else:
+            path = _draft(config, target) if config else Path(target)
+            intent, places = load_file(None, path.stem, path), {}
+            check_name(intent.name)
+        compile_intent(intent, places)
+    except (ConfigError, CommandFailed) as error:
+        return {"name": target, "valid": False, "error": {"code": error.code, "message": str(error), "fix": error.fix}}
+    steps, warnings = [], [] if places else [f"No settings were checked. They belong in [intent.{intent.name}.PLACE]."]
+    for name, write in writes_of(intent).items():
+        lookup, idempotent = write.operation.lookup is not None, write.operation.idempotent
+        recovery = "resend" if idempotent else "look it up" if lookup else "operator review"
+        effect = "compensation" if write.undoes else intent.effects[name].lower()
+        steps.append({"name": name, "effect": effect, "verified": lookup, "after_lost_response": recovery})
+        if not lookup:
+            warnings.append(f'"{name}" has no lookup, so Remit cannot verify or audit it.')
+    return {"name": intent.name, "valid": True, "places": list(places), "steps": steps, "warnings": warnings}
+
+
+def _draft(config: Config, name: str) -> Path:
+    for suffix in FILE_LOADERS:
+        if (path := config.home / "intents" / f"{name}{suffix}").exists():
+            return path
+    raise _not_enabled(config, name)
+
+
+def _not_enabled(config: Config, name: str) -> CommandFailed:
+    known = ", ".join(config.settings.intent) or "none"
+    fix = f'Add [intent.{name}] with file = "PATH", and a place [intent.{name}.test]. Enabled intents: {known}.'
+    return CommandFailed("unknown_intent", f'Intent "{name}" is not enabled in {config.home / CONFIG_NAME}.', fix)
+
+
+def system_under_test(config: Config, name: str, place: str | None) -> tuple[Intent, str, object]:
+    """Return the intent, and the place that the author named with its settings. There is never a default."""
+    if name not in config.settings.intent:
+        raise _not_enabled(config, name)
+    intent = load_intent(config, name)
+    places = places_of(config, intent)
+    if place is None or place not in places:
+        problem = f'"{name}" has no place "{place}".' if place else "This test makes real writes, so it needs --place."
+        fix = f"Configure a test system in [intent.{name}.test] and pass --place test. Places: {', '.join(places)}."
+        raise usage(problem, fix)
+    sections = config.settings.intent[name].places()
+    for other, section in sections.items():
+        if other != place and section.model_extra == sections[place].model_extra:
+            problem = f'Place "{place}" has the same settings as "{other}", so the test would write to that system.'
+            raise usage(problem, f"Give [intent.{name}.{place}] its own URL or credentials.")
+    settings = places[place].settings
+    for field in secret_fields(intent.settings):
+        if secret := getattr(settings, field):
+            secret.get()  # a missing secret would otherwise look like an outage
+    return intent, place, settings

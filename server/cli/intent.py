@@ -1,0 +1,219 @@
+"""`remit intent new`, `check` and `test`: commands for the authors of intents. None of them opens the journal."""
+
+from __future__ import annotations
+
+import asyncio
+import logging
+import sys
+from collections import defaultdict
+from collections.abc import Iterator, Sequence
+from contextlib import contextmanager, redirect_stdout
+from dataclasses import asdict
+from pathlib import Path
+from typing import TYPE_CHECKING, Annotated, Final
+
+import typer
+from rich.console import RenderableType
+
+from remit import _files
+from server.cli.help_text import group
+from server.cli.options import HomeOption, JsonOption, with_home
+from server.cli.output import Output, counted, line, table
+from server.configuration.loader import load_config
+from server.exits import Exit
+
+if TYPE_CHECKING:
+    from server.authoring.fault_test import Report
+
+ARGUMENTS_BYTES_MAX: Final = 1024 * 1024
+_COUNTED_FROM: Final = (
+    "Effects are counted from the system's responses and your lookups; ? means that these cannot tell. Side effects "
+    "that neither shows, such as a stock level or an SDK's own retry, are seen only by --count."
+)
+intent = group("Create, validate and test your own intents.")
+NameArgument = Annotated[str, typer.Argument(help="Name of the intent. Agents get the tool propose_NAME.")]
+
+
+def register(app: typer.Typer) -> None:
+    """Add these commands."""
+    app.add_typer(intent, name="intent")
+
+
+@intent.command("new")
+def new(
+    name: NameArgument,
+    python: Annotated[bool, typer.Option("--python", help="Write Python instead of TOML.")] = False,
+    url: Annotated[str | None, typer.Option(help="Base URL of a test instance of the HTTP API.")] = None,
+    mcp: Annotated[str | None, typer.Option(metavar="COMMAND|URL", help="MCP server to read the tools of.")] = None,
+    tool: Annotated[list[str] | None, typer.Option(help="Tool to make a step of. Repeatable.")] = None,
+    env: Annotated[list[str] | None, typer.Option(help="Variable that the MCP command needs. Repeatable.")] = None,
+    bearer_env: Annotated[str | None, typer.Option(help="Variable with a bearer token for the MCP URL.")] = None,
+    out: Annotated[Path | None, typer.Option(help="File to write (default: in the home's intents folder).")] = None,
+    enable: Annotated[bool, typer.Option("--enable", help="Add the intent and a test place to remit.toml.")] = False,
+    home: HomeOption = None,
+    as_json: JsonOption = False,
+) -> None:
+    """Write a skeleton for an HTTP API, for Python, or for tools of an MCP server."""
+    from server.authoring import skeletons, workspace
+
+    workspace.check_name(name)
+    if sum((python, url is not None, mcp is not None)) > 1:
+        raise workspace.usage("--python, --url and --mcp exclude each other.", "Use one of them.")
+    if mcp is None and (tool or env or bearer_env):
+        raise workspace.usage("--tool, --env and --bearer-env need a server.", "Add --mcp COMMAND or --mcp URL.")
+    if url is not None:
+        workspace.check_address("--url", url)
+    config = load_config(home) if enable or home or not out else None
+    if mcp is not None:
+        skeleton = workspace.from_server(config, name, mcp, tool or (), env or (), bearer_env)
+    elif python or (out and out.suffix == ".py" and not url):
+        skeleton = skeletons.for_python(name)
+    else:
+        skeleton = skeletons.for_http(name, url)
+    file = str(out.absolute()) if out else f"intents/{name}{skeleton.suffix}"
+    path, section = config.path(file) if config else Path(file), skeleton.section(name, file)
+    made = workspace.create(name, skeleton, path, enable_in=config if enable else None, file=file)
+    command = workspace.sample_command(made, "test")
+    Output(as_json).show(
+        {"file": path, "enabled": enable, "section": section, "notes": skeleton.notes, "test_command": command},
+        line(f"Wrote {path}.", "bold"),
+        line(f"{'Added' if enable else 'To enable it, add'} this to remit.toml:\n\n{section}"),
+        *map(line, skeleton.notes),
+        line(with_home(f"Validate it with `remit intent check {name}`.\nTest it with `{command}`.", home)),
+    )
+
+
+@intent.command("check")
+def check(
+    targets: Annotated[list[str] | None, typer.Argument(help="Intent names or files (default: all enabled).")] = None,
+    home: HomeOption = None,
+    as_json: JsonOption = False,
+) -> int:
+    """Validate intents and their settings, without contacting any system."""
+    from server.authoring import workspace
+
+    described = [workspace.describe(home, target) for target in targets or workspace.everything(load_config(home))]
+    shown: list[RenderableType] = []
+    for each in described:
+        if each["valid"]:
+            rows = [(step["name"], step["effect"], step["after_lost_response"]) for step in each["steps"]]
+            shown += [line(f"{each['name']} is valid. Places: {', '.join(each['places']) or 'none'}.", "bold")]
+            shown += [table(("step", "effect", "after a lost response"), rows)]
+            shown += [line(f"warning: {warning}", "yellow") for warning in each["warnings"]]
+        else:
+            shown += [line(f"error: {each['error']['message'].rstrip('.')}. {each['error']['fix']}", "red")]
+        shown += [line("")]
+    valid = all(each["valid"] for each in described)
+    Output(as_json).show({"valid": valid, "intents": described}, *shown[:-1])
+    return Exit.OK if valid else Exit.FAILED
+
+
+@intent.command("test")
+def run_test(
+    name: NameArgument,
+    place: Annotated[str | None, typer.Option(help="Required: the test system, [intent.NAME.PLACE].")] = None,
+    arguments: Annotated[
+        str | None, typer.Option(metavar="JSON|FILE", help="The arguments. {id} is unique in each scenario.")
+    ] = None,
+    setup: Annotated[str | None, typer.Option(help="Command that prepares a scenario and prints arguments.")] = None,
+    count: Annotated[str | None, typer.Option(help="Command that prints the system's own counts as JSON.")] = None,
+    only: Annotated[list[str] | None, typer.Option(help="Run this step, fault or STEP:FAULT. Repeatable.")] = None,
+    skip: Annotated[list[str] | None, typer.Option(help="Omit this step, fault or STEP:FAULT. Repeatable.")] = None,
+    home: HomeOption = None,
+    as_json: JsonOption = False,
+) -> int:
+    """Run an intent against a test system with faults at every step, and count the effects.
+
+    This makes real writes without approval and does not clean up. The exit code is 1 if a scenario fails, and 7 if
+    safety depends on something that could not be counted.
+    """
+    from server.authoring import workspace
+    from server.authoring.fault_test import FaultTest, result_of, scenarios
+    from server.authoring.fixtures import Fixtures, json_object
+    from server.observability.logs import start_logging
+
+    config, output = load_config(home), Output(as_json)
+    start_logging("warning" if config.log_level == "info" else config.log_level)
+    tested, place, settings = workspace.system_under_test(config, name, place)
+    if not arguments and not setup:
+        fix = f"For example: `{workspace.sample_command(tested, place)}`."
+        raise workspace.usage("The test needs --arguments or --setup.", fix)
+    text, source = arguments or "{}", "--arguments"
+    if not text.lstrip().startswith(("{", "[")):
+        text, source = _files.read_text(Path(text), bytes_max=ARGUMENTS_BYTES_MAX), text
+    test = FaultTest(tested, place, settings, Fixtures(template=json_object(text, source), setup=setup, count=count))
+    chosen = scenarios(tested, only or (), skip or ())
+    reports: list[Report] = []
+
+    async def run() -> None:
+        output.note(f"Running {counted(len(chosen), 'scenario')} against [intent.{name}.{place}].")
+        async for report in test.run(chosen):
+            reports.append(report)
+            if sys.stderr.isatty():
+                output.note(f"{len(reports)}/{len(chosen)} {report.scenario}: {report.result}")
+
+    with _quietly():
+        asyncio.run(run())
+    result = result_of([finding for report in reports for finding in report.findings])
+    not_run = [each.name for each in chosen if each.name not in {report.scenario for report in reports}]
+    rows = [asdict(report) | {"result": report.result} for report in reports]
+    data = {"intent": name, "place": place, "result": result, "scenarios": rows, "not_run": not_run}
+    output.show(data | {"limits": _COUNTED_FROM}, _effects_table(reports), *_summary(reports, not_run))
+    return {"passed": Exit.OK, "unproven": Exit.UNKNOWN}.get(result, Exit.FAILED)
+
+
+@contextmanager
+def _quietly() -> Iterator[None]:
+    """Keep the intent's prints off stdout, omit warnings about injected faults, and log each other warning once."""
+    seen = {"answer_lost"}
+
+    def is_new(record: logging.LogRecord) -> bool:
+        new = record.getMessage() not in seen
+        seen.add(record.getMessage())
+        return new
+
+    loggers = [logging.getLogger(name) for name in ("remit.attempting", "remit.intents")]
+    for logger in loggers:
+        logger.addFilter(is_new)
+    try:
+        with redirect_stdout(sys.stderr):
+            yield
+    finally:
+        for logger in loggers:
+            logger.removeFilter(is_new)
+
+
+def _effects_table(reports: Sequence[Report]) -> RenderableType:
+    counters = dict.fromkeys(name for report in reports for name in report.counts)
+    rows = [
+        (
+            report.scenario,
+            *("?" if count is None else count for count in report.effects.values()),
+            *(f"{report.counts.get(name, 0):+}" for name in counters),
+            report.state,
+            ", ".join(report.rulings) or None,
+            report.result,
+        )
+        for report in reports
+    ]
+    return table(
+        ("scenario", *reports[0].effects, *(f"#{name}" for name in counters), "state", "ruling", "result"), rows
+    )
+
+
+def _summary(reports: Sequence[Report], not_run: Sequence[str]) -> Iterator[RenderableType]:
+    seen_in = defaultdict(list)
+    for report in reports:
+        for finding in report.findings:
+            seen_in[finding].append(report.scenario)
+    for finding, names in seen_in.items():
+        more = f" and {len(names) - 1} more" if len(names) > 1 else ""
+        yield line(f"\n{finding.level} ({names[0]}{more}): {finding.message}")
+    yield line(f"\n{_COUNTED_FROM}", "dim")
+    if any(report.rulings for report in reports):
+        yield line("A ruling marks a case that needs an operator in production. The test ruled in their place.", "dim")
+    if not_run:
+        steps = ", ".join(dict.fromkeys(name.partition(":")[0] for name in not_run))
+        yield line(f"Not tested: {steps}. The run without a fault failed, or these arguments skip the step.")
+    results = [report.result for report in reports] + ["not run"] * len(not_run)
+    yield line(", ".join(f"{results.count(each)} {each}" for each in dict.fromkeys(results)) + ".", "bold")
