@@ -209,6 +209,13 @@ async def test_budget_is_released_after_a_refusal_and_kept_while_the_outcome_is_
     assert await shop.used() == ("85", "45")
     shop.skipped_s += 120
     assert await shop.used() == ("45", "45")
+    for _ in range(30):  # use up the lookups
+        if reviews := (await shop.run(unknown.command_id, 600)).reviews:
+            break
+    review = reviews[0].review_id
+    await shop.remit(f"review rule {review} abandon --reason unpaid")
+    assert (await shop.run(unknown.command_id, 60)).state == "COMPENSATED"
+    assert await shop.used() == ("45", "0")
     assert shop.wrote() == ["found"]
 
 
