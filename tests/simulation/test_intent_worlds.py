@@ -1,4 +1,4 @@
-"""Orders and nested sagas stay consistent in the simulation, and the simulation notices when they are broken."""
+"""Orders, nested sagas and provisioning stay consistent in the simulation, which notices when they are broken."""
 
 import pytest
 
@@ -49,7 +49,7 @@ INTENT_MUTANTS = [
 ]
 
 
-@pytest.mark.parametrize("world", ["orders", "nested"])
+@pytest.mark.parametrize("world", ["orders", "nested", "provisioning"])
 def test_every_schedule_ends_consistent(world):
     report = examine_all(8, world=world, intents=WORLDS)
     assert report.failed == []
