@@ -55,6 +55,8 @@ WANTED: Final[Mapping[str, tuple[str, ...]]] = {
 
 EXAMPLES: Final = """\
 demo --keep demo-home
+demo order
+demo provisioning
 init --home remit-home --operator anna
 serve --http
 token issue --agent writer --site blog --uses 5 --open 5 --for claude-code
