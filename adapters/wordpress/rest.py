@@ -25,6 +25,8 @@ TERMS_MAX: Final = 30
 """Kept for importers. The limit on tags and categories is enforced when a proposal is accepted."""
 PLUGIN_VERSION: Final = 1
 _UNAUTHORISED: Final = frozenset((401, 403))
+_MAINTENANCE: Final = (503, 600)
+"""The status and Retry-After that WordPress sends during every update, although most take only seconds."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -195,7 +197,8 @@ def _refused(reply: Reply) -> CannotTell | None:
     if (reply.status in _UNAUTHORISED and not from_firewall) or _status_forbidden(reply):
         return CannotTell(code="not_authorised")
     code = "rate_limited" if reply.status == 429 else f"http_{reply.status}"
-    return CannotTell(code=code, retry_after_s=reply.retry_after_s)
+    updating = (reply.status, reply.retry_after_s) == _MAINTENANCE
+    return CannotTell(code=code, retry_after_s=None if updating else reply.retry_after_s)
 
 
 def _status_forbidden(reply: Reply) -> bool:
