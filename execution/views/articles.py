@@ -58,6 +58,9 @@ _PAGE_GAPS: Final = {
 PUBLIC: Final = "live"
 """The error code of a compensation that found its draft published by someone else."""
 _LOSSES: Final = "the site drops or changes part of it (see the warnings)"
+_DESCRIPTION_LOST: Final = (
+    "The site does not store meta_description. It needs Remit's WordPress plugin or an SEO plugin that accepts it."
+)
 _FAILURES: Final = {
     "cannot_edit_pages": "The WordPress account may not edit pages. An operator must give it the Editor role.",
 }
@@ -204,8 +207,12 @@ def _one_of(names: list[str]) -> str:
 
 def losses(saga: Saga) -> tuple[str, ...]:
     """Return what the site's rendering drops, as shown in the latest approval request."""
+    return _shown_to_approver(saga, "losses")
+
+
+def _shown_to_approver(saga: Saga, field: str) -> tuple[str, ...]:
     try:
-        return tuple(json.loads(saga.approvals[-1].subject).get("losses", ())) if saga.approvals else ()
+        return tuple(json.loads(saga.approvals[-1].subject).get(field, ())) if saga.approvals else ()
     except (ValueError, AttributeError, TypeError):  # status must stay readable if the stored request was altered
         return ()
 
@@ -213,7 +220,8 @@ def losses(saga: Saga) -> tuple[str, ...]:
 def warnings(saga: Saga) -> tuple[str, ...]:
     """Return the warnings from the public page check, the site's rendering and Remit's renderer, in that order."""
     page = _page_receipt(saga).get("page_detail") if page_gap(saga) else None
-    return tuple(dict.fromkeys(filter(None, (page, *losses(saga), *_plan(saga).get("warnings", ())))))
+    description = _DESCRIPTION_LOST if "meta_description" in _shown_to_approver(saga, "difference") else None
+    return tuple(dict.fromkeys(filter(None, (page, *losses(saga), description, *_plan(saga).get("warnings", ())))))
 
 
 def page_check(saga: Saga) -> str | None:

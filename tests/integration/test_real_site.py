@@ -134,6 +134,28 @@ async def test_the_approver_sees_what_the_site_drops_but_not_whitespace_changes(
     assert (subject["difference"], subject.get("losses")) == ([], None)
 
 
+async def test_a_title_repeated_as_a_heading_is_served_once(blog):
+    await blog.published(title="Rye & spelt", content="# Rye & spelt\n\nMix them.")
+    assert page(blog.url)[1].count("Rye &amp; spelt</h1>") == 1
+
+
+async def test_the_agent_is_warned_of_a_description_that_is_not_stored(blog):
+    (warning,) = (await blog.settled(meta_description="Bread")).warnings
+    assert "does not store meta_description" in warning
+
+
+async def test_a_blank_page_is_reported_as_blank(blog):
+    command_id, _ = await blog.waiting()
+    with blog.plugin("add_action('template_redirect', function () { exit; });"):
+        assert "It is blank" in (await blog.approved(command_id, "differs"))["data"]["page_detail"]
+
+
+@pytest.mark.parametrize(("status", "asked", "delay"), [(503, 600, None), (503, 120, 120), (429, 600, 600)])
+async def test_only_the_fixed_delay_of_maintenance_mode_is_ignored(blog, status, asked, delay):
+    with blog.plugin(f"status_header({status}); header('Retry-After: {asked}'); exit;"):
+        assert (await blog.world.ports.wordpress["blog"].rendering(post_id="1")).retry_after_s == delay
+
+
 async def test_a_loss_that_the_approver_did_not_see_is_drift(blog):
     first, _ = await blog.published(content=FRAME, content_format="html")
     second, _ = await blog.waiting(version=2, content=FRAME + "<p>More.</p>", content_format="html")

@@ -303,7 +303,7 @@ async def test_taking_an_article_down_is_approved_there_too(world: World, olivia
         "Withdraw How to brew coffee",
         "a wrong name",
         "operator:pat proposed this",
-        '-<h1 id="how-to-brew-coffee">How to brew coffee',
+        "-<p>Use fresh water.</p>",
     ):
         assert part in told_there
     assert (await olivia.submit(page, f"/approvals/{command_id}", slug=SLUG)).status_code == 200

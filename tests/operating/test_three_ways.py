@@ -40,7 +40,7 @@ async def test_who_rules_about_a_changed_post_sees_what_was_approved_what_stands
     content, excerpt = shown["compared"]
     assert f"+{EDITED_EXCERPT}" in excerpt["changed"]
     assert f"+<p>{CANARY}</p><U+202E>" in content["changed"]
-    assert '-<h1 id="how-to-brew-coffee">How to brew coffee</h1>' in content["changed"]
+    assert "-<p>Use fresh water.</p>" in content["changed"]
     assert '+<h1 id="second">Second</h1>' in content["ours"]
     assert not any(CANARY in changed for changed in content["ours"])
     printed = (await office.asks("review", "show", review.review_id, as_json=False)).stdout

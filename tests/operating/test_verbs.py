@@ -112,7 +112,7 @@ async def test_an_article_is_taken_down_on_the_word_of_its_only_operator(world: 
         "withdraw",
         "a wrong name",
     )
-    assert '-<h1 id="how-to-brew-coffee">How to brew coffee</h1>' in shown.document["diff"]
+    assert "-<p>Use fresh water.</p>" in shown.document["diff"]
     told = await office.asks("approve", command_id, "--show", "--full", as_json=False)
     assert [leaf for leaf in leaves(shown.document["subject"]) if leaf not in told.stdout] == []
     assert (await approved(world, office, command_id)).code == 0

@@ -21,6 +21,7 @@ from execution.text.markdown_cost import COST_MAX, DELIMITER_COST, LINE_COST, RA
 from execution.text.notices import ContentRefused, Notice, notice_about
 from execution.text.outline import outline
 from execution.text.sanitizer import DEPTH_MAX, REFERENCES_MAX, clean, inert, removed_by_clean
+from execution.text.titles import title_warnings, without_title_heading
 
 if TYPE_CHECKING:
     from markdown_it.token import Token
@@ -46,7 +47,7 @@ class Rendered:
     warnings: tuple[Notice, ...] = ()
 
 
-def render(content: bytes, content_format: str) -> Rendered:
+def render(content: bytes, content_format: str, *, title: str = "") -> Rendered:
     """Return the article as HTML or block markup. Blocking warnings come first. Raises ContentRefused."""
     assert content_format in FORMATS, content_format
     try:
@@ -55,13 +56,13 @@ def render(content: bytes, content_format: str) -> Rendered:
         raise ContentRefused("not_utf8") from None
     source = re.sub(r"\r\n?", "\n", text.lstrip("\ufeff"))
     if content_format == "text":
-        return Rendered(html=text_to_blocks(source))
-    rendered = _markdown(source) if content_format == "markdown" else Rendered(html=text)
-    warnings = (*rendered.warnings, *lint(rendered.html, content_format))
+        return Rendered(html=text_to_blocks(source), warnings=tuple(title_warnings("", title)))
+    rendered = _markdown(source, title) if content_format == "markdown" else Rendered(html=text)
+    warnings = (*rendered.warnings, *lint(rendered.html, content_format), *title_warnings(rendered.html, title))
     return replace(rendered, warnings=tuple(sorted(warnings, key=lambda notice: not notice.blocking)))
 
 
-def _markdown(text: str) -> Rendered:
+def _markdown(text: str, title: str) -> Rendered:
     from execution.text import markdown  # Slow to import, and most processes render nothing.
 
     keys, body = split_front_matter(text)
@@ -71,7 +72,7 @@ def _markdown(text: str) -> Rendered:
         raise ContentRefused("unclosed_html")
     removed = removed_by_clean(converted.html)
     warnings = (*_omissions(keys, removed, converted.html), *converted.warnings)
-    return Rendered(html=to_blocks(before + after), removed=removed, warnings=warnings)
+    return Rendered(html=to_blocks(without_title_heading(before + after, title)), removed=removed, warnings=warnings)
 
 
 def _omissions(keys: tuple[str, ...], removed: tuple[str, ...], html: str) -> Iterator[Notice]:

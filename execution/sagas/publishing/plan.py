@@ -249,7 +249,7 @@ def _rendered(proposal: Proposal, content_sha256: str) -> tuple[bytes, Rendered]
     _at_most("content", len(proposal.content), CONTENT_BYTES_MAX)
     chosen = _format(proposal.arguments)
     try:
-        rendered = render(proposal.content, chosen)
+        rendered = render(proposal.content, chosen, title=_title(proposal.arguments))
     except ContentRefused as refused:
         raise IntakeRefused(f"content_{refused.code}", field="content") from None
     stored = with_structured_data(rendered.html, proposal.arguments.get("structured_data"), chosen)

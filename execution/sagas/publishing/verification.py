@@ -90,6 +90,8 @@ class _Expected:
     def problems(self, page: PublicPage) -> list[str]:
         if page.post_id not in ("", self.post_id):
             return [f"It serves another post or page (id {page.post_id})."]
+        if not page.html.strip():
+            return ["It is blank. Check the site's theme and its PHP error log."]
         found = _missing(self.content, page)
         if found and self.accepted is not None:
             found = _missing(self.accepted.content, page)
