@@ -2,7 +2,10 @@
 
 import json
 import shlex
+import threading
 import tomllib
+import uuid
+from wsgiref.simple_server import make_server
 
 import pytest
 from mcp_types import Tool
@@ -94,6 +97,33 @@ def test_the_python_skeleton_passes_the_printed_command(desk):
     assert result.code == 0
     assert "undo_reserve:sent-twice 1 0 1 COMPENSATED - passed" in " ".join(result.stdout.split())
     assert sorted(path.suffix for path in (desk.home / "ticket-test").iterdir()) == [".record", ".reservation"]
+
+
+def test_the_http_skeleton_works_and_an_outage_is_named(desk):
+    records = {}
+
+    def api(request, respond):
+        method, record_id = request["REQUEST_METHOD"], request["PATH_INFO"].removeprefix("/records").strip("/")
+        if method in ("POST", "PATCH"):
+            record_id = record_id or uuid.uuid4().hex
+            fields = json.loads(request["wsgi.input"].read(int(request["CONTENT_LENGTH"])))
+            records.setdefault(record_id, {"id": record_id}).update(fields)
+        body = records.get(record_id) if record_id else list(records.values())
+        if method == "DELETE":
+            records.pop(record_id, None)
+        respond("404 Not Found" if body is None else "200 OK", [("Content-Type", "application/json")])
+        return [json.dumps(body).encode()]
+
+    with make_server("127.0.0.1", 0, api) as server:
+        threading.Thread(target=server.serve_forever, daemon=True).start()
+        made = desk.remit("intent", "new", "ticket", "--url", f"http://127.0.0.1:{server.server_port}", "--enable")
+        command = [*shlex.split(made.document["test_command"])[1:], "--only", "sent-twice"]
+        result = desk.remit(*command)
+        server.shutdown()
+    assert (result.code, [record["status"] for record in records.values()]) == (0, ["confirmed"])
+    down = desk.remit(*command)
+    assert (down.code, codes(down), len(down.document["not_run"])) == (1, {"unexpected_state"}, 2)
+    assert "connect_failed" in down.stdout
 
 
 def test_new_replaces_nothing_and_check_names_the_mistake(desk):

@@ -1,0 +1,228 @@
+"""The files in examples/ against Gitea, localstripe and mcp-server-git, with lost responses and SIGKILL.
+
+An agent proposes over MCP, an operator approves, and the worker is a separate process. Effects are counted in the other
+software, never through Remit.
+"""
+
+import asyncio
+import contextlib
+import json
+import os
+import shlex
+import signal
+import subprocess
+import sys
+import time
+
+import pytest
+
+from tests.desk import furnish
+from tests.e2e.world import REMIT, Home, agent, answer, environment
+from tests.repo.tree import ROOT
+from tests.services import wait_until
+from tests.testbeds.fault_proxy import Armed, Fault, FaultProxy
+from tests.testbeds.third_party import servers
+
+pytestmark = [pytest.mark.slow, pytest.mark.services]
+EXAMPLES = ROOT / "examples"
+COMMAND_MAX_S = 90
+
+
+class Deployment:
+    """A home whose worker is restarted whenever it has been killed."""
+
+    def __init__(self, home, stack):
+        self.desk, self.stack, self.worker, self.kills = (
+            furnish(home, installation="test", url="", smtp_port=1),
+            stack,
+            None,
+            0,
+        )
+        engine = "[engine]\nlease_s = 3\nrenew_s = 0.5\nsweep_s = 0.05\n"
+        self.desk.settings.write_text(self.desk.settings.read_text().partition("[site.blog]")[0] + engine)
+        assert self.desk.remit("migrate").code == 0
+
+    def enable(self, example, **settings):
+        file = EXAMPLES / example
+        with self.desk.settings.open("a") as text:
+            text.write(f'[intent.{file.stem}]\nfile = "{file}"\n[intent.{file.stem}.test]\n')
+            text.writelines(f'{key} = "{value}"\n' for key, value in settings.items())
+
+    def proxy_to(self, client):
+        (self.desk.home / "secrets/api").touch(mode=0o600)
+        (self.desk.home / "secrets/api").write_text(client.headers["Authorization"].split()[1])
+        proxy = FaultProxy(str(client.base_url))
+        proxy.start()
+        self.stack.callback(proxy.stop)
+        return proxy
+
+    def kill(self):
+        worker = self.worker
+        worker.kill()
+        self.kills += worker.wait() == -signal.SIGKILL
+
+    def faults(self, proxy, kind, *requests):
+        """Lose each response, or kill the worker while the request is in flight and then let it arrive."""
+        for request in requests:
+            fault = {"lost": Fault.DROP_AFTER, "killed": Fault.DELAY_BEFORE}[kind]
+            proxy.arm(Armed(fault=fault, match=request, meanwhile=self.kill))
+
+    @contextlib.asynccontextmanager
+    async def serving(self, intents):
+        home = Home(self.desk.home)
+        limits = ("--uses", "20", "--open", "20", "--out", str(home.token))
+        assert (await self.desk.asks("token", "issue", "--agent", "writer", "--intent", intents, *limits)).code == 0
+        async with agent(home, "--no-worker") as self.agent:
+            yield
+
+    async def run(self, intent, **arguments):
+        command = answer(await self.agent.call(f"propose_{intent}", **arguments, wait_seconds=0))["command_id"]
+        approved = None
+        deadline = time.monotonic() + COMMAND_MAX_S
+        while time.monotonic() < deadline:
+            if self.worker is None or self.worker.poll() == -signal.SIGKILL:
+                words = [*REMIT, "worker", "--home", self.desk.home]
+                self.worker = self.stack.enter_context(servers.running(words, env=environment()))
+            status = answer(await self.agent.call("query_command_status", command_id=command, wait_seconds=1))
+            if status["state"] in ("SUCCESS", "FAILED", "COMPENSATED"):
+                return status
+            if not approved and (shown := await self.desk.asks("approve", command, "--show")).code == 0:
+                key = ("--operator-key", str(Home(self.desk.home).operator_key))
+                approved = await self.desk.asks("approve", command, "--hash", shown.document["content_hash"], *key)
+                assert approved.code == 0, approved.stdout
+        raise AssertionError(status)
+
+    async def fault_test(self, intent, arguments, *options):
+        words = ("intent", "test", intent, "--place", "test", "--arguments", json.dumps(arguments), *options)
+        report = (await self.desk.asks(*words)).document
+        assert not report["not_run"], report
+        return report["scenarios"]
+
+
+@pytest.fixture
+def remit(tmp_path):
+    with contextlib.ExitStack() as stack:
+        yield Deployment(tmp_path, stack)
+
+
+def problems(scenarios):
+    return {each["scenario"]: [found["code"] for found in each["findings"]] for each in scenarios if each["findings"]}
+
+
+def test_the_examples_are_short():
+    assert len((EXAMPLES / "git/branch.toml").read_text().splitlines()) <= 15
+    assert len((EXAMPLES / "gitea/incident.toml").read_text().splitlines()) <= 80
+
+
+async def test_gitea_gets_each_milestone_issue_and_comment_once(remit):
+    gitea, base = remit.stack.enter_context(servers.gitea()), "/api/v1/repos/acme/ops"
+    gitea.post("/api/v1/user/repos", json={"name": "ops"})
+    proxy = remit.proxy_to(gitea)
+    remit.enable("gitea/incident.toml", url=proxy.url, owner="acme", repository="ops", token_file="secrets/api")
+    text = {"title": 'Café "down" ${key}', "update": "We are on it."}
+
+    def counts():
+        return [
+            int(gitea.get(f"{base}/{kind}").headers["X-Total-Count"])
+            for kind in ("milestones", "issues", "issues/comments")
+        ]
+
+    async with remit.serving("incident"):
+        for done, kind in enumerate(("lost", "killed"), start=1):
+            remit.faults(proxy, kind, *[f"POST {base}"] * 3, "DELETE")
+            opened = await remit.run("incident", incident_id=kind, **text)
+            assert (opened["state"], opened["verified"]) == ("SUCCESS", True)
+            refused = await remit.run("incident", incident_id=f"{kind}-2", assignees=["nobody"], **text)
+            assert refused["state"] == "COMPENSATED"
+            assert counts() == [done] * 3
+    assert (remit.kills, sum(seen.fault is Fault.DROP_AFTER for seen in proxy.seen)) == (4, 4)
+    assert proxy.landed("DELETE") == 2
+    assert gitea.get(f"{base}/issues/1").json()["title"] == text["title"]
+
+    scenarios = await remit.fault_test(
+        "incident", {"incident_id": "{id}", **text}, "--only=late-commit", "--only=sent-twice"
+    )
+    assert problems(scenarios) == {}
+    assert counts() == [2 + sum(each["effects"]["issue"] for each in scenarios)] * 3
+
+
+async def test_localstripe_charges_and_refunds_once(remit):
+    stripe = remit.stack.enter_context(servers.localstripe())
+    proxy = remit.proxy_to(stripe)
+    for example in ("stripe/payment.toml", "stripe/refund.toml"):
+        remit.enable(example, url=proxy.url, api_key_file="secrets/api")
+
+    def customer(number="4242424242424242"):
+        card = {"number": number, "exp_month": 12, "exp_year": 2090, "cvc": "123"}
+        token = stripe.post("/v1/tokens", json={"card": card}).json()["id"]
+        return stripe.post("/v1/customers", data={"source": token}).json()["id"]
+
+    def listed(kind, **query):
+        return stripe.get(f"/v1/{kind}", params={"limit": 1000, **query}).json()["data"]
+
+    async with remit.serving("payment,refund"):
+        for kind, earlier in (("lost", 100), ("killed", 0)):  # the first lookup needs a second page
+            buyer = customer()
+            for _ in range(earlier):
+                stripe.post("/v1/charges", data={"customer": buyer, "amount": 1, "currency": "eur", "capture": False})
+            remit.faults(proxy, kind, *["POST"] * 3)
+            assert (await remit.run("payment", order_id=kind, customer=buyer, cents=2000))["state"] == "SUCCESS"
+            (charge,) = listed("charges", customer=buyer)[earlier:]
+            assert (await remit.run("refund", charge=charge["id"], cents=2001))["state"] == "FAILED"
+            assert (await remit.run("refund", charge=charge["id"], cents=500, revision=2))["state"] == "SUCCESS"
+        declined = await remit.run("payment", order_id="declined", customer=customer("4000000000000341"), cents=2000)
+    assert (declined["state"], declined["error_code"]) == ("FAILED", "card_declined")
+    assert sorted(each["amount"] for each in listed("balance_transactions")) == [-500, -500, 2000, 2000]
+    assert (remit.kills, sum(seen.fault is Fault.DROP_AFTER for seen in proxy.seen)) == (3, 3)
+
+    # localstripe refunds a charge any number of times, and the fault test must notice.
+    arguments = {"order_id": "{id}", "customer": customer(), "cents": 100}
+    scenarios = await remit.fault_test("payment", arguments, "--only", "undo_authorize")
+    assert problems(scenarios) == {"undo_authorize:sent-twice": ["not_idempotent"]}
+    assert len(listed("refunds")) == 2 + sum(each["effects"]["undo_authorize"] for each in scenarios)
+
+
+@pytest.fixture
+def git(tmp_path):
+    def run(*words):
+        author = ["-c", "user.name=Test", "-c", "user.email=test@example.com"]
+        return subprocess.check_output(["git", "-C", tmp_path / "repository", *author, *words], text=True).split()
+
+    (tmp_path / "repository").mkdir()
+    run("init", "--initial-branch=main")
+    run("commit", "--allow-empty", "--message=Start")
+    return run
+
+
+async def test_mcp_server_git_creates_each_branch_once(remit, git, tmp_path, monkeypatch):
+    server, launcher = servers.installed("mcp-server-git", "mcp-server-git"), tmp_path / "mcp-server-git"
+    relay = [sys.executable, servers.HERE / "stdio_relay.py", tmp_path, "git_create_branch", server]
+    launcher.write_text(f'#!/bin/sh\nexec {shlex.join(map(str, relay))} "$@"\n')
+    launcher.chmod(0o700)
+    monkeypatch.setenv("PATH", str(tmp_path), prepend=os.pathsep)
+    remit.enable("git/branch.toml", repository=tmp_path / "repository")
+
+    def calls():
+        return (tmp_path / "calls").read_text().count("\n")
+
+    def kill_during_the_call():
+        wait_until(lambda: calls() == 2, timeout_s=60)
+        remit.kill()
+
+    async with remit.serving("branch"):
+        lost = await remit.run("branch", branch="fix/lost")
+        (tmp_path / "hang").touch()
+        killed, _ = await asyncio.gather(remit.run("branch", branch="killed"), asyncio.to_thread(kill_during_the_call))
+    assert [(each["state"], each["verified"]) for each in (lost, killed)] == [("SUCCESS", True)] * 2
+    assert git("branch", "--format=%(refname:short)") == ["fix/lost", "killed", "main"]
+    assert (calls(), remit.kills) == (2, 1)
+
+
+async def test_a_skeleton_from_the_tool_list_works_unedited(remit, git, tmp_path):
+    server = str(servers.installed("mcp-server-git", "mcp-server-git"))
+    made = await remit.desk.asks("intent", "new", "fork", "--mcp", server, "--tool", "git_create_branch", "--enable")
+    assert made.code == 0, made.stdout
+    arguments = {"request_id": "{id}", "repo_path": str(tmp_path / "repository"), "branch_name": "b-{id}"}
+    scenarios = await remit.fault_test("fork", arguments, "--only", "lost-response")
+    assert [(each["result"], each["rulings"]) for each in scenarios] == [("passed", []), ("passed", ["present"])]
+    assert git("branch", "--list", "b-*") == sorted(each["arguments"]["branch_name"] for each in scenarios)
