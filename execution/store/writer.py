@@ -13,12 +13,14 @@ from typing import Any, TypeVar
 
 from sqlalchemy import Connection, Engine
 from sqlalchemy.exc import DBAPIError
+from sqlalchemy.exc import TimeoutError as PoolTimeout
 from sqlalchemy.ext.asyncio import AsyncEngine
 
 from execution.core.unit_of_work import Unit
 from execution.store.batch import Job
 from execution.store.driver_errors import damaged, failure
 from execution.store.engine import read_snapshot
+from execution.store.errors import StoreUnavailable
 from execution.store.executors import Executor
 
 T = TypeVar("T")
@@ -71,6 +73,8 @@ class Store:
             return await read_snapshot(reader, work)
         except DBAPIError as error:
             raise failure(error) from error
+        except PoolTimeout as error:
+            raise StoreUnavailable("all connections for reading the journal are busy") from error
         except UnicodeDecodeError as error:
             raise damaged("the database", "it contains invalid UTF-8") from error
 

@@ -4,13 +4,14 @@ from __future__ import annotations
 
 import asyncio
 import sqlite3
-from contextlib import closing
+from contextlib import AsyncExitStack, closing
 from functools import partial
 from pathlib import Path
 
 import pytest
 
-from execution.store import incarnation, statements
+from execution.store import engine, incarnation, statements
+from execution.store.errors import StoreUnavailable
 from execution.store.opening import open_store, read_as_it_is
 
 TURNS: tuple[int, ...] = tuple(range(0, 60, 3))
@@ -42,3 +43,14 @@ async def test_a_commit_between_two_queries_of_one_read_is_invisible(store, data
     read = {"read": store.read, "hot": store.hot, "read_as_it_is": partial(read_as_it_is, database)}[way]
     assert await read(around_a_commit) == (0, 0)
     assert await read(around_a_commit) == (1, 1), "the next read takes a new snapshot"
+
+
+async def test_a_read_that_gets_no_connection_is_a_temporary_failure(database, monkeypatch):
+    monkeypatch.setattr(engine, "create_async_engine", partial(engine.create_async_engine, pool_timeout=0.01))
+    store = open_store(database)
+    async with AsyncExitStack() as busy:
+        busy.push_async_callback(store.close)
+        for _ in range(engine.READERS_MAX):
+            await busy.enter_async_context(store._reader.connect())
+        with pytest.raises(StoreUnavailable):
+            await store.read(incarnation.identity)
