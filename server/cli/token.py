@@ -50,6 +50,16 @@ RENEW_BEFORE_S: Final = 120
 
 tokens = group("Issue, inspect and revoke agent tokens.")
 
+DecisionOption = Annotated[
+    str | None,
+    typer.Option(
+        "--decision",
+        help=(
+            "Issue under an existing decision (an operator's signed permission for an agent) instead of a"
+            " new one. `remit decision ls` lists the IDs."
+        ),
+    ),
+]
 EffectsOption = Annotated[
     str | None,
     typer.Option(
@@ -84,16 +94,7 @@ def issue(
     ] = None,
     effects: EffectsOption = None,
     approvals: Annotated[int, typer.Option("--approvals", min=1, max=3, help="Number of approvers per proposal.")] = 1,
-    decision: Annotated[
-        str | None,
-        typer.Option(
-            "--decision",
-            help=(
-                "Issue under an existing decision (an operator's signed permission for an agent) instead of a"
-                " new one. `remit decision ls` lists the IDs."
-            ),
-        ),
-    ] = None,
+    decision: DecisionOption = None,
     repeat: Annotated[bool, typer.Option("--repeat", help="Allow repeating finished commands.")] = False,
     query_only: Annotated[bool, typer.Option("--query-only", help="Allow status queries only.")] = False,
     any_query: Annotated[bool, typer.Option("--any", help="With --query-only: include all agents' commands.")] = False,
