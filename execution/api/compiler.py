@@ -32,6 +32,7 @@ _MESSAGES: Final = {
         f"{kind}_raised": f"The intent's {kind} code raised an exception. The worker's log has its type and location."
         for kind in ("action", "lookup", "check", "prepare", "client")
     },
+    "accepted_not_visible": "The system accepted the write, but the lookup does not find it. Check that lookup.",
     "pivot_landed_late": "The main step took effect after it was given up, so Remit stopped the rollback.",
     "action_returned_false": "The action returned False. To report a refusal it must raise remit.Rejected.",
     "action_still_running": "The action timed out but is still running, so it may yet take effect.",

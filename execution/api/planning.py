@@ -58,11 +58,7 @@ def proposal(intent: Intent, place: str, args: BaseModel) -> Proposal:
         given = {name for name, info in fields.items() if getattr(args, name) != _default(info)}
         arguments = _dump(args, given)
         content = canonical(arguments).encode()
-        if callable(intent.key):
-            parts: list[object] = [intent.key(args)]
-        else:
-            values = args.model_dump(mode="json", by_alias=False)
-            parts = [values[name] for name in ((intent.key,) if isinstance(intent.key, str) else intent.key)]
+        parts = _key_parts(intent, args)
     if all(part in (None, "") for part in parts):
         field = intent.key if isinstance(intent.key, str) else None
         raise IntakeRefused("invalid_arguments", field=field, detail="The argument that identifies it is empty.")
@@ -82,6 +78,19 @@ def proposal(intent: Intent, place: str, args: BaseModel) -> Proposal:
     )
 
 
+def _key_parts(intent: Intent, args: BaseModel) -> list[object]:
+    if callable(intent.key):
+        return [intent.key(args)]
+    values = args.model_dump(mode="json", by_alias=False)
+    return [values[name] for name in ((intent.key,) if isinstance(intent.key, str) else intent.key)]
+
+
+def _key_label(intent: Intent, args: BaseModel) -> str:
+    """Return the key as it was proposed, for status sentences. Empty unless it looks like an identifier."""
+    parts = [str(part) for part in _key_parts(intent, args) if part is not None]
+    return "/".join(parts) if all(re.fullmatch(r"[\w.@+#:/-]{1,80}", part) for part in parts) else ""
+
+
 def plan(intent: Intent, places: Mapping[str, Place], proposed: Proposal, sha256: str, previous: Previous) -> Plan:
     """Freeze the arguments and the steps that will run. Raises IntakeRefused."""
     if proposed.site not in places:
@@ -99,6 +108,7 @@ def plan(intent: Intent, places: Mapping[str, Place], proposed: Proposal, sha256
             "definition": definition_version(intent),
             "place": proposed.site,
             "object_id": proposed.object_id,
+            "key_label": _key_label(intent, args),
             "version": proposed.version,
             "title": str(intent.title(args)) if intent.title else intent.summary.strip().splitlines()[0],
             "arguments": _dump(args, set(intent.arguments.model_fields)),

@@ -31,7 +31,7 @@ _CAUSES: Final = {
     **dict.fromkeys(
         ("not_authorised", "not_authenticated"),
         "The credentials were refused. They may be wrong or revoked, or a web server may be removing the "
-        "Authorization header. Run `remit doctor`.",
+        "Authorization header. `remit doctor` tests those of built-in systems.",
     ),
     "request_too_large": "The request exceeds the web server's upload limit (HTTP 413). Use a smaller file, or raise "
     "client_max_body_size (nginx) or LimitRequestBody (Apache).",

@@ -49,9 +49,11 @@ def with_outage_advice(view: CommandView) -> CommandView:
 
 def system_of(saga: Saga, definition: SagaDefinition[Any] | None, row: Command) -> str:
     """Return the name of the system that the step or gate uses, such as `wordpress/blog`."""
+    # A custom check does not name its system, so its intent and place stand for it.
+    stored = f"{saga.root.object_kind}/{row.site}" if row.target_system == "remit" else row.target_system
     if definition is None or definition.version != saga.root.definition_version:
-        return row.target_system
-    return pace_of(definition, saga, row) or row.target_system
+        return stored
+    return pace_of(definition, saga, row) or stored
 
 
 def condition(code: str | None) -> str:
@@ -66,7 +68,7 @@ def condition(code: str | None) -> str:
 def advice(code: str | None) -> str:
     """Return what, if anything, an operator has to do."""
     if code in CREDENTIALS_REJECTED:
-        return "Remit continues once an operator corrects the secret file; `remit doctor` tests it."
+        return "Remit continues once an operator corrects the secret file."
     if code and is_misconfigured(code):
         return "Remit continues once an operator restores its section in remit.toml and restarts the worker."
     return _AUTOMATIC

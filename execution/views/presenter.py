@@ -31,7 +31,8 @@ class Presenter:
         if self.wording is None:
             return f"{root.object_id} version {root.object_version}"
         noun, version = self.wording.noun, f" (version {root.object_version})" * (root.object_version > 1)
-        return f"{noun[:1].upper()}{noun[1:]} {root.object_id}{version}"
+        label = json.loads(root.params or "{}").get("plan", {}).get("key_label")
+        return f"{noun[:1].upper()}{noun[1:]} {label or root.object_id}{version}"
 
     def explain(self, code: str | None) -> str:
         """Return the intent's sentence for an error code, or an empty string."""

@@ -307,8 +307,11 @@ def explain(error: ValidationError, properties: Mapping[str, Any]) -> Refusal:
     # a misspelled name explains the other errors
     first = next((found for found in every if found["type"] == "extra_forbidden"), every[0])
     location, kind, context = first["loc"], first["type"], first.get("ctx", {})
+    message = first["msg"].removeprefix("Value error, ").rstrip(".")
+    if kind == "string_too_short" and context["min_length"] == 1:
+        message = "It must not be empty"
     if not location:
-        return refusal("invalid_argument", fix=f"The arguments are invalid. {first['msg']}.")
+        return refusal("invalid_argument", fix=f"The arguments are invalid: {message}.")
     if kind == "extra_forbidden" and len(location) == 1:
         return _unknown(str(location[0]), list(properties))
     field = ".".join(str(part)[:64] for part in location)
@@ -326,7 +329,7 @@ def explain(error: ValidationError, properties: Mapping[str, Any]) -> Refusal:
         field=field,
         limit=limit if isinstance(limit, int) else None,
         actual=_measure(first["input"], kind),
-        fix=f"`{field}` is invalid. {_PLAIN.get(kind, first['msg'])}. {description}".strip(),
+        fix=f"`{field}` is invalid. {_PLAIN.get(kind, message)}. {description}".strip(),
     )
 
 
@@ -340,7 +343,6 @@ _PLAIN: Final = {
     "string_pattern_mismatch": "The value has the wrong format",
     "string_type": "Send a string",
     "string_too_long": "Shorten it to `limit` characters",
-    "string_too_short": "It must not be empty",
     "too_long": "Shorten the list to `limit` items",
     "int_type": "Send a whole number",
     "int_from_float": "Send a whole number",

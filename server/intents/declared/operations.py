@@ -67,7 +67,8 @@ class Operation:
         if write.expected_version and "expected_version" not in roots(write.templates()):
             headers["If-Match"] = "${expected_version}"
         call = write.model_copy(update={"headers": headers})
-        request = WrappedRequest(await connection.prepare(call, scope, partial(judge, write, connection.system, scope)))
+        classify = partial(judge, write, connection.system, scope, secrets=ctx.client.secrets())
+        request = WrappedRequest(await connection.prepare(call, scope, classify))
         request.bounds = Bounds(
             max_run_s=self._limit("max_run_s", None),
             max_run_source="declared by the intent",
@@ -90,7 +91,7 @@ class Operation:
     async def _lookup(self, ctx: DeclaredContext, lookup: Lookup, scope: Scope) -> object:
         owner = self.write if lookup.is_remote else self.step
         known_id = ctx.results[ctx.step].id if ctx.step in ctx.results else ctx.key
-        result = partial(result_of, owner.recoverable_fields, fallback_id=known_id)
+        result = partial(result_of, owner.recoverable_fields, fallback_id=known_id, secrets=ctx.client.secrets())
         examined, matches = await self._search(ctx, lookup, owner, scope)
         for item in examined:
             if lookup.conflict and holds(lookup.conflict, item):
@@ -155,7 +156,7 @@ async def run_check(declaration: Declaration, check: Check, ctx: DeclaredContext
     value = evaluate(check.require, scope)
     if value and value is not True:  # a value such as "unpaid" must not pass
         raise BadValue("check_not_boolean", f'"{check.require}" must be true or false; compare the value with == or !=')
-    return result_of(check.result, scope, check.name) if value and check.result else bool(value)
+    return result_of(check.result, scope, check.name, ctx.client.secrets()) if value and check.result else bool(value)
 
 
 async def tools_unchanged(declaration: Declaration, ctx: DeclaredContext) -> bool:

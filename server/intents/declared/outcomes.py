@@ -3,10 +3,12 @@
 from __future__ import annotations
 
 import json
+import logging
 import re
-from collections.abc import Mapping
+from collections.abc import Collection, Mapping
 from dataclasses import dataclass, field
 from typing import Any, Final
+from urllib.parse import unquote
 
 from adapters.transport.responses import Reply
 from execution.api.model import Result
@@ -14,6 +16,8 @@ from execution.core.outcomes import Answer, FailureClass, Landed, Lost, Refused,
 from server.intents.declared.expressions import BadValue, Scope, as_text, evaluate, holds, reads
 from server.intents.declared.schema import OUTCOMES, Read, Rule, System, Write
 
+_LOG: Final = logging.getLogger("remit.intents")
+_SECRET_LENGTH_MIN: Final = 8  # a shorter one occurs in ordinary values by chance
 _RETRY_CODES: Final[Mapping[int | None, str]] = {401: "not_authenticated", 403: "not_authorised", 429: "rate_limited"}
 _DEFAULTS: Final[Mapping[int | None, str]] = {
     **dict.fromkeys(_RETRY_CODES, "retry"),
@@ -68,14 +72,14 @@ def parse_json(text: str) -> Any:
         return None
 
 
-def judge(write: Write, system: System, scope: Scope, response: Response) -> Answer:
+def judge(write: Write, system: System, scope: Scope, response: Response, secrets: Collection[str] = ()) -> Answer:
     """Classify the response to a write."""
     scope = response.added_to(scope)
     try:
         outcome = _outcome(write, system, scope, response)
         if outcome == "success" or (outcome == "exists" and write.lookup is None):
             fields = write.result_fields if outcome == "success" else write.result
-            result = result_of(fields, {**scope, "item": evaluate(write.item, scope)}, scope["key"])
+            result = result_of(fields, {**scope, "item": evaluate(write.item, scope)}, scope["key"], secrets)
             return Landed(receipt=result.receipt())
         if outcome == "exists":  # the engine checks a refusal with the lookup, and adopts the object if it is ours
             return Refused(failure=FailureClass.BUSINESS, code="already_exists")
@@ -85,7 +89,7 @@ def judge(write: Write, system: System, scope: Scope, response: Response) -> Ans
         if outcome == "unknown":
             return Lost(code=response.problem or "unexpected_response")
         failure = FailureClass.CONFLICT if outcome == "conflict" else FailureClass.BUSINESS
-        declared = _error_code(write.error_code or system.error_code, scope)
+        declared = _error_code(write.error_code or system.error_code, scope, secrets)
         return Refused(failure=failure, code=declared or response.problem or outcome)
     except BadValue as error:
         return Lost(code=error.code)
@@ -103,9 +107,12 @@ def is_found(read: Read, system: System, scope: Scope, response: Response, *, on
     raise Unprepared(FailureClass.TRANSIENT, code or "unexpected_response", response.retry_after_s)
 
 
-def result_of(fields: Mapping[str, str], scope: Scope, fallback_id: str) -> Result:
+def result_of(fields: Mapping[str, str], scope: Scope, fallback_id: str, secrets: Collection[str] = ()) -> Result:
     """Evaluate result fields. `data` has them with their JSON types, and never has the fallback ID. Raises BadValue."""
     data = {name: value for name, source in fields.items() if (value := evaluate(source, scope)) is not None}
+    for name in [name for name, value in data.items() if _reveals(value, secrets)]:
+        _LOG.warning("result.%s is not stored because it contains one of the intent's secrets", name)
+        del data[name]
     found, url, version = (as_text(data.get(name, ""), f"result.{name}") for name in ("id", "url", "version"))
     result = Result(found or fallback_id, url=url, version=version, data=data)
     try:
@@ -141,7 +148,16 @@ def _applies(rule: Rule | None, scope: Scope) -> bool:
     return holds(rule, scope) if isinstance(rule, str) else scope["status"] in (rule or ())
 
 
-def _error_code(source: str | None, scope: Scope) -> str | None:
+def _reveals(value: object, secrets: Collection[str]) -> bool:
+    """Whether a value from a response repeats a credential, as links and error reports often do."""
+    text = json.dumps(value).lower()
+    spellings = (json.dumps(secret)[1:-1].lower() for secret in secrets if len(secret) >= _SECRET_LENGTH_MIN)
+    return any(secret in text or secret in unquote(text) for secret in spellings)
+
+
+def _error_code(source: str | None, scope: Scope, secrets: Collection[str]) -> str | None:
     """Agents see the code, so free text from the system is not accepted."""
     code = evaluate(source, scope) if source else None
+    if _reveals(code, secrets):
+        return None
     return str(code).lower() if code and re.fullmatch(r"[\w.-]{1,64}", str(code), re.ASCII) else None

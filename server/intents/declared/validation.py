@@ -7,13 +7,17 @@ from collections.abc import Iterable, Mapping
 from typing import Any, Final
 
 from server.intents.declared import schema
-from server.intents.declared.expressions import Expression, Reference, reads, references, roots, strings
+from server.intents.declared.expressions import Expression, Reference, parts, reads, references, roots, strings
 from server.intents.declared.schema import OUTCOMES, Invalid, require, suggest
 
 Names = Mapping[str, Any]
 """The names in scope, as a tree. Anything may follow a name whose value is None."""
 _RESPONSE: Final = dict.fromkeys(("status", "headers", "body", "text", "is_error"))
 _PAGING: Final = dict.fromkeys(("page", "offset", "cursor"))
+_MISTYPED_TEMPLATE: Final = re.compile(r"(?:\{\s*|\$\(?)((?:args|results|settings|secrets|keys)(?:\.\w+)+)")
+_CREDENTIAL_HEADER: Final = re.compile(
+    r"authorization|.*(api-?key|(access|api|auth|private)-token|-secret)", re.IGNORECASE
+)
 _SYNTAX: Final = "Correct the expression. Write strings as 'text', and numbers and booleans in backticks, as in `5`."
 _HINTS: Final = {
     "secrets": "Only [systems] can use secrets. Move the credential there.",
@@ -78,6 +82,7 @@ class _Validator:
             "bearer": system.bearer,
             "basic.password": system.basic and system.basic.user + system.basic.password,
             "oauth.client_secret": system.oauth and system.oauth.client_secret,
+            **{f"headers.{name}": text for name, text in system.headers.items() if _CREDENTIAL_HEADER.fullmatch(name)},
         }
         fix = 'Write "${secrets.NAME}", and set NAME_file or NAME_env in remit.toml.'
         for field, template in credentials.items():
@@ -114,6 +119,21 @@ class _Validator:
                 "${cursor} in the request."
             ),
         )
+        self.finds_own_effect(key, lookup, write, step)
+
+    def finds_own_effect(self, key: str, lookup: schema.Lookup, write: schema.Write, step: schema.Step) -> None:
+        """A lookup that cannot find its write causes a duplicate, and one that finds any write skips its own."""
+        searched = roots(lookup.templates()) | {name for name, *_ in Expression(lookup.match or "@").references()}
+        sent = roots(write.templates()) | ({"key"} if write.idempotency_header else set())
+        steps = self.declaration.steps
+        so_far = references([each.templates() for each in steps[: steps.index(step) + 1]])
+        if "key" in searched - sent and not (write is step and ("keys", step.name) in so_far):
+            other = "args" if write is step else f"keys.{step.name}, which is the step's key"
+            fix = f"Add ${{key}} to the write, or search by {other}."
+            raise Invalid(key, "searches by key, but the write does not send its key", fix)
+        if lookup.items and sent & {"args", "key"} and searched <= {"item", *_RESPONSE, *_PAGING}:
+            fix = 'Compare with key or an argument, without quotes, as in match = "item.reference == key".'
+            raise Invalid(f"{key}.match", "gives the same result for every command", fix)
 
     def call(self, key: str, call: schema.Call, names: Names, *parents: schema.Call) -> None:
         require(not (call.request and call.tool), key, "has both request and tool", "Remove one.")
@@ -136,6 +156,9 @@ class _Validator:
             methods = "POST|PUT|PATCH|DELETE|GET" if isinstance(call, schema.Write) else "GET|HEAD|POST"
             fix = f'Write "METHOD /path", relative to the system\'s url. METHOD is {methods.replace("|", " or ")}.'
             require(re.fullmatch(f"({methods})( /[^#\n]*)?", call.request), f"{key}.request", "invalid request", fix)
+            path = _fixed_text(call.request).partition("?")[0]
+            fix = "Insert a value with ${args.NAME} or ${results.STEP.id}."
+            require(not re.search(r"\{\w+\}|/:\w", path), f"{key}.request", "has a placeholder in its path", fix)
         for rule in rules if call.tool else ():
             fix = "Use a condition on is_error, text or body."
             require(not isinstance(getattr(call, rule), list), f"{key}.{rule}", "tools have no status codes", fix)
@@ -144,10 +167,14 @@ class _Validator:
         _literal_keys(key, templates)
         for at, text in strings(templates, key):
             self.resolve(at, text, names, template=True)
+            if found := _MISTYPED_TEMPLATE.search(_fixed_text(text)):
+                fix = f"Write ${{{found[1]}}} to insert the value, or ${{'TEXT'}} to keep the text."
+                raise Invalid(at, f'"{found[1]}" would be sent as text', fix)
 
     def expressions(self, key: str, table: schema.Table, fields: Iterable[str], names: Names) -> None:
         for at, source in strings({field: getattr(table, field) for field in fields}, key):
-            require(not source.startswith("${"), at, "is an expression, not a template", 'Remove the "${" and "}".')
+            fix = 'Remove the "${" and "}", and any quotes around them.'
+            require("${" not in source, at, "is an expression, not a template", fix)
             self.resolve(at, source, names, template=False)
 
     def resolve(self, key: str, text: str, names: Names, *, template: bool) -> None:
@@ -168,6 +195,10 @@ class _Validator:
             if root in ("settings", "secrets"):
                 require(reference[1:], key, f"{root} needs a name", f"Write {root}.NAME.")
                 self.used.add(reference[:2])
+
+
+def _fixed_text(template: str) -> str:
+    return "".join(part if isinstance(part, str) else "*" for part in parts(template))
 
 
 def _argument_names(arguments: schema.Arguments) -> Names:

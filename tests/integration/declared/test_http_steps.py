@@ -9,6 +9,8 @@ import pytest
 from pydantic import ValidationError
 
 from adapters.transport.network import Network, Proxy
+from execution.catalog import Wording
+from execution.views.status import view_of
 from remit import Secret
 from remit.testing import Harness
 from server.configuration.loader import ConfigError
@@ -19,6 +21,7 @@ from tests.unit.adapters.raw_server import self_signed
 DOCS = (Path(__file__).parents[3] / "docs/declared-intents.md").read_text()
 BRANCH, REFUND = re.findall(r'```toml title="(?:branch|refund).toml"\n(.*?)```', DOCS, re.DOTALL)
 POST = 'request = "POST /things"\n'
+POST_KEY = POST + 'json = { ref = "${key}" }\n'
 
 
 def harness(api, intent):
@@ -65,6 +68,35 @@ async def test_a_rejection_is_compensated(shop):
         h.lose_response("undo_hold")
         out = await h.run(order_id="Ab.1", amount=1)
     assert (out.state, out.error, out.reviews, shop.holds) == ("COMPENSATED", "card_expired", (), [])
+
+
+async def test_a_secret_in_a_response_is_not_stored(shop):
+    intent = parse(REFUND.replace('name = "hold"', 'name = "hold"\nresult = { id = "item.id", url = "item.url" }'))
+    create = shop.routes["POST /holds"]
+
+    def create_with_link(request):
+        status, row = create(request)
+        row["url"] = "/holds?key=Live%2DKey-1"
+        return status, row
+
+    shop.routes |= {"POST /holds": create_with_link, "POST /refunds": (400, {"error": {"code": "bad.Live-Key-1"}})}
+    async with Harness(intent, intent.settings(url=shop.url, api_key=Secret("Live-Key-1"))) as h:
+        out = await h.run(order_id="Ab.1", amount=1)
+    assert (out.state, out.error, list(out.results["hold"].data)) == ("COMPENSATED", "http_400", ["id"])
+
+
+@pytest.mark.parametrize("text", ["query($key: ID) { node(id: $key) { key } }", "${'{args.note}'}"])
+def test_text_that_only_resembles_a_template_is_allowed(text):
+    assert parse(REFUND.replace("${args.note}", text)).name == "refund"
+
+
+async def test_the_status_names_the_key_and_what_a_check_waits_for(shop):
+    shop.routes["GET /orders/Ab.1"] = 401, {}
+    async with harness(shop, parse(REFUND)) as h:
+        out = await h.settle(await h.propose(order_id="Ab.1", amount=1), within_s=0)
+        view = view_of(await h.saga(out.command_id), wording=Wording(noun="refund", past="refunded", messages={}))
+    assert view.say_to_user.startswith("Refund Ab.1 is not")
+    assert view.waiting_for.system == "refund/test"
 
 
 async def test_a_check_is_repeated_after_the_approval(shop):
@@ -173,7 +205,7 @@ async def test_a_lookup_reads_every_page(api, paging):
 async def test_an_unusable_list_does_not_prove_absence(api, response):
     api.routes["GET /things"] = lambda _: response if api.sent("POST /things") else (200, {"data": []})
     lookup = 'lookup = { request = "GET /things", items = "body.data", match = "item.ref == key" }'
-    async with one_step(api, POST + lookup, system="max_run_s = 0\ntransit_s = 0\nlag_s = 0") as h:
+    async with one_step(api, POST_KEY + lookup, system="max_run_s = 0\ntransit_s = 0\nlag_s = 0") as h:
         h.lose_response("make")
         assert (await h.run(ref="a")).reviews == ("OUTCOME_UNKNOWN",)
     assert len(api.sent("POST /things")) == 1
@@ -284,6 +316,15 @@ async def test_requests_trust_only_the_configured_authority(api, tmp_path, call,
         ("GET /holds", "GET /holds/${results.hold.id}", "steps.hold.lookup.request", "search by key"),
         ("args.note", "args.notes", "steps.pay.json.meta.note", '"note"'),
         ("args.note", "secrets.api_key", "steps.pay.json.meta.note", "[systems]"),
+        (', reference = "${key}" }', " }", "steps.hold.lookup", "Add ${key}"),
+        ("gone = true", 'gone = true, request = "GET /holds/${key}"', "steps.hold.compensation.lookup", "keys.hold"),
+        ("remit == key", "remit == '${key}'", "steps.pay.lookup.match", "quotes"),
+        ("remit == key", "remit == 'key'", "steps.pay.lookup.match", "without quotes"),
+        ("remit == key", "remit", "steps.pay.lookup.match", "Compare"),
+        ("${args.note}", "{{ args.note }}", "steps.pay.json.meta.note", "${args.note}"),
+        ("${args.note}", "$args.note", "steps.pay.json.meta.note", "${args.note}"),
+        ("/${results.hold.id}", "/{id}", "steps.hold.compensation.request", "${results"),
+        ("max_run_s = 30", 'headers = { X-Api-Key = "sk_live" }', "systems.shop.headers.X-Api-Key", "NAME_file"),
         ("fixed(", "fix(", "steps.notify.form.text", "Correct"),
         ('name = "pay"', 'name = "pay"\nwhen = "args.note"', "steps.pay", "Remove"),
     ],
