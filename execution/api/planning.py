@@ -175,7 +175,8 @@ def policy_hash(place: Place) -> str:
 
 def _default(field: FieldInfo) -> object:
     """Other factories may return another value each time, so their values are never left out."""
-    return field.get_default(call_default_factory=field.default_factory in (list, dict, set, tuple, None))
+    is_constant = field.default_factory in (list, dict, set, tuple, None)
+    return field.get_default(call_default_factory=True) if is_constant else field.get_default()
 
 
 def _dump(model: BaseModel, names: set[str]) -> dict[str, Any]:

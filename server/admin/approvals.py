@@ -329,7 +329,9 @@ class CustomShown(Shown):
     def sections(self) -> dict[str, list[tuple[str, str]]]:
         found = {"Arguments": list(_exact_rows(self.subject["arguments"]))}
         for check, result in self.subject["facts"].items():
-            identity = {name: value for name, value in result.items() if value and name != "data"}
+            # A declared check repeats these fields in `data`, and without an ID it uses its own name.
+            shown = {"id": check, **result["data"], "data": result["data"]}
+            identity = {name: value for name, value in result.items() if value and value != shown.get(name)}
             found[f"Read by the check {check}"] = [*_exact_rows(identity), *_exact_rows(result["data"])]
         found["Steps"] = [(step["name"], _step_text(step)) for step in self.subject["steps"]]
         for saga in self.subject.get("nested_sagas", ()):
