@@ -15,6 +15,7 @@ from execution.core import nested
 from execution.core.apply import (
     REBASED,
     RULED_ABSENT,
+    is_refusal_unconfirmed,
     landed_receipt,
     record_receipt,
     settle_found,
@@ -147,12 +148,13 @@ def _refusal_in_review(
 ) -> str | None:
     """Check a ruling on a step in NEEDS_REVIEW."""
     row = draft.row(review.command_id)
+    in_doubt = bool(draft.saga.open_attempts(review.command_id)) or is_refusal_unconfirmed(draft.saga, row)
     match review.verdict:
         case Verdict.PRESENT:
             return "not_seen_there" if observable and not isinstance(sighting, Present) else None
         case Verdict.CONTINUE if _counts_as_there(review, row, sighting):
             return None
-        case Verdict.ABSENT | Verdict.CONTINUE | Verdict.ABANDON if draft.saga.open_attempts(review.command_id):
+        case Verdict.ABSENT | Verdict.CONTINUE | Verdict.ABANDON if in_doubt:
             return _refusal_in_doubt(draft, review, sighting, quiet, observable=observable)
         case Verdict.CONTINUE | Verdict.ABANDON if not observable and landed_receipt(draft.saga, row) is not None:
             return "seen_there"
@@ -185,11 +187,13 @@ def _refusal_to_remove(row: Command, sighting: Sighting | None, quiet: float | N
 def _refusal_in_doubt(
     draft: UnitOfWork, review: Review, sighting: Sighting | None, quiet: float | None, *, observable: bool
 ) -> str | None:
-    """Check a ruling on a step with open attempts. A changed object may be our own publication, so it blocks the
-    ruling.
+    """Check a ruling on a step with open attempts or an unconfirmed error response.
+
+    A changed object may be our own publication, so it blocks the ruling.
     """
     row = draft.row(review.command_id)
     sent = any(attempt.cause is not Cause.RECOVERY for attempt in draft.saga.open_attempts(row.command_id))
+    sent = sent or is_refusal_unconfirmed(draft.saga, row)
     left = row.effect_class is not EffectClass.PIVOT or not sent or _is_no_base(sighting)
     if isinstance(sighting, Present):
         return "seen_there"

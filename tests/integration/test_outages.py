@@ -15,6 +15,7 @@ from execution.engine.throttle import Throttle
 from execution.settings import EngineSettings
 from server.jobs.outages import outage_alerts
 from tests.integration.passage import CREATE, PUBLISH
+from tests.integration.test_rulings import rulings
 from tests.integration.world import proposal, world_at
 from tests.operators import ruled
 
@@ -214,6 +215,28 @@ async def test_an_error_response_is_not_trusted_until_the_site_can_be_read(world
         view = await world.settle(command_id, restarted)
     assert (view.state, statuses(world), world.passage.sent.count(PUBLISH)) == (state, [status], 1)
     assert view.error_code == (None if state == "SUCCESS" else "not_permitted")
+
+
+async def test_a_ruling_cannot_dismiss_an_error_response_that_no_lookup_confirmed(world):
+    async def goes_down():
+        site_down(world)
+
+    async def refusal_of(verdict):
+        await world.rule(command_id, verdict)
+        return (await rulings(world, command_id))[-1].get("refused")
+
+    command_id = await world.until_approval()
+    await world.approve(command_id)
+    world.arm(POSTS, FaultKind.STATUS_AFTER, **FORBIDDEN)
+    world.passage.after_send[PUBLISH] = goes_down
+    await hours_pass(world, command_id, tries=2)
+    world.clock.move_on(24 * 3_600)
+    await hours_pass(world, command_id)
+    assert await refusal_of(Verdict.ABANDON) == "cannot_be_read"
+    world.sandbox.faults.clear()
+    assert await refusal_of(Verdict.ABSENT) == "seen_there"
+    assert await refusal_of(Verdict.PRESENT) is None
+    assert (statuses(world), world.passage.sent.count(PUBLISH)) == (["publish"], 1)
 
 
 async def test_cancelling_after_an_error_response_removes_the_draft_it_hid(world):
