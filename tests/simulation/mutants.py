@@ -134,6 +134,8 @@ def takes_a_timeout_for_a_failure(patch: Patch) -> None:
 
 
 def takes_an_error_after_the_body_for_a_refusal(patch: Patch) -> None:
+    """Also removes the second defence, the read-back after an error response."""
+    patch.setattr(command.Saga, "refused_attempt", lambda self, command_id: None)
     refused = Refused(failure=FailureClass.TRANSIENT, code="server_error")
     answers(patch, lambda a: refused if isinstance(a, Lost) and a.code.startswith("undocumented") else a)
 
@@ -340,8 +342,8 @@ def counts_from_the_commits_answer(patch: Patch) -> None:
         since = late[-1] if late else self
         return max(float(clock.now_ms() - since.wall_ms) / 1000.0, float(clock.boot_s() - since.boot_s))
 
-    async def commits(self: drive.LeasedSaga, change: Any, *, fold: bool = True) -> Any:
-        following = await commit(self, change, fold=fold)
+    async def commits(self: drive.LeasedSaga, change: Any, **options: Any) -> Any:
+        following = await commit(self, change, **options)
         late.append(fresh(self.env.clock))
         return following
 
