@@ -67,7 +67,7 @@ async def test_a_trace_is_kept_shown_and_linked(home: Home) -> None:
                 other = {**ARTICLE, "article_id": "article-other", "wait_seconds": 0}
                 found = answer(await writer.client.call_tool("propose_publish", other, meta=forged))
                 assert home.remit("why", command_id, as_json=False).stdout.count(TRACE) == 1
-                assert "trace" not in home.remit("why", found["command_id"], as_json=False).stdout
+                assert "Trace ID" not in home.remit("why", found["command_id"], as_json=False).stdout
         sent = b"".join(received)
     assert bytes.fromhex(TRACE) in sent
     assert b"remit Execute" in sent

@@ -131,13 +131,13 @@ def test_a_proposal_whose_call_was_cancelled_is_known_afterwards(home: Home) -> 
 STRAY = """
 import os, subprocess, sys
 from server import gateway
-inspect = gateway.Gateway.inspect
+inspect = gateway.Gateway.refuse_leaked_tokens
 async def noisy(self, *arguments):
     print("stray print")
     os.write(1, b"stray write\\n")
     subprocess.run(["/bin/echo", "stray child"], check=True)
     return await inspect(self, *arguments)
-gateway.Gateway.inspect = noisy
+gateway.Gateway.refuse_leaked_tokens = noisy
 from server.cli.main import main
 main(sys.argv[1:])
 """
