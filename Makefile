@@ -12,8 +12,8 @@ PIP = $(BIN)/python -m pip --disable-pip-version-check --no-input --quiet
 INSTALL = $(PIP) install --no-deps --require-hashes --only-binary=:all:
 COMPILE = $(BIN)/uv pip compile --quiet --universal --python-version 3.11 --generate-hashes --no-header --no-emit-index-url \
   --no-annotate pyproject.toml build-requirements.in
-# Many tests wait for other processes, so three jobs keep two cores busy. TESTS="-k name" narrows a run.
-JOBS ?= 3
+# Many tests wait for other processes, so four jobs keep two cores busy. TESTS="-k name" narrows a run.
+JOBS ?= 4
 TESTS ?=
 SEEDS ?= 100000
 FUZZ_S ?= 360

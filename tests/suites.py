@@ -11,6 +11,18 @@ SLOW = (
     "tests/matrix/",
     "tests/simulation/",
     "tests/testbeds/",
+    "tests/compat/test_released_home.py",
+    "tests/conformance/test_mcp_conformance.py",
+    "tests/conformance/test_repository_faults.py",
+    "tests/integration/test_authority.py",
+    "tests/integration/test_processes.py",
+    "tests/operating/test_archives.py",
+    "tests/operating/test_audit.py",
+    "tests/operating/test_erased_archives.py",
+    "tests/operating/test_floods.py",
+    "tests/operating/test_watching.py",
+    "tests/security/test_fuzzed.py",
+    "tests/unit/execution/store/test_processes.py",
 )
 REPRESENTATIVE = (
     "tests/crash/test_killed_between_send_and_answer.py",
