@@ -15,6 +15,7 @@ from uuid import UUID
 
 from execution.api.model import Check, Compensation, Context, Function, Intent, Result, Step
 from execution.api.planning import frozen_arguments
+from execution.api.redaction import REDACTED, redact, reveals, secrets_of
 from execution.api.user_code import UserCodeError, call, guarded, is_running
 from execution.catalog import Place
 from execution.core import command
@@ -81,6 +82,15 @@ class WrappedRequest:
         await self.inner.close()
 
 
+class _RedactedRequest(WrappedRequest):
+    def __init__(self, inner: Prepared, secrets: Sequence[str], key: str) -> None:
+        super().__init__(inner)
+        self._secrets, self._key = secrets, key
+
+    async def send(self, deadline_s: float) -> Answer:
+        return redact(await super().send(deadline_s), self._secrets, self._key)
+
+
 @dataclass(frozen=True, kw_only=True)
 class _ActionCall:
     """An action as a prepared request. An SDK hides its bytes and connection, so the digest covers its inputs."""
@@ -94,6 +104,10 @@ class _ActionCall:
         return None
 
     async def send(self, deadline_s: float) -> Answer:
+        secrets = secrets_of(self.ctx.settings)
+        return redact(await self._outcome(), secrets, self.ctx.key)
+
+    async def _outcome(self) -> Answer:
         try:
             value = await self.run()
             if isinstance(value, Answer):
@@ -197,6 +211,8 @@ class Binding:
         if operation.lag_s is not None and operation.lag_s > prepared.bounds.stale_s:
             prepared = WrappedRequest(prepared)
             prepared.bounds = replace(prepared.bounds, stale_s=operation.lag_s)
+        if secrets := secrets_of(ctx.settings):
+            prepared = _RedactedRequest(prepared, secrets, ctx.key)
         return self.hooks.write(ctx, prepared)
 
     async def lookup(
@@ -231,16 +247,17 @@ class Binding:
                 return CannotTell(code=error.code, retry_after_s=error.retry_after_s)
             value = False
         if isinstance(value, CannotTell):
-            return value
+            return redact(value, secrets_of(ctx.settings), check.name)
         if isinstance(value, Result):
-            return value.receipt()
+            return redact(value.receipt(), secrets_of(ctx.settings), check.name)
         if not value:
             return (Finding(code=check.name, where=context.params["object_id"], detail=check.message),)
         return () if value is True else CannotTell(code="check_result_invalid")
 
     async def _read(self, lookup: Function, ctx: AnyContext) -> Sighting:
+        secrets, known = secrets_of(ctx.settings), ctx.results.get(ctx.step, Result(ctx.key))
         try:
-            return _lookup_result(await self._call("lookup", lookup, ctx), ctx)
+            return redact(_lookup_result(await self._call("lookup", lookup, ctx), ctx), secrets, known.id)
         except UserCodeError as error:
             return CannotTell(code=_read_error("lookup", error))
         except Unprepared as error:
@@ -249,7 +266,12 @@ class Binding:
             raise
 
     async def _call(self, kind: str, function: Function, ctx: AnyContext) -> Any:
-        return await call(_label(kind, ctx), partial(function, ctx), threads=self.hooks.threads)
+        try:
+            return await call(_label(kind, ctx), partial(function, ctx), threads=self.hooks.threads)
+        except Unprepared as error:
+            if reveals(error.code, secrets_of(ctx.settings)):
+                raise Unprepared(error.failure, REDACTED, error.retry_after_s) from None
+            raise
 
 
 def _label(kind: str, ctx: AnyContext) -> str:

@@ -33,6 +33,7 @@ _MESSAGES: Final = {
         for kind in ("action", "lookup", "check", "prepare", "client")
     },
     "accepted_not_visible": "The system accepted the write, but the lookup does not find it. Check that lookup.",
+    "code_redacted": "The system's error code is not shown because it contains one of the intent's secrets.",
     "pivot_landed_late": "The main step took effect after it was given up, so Remit stopped the rollback.",
     "action_returned_false": "The action returned False. To report a refusal it must raise remit.Rejected.",
     "action_still_running": "The action timed out but is still running, so it may yet take effect.",

@@ -9,6 +9,7 @@ from typing import Any, Final
 
 from execution.api.calls import LAG_S, WrappedRequest
 from execution.api.model import Context, Result
+from execution.api.redaction import secrets_of
 from execution.core.outcomes import Absent, CannotTell, FailureClass, Foreign, Unprepared
 from execution.core.quiescence import SEND_BUDGET_S, Bounds
 from execution.core.request import Prepared
@@ -67,7 +68,7 @@ class Operation:
         if write.expected_version and "expected_version" not in roots(write.templates()):
             headers["If-Match"] = "${expected_version}"
         call = write.model_copy(update={"headers": headers})
-        classify = partial(judge, write, connection.system, scope, secrets=ctx.client.secrets())
+        classify = partial(judge, write, connection.system, scope, secrets=secrets_of(ctx.settings))
         request = WrappedRequest(await connection.prepare(call, scope, classify))
         request.bounds = Bounds(
             max_run_s=self._limit("max_run_s", None),
@@ -91,7 +92,7 @@ class Operation:
     async def _lookup(self, ctx: DeclaredContext, lookup: Lookup, scope: Scope) -> object:
         owner = self.write if lookup.is_remote else self.step
         known_id = ctx.results[ctx.step].id if ctx.step in ctx.results else ctx.key
-        result = partial(result_of, owner.recoverable_fields, fallback_id=known_id, secrets=ctx.client.secrets())
+        result = partial(result_of, owner.recoverable_fields, fallback_id=known_id, secrets=secrets_of(ctx.settings))
         examined, matches = await self._search(ctx, lookup, owner, scope)
         for item in examined:
             if lookup.conflict and holds(lookup.conflict, item):
@@ -156,7 +157,9 @@ async def run_check(declaration: Declaration, check: Check, ctx: DeclaredContext
     value = evaluate(check.require, scope)
     if value and value is not True:  # a value such as "unpaid" must not pass
         raise BadValue("check_not_boolean", f'"{check.require}" must be true or false; compare the value with == or !=')
-    return result_of(check.result, scope, check.name, ctx.client.secrets()) if value and check.result else bool(value)
+    return (
+        result_of(check.result, scope, check.name, secrets_of(ctx.settings)) if value and check.result else bool(value)
+    )
 
 
 async def tools_unchanged(declaration: Declaration, ctx: DeclaredContext) -> bool:

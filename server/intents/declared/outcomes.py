@@ -3,21 +3,18 @@
 from __future__ import annotations
 
 import json
-import logging
 import re
 from collections.abc import Collection, Mapping
 from dataclasses import dataclass, field
 from typing import Any, Final
-from urllib.parse import unquote
 
 from adapters.transport.responses import Reply
 from execution.api.model import Result
+from execution.api.redaction import reveals, safe_fields
 from execution.core.outcomes import Answer, FailureClass, Landed, Lost, Refused, Unprepared
 from server.intents.declared.expressions import BadValue, Scope, as_text, evaluate, holds, reads
 from server.intents.declared.schema import OUTCOMES, Read, Rule, System, Write
 
-_LOG: Final = logging.getLogger("remit.intents")
-_SECRET_LENGTH_MIN: Final = 8  # a shorter one occurs in ordinary values by chance
 _RETRY_CODES: Final[Mapping[int | None, str]] = {401: "not_authenticated", 403: "not_authorised", 429: "rate_limited"}
 _DEFAULTS: Final[Mapping[int | None, str]] = {
     **dict.fromkeys(_RETRY_CODES, "retry"),
@@ -110,9 +107,7 @@ def is_found(read: Read, system: System, scope: Scope, response: Response, *, on
 def result_of(fields: Mapping[str, str], scope: Scope, fallback_id: str, secrets: Collection[str] = ()) -> Result:
     """Evaluate result fields. `data` has them with their JSON types, and never has the fallback ID. Raises BadValue."""
     data = {name: value for name, source in fields.items() if (value := evaluate(source, scope)) is not None}
-    for name in [name for name, value in data.items() if _reveals(value, secrets)]:
-        _LOG.warning("result.%s is not stored because it contains one of the intent's secrets", name)
-        del data[name]
+    data = safe_fields(data, secrets)
     found, url, version = (as_text(data.get(name, ""), f"result.{name}") for name in ("id", "url", "version"))
     result = Result(found or fallback_id, url=url, version=version, data=data)
     try:
@@ -148,16 +143,9 @@ def _applies(rule: Rule | None, scope: Scope) -> bool:
     return holds(rule, scope) if isinstance(rule, str) else scope["status"] in (rule or ())
 
 
-def _reveals(value: object, secrets: Collection[str]) -> bool:
-    """Whether a value from a response repeats a credential, as links and error reports often do."""
-    text = json.dumps(value).lower()
-    spellings = (json.dumps(secret)[1:-1].lower() for secret in secrets if len(secret) >= _SECRET_LENGTH_MIN)
-    return any(secret in text or secret in unquote(text) for secret in spellings)
-
-
 def _error_code(source: str | None, scope: Scope, secrets: Collection[str]) -> str | None:
     """Agents see the code, so free text from the system is not accepted."""
     code = evaluate(source, scope) if source else None
-    if _reveals(code, secrets):
+    if reveals(code, secrets):
         return None
     return str(code).lower() if code and re.fullmatch(r"[\w.-]{1,64}", str(code), re.ASCII) else None

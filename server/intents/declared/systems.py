@@ -154,10 +154,6 @@ class Systems:
         self._declaration, self._runtime, self._settings = declaration, runtime, settings
         self._connections: dict[tuple[str, object], Connection] = {}
 
-    def secrets(self) -> list[str]:
-        """Return the values that must not be copied from a response to the journal."""
-        return [value.get() for _, value in self._settings or () if isinstance(value, Secret)]
-
     def __getitem__(self, name: str) -> Connection:
         key = name, self._runtime.network()  # the proxy's password can rotate too
         if key not in self._connections:

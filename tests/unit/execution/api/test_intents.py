@@ -350,3 +350,19 @@ def test_the_package_is_lazy_and_every_name_is_documented():
     code = "import remit, sys; sys.exit(bool({'pydantic', 'execution'} & set(sys.modules)))"
     assert subprocess.run([sys.executable, "-c", code], check=False).returncode == 0
     assert all(getattr(remit, name).__doc__ for name in remit.__all__)
+
+
+@pytest.mark.parametrize("lost", [False, True])
+async def test_an_echoed_secret_is_not_stored(shop, lost):
+    settings = create_model("Settings", api_key=(remit.Secret, ...), unset=(remit.Secret | None, None))
+    echo = remit.Result("7", url="/7?key=Live%2DKey-1", data={"sent": ["Live-Key-1"], "cents": 5})
+    hold = replace(HOLD, action=lambda ctx: write(ctx) and echo, lookup=lambda ctx: echo if shop else None)
+    pay = replace(PAY, action=raising(remit.Rejected("bad.Live-Key-1")))
+    refund = intent(hold, pay, settings=settings, checks=[Check("paid", lambda ctx: echo, message="Not paid.")])
+    async with Harness(refund, settings(api_key=remit.Secret("Live-Key-1")), client=shop) as h:
+        if lost:
+            h.lose_response("hold")
+        out = await h.run()
+        assert "key-1" not in repr(await h.saga(out.command_id)).lower()
+    assert (out.state, out.error, shop.effects) == ("COMPENSATED", "code_redacted", ["hold", "undo_hold"])
+    assert out.results["hold"] == remit.Result("7", data={"cents": 5})
