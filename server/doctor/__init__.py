@@ -27,6 +27,7 @@ from server.doctor import (
     journal,
     key_sets,
     keys,
+    outages,
     packages,
     systems,
 )
@@ -55,6 +56,7 @@ async def examine(home: Path, *, offline: bool) -> Report:
             content = about("journal", (*await journal.content_symptoms(at), *await checkpoints.symptoms(at)))
             content += about("tokens", (*await issuance.symptoms(at), *await decisions.symptoms(at)))
             content += about("keys", await key_sets.symptoms(at))
+            content += about("systems", await outages.symptoms(at))
             asked, lookups, bounds = await _systems(at, offline=offline)
             return Report(checked=(*checked, *content, *asked), lookups=lookups, bounds=bounds)
     except StoreError as error:

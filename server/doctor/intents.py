@@ -6,6 +6,7 @@ from collections.abc import Iterator
 
 from execution.ports import Severity, Symptom
 from server.configuration.loader import Config, ConfigError
+from server.doctor.report import UNTESTED
 from server.intents.places import secret_sources
 from server.intents.registry import custom_intent
 
@@ -15,12 +16,15 @@ def symptoms(config: Config) -> Iterator[Symptom]:
     for name in config.settings.intent:
         try:
             intent = custom_intent(config, name)
-            for source in secret_sources(config, name):
-                source.read()
+            secrets = [source.read() for source in secret_sources(config, name)]
         except ConfigError as error:
             yield Symptom(code=error.code, severity=Severity.PROBLEM, detail=str(error), fix=error.fix)
             continue
         yield Symptom(code="intent_loaded", detail=f"{intent.name} for {', '.join(intent.places)}; not contacted")
+        if secrets:
+            detail = f"the secrets of {name} are readable, but were not tested against its systems"
+            fix = "Check `remit status` after the next proposal."
+            yield Symptom(code=UNTESTED, severity=Severity.NOTE, detail=detail, fix=fix)
         if unverified := [action.operation for action in intent.definition.actions if action.unverified]:
             detail = f"no lookup for {', '.join(unverified)}, so success is accepted but not verified"
             fix = "Add a lookup if the system can report the effect."

@@ -9,6 +9,8 @@ from typing import Any, Final
 from execution.ports import Severity, Symptom
 
 FROZEN: Final = "frozen"
+WAITING: Final = "commands_waiting"
+UNTESTED: Final = "credentials_not_tested"
 _ORDER: Final = (Severity.PROBLEM, Severity.WARNING, Severity.NOTE, Severity.FINE)
 
 
@@ -92,8 +94,13 @@ class Report:
         """A one-sentence summary."""
         if not self.ok:
             return "Problems were found."
-        if any(checked.symptom.code == FROZEN for checked in self.checked):
+        codes = {checked.symptom.code for checked in self.checked}
+        if WAITING in codes:
+            return "Commands are waiting for a system that is unavailable or rejects Remit's credentials."
+        if FROZEN in codes:
             return "No problems found, but a freeze is stopping writes."
+        if UNTESTED in codes:
+            return "No problems found, but the credentials of custom intents were not tested."
         return "No problems found." if self.count(Severity.FINE) else "No checks were run."
 
     @property

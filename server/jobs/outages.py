@@ -27,7 +27,9 @@ DUE_WITHIN_MS: Final = 2 * 3_600_000
 
 
 @dataclass(slots=True, kw_only=True)
-class _Outage:
+class Outage:
+    """A system that steps are waiting for. `example` is the ID of one affected command."""
+
     system: str
     since_ms: int
     example: str
@@ -37,25 +39,26 @@ class _Outage:
 
 async def outage_alerts(store: Store, catalog: Catalog, now_ms: int) -> list[Alert]:
     """Return the alerts that this worker must send. They count as sent."""
-    current = await store.read(partial(_current, catalog, now_ms))
+    current = await store.read(partial(current_outages, catalog, now_ms))
     return [_alert(outage) for outage in current if await store.transact(partial(_is_new, outage, now_ms))]
 
 
-def _current(catalog: Catalog, now_ms: int, conn: Connection) -> list[_Outage]:
-    found: dict[str, _Outage] = {}
+def current_outages(catalog: Catalog, now_ms: int, conn: Connection) -> list[Outage]:
+    """Return one outage per system, oldest first."""
+    found: dict[str, Outage] = {}
     for group in sorted(outages.waiting(conn, now_ms + DUE_WITHIN_MS), key=lambda group: group.since_ms):
         row = registry.find(conn, group.example)
         if row is None:
             continue
         saga = registry.load_saga(conn, row.root_id)
         system = system_of(saga, catalog.find(saga.root.command_type, saga.root.definition_version), row)
-        outage = found.setdefault(system, _Outage(system=system, since_ms=group.since_ms, example=row.root_id))
+        outage = found.setdefault(system, Outage(system=system, since_ms=group.since_ms, example=row.root_id))
         outage.code = outage.code or row.error_code
         outage.steps += group.steps
     return list(found.values())
 
 
-def _is_new(outage: _Outage, now_ms: int, conn: Connection) -> bool:
+def _is_new(outage: Outage, now_ms: int, conn: Connection) -> bool:
     name, lasted_ms = f"outage:{outage.system}", now_ms - outage.since_ms
     if schedule.began_ms(conn, name, now_ms) >= outage.since_ms:
         periodic_jobs.note(conn, name, now_ms=now_ms)
@@ -63,7 +66,7 @@ def _is_new(outage: _Outage, now_ms: int, conn: Connection) -> bool:
     return lasted_ms >= ALERT_AFTER_MS and schedule.take(conn, name, now_ms=now_ms, every_ms=lasted_ms)
 
 
-def _alert(outage: _Outage) -> Alert:
+def _alert(outage: Outage) -> Alert:
     lines = (
         f"Steps waiting: {outage.steps}. For one of them, run `remit status {outage.example}`.",
         explain(outage.code),

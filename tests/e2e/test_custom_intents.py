@@ -14,6 +14,7 @@ from server.agent_api.tools import Call
 from server.app import opened
 from server.configuration.loader import load_config
 from server.console.app import console_app
+from server.doctor import examine
 from server.intents.ports import adapters_of
 from tests.desk import furnish
 from tests.e2e.world import Agent, Home, answer, environment
@@ -220,6 +221,20 @@ async def test_a_support_bundle_has_no_secret_setting_or_argument(desk):
         content = b"".join(bundle.extractfile(member).read() for member in bundle)
     assert b"intent_loaded" in content
     assert [value for value in (b"first-secret", b"us-ledger", b"private-note") if value in content] == []
+
+
+async def test_the_doctor_reports_untested_credentials_and_waiting_commands(desk):
+    (desk.home / "ledger").unlink()
+    async with serving(desk) as call, asyncio.timeout(30):
+        assert "were not tested" in (await examine(desk.home, offline=True)).verdict
+        command = (await call("propose_refund", **REFUND))["command_id"]
+        await approve(desk, command)
+        while "unavailable" not in str(await call("query_command_status", command_id=command, wait_seconds=1)):
+            pass
+    report = await examine(desk.home, offline=True)
+    (waiting,) = [each.symptom for each in report.checked if each.symptom.code == "commands_waiting"]
+    assert command in waiting.fix
+    assert report.verdict.startswith("Commands are waiting")
 
 
 def test_a_broken_intent_prevents_neither_a_freeze_nor_the_doctor(desk):
