@@ -128,14 +128,19 @@ def asks(saga: Saga, review: Review) -> str:
     return words.format(source=source, child=facts.get("saga"), step=saga.member(review.command_id).command_type)
 
 
-def would(saga: Saga, review: Review, verdict: Verdict) -> str:
+def would(saga: Saga, review: Review, verdict: Verdict, *, has_lookup: bool = True) -> str:
     """Describe the effect of a verdict. A worker first checks the verdict against the target system."""
     row = saga.member(review.command_id)
     if untried(review, row):
         return _of_untried(row, verdict)
     match verdict:
         case Verdict.PRESENT:
-            return _present(row)
+            return _present(row, has_lookup=has_lookup)
+        case Verdict.ABSENT if not has_lookup:
+            return (
+                f"Mark {row.command_type} as not done and send it again. Remit cannot check this system and relies "
+                "on your ruling. Refused if an earlier request may still complete."
+            )
         case Verdict.ABSENT:
             return (
                 f"Mark {row.command_type} as not done and send it again. Refused if the target system has the "
@@ -175,9 +180,9 @@ def _of_untried(row: Command, verdict: Verdict) -> str:
     return f"Confirm that no earlier request is still running, and roll back {row.command_type} now."
 
 
-def _present(row: Command) -> str:
+def _present(row: Command, *, has_lookup: bool) -> str:
     done = "rolled back" if row.kind is Kind.COMPENSATION else "done"
-    if row.effect_class is EffectClass.IRREVERSIBLE:
+    if row.effect_class is EffectClass.IRREVERSIBLE or not has_lookup:
         return (
             f"Mark {row.command_type} as {done}. Remit cannot check this system and relies on your ruling. Nothing "
             "is sent."

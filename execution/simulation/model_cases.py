@@ -6,6 +6,7 @@ from collections.abc import Iterator, Mapping
 from dataclasses import dataclass
 from typing import Final
 
+from execution.simulation.descriptions import RULES, VIOLATIONS
 from execution.simulation.protocol_model import Bounds, Checked, Drop, check
 
 PATIENT: Final = Bounds(pause=None, idle=1)
@@ -42,6 +43,7 @@ class Case:
     name: str
     lawful: bool
     found: Checked
+    title: str = ""
 
     @property
     def as_expected(self) -> bool:
@@ -53,8 +55,8 @@ class Case:
         if self.found.broken is None:
             outcome = f"every invariant holds in {self.found.states:,} states"
         else:
-            outcome = f"broken after {len(self.found.way)} events: {self.found.broken}"
-        yield f"{' ' if self.as_expected else '!'} {self.name:<64} {outcome}"
+            outcome = f"broken after {len(self.found.way)} events: {VIOLATIONS[self.found.broken]}"
+        yield f"{' ' if self.as_expected else '!'} {self.title or self.name:<64} {outcome}"
         if self.lawful and self.found.broken is not None:
             yield from (f"      {event}" for event in self.found.way)
 
@@ -66,4 +68,4 @@ def cases(*, long: bool = False) -> Iterator[Case]:
     for name, bounds in TIGHT.items():
         yield Case(name=name, lawful=False, found=check(frozenset(), bounds))
     for law in Drop:
-        yield Case(name=f"without: {law}", lawful=False, found=without(law))
+        yield Case(name=f"without: {law}", lawful=False, found=without(law), title=f"without {RULES[law]}")

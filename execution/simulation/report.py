@@ -14,6 +14,7 @@ from importlib.metadata import version
 from pathlib import Path
 from typing import Any, Final
 
+from execution.simulation.descriptions import INVARIANTS
 from execution.simulation.fault_profiles import scenario
 from execution.simulation.intents.schedule import IntentSchedule
 from execution.simulation.intents.world import IntentWorld
@@ -172,8 +173,8 @@ def lines(report: Report, first_seed: int) -> Iterator[str]:
     yield f"{total} schedules of {release()}"
     yield from (f"  {kind}: seeds {first_seed} to {first_seed + n - 1}" for kind, n in report.schedules.items())
     yield f"{report.commits} commits, {report.kills} processes killed, {report.steps} callbacks"
-    yield f"{len(Law)} laws, and how often each was checked:"
-    yield from (f"  {report.checked[law]:>9}  {law}" for law in Law)
+    yield f"{len(Law)} invariants, and how often each was checked:"
+    yield from (f"  {report.checked[law]:>9}  {law.name}: {INVARIANTS[law]}" for law in Law)
     yield f"{report.cpu_s:.1f} s of CPU, {total / max(report.cpu_s, 0.001) * 3600:.0f} schedules per CPU-hour"
     yield from _told(report.failed) if report.failed else ["no violation"]
 
@@ -182,7 +183,7 @@ def _told(failed: list[Found]) -> Iterator[str]:
     schedules = sorted({(found.kind, found.seed) for found in failed})
     yield f"{len(failed)} violations in {len(schedules)} schedules:"
     for number, found in enumerate(failed[:SHOWN_MAX]):
-        yield f"  {found.kind} {found.seed}: {found.violation.law}: {found.violation.what}"
+        yield f"  {found.kind} {found.seed}: {found.violation.law.name}: {found.violation.what}"
         yield f"    remit simulate --seeds 1 --first-seed {found.seed} --world {found.kind}"
         if number < SHRUNK_MAX and isinstance(found.kind, Kind):
             yield from (f"    it takes {part}" for part in remaining(shrunk(found)))

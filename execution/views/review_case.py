@@ -136,7 +136,9 @@ def case_of(
         records=records,
         tried=tuple(_tried(saga, member, definition) for member in saga.members if _has_effect(member)),
         options=tuple(
-            Option(verdict=verdict, would=would(saga, review, verdict))
+            Option(
+                verdict=verdict, would=would(saga, review, verdict, has_lookup=_has_lookup(saga, review, definition))
+            )
             for verdict in map(Verdict, review.verdicts.split(","))
         ),
     )
@@ -215,6 +217,11 @@ def _agreeing(versions: Mapping[str, str]) -> tuple[tuple[str, ...], ...]:
     for name, version in versions.items():
         by_value.setdefault(version, []).append(name)
     return tuple(tuple(names) for names in by_value.values())
+
+
+def _has_lookup(saga: Saga, review: Review, definition: SagaDefinition[Ports] | None) -> bool:
+    row = saga.member(review.command_id)
+    return definition is None or not _has_effect(row) or action_of(definition, saga, row).observe is not None
 
 
 def _tried(saga: Saga, row: Command, definition: SagaDefinition[Ports] | None) -> Tried:

@@ -38,6 +38,8 @@ from server.installation import Installation
 from server.operators import approvers_of, check_role
 
 _SIDES: Final = ("live", "proposed")
+_NO_CATEGORY: Final = ["Uncategorized"]
+"""What WordPress reports by default for a post that was given no category."""
 _CAUTIONS: Final = {
     "losses": "The site drops or changes this content",
     "additions": "The site adds this content",
@@ -120,6 +122,7 @@ _NAMES: Final = {
     "featured_image": "image",
     "image.url": "image on the site",
     "baseline.preview": "draft",
+    "baseline.status": "current status",
     "difference": "stored differently",
     "removed": "removed from HTML",
     "hidden": "hidden characters",
@@ -280,6 +283,8 @@ class Shown:
         if self.live is None or self.saga.root.definition_version == 1 or "tags" not in self.subject:
             return
         for name, label in (("categories", "category"), ("tags", "tag")):
+            if name == "categories" and self.live.fields.get(name) == _NO_CATEGORY:
+                continue
             for term in self.live.fields.get(name, ()):
                 if not any(_same_term(term, kept) for kept in self.subject[name]):
                     falls_back = name == "categories" and not self.subject[name]
@@ -296,11 +301,16 @@ class Shown:
         """Return the fields, other than the content, that differ from the live article."""
         live, subject = (_parts(self.live.fields) if self.live else {}), _parts(self.subject)
         known = set(self.live.fields) & set(self.subject) if self.live else set()
+        if self.live and self.live.fields.get("categories") == _NO_CATEGORY and not self.subject.get("categories"):
+            known.discard("categories")
         names = {name: None for name in (*subject, *live) if _head(name) in known and _head(name) not in _NOT_COMPARED}
         return tuple(name for name in names if name not in _NOT_COMPARED and live.get(name) != subject.get(name))
 
     def difference(self, name: str, *, whole: bool) -> list[str]:
         """Return the diff of one field."""
+        if self.live and name in ("categories", "tags"):
+            old, new = ("\n".join(fields.get(name) or ()) for fields in (self.live.fields, self.subject))
+            return unified(old, new, _SIDES, whole=whole)
         before, after = _parts(self.live.fields if self.live else {}), _parts(self.subject)
         return unified(before.get(name, ""), after.get(name, ""), _SIDES, whole=whole)
 

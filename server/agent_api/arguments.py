@@ -316,6 +316,8 @@ def explain(error: ValidationError, properties: Mapping[str, Any]) -> Refusal:
         return _unknown(str(location[0]), list(properties))
     field = ".".join(str(part)[:64] for part in location)
     description = properties.get(str(location[0]), {}).get("description", "")
+    if kind == "not_a_moment":  # the message has its own examples
+        description = ""
     others = dict.fromkeys(f"`{each['loc'][0]}`" for each in every if each["loc"][0] != location[0])
     if others:
         description += f" Also missing or invalid: {', '.join(others)}."

@@ -208,7 +208,7 @@ def reject(
     home: HomeOption = None,
     as_json: JsonOption = False,
 ) -> None:
-    """Reject a proposal and roll back its draft.
+    """Reject a proposal and roll back any completed steps.
 
     This also works after approval, until the approved change starts.
     """

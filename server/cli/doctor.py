@@ -138,7 +138,14 @@ def _findings(report: AuditReport) -> list[RenderableType]:
     more = "; limit reached (use a shorter --since or a higher --limit)" if report.reached else ""
     told = line(f"{looked}{moving}{more}: {counted(len(rows), 'finding') if rows else 'no problems found'}.", "bold")
     columns = ["finding", "code", "about", "step", "command", "review", "seen"]
-    return [table(columns, rows), told] if rows else [told]
+    shown: list[RenderableType] = [table(columns, rows), told] if rows else [told]
+    if any(finding.kind == "ORPHAN" for finding in report.findings):
+        advice = (
+            "An ORPHAN has a Remit marker but no command in this journal. Inspect it in its system. To record a "
+            "decision, run `remit audit --open-reviews`, then `remit review ls --kind ORPHAN`."
+        )
+        shown.append(line(advice))
+    return shown
 
 
 def _rendered(report: Report) -> list[RenderableType]:

@@ -2,6 +2,7 @@
 
 import pytest
 
+from execution.simulation.descriptions import RULES, VIOLATIONS
 from execution.simulation.model_cases import LAWFUL, PATIENT, TIGHT, without
 from execution.simulation.protocol_model import Bounds, Drop, Promise, check
 
@@ -42,3 +43,7 @@ def test_where_neither_pause_nor_patience_is_bounded_nothing_is_ever_conclusive(
 def test_a_search_that_grows_beyond_its_limit_says_so() -> None:
     with pytest.raises(MemoryError, match="more than 500"):
         check(bounds=PATIENT, states_max=500)
+
+
+def test_every_rule_and_violation_has_a_description():
+    assert (set(RULES), set(VIOLATIONS)) == (set(Drop), set(Promise))

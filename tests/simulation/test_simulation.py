@@ -230,7 +230,7 @@ def test_a_report_names_what_was_run_and_every_law() -> None:
     said = "\n".join(lines(examine_all(3, 5), 5))
     assert "3 schedules of " in said
     assert "mixed: seeds 5 to 7" in said
-    assert all(law in said for law in Law)
+    assert all(f"{law.name}: " in said for law in Law)
     assert "no violation" in said
 
 

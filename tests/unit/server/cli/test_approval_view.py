@@ -211,3 +211,11 @@ def test_losses_and_removals_follow_the_content():
     assert list(request.cautions().values()) == [["An iframe is lost."], ['category "d"', 'tag "f"', "featured image"]]
     assert "An iframe is lost." in screen(request).partition("Content")[2]
     assert shown(REAL, REAL).cautions() == {}
+
+
+def test_terms_are_compared_by_name_and_uncategorized_is_not_a_removal():
+    found = shown({**REAL, "categories": []}, {**REAL, "categories": ["Uncategorized"], "tags": ["f", "soil"]})
+    found = replace(found, saga=replace(found.saga, root=replace(found.saga.root, definition_version=2)))
+    assert found.changes() == ("tags",)
+    assert found.difference("tags", whole=True)[-2:] == [" f", "-soil"]
+    assert found.cautions() == {"Removed from the live article": ['tag "soil"']}
