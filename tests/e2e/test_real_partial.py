@@ -120,11 +120,10 @@ async def updates_end_whole(articles: Articles) -> None:
     assert articles.site.rest("POST", "/wp/v2/tags", {"name": second}, role="editor").status == 201
     commands = {end: await articles.propose(end, 2, tags=[articles.tag, second]) for end in ENDS}
     asked = {end: await articles.asked(command_id) for end, command_id in commands.items()}
-    for end in ENDS:
+    for end, command_id in commands.items():  # one at a time, or a repair could trigger the next article's fault
         articles.site.arm_next_write(die=end)
-        with articles.home.approving(commands[end], asked[end]):
+        with articles.home.approving(command_id, asked[end]):
             wait_until_taken(articles.site)
-    for end, command_id in commands.items():
         await articles.is_live(command_id, end)
         assert sorted(articles.tags(end, "publish")) == sorted([articles.tag, second]), end
         assert articles.tries(command_id, PUBLISH) == 2, end
