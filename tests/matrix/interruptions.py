@@ -371,7 +371,8 @@ class Play:
         if self.cell.outcome in (Outcome.UNDONE, Outcome.FINDING, Outcome.CONFLICT):
             shown = 1
         texts = [post["content"].strip() for post in live]
-        wanted = [f"<p>{self.article}, text {shown}</p>"] if self.cell.over or shown > 1 else []
+        block = f"<!-- wp:paragraph -->\n<p>{self.article}, text {shown}</p>\n<!-- /wp:paragraph -->"
+        wanted = [block] if self.cell.over or shown > 1 else []
         wrong = [] if texts == wanted else [f"public: {texts}"]
         if self.cell.interruption in EDITS and not any(post["excerpt"] == WORDS for post in self._posts()):
             wrong.append("a person's words are lost")

@@ -12,7 +12,8 @@ from tests.stage.scene import Scene, is_quiet, staged
 
 PURGE = "POST /cloudflare/client/v4/zones/"
 CHECK = "POST /healthchecks/api/v3/checks/"
-REFUSED = json.dumps({"success": False, "errors": [{"code": 10000, "message": "no"}], "messages": [], "result": None})
+REFUSED = json.dumps({"success": False, "errors": [{"code": 1012, "message": "no"}], "messages": [], "result": None})
+BAD_TOKEN = REFUSED.replace("1012", "10000")
 JSON = {"Content-Type": "application/json"}
 
 
@@ -64,7 +65,14 @@ async def test_a_check_that_is_refused_for_good_leaves_the_article_published_and
         assert (len(outside.live), len(outside.checks), len(outside.mails)) == (1, 1, 1)
 
 
-async def test_a_person_who_mended_the_token_lets_the_purge_go_on(tmp_path: Path) -> None:
+async def test_a_purge_with_a_rejected_token_is_retried_without_a_review(tmp_path: Path) -> None:
+    async with staged(tmp_path / "home") as scene, scene.working():
+        scene.sandbox.arm(PURGE, "status_before", status=403, headers=JSON, body=BAD_TOKEN)
+        view, saga = await scene.until(await scene.propose(), is_quiet)
+        assert (view.state, saga.reviews, len(scene.sandbox.outside().purges)) == ("SUCCESS", (), 1)
+
+
+async def test_a_ruling_lets_a_refused_purge_continue(tmp_path: Path) -> None:
     async with staged(tmp_path / "home") as scene, scene.working():
         scene.sandbox.arm(PURGE, "status_before", status=403, headers=JSON, body=REFUSED)
         _, saga = await scene.until(await scene.propose(), is_quiet)
@@ -96,7 +104,9 @@ async def test_a_purge_that_removes_nothing_is_a_doubt_that_ends_when_readers_ar
         scene.sandbox.arm(PURGE, "ignore")
         second = await scene.propose(2)
         view, saga = await scene.until(second, lambda view, saga: bool(view.answers.unknown) and view.live)
-        assert "is published, cache state unknown." in view.say_to_user
+        assert (
+            "is published, but a cache still served an old copy of its page, cache state unknown." in view.say_to_user
+        )
         scene.sandbox.drop_copy(view.reference or "")
         view, saga = await scene.until(second, is_quiet)
         assert (view.state, view.live, view.done) == ("SUCCESS", True, True)
