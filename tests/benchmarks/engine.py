@@ -28,6 +28,7 @@ from execution.settings import EngineSettings
 from execution.store import registry
 from execution.store.opening import open_store
 from execution.store.writer import Store
+from remit._platform import seconds_since_boot
 from tests.benchmarks.measure import STEPS, Measured, measure
 from tests.benchmarks.noop import DIGEST, URL
 
@@ -43,7 +44,7 @@ class Clock:
         return time.monotonic()
 
     def boot_s(self) -> float:
-        return time.clock_gettime(time.CLOCK_BOOTTIME)
+        return seconds_since_boot()
 
 
 class Numbers:
@@ -130,8 +131,8 @@ class Ended(Worker):
 
     ends: dict[str, asyncio.Future[None]]
 
-    async def _drive(self, due: Due) -> None:
-        await super()._drive(due)
+    async def _drive(self, due: Due, *, alone: bool) -> None:
+        await super()._drive(due, alone=alone)
         end = self.ends.pop(due.root_id, None)
         if end is not None and not end.done():
             end.set_result(None)

@@ -57,6 +57,7 @@ from execution.store.incarnation import establish
 from execution.store.opening import open_store
 from execution.store.writer import Store
 from execution.views.status import StatusReader
+from remit._platform import seconds_since_boot
 from server.intents.ports import StoredArtifacts
 from tests.integration.honesty import Reality, check_honest, check_honest_service
 from tests.integration.passage import Archive, Cache, Checks, Customers, Mail, Passage, Publications, Site
@@ -101,7 +102,7 @@ class MovableClock:
         return time.monotonic() + self.ahead_s
 
     def boot_s(self) -> float:
-        return time.clock_gettime(time.CLOCK_BOOTTIME) + self.ahead_s
+        return seconds_since_boot() + self.ahead_s
 
     def move_on(self, seconds: float) -> None:
         self.ahead_s += seconds
