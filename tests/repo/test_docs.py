@@ -33,7 +33,7 @@ def cli():
 
 
 def unknown_words(command, line):
-    words = line.split()
+    words = re.sub(r'"[^"]*"', "VALUE", line).split()
     while words and hasattr(command, "commands") and re.fullmatch("[a-z][a-z-]*", words[0]):
         if words[0] not in command.commands:
             return words[:1]
