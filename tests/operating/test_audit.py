@@ -16,6 +16,7 @@ from execution.engine.observer import context_of
 from execution.engine.throttle import Pace
 from execution.ports import Ports
 from execution.ports.alerts import Alert
+from execution.store import incarnation
 from server.app import Installation, looked_into
 from server.configuration.loader import load_config
 from server.intents.ports import adapters_of
@@ -48,6 +49,8 @@ async def test_what_stands_as_it_was_left_is_no_finding(world: World, office: De
 
 async def test_an_archived_command_is_no_finding(world: World, office: Desk) -> None:
     world.clock.move_on(-3600)
+    # Operator actions are dated no earlier than the journal's clock high-water mark, so that must go back too.
+    await world.store.transact(lambda conn: incarnation.take_back(conn, world.clock.now_ms()))
     rejected = await world.until_approval(proposal(content="Rejected."))
     await world.operations.reject(rejected, operator="operator:olivia", reason="no")
     await world.settle(rejected)
