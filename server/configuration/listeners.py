@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from typing import Final
+from urllib.parse import quote
 
 from pydantic import BaseModel, ConfigDict, Field
 
@@ -87,11 +88,20 @@ class ConsoleSection(ListenerSection):
     port: int = Field(default=8767, ge=0, le=65_535)
     """Port to listen on."""
     public_url: str | None = Field(default=None, pattern=r"^https://[a-z0-9.-]+(:[0-9]{1,5})?$")
-    """HTTPS URL of the reverse proxy. Required unless `host` is loopback: browsers sign only over TLS."""
+    """HTTPS URL of the reverse proxy, also used in links to the console. Required unless `host` is loopback."""
 
     def url(self, port: int) -> str:
         """The console's URL."""
         return self.public_url or f"http://{CONSOLE_NAME if self.local else self.host}:{port}"
+
+    def link(self, *path: str) -> str | None:
+        """Return the URL of a page, such as `link("approvals", command_id)`. Opening it requires a login.
+
+        Return None if the console's address is unknown. `public_url` is enough, because it may run on another host.
+        """
+        if self.public_url is None and not (self.enabled and self.port):
+            return None
+        return f"{self.url(self.port)}/{'/'.join(quote(part, safe='') for part in path)}"
 
     def hosts(self) -> tuple[str, ...]:
         """The Host headers that are allowed."""
