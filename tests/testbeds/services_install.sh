@@ -1,13 +1,13 @@
 #!/usr/bin/env bash
-# Installs, once, what the test beds start: WordPress, PHP, MariaDB, nginx, Chromium and (unless there is one) Node.js from
-# Debian's own packages, and an emulator of GitHub's interface, pinned by its lock, into a cache folder.
+# Installs the servers that the test beds start from Debian's packages, and a locked GitHub emulator into a cache folder.
 # Nothing is left running: the test beds start private instances of their own on loopback.
 # Idempotent. The packages need root; anybody else is told the one line to run.
 set -euo pipefail
 
 PACKAGES=(
   wordpress php8.2-cli php8.2-fpm php8.2-mysql php8.2-xml php8.2-mbstring php8.2-curl
-  mariadb-server nginx-light curl pgbouncer
+  mariadb-server nginx-light curl
+  postgresql pgbouncer nats-server haproxy libfaketime
   chromium chromium-driver
 )
 
