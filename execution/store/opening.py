@@ -13,7 +13,7 @@ from typing import Final, TypeVar
 from sqlalchemy import URL, Column, Connection, MetaData, PrimaryKeyConstraint, String, Table, inspect, select, text
 from sqlalchemy.exc import DatabaseError
 
-from execution.store import schema
+from execution.store import additions, schema
 from execution.store.driver_errors import failure, not_writable, shut
 from execution.store.engine import (
     ANOTHER,
@@ -48,10 +48,13 @@ _LOST: Final = (
 )
 
 
-def open_store(target: str | Path, *, executor: Executor | None = None, readers: bool = True) -> Store:
+def open_store(
+    target: str | Path, *, executor: Executor | None = None, readers: bool = True, extend: bool = True
+) -> Store:
     """Open a database given as a path, a URL or ":memory:", creating it when there is none.
 
     Raises StoreTooNew, StoreTooOld, StoreUnusable or StoreUnavailable. In memory there are no other readers.
+    With `extend`, missing `additions` are created; archives do not need them.
     """
     url = database_url(target)
     path = checked(url)
@@ -59,6 +62,8 @@ def open_store(target: str | Path, *, executor: Executor | None = None, readers:
     try:
         with engine.begin() as conn:
             prepare(conn)
+            if extend:
+                additions.create_missing(conn)
     except DatabaseError as error:
         engine.dispose()
         raise failure(error, str(target)) from error

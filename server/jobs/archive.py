@@ -66,7 +66,7 @@ async def archive(at: Installation, older_than_s: float) -> Archived:
     now_ms, place = at.clock.now_ms(), folder(at.config)
     path = place / f"{spelt(now_ms)[:4]}-{at.identity.incarnation[-8:]}.db"
     with _alone(place):
-        kept = open_store(path, readers=False)
+        kept = open_store(path, readers=False, extend=False)
         try:
             sync(place)
             before_ms = now_ms - int(older_than_s * 1000)
@@ -194,7 +194,7 @@ async def erase_in_archives(config: Config, sha256: str, now_ms: int) -> tuple[i
     reached, closed = 0, []
     for path in _there(config):
         try:
-            kept = open_store(path, readers=False)
+            kept = open_store(path, readers=False, extend=False)
             try:
                 reached += await kept.transact(partial(artifacts.erase, sha256=sha256, now_ms=now_ms))
             finally:
