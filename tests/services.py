@@ -13,7 +13,6 @@ import os
 import pwd
 import re
 import shutil
-import socket
 import subprocess
 import sys
 import tempfile
@@ -33,6 +32,7 @@ from aiosmtpd.controller import Controller
 from aiosmtpd.smtp import SMTP, Envelope, Session
 
 from adapters.wordpress_plugin import PLUGIN
+from tests.ports import free_port
 
 TESTBEDS: Final = Path(__file__).parent / "testbeds"
 START_MAX_S: Final = 90.0
@@ -365,10 +365,3 @@ def wait_until(condition: Callable[[], bool], *, timeout_s: float) -> None:
     while not condition():
         assert time.monotonic() < deadline, f"not within {timeout_s} s"
         time.sleep(POLL_S)
-
-
-def free_port() -> int:
-    with socket.socket() as listener:
-        listener.bind(("127.0.0.1", 0))
-        port: int = listener.getsockname()[1]
-        return port

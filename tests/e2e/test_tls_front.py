@@ -15,6 +15,7 @@ import pytest
 from tests.conftest import unavailable
 from tests.e2e.http_world import as_configured, reachable
 from tests.e2e.world import COMMAND_MAX_S, Home, answer
+from tests.ports import free_port
 from tests.repo.tree import text
 from tests.services import SYSTEM_PATH
 from tests.stage.starter import launching
@@ -55,8 +56,7 @@ async def test_the_front_of_the_manual_passes_an_agent_of_another_machine_on(hom
 @contextlib.contextmanager
 def fronted(nginx: str, folder: Path, upstream: int) -> Iterator[int]:
     """The manual's nginx before a gateway, with a certificate of the test's."""
-    with socket.create_server(("127.0.0.1", 0)) as probe:
-        port: int = probe.getsockname()[1]
+    port = free_port()
     server = shown("nginx", "server").replace("listen 443", f"listen 127.0.0.1:{port}").replace("8765", str(upstream))
     server = re.sub(r"/etc/ssl/remit\.(pem|key)", str(folder / "server.pem"), server)
     server = server.replace("remit.example.org", "localhost")

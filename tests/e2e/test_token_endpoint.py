@@ -8,7 +8,6 @@ import base64
 import contextlib
 import json
 import re
-import socket
 import time
 import uuid
 from collections.abc import Callable, Iterator, Mapping
@@ -32,6 +31,7 @@ from mcp.shared.auth import OAuthClientInformationFull, OAuthToken
 from server.transport.token_endpoint import REQUESTS_MAX
 from tests.e2e.http_world import ANSWER_MAX_S, Reachable, Received, Request, calling, listening, reachable, tool_call
 from tests.e2e.world import Agent, Home
+from tests.ports import free_port
 from tests.stage.starter import launching
 
 CLIENT: Final = "client:nightly"
@@ -87,13 +87,6 @@ def posted(at: Reachable, body: bytes, path: str = "/token", method: str = "POST
     }
     headers |= {name.replace("_", "-"): value for name, value in changes.items()}
     return Request(method=method, path=path, headers=headers, body=body).raw()
-
-
-def free_port() -> int:
-    with socket.socket() as probe:
-        probe.bind(("127.0.0.1", 0))
-        port: int = probe.getsockname()[1]
-        return port
 
 
 def configured(home: Home, decision: str, gateway_port: int, issuer_port: int, **client: str) -> None:

@@ -10,7 +10,10 @@ import server.transport.mcp_http
 import server.transport.mcp_stdio
 import server.transport.metrics
 import tests.crash.child
+import tests.ports
 import tests.stage.sandbox
 import tests.stage.scene
+
+tests.ports.use_for_new_homes()
 
 __all__ = ["adapters", "server", "tests"]

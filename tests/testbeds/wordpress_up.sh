@@ -144,7 +144,7 @@ start_database &
 DATABASE=$!
 copy_site
 wait "$DATABASE"
-PORT=$(python3 -c 'import socket; s = socket.socket(); s.bind(("127.0.0.1", 0)); print(s.getsockname()[1])')
+PORT=$(python3 -I "$HERE/../ports.py")
 URL=http://127.0.0.1:$PORT
 php8.2 "$HERE/wordpress_install.php" "$SITE" "$URL" >"$DIR/passwords"
 start_front "$PORT"
