@@ -11,47 +11,12 @@ from typing import TYPE_CHECKING, Final
 import typer
 from typer.core import TyperGroup
 
+from server.cli.index import SECTIONS
+
 if TYPE_CHECKING:
     from typer._click import Command, Context, HelpFormatter
 
-WANTED: Final[Mapping[str, tuple[str, ...]]] = {
-    "Get started": ("demo", "init", "serve", "token", "console"),
-    "Inspect": ("ls", "status", "why", "watch", "journal", "acts", "plan", "card"),
-    "Approve and repair": (
-        "approve",
-        "reject",
-        "unapprove",
-        "review",
-        "inbox",
-        "freeze",
-        "hold",
-        "resume",
-        "cancel",
-        "withdraw",
-        "repeat",
-    ),
-    "Manage access": ("decision", "rule", "reauthorize", "revoke", "reinstate", "keys"),
-    "Operate": (
-        "worker",
-        "connect",
-        "issuer",
-        "sandbox",
-        "doctor",
-        "notify",
-        "audit",
-        "verify",
-        "checkpoint",
-        "archive",
-        "clock",
-        "artifact",
-        "upgrade",
-        "migrate",
-        "confirm-move",
-        "version",
-    ),
-    "Extend": ("intent",),
-    "Test the engine": ("simulate", "prove"),
-}
+WANTED: Final[Mapping[str, tuple[str, ...]]] = {title: tuple(names) for title, names in SECTIONS.items()}
 
 EXAMPLES: Final = """\
 demo --keep demo-home
@@ -142,6 +107,7 @@ upgrade --check
 migrate
 confirm-move --reason "moved to the new server"
 version
+completion bash
 intent new ticket --python --enable
 intent new branch --mcp "mcp-server-git --repository /srv/test" --tool git_create_branch
 intent check

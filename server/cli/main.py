@@ -1,96 +1,33 @@
-"""Entry point of `remit`: registers the commands and converts errors into messages and exit codes."""
+"""Entry point of `remit`: loads the requested command, runs it and reports errors."""
 
 from __future__ import annotations
 
-import errno
-import json
 import re
 import sys
-from collections.abc import Sequence
+from collections.abc import Collection, Sequence
+from functools import cache
+from importlib import import_module
 from pathlib import Path
-from typing import Final
+from typing import TYPE_CHECKING, Any, Final
 
 import typer
+from typer._completion_classes import completion_init
 
-from capabilities.errors import CapabilityError, CredentialError, IssueCode, IssueError, KeyFileError
-from execution.store.errors import NotFound, StoreError
-from remit._files import FileError
-from server.cli import (
-    acts,
-    approve,
-    archive,
-    artifact,
-    checkpoint,
-    decisions,
-    doctor,
-    freeze,
-    inbox,
-    intent,
-    keys,
-    move,
-    notify,
-    plan,
-    processes,
-    proofs,
-    repeat_withdraw,
-    review,
-    revoke,
-    rule,
-    setup,
-    status,
-    token,
-    watch,
-)
+from server.cli.errors import as_failure, expected_errors
 from server.cli.help_text import Verbs, explained
+from server.cli.index import COMMANDS
 from server.cli.options import with_home
 from server.cli.output import Output
-from server.configuration.loader import ConfigError
-from server.configuration.private_files import told
-from server.exits import NEW_TOKEN, CommandFailed, Exit
+from server.exits import CommandFailed, Exit
 
-app = typer.Typer(
-    cls=Verbs,
-    name="remit",
-    help=(
-        "Remit lets AI agents propose changes to production systems. People approve the changes, and Remit carries "
-        "them out and records each step."
-    ),
-    no_args_is_help=True,
-    add_completion=False,
-    context_settings={"help_option_names": ["-h", "--help"]},
-    pretty_exceptions_enable=False,
-    rich_markup_mode=None,
+if TYPE_CHECKING:
+    from typer._click import Command, Context
+
+_ABOUT: Final = (
+    "Remit lets AI agents propose changes to production systems. People approve the changes, and Remit carries "
+    "them out and records each step."
 )
-for module in (
-    setup,
-    processes,
-    token,
-    decisions,
-    rule,
-    keys,
-    revoke,
-    status,
-    watch,
-    artifact,
-    approve,
-    freeze,
-    repeat_withdraw,
-    plan,
-    inbox,
-    review,
-    doctor,
-    notify,
-    acts,
-    checkpoint,
-    archive,
-    proofs,
-    move,
-    intent,
-):
-    module.register(app)
-parser = explained(app)
-
-
+_MODULES: Final = tuple(dict.fromkeys(entry.module for entry in COMMANDS.values()))
 UNREADABLE: Final = re.compile("[\ud800-\udfff]")
 """Surrogates, which Python substitutes for undecodable bytes in arguments."""
 
@@ -114,37 +51,88 @@ def run(arguments: Sequence[str]) -> int:
                 "usage", "An argument is not valid UTF-8.", "Check your terminal's encoding and try again.", Exit.USAGE
             )
         )
+    words = _normalized(list(arguments))
     try:
-        words = ["version"] if list(arguments) == ["--version"] else list(arguments)
-        result = parser(args=words, prog_name="remit", standalone_mode=False)
-    except CommandFailed as error:
-        error.fix = with_home(error.fix, None if output.as_json else _home_in(arguments))
-        return output.fail(error)
+        result = _parser(())(args=words, prog_name="remit", standalone_mode=False)
     except typer.TyperException as error:
         return _misused(output, error)
-    except (typer.Abort, KeyboardInterrupt):
-        return output.fail(CommandFailed("interrupted", "Interrupted."))
-    except FileError as error:
-        return output.fail(CommandFailed("usage", str(error), error.fix, Exit.USAGE))
-    except ConfigError as error:
-        return output.fail(CommandFailed(error.code, str(error), error.fix))
-    except CapabilityError as error:
-        return output.fail(_from_capability(error))
-    except StoreError as error:
-        fix = f"{error.fix[:1].upper()}{error.fix[1:]}." if error.fix else ""
-        return output.fail(CommandFailed(error.code, f"{error.what[:1].upper()}{error.what[1:]}", fix))
-    except (json.JSONDecodeError, NotFound):  # an unknown ID from the user raises CommandFailed instead
-        return output.fail(CommandFailed("damaged", "Data stored in the Remit home is damaged or missing", _DAMAGED))
     except BrokenPipeError:
         return output.unread()
-    except OSError as error:
-        said = f"{error.filename or 'system'}: {error.strerror or 'failed'}"
-        return output.fail(CommandFailed("os_error", said, _OS_FIXES.get(error.errno or 0, "")))
+    except SystemExit:  # shell completion ends this way, and must not wait for the imports below
+        raise
+    except expected_errors() as error:
+        failure = as_failure(error)
+        failure.fix = with_home(failure.fix, None if output.as_json else _home_in(words))
+        return output.fail(failure)
     return result if isinstance(result, int) else Exit.OK
 
 
+def _normalized(words: list[str]) -> list[str]:
+    """Accept `--home` and `--json` before the command, `help COMMAND`, and `--version`."""
+    leading: list[str] = []
+    while words and words[0].partition("=")[0] in ("--home", "--json"):
+        count = 2 if words[0] == "--home" else 1
+        leading, words = leading + words[:count], words[count:]
+    if not words or words[0] in ("-h", "--help"):
+        return words
+    if words[0] == "help":
+        return [*words[1:], "--help"]
+    if words[0] in ("--version", "-V"):
+        words = ["version", *words[1:]]
+    end = words.index("--") if "--" in words else len(words)
+    return [*words[:end], *leading, *words[end:]]
+
+
+class _LazyGroup(Verbs):
+    """Replaces a placeholder with the real command when it is chosen."""
+
+    def resolve_command(self, ctx: Context, args: list[str]) -> tuple[str | None, Command | None, list[str]]:
+        if args[0] not in COMMANDS:
+            return super().resolve_command(ctx, args)
+        loaded = _parser((COMMANDS[args[0]].module,))
+        assert isinstance(loaded, Verbs)
+        return loaded.resolve_command(ctx, args)
+
+
+def _application(modules: Collection[str]) -> typer.Typer:
+    """Register the commands of `modules`. Without modules, register a placeholder for every command."""
+    app = typer.Typer(
+        cls=Verbs if modules else _LazyGroup,
+        name="remit",
+        help=_ABOUT,
+        callback=lambda: None,  # keeps it a group when it has only one command
+        no_args_is_help=True,
+        add_completion=False,
+        context_settings={"help_option_names": ["-h", "--help"]},
+        pretty_exceptions_enable=False,
+        rich_markup_mode=None,
+    )
+    for module in modules:
+        import_module(f"server.cli.{module}").register(app)
+    if not modules:
+        for name, entry in COMMANDS.items():
+            app.command(name, help=entry.summary)(lambda: None)
+    return app
+
+
+@cache
+def _parser(modules: tuple[str, ...]) -> Command:
+    completion_init()
+    return explained(_application(modules))
+
+
+def __getattr__(name: str) -> Any:
+    """Provide `app` and `parser`, which contain every command, on first use."""
+    if name == "app":
+        return _application(_MODULES)
+    if name == "parser":
+        return _parser(_MODULES)
+    raise AttributeError(f"module {__name__!r} has no attribute {name!r}")
+
+
 def _home_in(arguments: Sequence[str]) -> Path | None:
-    return Path(arguments[arguments.index("--home") + 1]) if "--home" in arguments[:-1] else None
+    words = [part for word in arguments for part in (word.split("=", 1) if word.startswith("--home=") else [word])]
+    return Path(words[words.index("--home") + 1]) if "--home" in words[:-1] else None
 
 
 def _misused(output: Output, error: typer.TyperException) -> int:
@@ -161,47 +149,6 @@ def _misused(output: Output, error: typer.TyperException) -> int:
     message = " ".join(said.replace("Value error, ", "").split())
     return output.fail(CommandFailed("usage", message, fix, Exit.USAGE))
 
-
-def _from_capability(error: CapabilityError) -> CommandFailed:
-    match error:
-        case KeyFileError():
-            message, fix = told(error)
-            return CommandFailed(str(error.code), message, fix, Exit.AUTH)
-        case IssueError(code=IssueCode.REVOKED):
-            return CommandFailed(
-                str(error.code), f"The token was not issued: its {error.field} is revoked", _BACK, Exit.AUTH
-            )
-        case IssueError(code=IssueCode.DECISION_NOT_SIGNED):
-            said = (
-                "The token was not issued: the decision has no valid signature from an operator who may open decisions"
-            )
-            return CommandFailed(str(error.code), said, _ANEW, Exit.AUTH)
-        case IssueError():
-            return CommandFailed(str(error.code), f"The token was not issued: {error}", _ISSUE_FIX, Exit.AUTH)
-        case CredentialError():
-            said = f"The token is not valid: {str(error).replace('_', ' ')}"
-            return CommandFailed(str(error.code), said, NEW_TOKEN, Exit.AUTH)
-        case _:
-            return CommandFailed(str(error.code), f"Not permitted: {error}", "", Exit.AUTH)
-
-
-_DAMAGED = "Run `remit doctor` and `remit verify`, then restore the latest backup."
-_WRITABLE = "Give this user read and write access. Check the owner, permissions and mount options."
-_ROOM = "Free some disk space and try again."
-_PATH = "Check the path."
-_OS_FIXES = {
-    errno.ENOENT: _PATH,
-    errno.ENOTDIR: _PATH,
-    errno.EISDIR: _PATH,
-    errno.ENOSPC: _ROOM,
-    errno.EDQUOT: _ROOM,
-    errno.EACCES: _WRITABLE,
-    errno.EPERM: _WRITABLE,
-    errno.EROFS: _WRITABLE,
-}
-_BACK = "List revocations with `remit freeze ls`, and lift one with `remit reinstate KIND NAME`."
-_ANEW = "Check `remit acts`, then replace the decision using `remit decision close` and `remit decision open`."
-_ISSUE_FIX = "Check the decision's limits with `remit decision ls`. Request less, or open a new decision."
 
 if __name__ == "__main__":
     main()

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import asyncio
 import re
 import shlex
 from collections.abc import Awaitable, Callable
@@ -45,6 +44,8 @@ def with_installation(home: Path | None, work: Callable[[Installation], Awaitabl
 
     An `urgent` command stops running workers, so it must work even if an intent's file has since been broken.
     """
+    import asyncio
+
     from server.app import opened
     from server.configuration.loader import load_config
     from server.observability.logs import start_logging

@@ -24,6 +24,7 @@ def test_each_verb_stands_in_one_place_with_all_that_is_said_of_it(
     for name in listed:
         (said,) = [line for line in lines if line.startswith(f"  {name} ")]
         assert said.endswith("."), said
+        assert said.split(None, 1)[1] == VERBS[name].get_short_help_str(1_000), "update server/cli/index.py"
 
 
 @pytest.mark.behaviour("people.help")

@@ -14,6 +14,7 @@ import tests.ports
 import tests.stage.sandbox
 import tests.stage.scene
 
+server.cli.main.app  # noqa: B018 - imports every command
 tests.ports.use_for_new_homes()
 
 __all__ = ["adapters", "server", "tests"]

@@ -1,0 +1,90 @@
+"""Converts the errors that commands raise into messages and exit codes."""
+
+from __future__ import annotations
+
+import errno
+import json
+
+import typer
+
+from capabilities.errors import CapabilityError, CredentialError, IssueCode, IssueError, KeyFileError
+from execution.store.errors import NotFound, StoreError
+from remit._files import FileError
+from server.configuration.private_files import told
+from server.exits import NEW_TOKEN, CommandFailed, Exit
+
+
+def expected_errors() -> tuple[type[BaseException], ...]:
+    """Return the errors that `as_failure` describes. Any other error is a bug."""
+    from server.configuration.loader import ConfigError  # slow to import, so only once something has failed
+
+    own = (CommandFailed, FileError, ConfigError, CapabilityError, StoreError, NotFound)
+    return (*own, typer.Abort, KeyboardInterrupt, json.JSONDecodeError, OSError)
+
+
+def as_failure(error: BaseException) -> CommandFailed:
+    """Describe an expected error for the user."""
+    from server.configuration.loader import ConfigError
+
+    match error:
+        case CommandFailed():
+            return error
+        case typer.Abort() | KeyboardInterrupt():
+            return CommandFailed("interrupted", "Interrupted.")
+        case FileError():
+            return CommandFailed("usage", str(error), error.fix, Exit.USAGE)
+        case ConfigError():
+            return CommandFailed(error.code, str(error), error.fix)
+        case CapabilityError():
+            return _from_capability(error)
+        case StoreError():
+            fix = f"{error.fix[:1].upper()}{error.fix[1:]}." if error.fix else ""
+            return CommandFailed(error.code, f"{error.what[:1].upper()}{error.what[1:]}", fix)
+        case json.JSONDecodeError() | NotFound():  # an unknown ID from the user raises CommandFailed instead
+            return CommandFailed("damaged", "Data stored in the Remit home is damaged or missing", _DAMAGED)
+        case OSError():
+            message = f"{error.filename or 'system'}: {error.strerror or 'failed'}"
+            return CommandFailed("os_error", message, _OS_FIXES.get(error.errno or 0, ""))
+    raise error
+
+
+def _from_capability(error: CapabilityError) -> CommandFailed:
+    match error:
+        case KeyFileError():
+            message, fix = told(error)
+            return CommandFailed(str(error.code), message, fix, Exit.AUTH)
+        case IssueError(code=IssueCode.REVOKED):
+            return CommandFailed(
+                str(error.code), f"The token was not issued: its {error.field} is revoked", _BACK, Exit.AUTH
+            )
+        case IssueError(code=IssueCode.DECISION_NOT_SIGNED):
+            said = (
+                "The token was not issued: the decision has no valid signature from an operator who may open decisions"
+            )
+            return CommandFailed(str(error.code), said, _ANEW, Exit.AUTH)
+        case IssueError():
+            return CommandFailed(str(error.code), f"The token was not issued: {error}", _ISSUE_FIX, Exit.AUTH)
+        case CredentialError():
+            said = f"The token is not valid: {str(error).replace('_', ' ')}"
+            return CommandFailed(str(error.code), said, NEW_TOKEN, Exit.AUTH)
+        case _:
+            return CommandFailed(str(error.code), f"Not permitted: {error}", "", Exit.AUTH)
+
+
+_DAMAGED = "Run `remit doctor` and `remit verify`, then restore the latest backup."
+_WRITABLE = "Give this user read and write access. Check the owner, permissions and mount options."
+_ROOM = "Free some disk space and try again."
+_PATH = "Check the path."
+_OS_FIXES = {
+    errno.ENOENT: _PATH,
+    errno.ENOTDIR: _PATH,
+    errno.EISDIR: _PATH,
+    errno.ENOSPC: _ROOM,
+    errno.EDQUOT: _ROOM,
+    errno.EACCES: _WRITABLE,
+    errno.EPERM: _WRITABLE,
+    errno.EROFS: _WRITABLE,
+}
+_BACK = "List revocations with `remit freeze ls`, and lift one with `remit reinstate KIND NAME`."
+_ANEW = "Check `remit acts`, then replace the decision using `remit decision close` and `remit decision open`."
+_ISSUE_FIX = "Check the decision's limits with `remit decision ls`. Request less, or open a new decision."

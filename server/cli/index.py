@@ -1,0 +1,81 @@
+"""The index of top-level commands, which lets `remit` list them all and import only the one that runs."""
+
+from __future__ import annotations
+
+from typing import Final, NamedTuple
+
+
+class Entry(NamedTuple):
+    """The module of `server.cli` whose `register` adds a command, and the first sentence of the command's help."""
+
+    module: str
+    summary: str
+
+
+SECTIONS: Final = {
+    "Get started": {
+        "demo": Entry("proofs", "Watch a command survive a worker crash."),
+        "init": Entry("setup", "Create a Remit home with configuration, keys and a sandbox."),
+        "serve": Entry("processes", "Run the MCP gateway and a worker."),
+        "token": Entry("token", "Issue, inspect and revoke agent tokens."),
+        "console": Entry("processes", "Run the web console for approvals and reviews."),
+        "completion": Entry("completion", "Print a shell completion script."),
+    },
+    "Inspect": {
+        "ls": Entry("status", "List pending approvals, open reviews and recent commands."),
+        "status": Entry("status", "Show a command's state and steps."),
+        "why": Entry("status", "Explain a command's state and what to do next."),
+        "watch": Entry("watch", "Follow a command until it ends or needs an operator."),
+        "journal": Entry("status", "Show a command's event history."),
+        "acts": Entry("acts", "List operator actions and check their signatures."),
+        "plan": Entry("plan", "Preview a command's steps without running them."),
+        "card": Entry("plan", "Describe a workflow's steps, guarantees and time limits."),
+    },
+    "Approve and repair": {
+        "approve": Entry("approve", "Show a proposal and approve it."),
+        "reject": Entry("approve", "Reject a proposal and roll back any completed steps."),
+        "unapprove": Entry("approve", "Withdraw an approval."),
+        "review": Entry("review", "Resolve problems that need an operator's ruling."),
+        "inbox": Entry("inbox", "Record or list reports such as a missing post or a bounce."),
+        "freeze": Entry("freeze", "Pause all writes, or those of one site, system or tenant."),
+        "hold": Entry("freeze", "Pause a command before its next write."),
+        "resume": Entry("freeze", "Resume a command that is on hold."),
+        "cancel": Entry("approve", "Cancel and roll back a command before its point of no return."),
+        "withdraw": Entry("repeat_withdraw", "Unpublish an article, after approval."),
+        "repeat": Entry("repeat_withdraw", "Run a finished command again as a new command."),
+    },
+    "Manage access": {
+        "decision": Entry("decisions", "Manage decisions, which set what an agent may propose."),
+        "rule": Entry("rule", "Manage rules that approve within limits."),
+        "reauthorize": Entry("revoke", "Renew a command's expired authorization."),
+        "revoke": Entry("revoke", "Revoke a token, decision, agent, client, key or tenant."),
+        "reinstate": Entry("revoke", "Lift a revocation."),
+        "keys": Entry("keys", "Manage token signing keys and create operator keys."),
+    },
+    "Operate": {
+        "worker": Entry("processes", "Run a worker that executes accepted commands."),
+        "connect": Entry("processes", "Connect a stdio MCP client to an HTTP gateway."),
+        "issuer": Entry("processes", "Run the OAuth token endpoint for registered clients."),
+        "sandbox": Entry("processes", "Run fake WordPress, mail and other services for testing."),
+        "doctor": Entry("doctor", "Check the clock, disk, keys, journal and external systems."),
+        "notify": Entry("notify", "Test notification lists."),
+        "audit": Entry("doctor", "Compare the journal with the external systems."),
+        "verify": Entry("proofs", "Check the journal for damage or tampering."),
+        "checkpoint": Entry("checkpoint", "Sign a journal checkpoint, or create and check proofs."),
+        "archive": Entry("archive", "Archive or restore old commands."),
+        "clock": Entry("doctor", "Compare the system time with the journal's latest time."),
+        "artifact": Entry("artifact", "Store, read or erase article text and images."),
+        "upgrade": Entry("setup", "Check whether it is safe to upgrade to this release."),
+        "migrate": Entry("setup", "Migrate the database to this release's schema."),
+        "confirm-move": Entry("move", "Resume work after moving the home."),
+        "version": Entry("setup", "Show the version and install path."),
+    },
+    "Extend": {
+        "intent": Entry("intent", "Create, validate and test your own intents."),
+    },
+    "Test the engine": {
+        "simulate": Entry("proofs", "Test the engine against simulated crashes and outages."),
+        "prove": Entry("proofs", "Model-check the protocol that prevents duplicate writes."),
+    },
+}
+COMMANDS: Final = {name: entry for section in SECTIONS.values() for name, entry in section.items()}
