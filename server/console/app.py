@@ -25,6 +25,7 @@ from server.configuration.listeners import CONSOLE_NAME, LOOPBACK
 from server.configuration.loader import ConfigError, load_config
 from server.console import pages, signing
 from server.console.login import ATTEMPTS_MAX, Challenges, login_message, signer_of
+from server.console.login_link import Pads, link_id
 from server.console.preview import picture, preview
 from server.console.rendering import Visit, rendered, static
 from server.console.sessions import Sessions
@@ -69,6 +70,8 @@ def console_app(at: Installation) -> ASGIApp:
     routes = [
         Route("/static/{name}", static, methods=["GET"]),
         Route("/login", door.login, methods=["GET", "POST"]),
+        Route("/login/links", door.add_link, methods=["POST"]),
+        Route("/login/pad", door.use_link, methods=["POST"]),
         Route("/logout", door.logout, methods=["POST"]),
         Route("/session", door.session, methods=["GET"]),
         *(Route(path, door.showing(show), methods=["GET"]) for path, show in pages.PAGES.items()),
@@ -104,6 +107,7 @@ class Door:
         self._at = at
         self._sessions = Sessions(at.clock, new_secret)
         self._challenges = Challenges(at.clock, new_secret)
+        self._pads = Pads(at.clock)
         self._rates = Rates(at.clock)
 
     def showing(self, show: Callable[[Visit], Awaitable[Response]]) -> Endpoint:
@@ -124,7 +128,7 @@ class Door:
         """Wrap a form handler with origin, session and CSRF checks."""
 
         async def answer(request: Request) -> Response:
-            _from_our_page(request)
+            _from_our_page(self._at, request)
             visit, form = self._visit(request, active=True), await _form(request)
             if visit is None:
                 return document(401, {"go": "/login"})
@@ -148,7 +152,7 @@ class Door:
             to = _inside(request.query_params.get("to", "/"))
             challenge = self._challenges.new()
             return rendered("login.html", None, challenge=challenge, message=login_message(challenge), to=to)
-        _from_our_page(request)
+        _from_our_page(self._at, request)
         form = await _form(request)
         settings, challenge = self._now().config.settings, form.get("challenge", "")
         operator = signer_of(settings, challenge, form.get("signature", ""))
@@ -157,7 +161,7 @@ class Door:
         fresh = self._challenges.take(challenge)
         if operator is None or not fresh:
             log.warning("a login failed")
-            code, said = ("not_an_operator", "This key does not match any operator in remit.toml.") if fresh else _OVER
+            code, said = _NO_OPERATOR if fresh else _OVER
             anew = self._challenges.new()
             return document(403, {"error": code, "say": said, "challenge": anew, "sign": login_message(anew)})
         self._sessions.end(request.cookies.get(COOKIE, ""))
@@ -166,9 +170,26 @@ class Door:
         log.info("%s logged in", operator)
         return answered
 
+    async def add_link(self, request: Request) -> Response:
+        """Keep the pad of a login link that an operator has signed."""
+        form = await _form(request)
+        pad = form.get("pad", "")
+        if signer_of(self._now().config.settings, link_id(pad), form.get("signature", "")) is None:
+            return _problem(403, *_NO_OPERATOR)
+        self._pads.add(pad)
+        return document(200, {})
+
+    async def use_link(self, request: Request) -> Response:
+        """Hand out a login link's pad, once."""
+        _from_our_page(self._at, request)
+        pad = self._pads.take((await _form(request)).get("link", ""))
+        if pad is None:
+            return _problem(403, "link_expired", "This link was used or has expired. Run `remit login` for a new one.")
+        return document(200, {"pad": pad})
+
     async def logout(self, request: Request) -> Response:
         """End the session. The page's script then deletes the key."""
-        _from_our_page(request)
+        _from_our_page(self._at, request)
         self._sessions.end(request.cookies.get(COOKIE, ""))
         answered = document(200, {"go": "/login"})
         answered.delete_cookie(COOKIE, secure=True, httponly=True, samesite="strict")
@@ -184,7 +205,7 @@ class Door:
         session = self._sessions.find(request.cookies.get(COOKIE, ""), at.config.settings, active=active)
         if session is None:
             return None
-        return Visit(at=at, session=session, request=request, left_s=self._sessions.left_s(session))
+        return Visit(at=at, session=session, request=request, left_s=self._sessions.left_s(session), active=active)
 
     def _now(self) -> Installation:
         """Return the installation with its configuration reloaded, so that operator changes apply immediately."""
@@ -202,10 +223,16 @@ def _stranger(request: Request) -> Response:
 
     Browsers omit a SameSite=Strict cookie on links from other sites, so such a request is first repeated from here.
     """
-    there = request.url.path + (f"?{request.url.query}" if request.url.query else "")
+    there = _target(request)
     if request.headers.get("sec-fetch-site") in ("cross-site", "same-site"):
         return rendered("again.html", None, there=_inside(there))
     return RedirectResponse(f"/login?to={quote(there, safe='')}", 303)
+
+
+def _target(request: Request) -> str:
+    """Return the requested path and query."""
+    query = request.scope["query_string"].decode("latin-1")
+    return quote(request.scope["path"]) + (f"?{query}" if query else "")
 
 
 def _inside(address: str) -> str:
@@ -214,10 +241,11 @@ def _inside(address: str) -> str:
     return address if own and address.isprintable() else "/"
 
 
-def _from_our_page(request: Request) -> None:
-    """Raise HttpRefused unless the request is same-origin, including the port."""
-    origin = urlsplit(request.headers.get("origin", ""))
-    if request.headers.get("sec-fetch-site") != "same-origin" or origin.netloc != request.headers.get("host"):
+def _from_our_page(at: Installation, request: Request) -> None:
+    """Raise HttpRefused unless the request is same-origin, including the port. A proxy may have replaced `Host`."""
+    origin = request.headers.get("origin", "")
+    ours = urlsplit(origin).netloc == request.headers.get("host") or origin == at.config.settings.console.public_url
+    if request.headers.get("sec-fetch-site") != "same-origin" or not ours:
         raise _refused("origin_not_allowed")
 
 
@@ -236,6 +264,7 @@ def _refused(code: str) -> HttpRefused:
     return HttpRefused(403, Refusal(code=code, fix="The form could not be verified. Reload the page and try again."))
 
 
+_NO_OPERATOR: Final = "not_an_operator", "This key does not match any operator in remit.toml."
 _OVER: Final = "challenge_over", "The login form expired. Try again."
 
 
@@ -253,7 +282,7 @@ def _by_its_name(at: Installation, request: Request) -> Response | None:
     if section.public_url is not None or urlsplit(f"//{host}").hostname not in LOOPBACK or request.method != "GET":
         return None
     port = urlsplit(f"//{host}").port
-    return RedirectResponse(f"http://{CONSOLE_NAME}{f':{port}' if port else ''}{request.url.path}", 307)
+    return RedirectResponse(f"http://{CONSOLE_NAME}{f':{port}' if port else ''}{_target(request)}", 307)
 
 
 def _hardened(send: Send) -> Send:

@@ -27,17 +27,21 @@ KINDS: Final[Mapping[str, str]] = {
     ".js": "text/javascript; charset=utf-8",
     ".svg": "image/svg+xml",
 }
-FILES: Final = frozenset({"console.css", "console.js", "icon.svg"})
+FILES: Final = frozenset({"console.css", "console.js", "live.js", "icon.svg"})
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Visit:
-    """A logged-in operator's request. `left_s` is the session's remaining time."""
+    """A logged-in operator's request. `left_s` is the session's remaining time.
+
+    `active` is false for an automatic refresh.
+    """
 
     at: Installation
     session: Session
     request: Request
     left_s: float
+    active: bool = True
 
     @property
     def operator(self) -> str:

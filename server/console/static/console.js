@@ -12,7 +12,13 @@ async function inStore(work) {
   opening.onupgradeneeded = () => opening.result.createObjectStore("keys");
   const database = await resultOf(opening);
   try {
-    return await resultOf(work(database.transaction("keys", "readwrite").objectStore("keys")));
+    // Wait for the commit, because leaving the page would abort it.
+    const transaction = database.transaction("keys", "readwrite");
+    const request = work(transaction.objectStore("keys"));
+    return await new Promise((resolve, reject) => {
+      transaction.oncomplete = () => resolve(request.result);
+      transaction.onabort = () => reject(transaction.error);
+    });
   } finally {
     database.close();
   }
@@ -25,77 +31,124 @@ const decoded = (text) => Uint8Array.from(atob(text.replaceAll("-", "+").replace
 const encoded = (buffer) =>
   btoa(String.fromCharCode(...new Uint8Array(buffer))).replaceAll("+", "-").replaceAll("/", "_").replaceAll("=", "");
 
-async function keyIn(file) {
-  const pem = /-----BEGIN PRIVATE KEY-----([\sA-Za-z0-9+/=]+)-----END PRIVATE KEY-----/.exec(await file.text());
-  if (!pem) throw new Error("This file contains no private key. Choose your operator key file (NAME.pem).");
+const loginForm = document.getElementById("login");
+const loginUrl = () => `/login?to=${encodeURIComponent(location.pathname + location.search)}`;
+
+async function post(path, fields) {
   try {
-    return await crypto.subtle.importKey("pkcs8", decoded(pem[1].replace(/\s/g, "")), "Ed25519", false, ["sign"]);
+    return await (await fetch(path, { method: "POST", body: new URLSearchParams(fields) })).json();
   } catch {
-    throw new Error("Cannot load the key. Use an operator key file and a browser that supports Ed25519.");
+    throw new Error("The console did not respond. Reload the page to see the current state.");
   }
 }
 
-async function send(form) {
-  await staleKeyDeleted;
-  if (!globalThis.crypto?.subtle) throw new Error("To sign, open the console over HTTPS or on localhost.");
-  const fields = new URLSearchParams(new FormData(form));
-  const chosen = form.querySelector("input[type=file]");
-  if (form.dataset.sign) {
-    const key = chosen ? await keyIn(chosen.files[0]) : await inStore((keys) => keys.get("operator"));
-    if (!key) throw new Error("This browser no longer has your key. Log out and log in again.");
-    fields.set("signature", encoded(await crypto.subtle.sign("Ed25519", key, decoded(form.dataset.sign))));
-    if (chosen) await inStore((keys) => keys.put(key, "operator"));
-  }
-  const response = await fetch(form.getAttribute("action"), { method: "POST", body: fields });
-  const result = await response.json();
-  if ("ends" in form.dataset || (chosen && !result.go)) await forget();
+// Accept the PEM with or without its header and line breaks, which password managers may drop.
+async function enteredKey() {
+  const [file] = document.getElementById("key").files;
+  const text = file ? await file.slice(0, 16384).text() : document.getElementById("key-text").value;
+  const found = /MC4CAQAwBQYDK2VwBCIEI[A-Za-z0-9+/]{43}/.exec(text.replace(/\s/g, ""));
+  if (!found) throw new Error("No operator key was found. Choose your key file (NAME.pem) or paste its text.");
+  return decoded(found[0]);
+}
+
+// See login_link.py.
+async function linkedKey(fragment) {
+  const [link, encrypted] = fragment.split(".");
+  const result = await post("/login/pad", { link });
+  if (!result.pad) throw new Error(result.say);
+  const pad = decoded(result.pad);
+  return decoded(encrypted).map((byte, index) => byte ^ pad[index]);
+}
+
+async function send(form, key) {
+  const fields = new FormData(form);
+  if (key) fields.set("signature", encoded(await crypto.subtle.sign("Ed25519", key, decoded(form.dataset.sign))));
+  const result = await post(form.getAttribute("action"), fields);
   if (result.challenge) {
     form.dataset.sign = result.sign;
     form.elements.namedItem("challenge").value = result.challenge;
   }
-  if (!result.go) throw new Error(result.say);
-  location.assign(result.go);
+  return result;
 }
 
-document.addEventListener("submit", async (event) => {
-  const form = event.target;
-  if (form.method !== "post") return;
-  event.preventDefault();
+async function logIn(keyBytes) {
+  await staleKeyDeleted;
+  if (!globalThis.crypto?.subtle) throw new Error("To sign, open the console over HTTPS or on localhost.");
+  const key = await crypto.subtle.importKey("pkcs8", await keyBytes(), "Ed25519", false, ["sign"]).catch(() => {
+    throw new Error("Cannot load the key. Update this browser: it must support Ed25519.");
+  });
+  let result = await send(loginForm, key);
+  if (result.error === "challenge_over") result = await send(loginForm, key);
+  if (!result.go) throw new Error(result.say);
+  if (!(await secondsLeft())) {
+    throw new Error("The browser did not keep the session. Allow cookies. Safari also needs the console on HTTPS.");
+  }
+  await inStore((keys) => keys.put(key, "operator"));
+  location.replace(result.go);
+}
+
+async function act(form) {
+  const key = form.dataset.sign && (await inStore((keys) => keys.get("operator")));
+  if (form.dataset.sign && !key) return location.assign(loginUrl());
+  const logsOut = "ends" in form.dataset;
+  if (logsOut) await forget();
+  const result = await send(form, key);
+  if (!result.go) throw new Error(result.say);
+  location.assign(result.go === "/login" && !logsOut ? loginUrl() : result.go);
+}
+
+async function submit(form, work) {
   const button = form.querySelector("button:not([type=button])");
   const refused = form.querySelector(".refused");
   button.disabled = true;
   if (refused) refused.hidden = true;
   try {
-    await send(form);
+    await work();
   } catch (error) {
     button.disabled = false;
     if (!refused) return;
     refused.textContent = error.message;
     refused.hidden = false;
+    refused.scrollIntoView({ block: "nearest" });
   }
+}
+
+document.addEventListener("submit", (event) => {
+  const form = event.target;
+  if (form.method !== "post") return;
+  event.preventDefault();
+  submit(form, () => (form === loginForm ? logIn(enteredKey) : act(form)));
 });
+
+// A page that the Back button restores still has its disabled button and its old state.
+addEventListener("pageshow", (event) => event.persisted && location.reload());
 
 const secondsLeft = async () => (await (await fetch("/session")).json()).left_s;
 
-// Delete the key when the session expires. Ask the server first: another tab may have extended the session.
-async function checkSession() {
-  const left = await secondsLeft();
-  if (left > 0) return setTimeout(checkSession, left * 1000 + 1000);
-  await forget();
-  return location.assign("/login");
+// Delete the key when the session ends. Ask twice: another tab may be replacing the session cookie right now.
+let sessionTimer;
+async function checkSession(confirmed = false) {
+  const left = await secondsLeft().catch(() => 10);
+  clearTimeout(sessionTimer);
+  if (left > 0 || !confirmed) {
+    sessionTimer = setTimeout(checkSession, left * 1000 + 1000, left <= 0);
+  } else {
+    await forget();
+    location.assign(loginUrl());
+  }
 }
 
-const { left, again } = document.body.dataset;
-if (left) setTimeout(checkSession, left * 1000 + 1000);
+const { left } = document.body.dataset;
+if (left) sessionTimer = setTimeout(checkSession, left * 1000 + 1000);
 
-// On the login page, delete any stale key. send() waits for this before it stores a new one.
+// On the login page, delete any stale key. logIn() waits for this before it stores a new one.
 const staleKeyDeleted = left ? null : secondsLeft().then((seconds) => seconds > 0 || forget()).catch(() => {});
 
-// Mark automatic refreshes with ?again, so that they do not extend the session.
-if (again) {
-  if (location.search === "?again") history.replaceState(null, "", location.pathname);
-  setTimeout(() => {
-    history.replaceState(null, "", "?again");
-    location.reload();
-  }, again * 1000);
+function followLoginLink() {
+  const fragment = location.hash.slice(1);
+  if (!loginForm || !/^[\w-]+\.[\w-]{64}$/.test(fragment)) return;
+  history.replaceState(null, "", location.pathname + location.search);
+  submit(loginForm, () => logIn(() => linkedKey(fragment)));
 }
+addEventListener("hashchange", followLoginLink);
+followLoginLink();
