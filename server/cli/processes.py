@@ -13,7 +13,7 @@ from typing import TYPE_CHECKING, Annotated
 
 import typer
 
-from server.cli.options import HomeOption, JsonOption
+from server.cli.options import HomeOption, JsonOption, OperatorOption
 from server.cli.output import Output
 from server.cli.setup import installed
 from server.exits import CommandFailed, Exit
@@ -33,6 +33,7 @@ def register(app: typer.Typer) -> None:
     app.command("worker")(worker)
     app.command("issuer")(issuer)
     app.command("console")(console)
+    app.command("login")(login)
     app.command("sandbox")(sandbox)
 
 
@@ -201,6 +202,26 @@ def console(home: HomeOption = None, as_json: JsonOption = False) -> None:
     told = f"Open {address} in a browser and log in with your operator key (operators/NAME.pem in the Remit home)."
     Output(as_json).show({"url": address}, line(told))
     asyncio.run(run_console(config, listener))
+
+
+def login(operator: OperatorOption = None, home: HomeOption = None, as_json: JsonOption = False) -> None:
+    """Print a single-use link that logs you in to the console.
+
+    The console must run on this machine. Whoever opens the link first gets your operator key, so do not share it.
+    """
+    from server.configuration.loader import load_config
+    from server.console.login_link import LINK_S, login_link
+    from server.operators import proven_operator
+
+    config, output = load_config(home), Output(as_json)
+    key = proven_operator(config, operator)
+    url = login_link(config, key)
+    if as_json:
+        output.show({"url": url, "expires_in_s": LINK_S})
+    else:
+        print(
+            f"This link logs you in as {key.name}. It works once, for {LINK_S // 60} minutes. Do not share it.\n{url}"
+        )
 
 
 def sandbox(home: HomeOption = None, as_json: JsonOption = False) -> None:

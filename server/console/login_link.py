@@ -14,7 +14,7 @@ from urllib.parse import urlencode
 
 from cryptography.hazmat.primitives.serialization import Encoding, NoEncryption, PrivateFormat
 
-from adapters.transport.http import Http
+from adapters.transport.http import HttpSystem
 from adapters.transport.responses import Reply
 from capabilities import base64url
 from capabilities.keys import LOGIN_DOMAIN, OperatorKey
@@ -66,7 +66,7 @@ def login_link(config: Config, key: OperatorKey, port: int | None = None) -> str
 
 
 async def _deposit(section: ConsoleSection, port: int, form: str) -> None:
-    http = Http(f"http://{'[::1]' if ':' in section.host else '127.0.0.1'}:{port}", bounds=Bounds(), headers={})
+    http = HttpSystem(f"http://{'[::1]' if ':' in section.host else '127.0.0.1'}:{port}", bounds=Bounds(), headers={})
     headers = {"Host": section.url(port).partition("//")[2], "Content-Type": "application/x-www-form-urlencoded"}
     try:
         reply = await http.read("POST", "/login/links", form.encode(), headers)
