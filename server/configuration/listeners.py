@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from typing import Final
+from typing import Annotated, Final
 from urllib.parse import quote
 
 from pydantic import BaseModel, ConfigDict, Field
@@ -113,6 +113,25 @@ class ConsoleSection(ListenerSection):
         """The Origin headers that are allowed."""
         own = (f"http://{CONSOLE_NAME}", f"http://{CONSOLE_NAME}:*") if self.local else ()
         return (*super().origins(), *own, *((self.public_url,) if self.public_url else ()))
+
+
+class ConnectorsSection(Section):
+    """OAuth sign-in for remote MCP clients, such as the connectors of Claude and ChatGPT."""
+
+    enabled: bool = False
+    """Serve the authorization-code flow from `remit issuer`. This also enables `[token_endpoint]`."""
+    public_url: str | None = Field(default=None, pattern=r"^https://[a-z0-9.-]+(:[0-9]{1,5})?$")
+    """HTTPS URL of one reverse proxy for both `[http]` and `[token_endpoint]`, without a path."""
+    redirect_origins: tuple[Annotated[str, Field(pattern=r"^[a-z][a-z0-9.+-]*://[a-z0-9.-]+(:[0-9]{1,5})?$")], ...] = (
+        "https://claude.ai",
+        "https://claude.com",
+        "https://chatgpt.com",
+    )
+    """Origins that may receive authorization codes. Loopback addresses are always allowed."""
+    uses: int = Field(default=20, ge=1, le=1_000_000)
+    """Maximum number of proposals per access token."""
+    open: int = Field(default=10, ge=1, le=1_000_000)
+    """Maximum number of unfinished commands per access token."""
 
 
 class MetricsSection(ListenerSection):
