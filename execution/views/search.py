@@ -1,0 +1,89 @@
+"""Finds commands by text and by the state that their status shows, one page at a time."""
+
+from __future__ import annotations
+
+import json
+import unicodedata
+from dataclasses import dataclass
+from typing import Final
+
+from execution.core.states import State
+from execution.store import registry
+from execution.store.connection import Connection
+from execution.store.registry import Cursor
+from execution.store.search import OPEN, Candidate, candidates, exact
+from execution.views.summary import fold
+
+SCANNED_MAX: Final = 10_000
+LOADED_MAX: Final = 500
+"""A page ends after scanning or loading this many commands, even if it is not full."""
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class Search:
+    """Selects commands. An empty field matches everything.
+
+    text: words that must all occur in the title, the object's name or the command's ID.
+    state: a status state, or `open`. NEEDS_REVIEW selects every command with an open review.
+    workflows: objects that the text names exactly. Their commands come first, however old they are.
+    latest_only: only the newest command of each object.
+    """
+
+    tenant: str
+    text: str = ""
+    state: str = ""
+    site: str = ""
+    principal: str = ""
+    object_kind: str = ""
+    object_id: str = ""
+    workflows: frozenset[str] = frozenset()
+    latest_only: bool = False
+
+
+def search(
+    conn: Connection, wanted: Search, limit: int, after: Cursor | None = None
+) -> tuple[list[str], Cursor | None]:
+    """Return the IDs of matching commands, newest first, and where to continue if older ones remain."""
+    named = exact(conn, wanted.tenant, wanted.text, wanted.workflows, limit)
+    first = [row.command_id for row in named if _has_columns(row, wanted) and _has_status(conn, row, wanted)]
+    found, words, loaded = [] if after else list(first), _folded(wanted.text).split(), 0
+    for scanned, row in enumerate(candidates(conn, wanted.tenant, wanted.state, wanted.principal, after)):
+        if scanned and (len(found) >= limit or scanned >= SCANNED_MAX or loaded >= max(limit, LOADED_MAX)):
+            return found, after
+        if row.command_id not in first and _has_columns(row, wanted) and _has_words(row, words):
+            loaded += 1
+            if _has_status(conn, row, wanted):
+                found.append(row.command_id)
+        after = Cursor(created_at_ms=row.created_at_ms, command_id=row.command_id)
+    return found, None
+
+
+def _has_columns(row: Candidate, wanted: Search) -> bool:
+    names = ("tenant", "site", "principal", "object_kind", "object_id")
+    return all(getattr(wanted, name) in ("", getattr(row, name)) for name in names)
+
+
+def _has_words(row: Candidate, words: list[str]) -> bool:
+    if not words:
+        return True
+    plan = json.loads(row.params or "{}").get("plan", {})
+    text = _folded(f"{plan.get('title', '')} {plan.get('key_label') or row.object_id} {plan.get('slug', '')}")
+    # A short word would occur in random IDs by chance.
+    return all(word in text or (len(word) >= 6 and word in row.command_id.lower()) for word in words)
+
+
+def _folded(text: str) -> str:
+    return unicodedata.normalize("NFKC", text).casefold()
+
+
+def _has_status(conn: Connection, row: Candidate, wanted: Search) -> bool:
+    if wanted.latest_only:
+        roots = registry.workflow_roots(conn, row.tenant, row.workflow_id)
+        if max((root.created_at_ms, root.command_id) for root in roots)[1] != row.command_id:
+            return False
+    if not wanted.state:
+        return True
+    saga = registry.load_saga(conn, row.command_id)
+    if wanted.state == State.NEEDS_REVIEW:
+        return any(review.closed_at_ms is None for review in saga.reviews)
+    return not saga.root.is_terminal if wanted.state == OPEN else fold(saga, None, None).word == wanted.state
