@@ -267,7 +267,7 @@ class CommandView:
     content: the state of the article, across all its commands.
     principal: the proposal's owner. proposed_by also names an operator who repeated it.
     takes_down: the command is a withdrawal.
-    title: shown to people only.
+    title: shown to people only, like object_label, which is the business key as it was proposed.
     """
 
     command_id: str
@@ -311,6 +311,7 @@ class CommandView:
     repeat_of: str | None = None
     takes_down: bool = False
     title: str = ""
+    object_label: str = ""
     problems: tuple[str, ...] = ()
     warnings: tuple[str, ...] = ()
     nested_sagas: tuple[NestedSagaView, ...] = ()

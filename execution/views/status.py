@@ -7,6 +7,7 @@ requires a verified pivot. `done` requires a terminal saga with no open review.
 from __future__ import annotations
 
 import json
+import re
 from collections.abc import Mapping
 from dataclasses import replace
 from types import MappingProxyType
@@ -16,7 +17,7 @@ from execution.admission.history import Standing, standing_of
 from execution.admission.precedence import next_version
 from execution.admission.repeat import proposed_by
 from execution.catalog import Catalog, Wording
-from execution.core.command import Command, Saga, receipt_of
+from execution.core.command import Command, Saga, params_of, receipt_of
 from execution.core.definition import SagaDefinition
 from execution.core.states import (
     ApprovalState,
@@ -180,6 +181,7 @@ def view_of(
         page_verified=presenter.page_verified() if folded.live else None,
         verified=folded.proven and not presenter.is_only_accepted() if _executed(folded) == "yes" else None,
         title=_title(root),
+        object_label=object_label(root),
         tenant=root.tenant,
         intent=root.command_type,
         object_kind=root.object_kind,
@@ -250,6 +252,16 @@ def _duties(saga: Saga, definition: SagaDefinition[Ports] | None) -> tuple[DutyV
 
 def _title(root: Command) -> str:
     return str(json.loads(root.params or "{}").get("plan", {}).get("title") or "")
+
+
+def object_label(root: Command) -> str:
+    """Return the business key as it was proposed. Its `object_id` may be lowercased and hashed."""
+    label = params_of(root.params or "{}").get("plan", {}).get("key_label")
+    return (
+        root.object_id
+        if label is None
+        else str(label) or re.sub(r"(?<=--[0-9a-f]{6})[0-9a-f]{18}$", "", root.object_id)
+    )
 
 
 def _local_schedule(root: Command) -> str | None:
