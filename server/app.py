@@ -14,13 +14,13 @@ from execution.settings import EngineSettings, Quotas
 from execution.store.errors import StoreUnusable
 from execution.store.incarnation import Identity, establish, has_changed, has_lost_events
 from execution.store.incarnation import identity as stored_identity
-from execution.store.opening import open_store
 from execution.store.writer import Store
 from execution.views.status import StatusReader
 from server.configuration.loader import CONFIG_NAME, Config, ConfigError
 from server.configuration.settings import Settings
 from server.configuration.windows import windows_of
 from server.installation import Installation, paces
+from server.journal import mark_postgresql, open_journal
 from server.machine import SystemChance, SystemClock, Ulids, new_secret
 
 __all__ = [
@@ -62,9 +62,11 @@ async def _joined(config: Config, identify: Identify, skip_invalid_intents: bool
     from server.intents.registry import catalog_of
 
     clock, ids = SystemClock(), Ulids()
-    store = open_store(config.database)
+    store = await open_journal(config)
     try:
         identity = await identify(config, store, clock, ids)
+        if config.uses_postgresql:
+            mark_postgresql(config.home)
         catalog = catalog_of(config, skip_invalid=skip_invalid_intents)
         yield Installation(
             config=config,

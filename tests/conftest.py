@@ -11,10 +11,14 @@ from tests.services import Mailbox, WordPress, missing_services, smtp_server, wo
 from tests.suites import is_slow
 from tests.testbeds.fault_proxy import FaultProxy, fault_proxy_before
 from tests.testbeds.github.emulator import Emulator, emulator, missing_emulator
+from tests.unit.execution.store.postgres import fresh_database, missing_programs, postgres_server
 
 # Properties are tried by number of examples, never against a clock: a busy machine changes nothing.
 settings.register_profile("steady", deadline=None, suppress_health_check=[HealthCheck.too_slow])
 settings.load_profile("steady")
+# A test must never reach the journal that the developer's shell points to.
+for variable in ("REMIT_DATABASE_URL", "REMIT_DATABASE_URL_FILE"):
+    os.environ.pop(variable, None)
 SHARED_SERVICES = ("wordpress", "github_emulator")
 
 
@@ -27,6 +31,8 @@ def pytest_collection_modifyitems(items: list[pytest.Item]) -> None:
                 item.add_marker(pytest.mark.services)
                 if item.get_closest_marker("xdist_group") is None:
                     item.add_marker(pytest.mark.xdist_group(service))
+        if "postgres" in getattr(item, "fixturenames", ()):
+            item.add_marker(pytest.mark.services)
         if is_slow(item):
             item.add_marker(pytest.mark.slow)
 
@@ -54,6 +60,21 @@ def github_emulator() -> Iterator[Emulator]:
         unavailable(f"not installed: {', '.join(absent)}; run `make services` once")
     with emulator() as running:
         yield running
+
+
+@pytest.fixture(scope="session")
+def postgres() -> Iterator[str]:
+    """The URL of a PostgreSQL server that the tests of this process share."""
+    if absent := missing_programs():
+        unavailable(f"not installed: {', '.join(absent)}; run `make services` once (root)")
+    with postgres_server() as url:
+        yield url
+
+
+@pytest.fixture
+def postgres_url(postgres: str) -> str:
+    """The URL of a new, empty PostgreSQL database."""
+    return fresh_database(postgres, f"t{uuid.uuid4().hex}")
 
 
 @pytest.fixture

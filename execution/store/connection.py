@@ -2,6 +2,13 @@
 
 from __future__ import annotations
 
+from typing import Final
+
 from sqlalchemy import Connection
 
-__all__ = ["Connection"]
+__all__ = ["PREAMBLE", "READING", "Connection"]
+
+READING: Final = "remit_reading"
+"""Execution option of a connection that only reads: its transactions see one snapshot and take no lock."""
+PREAMBLE: Final = "remit_preamble"
+"""Key in `Connection.info` of SQL to send along with the next BEGIN on PostgreSQL."""

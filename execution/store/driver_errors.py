@@ -3,9 +3,10 @@
 from __future__ import annotations
 
 import os
+import re
 import sqlite3
 from pathlib import Path
-from typing import Final
+from typing import Any, Final
 
 from sqlalchemy.exc import DBAPIError
 
@@ -17,6 +18,23 @@ _WRITABLE: Final = "give this user write access to the file and its directory; S
 _RESTORE: Final = "stop Remit, keep a copy of the damaged file, and restore the newest backup; nothing was changed"
 _ROOM: Final = "free some space on the disk that holds the database; running processes then resume automatically"
 _DISK: Final = "check the free disk space, and check the system log for disk failures"
+_LOGIN: Final = "correct the user and password in the database URL, and check the server's pg_hba.conf"
+_CREATE: Final = "correct the name in the database URL, or create the database with `createdb`"
+_OWNER: Final = "connect as the role that owns the database and Remit's tables"
+_PRIMARY: Final = "put the primary in the database URL, or list every server, as in postgresql://db1,db2/remit"
+_REACH: Final = "check that PostgreSQL is running, and check the host, port and sslmode in the database URL"
+_POSTGRESQL: Final[tuple[tuple[str, type[StoreUnusable | StoreUnavailable], str, str], ...]] = (
+    (r"^28|authentication failed|no password|pg_hba|role .* not ", StoreUnusable, "rejected the login", _LOGIN),
+    (r'^3D000|database ".*" does not exist|no such database', StoreUnavailable, "does not exist", _CREATE),
+    (r"^42501|^3F000|permission denied for", StoreUnusable, "denied access", _OWNER),
+    (r"^25006|read-only", StoreUnavailable, "is a standby or is read-only", _PRIMARY),
+    (r"^42P01", StoreUnavailable, "lacks a table", "check the database URL, or wait for a running restore to finish"),
+    (r"^42703|^XX00[12]", StoreUnusable, "is damaged", "stop Remit and restore the newest backup"),
+    (r"^53100", StoreUnavailable, "has a full disk", _ROOM),
+    (r"^53300|too many c|slots are reserved", StoreUnavailable, "has no free connection", "raise max_connections"),
+    (r"^(?![0-9A-Z]{5}$)|^08|^57P", StoreUnavailable, "cannot be reached", _REACH),
+)
+"""Patterns for a SQLSTATE, or for the message of a connection error, which has none."""
 
 
 def failure(error: DBAPIError, target: str = "the database") -> StoreUnusable | StoreUnavailable:
@@ -26,6 +44,8 @@ def failure(error: DBAPIError, target: str = "the database") -> StoreUnusable | 
 
 def judged(error: BaseException | None, target: str) -> StoreUnusable | StoreUnavailable:
     """Like `failure`, for a raw driver exception."""
+    if hasattr(error, "sqlstate"):
+        return _from_postgresql(error, target)
     reason = " ".join(str(error).split())
     said = reason.lower()
     if any(words in said for words in _DAMAGED):
@@ -36,6 +56,14 @@ def judged(error: BaseException | None, target: str) -> StoreUnusable | StoreUna
         return StoreUnavailable("the disk is full, and nothing was written", _ROOM)
     if "disk i/o error" in said:
         return StoreUnavailable(f"the disk reported an I/O error ({_name(error)})", _DISK)
+    return StoreUnavailable(reason)
+
+
+def _from_postgresql(error: Any, target: str) -> StoreUnusable | StoreUnavailable:
+    reason = " ".join(str(error.diag.message_primary or error).split())  # the detail would quote row values
+    for pattern, kind, problem, fix in _POSTGRESQL:
+        if re.search(pattern, error.sqlstate or reason):
+            return kind(f"{target} {problem} ({reason})", fix)
     return StoreUnavailable(reason)
 
 

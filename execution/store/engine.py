@@ -11,6 +11,7 @@ On SQLite:
 from __future__ import annotations
 
 import os
+import re
 import sqlite3
 from collections.abc import Callable
 from pathlib import Path
@@ -22,6 +23,7 @@ from sqlalchemy.ext.asyncio import AsyncEngine, create_async_engine
 from sqlalchemy.pool import StaticPool
 
 from execution.store import statements
+from execution.store.connection import READING as READING
 from execution.store.driver_errors import damaged
 from execution.store.errors import StoreUnavailable, StoreUnusable
 
@@ -35,8 +37,6 @@ WRITERS_MAX: Final = 3
 """Pool size: the writer thread's write and read connections, plus one spare."""
 SWITCHES_MAX: Final = 100
 """How often a first start that races with others tries to switch to WAL."""
-READING: Final = "remit_reading"
-"""Execution option of a connection that only reads: its transactions begin DEFERRED and take no lock."""
 FILE_MODE: Final = 0o600
 OURS: Final = frozenset({"alembic_version", "store_meta"})
 """The tables that identify a Remit database."""
@@ -50,17 +50,32 @@ def database_url(target: str | Path) -> URL:
         return URL.create("sqlite+pysqlite", database=":memory:")
     if isinstance(target, Path) or "://" not in text:
         return URL.create("sqlite+pysqlite", database=str(Path(text).absolute()))
+    if re.match(r"\s*postgres(ql)?(\+\w+)?://", text, re.IGNORECASE):
+        return _postgresql_url(text)
     try:
         url = make_url(text)
-    except ArgumentError as error:
-        raise StoreUnusable("the database URL is invalid", "use a postgresql:// URL or a file path") from error
-    match url.get_backend_name():
-        case "sqlite":
-            return url.set(drivername="sqlite+pysqlite")
-        case "postgresql":
-            return url.set(drivername="postgresql+psycopg")
-        case other:
-            raise StoreUnusable(f"{other} is not supported", "use SQLite or PostgreSQL")
+    except (ArgumentError, ValueError):
+        raise StoreUnusable("the database URL is invalid", "use a postgresql:// URL or a file path") from None
+    if url.get_backend_name() != "sqlite":
+        raise StoreUnusable(f"{url.get_backend_name()} is not supported", "use SQLite or PostgreSQL")
+    return url.set(drivername="sqlite+pysqlite")
+
+
+def _postgresql_url(text: str) -> URL:
+    try:
+        from execution.store.postgresql import parse_url
+    except ImportError:
+        fix = "run `pip install 'psycopg[binary]'` in Remit's environment, or install Remit with the `cluster` extra"
+        raise StoreUnusable("the PostgreSQL driver is not installed", fix) from None
+    return parse_url(text)
+
+
+def display_name(target: str | Path | URL) -> str:
+    """Name a database for messages, without its password."""
+    url = target if isinstance(target, URL) else database_url(target)
+    if url.get_backend_name() == "sqlite":
+        return str(url.database)
+    return f'the PostgreSQL database "{url.database or url.username or ""}" on {url.query.get("host", "this machine")}'
 
 
 def database_path(url: URL) -> Path | None:
@@ -73,7 +88,9 @@ def database_path(url: URL) -> Path | None:
 def writer_engine(url: URL) -> Engine:
     """The engine of the writer thread. A new file is readable by its owner alone before anything is in it."""
     if url.get_backend_name() != "sqlite":
-        return create_engine(url, pool_size=WRITERS_MAX, max_overflow=0, isolation_level="READ COMMITTED")
+        from execution.store import postgresql
+
+        return postgresql.writer_engine(url, WRITERS_MAX)
     path = database_path(url)
     if path is None:
         engine = create_engine(url, poolclass=StaticPool, connect_args={"check_same_thread": False})
@@ -88,7 +105,9 @@ def writer_engine(url: URL) -> Engine:
 def reader_engine(url: URL) -> AsyncEngine:
     """Create the engine for operator and tool queries. Each read is one short snapshot."""
     if url.get_backend_name() != "sqlite":
-        return create_async_engine(url, pool_size=READERS_MAX, max_overflow=0, isolation_level="REPEATABLE READ")
+        from execution.store import postgresql
+
+        return postgresql.reader_engine(url, READERS_MAX)
     engine = create_async_engine(url.set(drivername="sqlite+aiosqlite"), pool_size=READERS_MAX, max_overflow=0)
     event.listen(engine.sync_engine, "connect", _reader_pragmas)
     event.listen(engine.sync_engine, "begin", _begin_reading)

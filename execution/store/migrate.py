@@ -15,9 +15,9 @@ from sqlalchemy import Connection, inspect
 from sqlalchemy.exc import DatabaseError
 
 from execution.store.driver_errors import failure
-from execution.store.engine import ANOTHER, OURS, database_url, writer_engine
+from execution.store.engine import ANOTHER, OURS, database_url, display_name, writer_engine
 from execution.store.errors import StoreTooNew, StoreUnusable
-from execution.store.opening import HEAD, NEWER, REVISIONS, checked, read_as_it_is, stored_version
+from execution.store.opening import HEAD, NEWER, REVISIONS, checked, lock_schema, read_as_it_is, stored_version
 
 SCRIPTS: Final = Path(__file__).with_name("migrations")
 
@@ -32,10 +32,11 @@ def migrate(target: str | Path) -> tuple[str | None, str]:
     engine = writer_engine(url)
     try:
         with engine.begin() as conn:
+            lock_schema(conn)
             before = _before(conn)
             upgrade(conn)
     except DatabaseError as error:
-        raise failure(error, str(target)) from error
+        raise failure(error, display_name(url)) from error
     finally:
         engine.dispose()
     return before, HEAD

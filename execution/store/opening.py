@@ -20,6 +20,7 @@ from execution.store.engine import (
     OURS,
     database_path,
     database_url,
+    display_name,
     read_snapshot,
     reader_engine,
     writer_engine,
@@ -46,12 +47,20 @@ _LOST: Final = (
     "check that its volume is mounted, or restore it from a backup together with its .incarnation file;"
     " to start an empty journal instead, delete the .incarnation file; nothing was changed"
 )
+_EMPTY: Final = (
+    "check the database URL, or restore a backup; to start an empty journal there instead, run `remit migrate`"
+)
 
 
 def open_store(
-    target: str | Path, *, executor: Executor | None = None, readers: bool = True, extend: bool = True
+    target: str | Path,
+    *,
+    executor: Executor | None = None,
+    readers: bool = True,
+    extend: bool = True,
+    create: bool = True,
 ) -> Store:
-    """Open a database given as a path, a URL or ":memory:", creating it when there is none.
+    """Open a database given as a path, a URL or ":memory:", creating it if there is none and `create` is set.
 
     Raises StoreTooNew, StoreTooOld, StoreUnusable or StoreUnavailable. In memory there are no other readers.
     With `extend`, missing `additions` are created; archives do not need them.
@@ -61,12 +70,14 @@ def open_store(
     engine = writer_engine(url)
     try:
         with engine.begin() as conn:
+            if not create and not inspect(conn).get_table_names():
+                raise StoreUnusable(f"{display_name(url)} contains no journal", _EMPTY)
             prepare(conn)
             if extend:
                 additions.create_missing(conn)
     except DatabaseError as error:
         engine.dispose()
-        raise failure(error, str(target)) from error
+        raise failure(error, display_name(url)) from error
     except StoreError:
         engine.dispose()
         raise
@@ -93,8 +104,7 @@ def checked(url: URL) -> Path | None:
 
 def prepare(conn: Connection) -> None:
     """Create the tables in an empty database; check the version of any other."""
-    if conn.dialect.name == "postgresql":
-        conn.execute(text("SELECT pg_advisory_xact_lock(:key)"), {"key": _CREATION_LOCK})
+    lock_schema(conn)
     tables = set(inspect(conn).get_table_names())
     if not tables:
         schema.METADATA.create_all(conn, checkfirst=False)
@@ -105,6 +115,22 @@ def prepare(conn: Connection) -> None:
     if not tables >= OURS:
         raise StoreUnusable("the database contains another application's tables", ANOTHER)
     _check_version(conn)
+
+
+def lock_schema(conn: Connection) -> None:
+    """Keep other processes from creating or migrating tables until this transaction ends."""
+    if conn.dialect.name == "postgresql":
+        from execution.store.postgresql import without_timeouts
+
+        without_timeouts(conn)
+        conn.execute(text("SET LOCAL idle_in_transaction_session_timeout = '30s'"))
+        conn.execute(text("SELECT pg_advisory_xact_lock(:key)"), {"key": _CREATION_LOCK})
+
+
+def is_used(conn: Connection) -> bool:
+    """Return whether agents or operators have stored anything in the journal, whatever its schema version."""
+    names = {"commands", "acts", "decisions", "restrictions", "artifacts"} & set(inspect(conn).get_table_names())
+    return any(conn.scalar(select(1).select_from(schema.METADATA.tables[name]).limit(1)) for name in names)
 
 
 async def read_as_it_is(target: str | Path, work: Callable[[Connection], T]) -> T | None:
@@ -122,7 +148,7 @@ async def read_as_it_is(target: str | Path, work: Callable[[Connection], T]) -> 
     try:
         return await read_snapshot(engine, work)
     except DatabaseError as error:
-        raise failure(error, str(target)) from error
+        raise failure(error, display_name(url)) from error
     finally:
         await engine.dispose()
 

@@ -8,7 +8,7 @@ store uses no clock, IDs or randomness of its own.
 from __future__ import annotations
 
 import asyncio
-from collections.abc import Awaitable, Callable
+from collections.abc import Awaitable, Callable, Collection
 from typing import Any, TypeVar
 
 from sqlalchemy import Connection, Engine
@@ -43,7 +43,7 @@ class Store:
         """
         return self._submit(unit, reading=False)
 
-    def transact(self, work: Callable[[Connection], T]) -> Awaitable[T]:
+    def transact(self, work: Callable[[Connection], T], *, locks: Collection[str] | None = None) -> Awaitable[T]:
         """Run the function in the writer's transaction, and return its value once committed.
 
         An exception rolls back its writes and is re-raised here. The function must not commit, and must be quick

@@ -26,10 +26,12 @@ from capabilities.keyfile import create_private_file, sync
 from capabilities.keys import generate_operator_key, generate_signing_key, next_kid, save_private_key
 from execution.ports import Clock, Ids
 from execution.store import incarnation as meta
-from execution.store.errors import StoreError
+from execution.store.engine import display_name
+from execution.store.errors import StoreError, StoreUnusable
 from execution.store.opening import open_store
 from remit import _platform
-from server.configuration.loader import CONFIG_NAME, DATABASE_NAME
+from server.configuration.loader import CONFIG_NAME, DATABASE_NAME, read_database_url
+from server.configuration.settings import DatabaseSection, has_password
 from server.jobs.checkpoints import make_key
 
 UMASK: Final = 0o077
@@ -71,33 +73,46 @@ class NewHome:
     operator: str
     operator_key: Path
     issuer_key: Path
+    journal: str = ""
+    """The name of the database, without its password."""
 
 
 def create_home(
-    home: Path, *, clock: Clock, ids: Ids, tenant: str = TENANT_DEFAULT, operator: str | None = None
+    home: Path,
+    *,
+    clock: Clock,
+    ids: Ids,
+    tenant: str = TENANT_DEFAULT,
+    operator: str | None = None,
+    database: DatabaseSection | None = None,
 ) -> NewHome:
-    """Make a home. Raises HomeExists, or HomeUnusable when the folder cannot be made."""
+    """Create a home, with its journal in SQLite or in the PostgreSQL `database`.
+
+    Raises HomeExists, HomeUnusable if the folder cannot be created, and ConfigError or StoreError for `database`.
+    """
     if home.exists() and (not home.is_dir() or any(home.iterdir())):
         raise HomeExists(str(home))
     before = os.umask(UMASK)
     try:
-        return _make(home, clock, ids, Names(tenant, operator or login_name()))
+        return _make(home, clock, ids, Names(tenant, operator or login_name()), database)
     except OSError as error:
         raise HomeUnusable(error.strerror or "failed") from None
     except KeyFileError as error:
         raise HomeUnusable(str(error.code)) from None
     except StoreError as error:
+        if database is not None:
+            raise
         raise HomeUnusable(error.what) from None
     finally:
         os.umask(before)
 
 
-def _make(home: Path, clock: Clock, ids: Ids, names: Names) -> NewHome:
+def _make(home: Path, clock: Clock, ids: Ids, names: Names, database: DatabaseSection | None) -> NewHome:
     unmade = [folder for folder in home.absolute().parents if not folder.exists()]
     home.parent.mkdir(parents=True, exist_ok=True)
     made = Path(tempfile.mkdtemp(prefix=f".{home.name}.", dir=home.parent))
     try:
-        new = _fill(made, home, clock, ids, names)
+        new = _fill(made, home, clock, ids, names, database)
         for path in (made, *made.rglob("*")):
             sync(path)
         made.rename(home)
@@ -114,7 +129,7 @@ def login_name() -> str:
     return name if is_segment(name) else "operator"
 
 
-def _fill(made: Path, home: Path, clock: Clock, ids: Ids, names: Names) -> NewHome:
+def _fill(made: Path, home: Path, clock: Clock, ids: Ids, names: Names, database: DatabaseSection | None) -> NewHome:
     tenant, operator = names.tenant, names.operator
     for folder in ("keys", "operators", "secrets", "sandbox", "tokens", "wordpress"):
         (made / folder).mkdir()
@@ -131,7 +146,9 @@ def _fill(made: Path, home: Path, clock: Clock, ids: Ids, names: Names) -> NewHo
     create_private_file(made / "secrets" / "hook.secret", f"{SANDBOX_WEBHOOK}\n".encode())
     installation_id = ids.new("inst")
     make_key(made / "secrets" / "checkpoint.pem", made / "checkpoints" / "journal.pub", installation_id)
+    url = None if database is None else read_database_url(database, home).value
     text = _TEMPLATE.format(
+        database=_database_table(database, url),
         installation_id=installation_id,
         tenant=tenant,
         kid=kid,
@@ -144,7 +161,7 @@ def _fill(made: Path, home: Path, clock: Clock, ids: Ids, names: Names) -> NewHo
     )
     (made / CONFIG_NAME).write_text(text, encoding="utf-8")
     (made / ".gitignore").write_text(UNVERSIONED, encoding="utf-8")
-    _create_journal(made, installation_id, ids.new("inc"), clock.now_ms())
+    _create_journal(url or made / DATABASE_NAME, installation_id, ids.new("inc"), clock.now_ms())
     return NewHome(
         home=home,
         installation_id=installation_id,
@@ -152,14 +169,30 @@ def _fill(made: Path, home: Path, clock: Clock, ids: Ids, names: Names) -> NewHo
         operator=operator,
         operator_key=home / "operators" / f"{operator}.pem",
         issuer_key=home / "keys" / f"{kid}.pem",
+        journal=display_name(url or home / DATABASE_NAME),
     )
 
 
-def _create_journal(made: Path, installation: str, incarnation: str, now_ms: int) -> None:
+def _database_table(section: DatabaseSection | None, url: str | None) -> str:
+    """Return the `[database]` table. A URL without a password is written out, so that no variable is needed later."""
+    if section is None or url is None:
+        return ""
+    keys = {"url": url} if not (section.url_file or has_password(url)) else section.model_dump(exclude_none=True)
+    return f"\n[database]\n# The journal is in PostgreSQL. Set one of url, url_file and url_env.\n{tomlkit.dumps(keys)}"
+
+
+def _create_journal(target: str | Path, installation: str, incarnation: str, now_ms: int) -> None:
     async def create() -> None:
-        store = open_store(made / DATABASE_NAME)
+        store = open_store(target)
         try:
-            await meta.establish(store, installation=installation, incarnation=incarnation, now_ms=now_ms)
+            found = await store.hot(meta.identity) or await meta.establish(
+                store, installation=installation, incarnation=incarnation, now_ms=now_ms
+            )
+            if found.installation != installation:
+                raise StoreUnusable(
+                    f"{display_name(target)} already holds the journal of installation {found.installation}",
+                    "to add a machine, copy that installation's home to it; otherwise use an empty database",
+                )
         finally:
             await store.close()
 
@@ -195,7 +228,7 @@ _TEMPLATE: Final = """\
 [installation]
 # Identifies the posts, branches and rows that this installation creates. Never change or reuse it.
 id = "{installation_id}"
-
+{database}
 [gateway]
 issuer = "https://issuer.remit.invalid/{tenant}"
 audience = "https://gateway.remit.invalid/{tenant}"

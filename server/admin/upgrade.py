@@ -24,6 +24,7 @@ from execution.store.registry import ByDefinition, by_definition, frozen_params
 from server.configuration.loader import Config
 from server.installation import Installation
 from server.intents.registry import catalog_of
+from server.journal import check_switch
 
 TURN_S: Final = 60.0
 """Interval between checks. A command overdue by more than this counts as stranded."""
@@ -110,7 +111,8 @@ async def outlook(config: Config) -> Outlook:
             unread={named: ids for named, ids in unread.items() if ids},
         )
 
-    found = await read_as_it_is(config.database, read)
+    await check_switch(config)
+    found = await read_as_it_is(config.journal, read)
     return found or Outlook(schema=None, unfinished={}, known=catalog.known, unread={})
 
 

@@ -27,18 +27,23 @@ def init(
     operator: Annotated[str | None, typer.Option("--operator", help="Name of the first operator (you).")] = None,
     as_json: JsonOption = False,
 ) -> None:
-    """Create a Remit home with configuration, keys and a sandbox."""
+    """Create a Remit home with configuration, keys and a sandbox.
+
+    The journal is a SQLite file in the home. To keep it in PostgreSQL, set REMIT_DATABASE_URL.
+    """
     from capabilities.identifiers import is_segment
     from server.admin.init_home import HomeExists, HomeUnusable, create_home
-    from server.configuration.loader import CONFIG_NAME, find_home
+    from server.configuration.loader import CONFIG_NAME, database_from_environment, find_home
     from server.machine import SystemClock, Ulids
 
     if not all(is_segment(name) for name in (tenant, operator or "x")):
         fix = "Use 1 to 64 characters from a-z, 0-9, '.', '_' and '-', starting with a letter or digit."
         raise CommandFailed("invalid_name", "The --tenant or --operator name is invalid.", fix, Exit.USAGE)
-    folder = find_home(home)
+    folder, database = find_home(home), database_from_environment()
     try:
-        made = create_home(folder, clock=SystemClock(), ids=Ulids(), tenant=tenant, operator=operator)
+        made = create_home(
+            folder, clock=SystemClock(), ids=Ulids(), tenant=tenant, operator=operator, database=database
+        )
     except HomeExists:
         fix = "Nothing was changed. Choose another directory with --home."
         raise CommandFailed("home_exists", f"{folder} already exists and is not empty.", fix) from None
@@ -54,6 +59,7 @@ def init(
         "operator": made.operator,
         "operator_key": str(made.operator_key),
         "issuer_key": str(made.issuer_key),
+        "journal": made.journal,
         "config": str(made.home / CONFIG_NAME),
     }
     at = shlex.quote(str(made.home))
@@ -120,12 +126,14 @@ def migrate(home: HomeOption = None, as_json: JsonOption = False) -> None:
     from server.configuration.loader import load_config
     from server.intents.ports import make_tables
     from server.jobs.archive import folder
+    from server.journal import check_switch
 
     config = load_config(home)
+    asyncio.run(check_switch(config))
     archives = sorted(folder(config).glob("*.db"))
-    for file in (config.database, *archives):
+    for file in (config.journal, *archives):
         check(file)  # check every file first: the old release cannot open a partly migrated home
-    before, after = bring(config.database)
+    before, after = bring(config.journal)
     for archive in archives:
         bring(archive)
     make_tables(config)

@@ -28,11 +28,21 @@ from remit import _files, _import_path
 from server.configuration.listeners import Section
 from server.configuration.private_files import told
 from server.configuration.sandbox_timings import without_sandbox_timings
-from server.configuration.settings import LogLevel, MonitoringSection, PublicationsSection, ServiceSection, Settings
+from server.configuration.settings import (
+    DatabaseSection,
+    LogLevel,
+    MonitoringSection,
+    PublicationsSection,
+    ServiceSection,
+    Settings,
+)
 from server.configuration.validation import problems
 
 CONFIG_NAME: Final = "remit.toml"
 DATABASE_NAME: Final = "remit.db"
+POSTGRESQL_MARKER: Final = "journal-in-postgresql"
+DATABASE_URL_VARIABLE: Final = "REMIT_DATABASE_URL"
+DATABASE_URL_FILE_VARIABLE: Final = "REMIT_DATABASE_URL_FILE"
 HOME_DEFAULT: Final = "remit-home"
 HOME_VARIABLE: Final = "REMIT_HOME"
 TOKEN_FILE_VARIABLE: Final = "REMIT_TOKEN_FILE"  # noqa: S105 (the name of a variable)
@@ -77,11 +87,35 @@ class Config:
     token_file: Path | None
     ignored_timings: Mapping[str, tuple[str, ...]] = field(default_factory=dict)
     """Sandbox timings that were left in sections for real systems and are not in force, by section."""
+    database_override: DatabaseSection | None = None
+    """The environment's replacement for `[database]`."""
 
     @property
     def database(self) -> Path:
-        """The journal of the embedded engine."""
+        """The path of the SQLite journal. Use `journal` to open the database in use."""
         return self.home / DATABASE_NAME
+
+    @property
+    def uses_postgresql(self) -> bool:
+        """Whether the journal is configured to be in PostgreSQL."""
+        return (self.database_override or self.settings.database) is not None
+
+    @property
+    def journal(self) -> str | Path:
+        """The journal's SQLite file, or its PostgreSQL URL, which may contain a password. Raises ConfigError."""
+        if (url := self.journal_url()) is not None:
+            return url.value
+        if (self.home / POSTGRESQL_MARKER).exists():
+            fix = f"Export {DATABASE_URL_VARIABLE}, or set url_file under [database] in {CONFIG_NAME}."
+            raise ConfigError(str(self.home), "the journal of this home is in PostgreSQL, but no URL is set", fix)
+        return self.database
+
+    def journal_url(self) -> Secret | None:
+        """Return the URL of a PostgreSQL journal. Raises ConfigError."""
+        if self.database_override is not None:
+            return read_database_url(self.database_override, self.home)
+        section = self.settings.database
+        return section and read_database_url(section, self.home, f"{self.home / CONFIG_NAME}, [database]")
 
     def path(self, text: str) -> Path:
         """Resolve a configured path relative to the home."""
@@ -177,7 +211,7 @@ class Config:
         for name in (name for name, found in settings.notify.items() if found.is_webhook):
             yield from (partial(self.webhook_secret, name), partial(self.webhook_url, name))
         yield from (partial(self.service_url, name) for name, found in settings.service.items() if found.url is None)
-        yield from (self.proxy_password, self.mail_password, self.monitoring_key)
+        yield from (self.journal_url, self.proxy_password, self.mail_password, self.monitoring_key)
         if settings.github is not None:
             yield self.github_token
         if settings.publications is not None and settings.publications.url is None:
@@ -251,9 +285,41 @@ def load_config(
         home=home,
         settings=settings,
         ignored_timings=ignored_timings,
+        database_override=database_from_environment(),
         log_level=_log_level(settings),
         token_file=_absolute(named) if named else None if own is None else home / own,
     )
+
+
+def database_from_environment() -> DatabaseSection | None:
+    """Return the database that REMIT_DATABASE_URL or REMIT_DATABASE_URL_FILE selects. Raises ConfigError."""
+    url, file = os.environ.get(DATABASE_URL_VARIABLE), _absolute(os.environ.get(DATABASE_URL_FILE_VARIABLE))
+    if url and file:
+        problem = f"both {DATABASE_URL_VARIABLE} and {DATABASE_URL_FILE_VARIABLE} are set"
+        raise ConfigError("environment", problem, "Unset one of them.")
+    if file:
+        return DatabaseSection(url_file=str(file))
+    return DatabaseSection(url_env=DATABASE_URL_VARIABLE) if url else None
+
+
+def read_database_url(section: DatabaseSection, home: Path, where: str = "environment") -> Secret:
+    """Read the journal's URL from the place that the section names. Raises ConfigError."""
+    match section.url, section.url_file, section.url_env:
+        case str(text), None, None:
+            url = Secret(text)
+        case None, str(file), None:
+            if ":/" in file:  # the error for a missing file would show the password
+                raise ConfigError(where, "a URL is set where a file name is expected", "Name a file that contains it.")
+            url = _from_file(where, "url_file", home / Path(file).expanduser())
+        case None, None, str(variable) if variable.isidentifier():
+            url = _from_environment(where, "url_env", variable)
+        case _:
+            fix = "Set exactly one of url, url_file (a file name) and url_env (a variable name)."
+            raise ConfigError(where, "the database URL is missing or set more than once", fix)
+    if not re.match(r"\s*postgres(ql)?(\+\w+)?://", url.value, re.IGNORECASE):
+        fix = f"Use the form postgresql://USER@HOST/DATABASE. For SQLite, unset {DATABASE_URL_VARIABLE} and [database]."
+        raise ConfigError(where, "the database URL does not start with postgresql://", fix)
+    return url
 
 
 def operator_key_from_environment() -> Path | None:

@@ -1,15 +1,13 @@
 """One suite per port, over the fake and over the real system."""
 
-from collections.abc import AsyncIterator, Iterator
+from collections.abc import AsyncIterator
 from pathlib import Path
 
 import pytest
 
 from tests.conformance.beds import Bed, real_bed, sandbox_bed
 from tests.conformance.repositories import RepositoryBed, emulated_repository, sandbox_repository
-from tests.conftest import unavailable
 from tests.services import WordPress
-from tests.unit.execution.store.postgres import missing_programs, postgres_server
 
 EMULATOR = pytest.param("emulator", marks=[pytest.mark.services, pytest.mark.xdist_group("github_emulator")])
 REAL = pytest.param("real", marks=[pytest.mark.services, pytest.mark.xdist_group("wordpress")])
@@ -60,12 +58,3 @@ async def stand_in(tmp_path: Path) -> AsyncIterator[RepositoryBed]:
     """The stand-in alone."""
     async with sandbox_repository(tmp_path) as bed:
         yield bed
-
-
-@pytest.fixture(scope="session")
-def postgres() -> Iterator[str]:
-    """A PostgreSQL server of this run alone."""
-    if missing := missing_programs():
-        unavailable(f"not installed: {', '.join(missing)}")
-    with postgres_server() as url:
-        yield url

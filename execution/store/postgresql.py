@@ -1,0 +1,213 @@
+"""Connections to a PostgreSQL journal. Importing this module needs the `cluster` extra.
+
+* Settings are made per transaction, because a pooler may run each one on a different server connection.
+* Every wait has a limit, so a stopped or partitioned process neither blocks the others nor hangs.
+* Values behave as on SQLite: text sorts by code point and may contain NUL, and a sum of integers is an integer.
+"""
+
+from __future__ import annotations
+
+import re
+import time
+from typing import Any, Final, TypeVar
+
+import psycopg
+from psycopg.abc import Buffer, PQGen
+from psycopg.adapt import AdaptersMap, Dumper, Loader
+from psycopg.conninfo import conninfo_to_dict
+from sqlalchemy import URL, Column, Connection, Engine, String, create_engine, event
+from sqlalchemy.dialects.postgresql.base import PGDDLCompiler
+from sqlalchemy.ext.asyncio import AsyncEngine, create_async_engine
+
+from execution.store import statements
+from execution.store.connection import PREAMBLE, READING
+from execution.store.errors import StoreUnusable
+
+T = TypeVar("T")
+IDLE_TIMEOUT_MS: Final = 5_000
+"""The server ends a write transaction whose client is silent for this long, which releases its locks."""
+READ_IDLE_TIMEOUT_MS: Final = 300_000
+"""A reader blocks no writer, but its snapshot holds back vacuum."""
+LOCK_TIMEOUT_MS: Final = 8_000
+RESPONSE_TIMEOUT_S: Final = 30.0
+"""A hung server or proxy still acknowledges TCP packets, so keepalives alone would not notice it."""
+READ_RESPONSE_TIMEOUT_S: Final = 60.0
+DEFAULTS: Final = {
+    "application_name": "remit",
+    "connect_timeout": "5",
+    "keepalives_idle": "5",
+    "keepalives_interval": "2",
+    "keepalives_count": "3",
+    "tcp_user_timeout": "15000",
+}
+"""Connection parameters that the URL can override."""
+_REQUIRED: Final = {"target_session_attrs": "read-write", "client_encoding": "UTF8"}
+_FOR_OTHER_CLIENTS: Final = re.compile(r"(?<=[?&])(pgbouncer|supa|connection_limit|pool_timeout)=[^&]*&?")
+"""Parameters that hosting providers add for other drivers, and that libpq rejects."""
+_URL_FORM: Final = (
+    "write it as postgresql://USER:PASSWORD@HOST:PORT/DATABASE, and percent-encode special characters in the password"
+    " (@ as %40, / as %2F, % as %25)"
+)
+_BEGIN_READING: Final = (
+    "BEGIN ISOLATION LEVEL REPEATABLE READ READ ONLY; SET LOCAL jit = off;"
+    f" SET LOCAL idle_in_transaction_session_timeout = {READ_IDLE_TIMEOUT_MS}"
+)
+
+
+def parse_url(text: str) -> URL:
+    """Parse a URL in libpq's form. Raises StoreUnusable, whose message never quotes the URL."""
+    rest = _FOR_OTHER_CLIENTS.sub("", text.strip().partition("://")[2]).rstrip("?&")
+    try:
+        given = {name: str(value) for name, value in conninfo_to_dict(f"postgresql://{rest}").items()}
+    except (psycopg.Error, ValueError) as error:
+        unknown = re.search(r'invalid URI query parameter: "(\w+)"', str(error))
+        if unknown is not None and unknown[1] in rest.rpartition("@")[2]:
+            raise StoreUnusable(f'the database URL has an unknown parameter "{unknown[1]}"', "remove it") from None
+        raise StoreUnusable("the database URL is invalid", _URL_FORM) from None
+    if listed := re.findall(r"[?&]host=([\w.-]+):(\d+)(?=&|$)", rest):  # SQLAlchemy's form for several hosts
+        given["host"], given["port"] = map(",".join, zip(*listed, strict=True))
+    # An unescaped @ or / moves part of the password into these fields, which error messages show.
+    if "@" in given.get("host", "") + given.get("dbname", "") or not re.fullmatch(r"[\d,]*", given.get("port", "")):
+        raise StoreUnusable("the database URL is invalid", _URL_FORM)
+    if "," not in given.get("port", ","):
+        given["port"] = ",".join(given["port"] for _ in given.get("host", "").split(","))
+    user, password, database = (given.pop(name, None) for name in ("user", "password", "dbname"))
+    return URL.create("postgresql+psycopg", user, password, database=database, query=given)
+
+
+def parameters(url: URL) -> dict[str, Any]:
+    """Return the arguments for `psycopg.connect`, including the password."""
+    return {**DEFAULTS, **url.translate_connect_args(username="user", database="dbname"), **url.query, **_REQUIRED}
+
+
+def writer_engine(url: URL, pool_size: int) -> Engine:
+    """Create the engine of the writer thread."""
+    engine = create_engine(url, creator=lambda: _connect(url), pool_size=pool_size, **_ENGINE)
+    engine.dialect.ddl_compiler = _CodePointOrder
+    event.listen(engine, "begin", _begin)
+    return engine
+
+
+def reader_engine(url: URL, pool_size: int) -> AsyncEngine:
+    """Create the engine for operator and tool queries."""
+    engine = create_async_engine(
+        url,
+        async_creator=lambda: _AsyncConnection.connect(**_DRIVER, **parameters(url)),
+        pool_size=pool_size,
+        **_ENGINE,
+    )
+    event.listen(engine.sync_engine, "begin", lambda conn: conn.exec_driver_sql(_BEGIN_READING))
+    return engine
+
+
+def without_timeouts(conn: Connection) -> None:
+    """Lift the time limits for the current transaction of the writer's engine, such as a migration."""
+    limits = ("idle_in_transaction_session_timeout", "lock_timeout", "statement_timeout")
+    statements.one(conn, "; ".join(f"SET LOCAL {name} = 0" for name in limits))
+    _driver(conn).timeout_s = float("inf")
+
+
+class _Connection(psycopg.Connection[Any]):
+    timeout_s = RESPONSE_TIMEOUT_S
+    begin_writing = ""
+
+    def wait(self, gen: PQGen[T], *args: Any, **kwargs: Any) -> T:
+        return super().wait(_bounded(self, gen, self.timeout_s), *args, **kwargs)
+
+
+class _AsyncConnection(psycopg.AsyncConnection[Any]):
+    async def wait(self, gen: PQGen[T], *args: Any, **kwargs: Any) -> T:
+        return await super().wait(_bounded(self, gen, READ_RESPONSE_TIMEOUT_S), *args, **kwargs)
+
+
+def _bounded(conn: psycopg.BaseConnection[Any], exchange: PQGen[T], timeout_s: float) -> PQGen[T]:
+    """Run one exchange with the server, and close the connection if the server stays silent for `timeout_s`."""
+    try:
+        waiting, heard_at = next(exchange), time.monotonic()
+        while True:
+            ready = yield waiting
+            if ready:
+                heard_at = time.monotonic()
+            elif time.monotonic() - heard_at > timeout_s:
+                conn.pgconn.finish()
+                raise psycopg.errors.ConnectionTimeout(f"no response within {timeout_s:g} seconds")
+            waiting = exchange.send(ready)
+    except StopIteration as done:
+        result: T = done.value
+        return result
+
+
+def _connect(url: URL) -> _Connection:
+    conn = _Connection.connect(**_DRIVER, **parameters(url))
+    try:
+        ((pid, durability),) = conn.execute("SELECT pg_backend_pid(), current_setting('synchronous_commit')")
+        if (encoding := conn.info.parameter_status("server_encoding")) not in ("UTF8", "SQL_ASCII"):
+            raise StoreUnusable(
+                f"the database has encoding {encoding}, which cannot store all text",
+                "create one with `createdb --encoding=UTF8 --locale=C --template=template0 remit`",
+            )
+    except BaseException:
+        conn.close()
+        raise
+    if pid == conn.info.backend_pid:  # a pooler reports a process ID of its own, and may lose prepared statements
+        conn.prepare_threshold, conn.prepared_max = 2, 500
+    conn.begin_writing = (
+        "BEGIN ISOLATION LEVEL READ COMMITTED; SET LOCAL jit = off;"
+        f" SET LOCAL synchronous_commit = {'remote_apply' if durability == 'remote_apply' else 'on'};"
+        f" SET LOCAL lock_timeout = {LOCK_TIMEOUT_MS};"
+        f" SET LOCAL idle_in_transaction_session_timeout = {IDLE_TIMEOUT_MS};"
+    )
+    return conn
+
+
+def _driver(conn: Connection) -> _Connection:
+    driver = conn.connection.driver_connection
+    assert isinstance(driver, _Connection)
+    return driver
+
+
+def _begin(conn: Connection) -> None:
+    driver = _driver(conn)
+    driver.timeout_s = RESPONSE_TIMEOUT_S
+    reading = conn.get_execution_options().get(READING, False)
+    statements.one(conn, _BEGIN_READING if reading else driver.begin_writing + conn.info.pop(PREAMBLE, ""))
+
+
+class _CodePointOrder(PGDDLCompiler):
+    """Gives text columns the C collation, so that their order and indexes do not depend on the server's locale."""
+
+    def get_column_specification(self, column: Column[Any], **kwargs: Any) -> str:
+        plain: str = super().get_column_specification(column, **kwargs)  # type: ignore[no-untyped-call]
+        return f'{plain} COLLATE "C"' if isinstance(column.type, String) else plain
+
+
+def escape(text: str) -> str:
+    """Encode NUL, which PostgreSQL text cannot hold, reversibly. U+FDD0 is a noncharacter meant for internal use."""
+    return text.replace("\ufdd0", "\ufdd0e").replace("\0", "\ufdd0n")
+
+
+class _TextDumper(Dumper):
+    def dump(self, obj: str) -> bytes:
+        return escape(obj).encode()
+
+
+class _TextLoader(Loader):
+    def load(self, data: Buffer) -> str:
+        text = str(data, "utf-8")
+        return text.replace("\ufdd0n", "\0").replace("\ufdd0e", "\ufdd0") if "\ufdd0" in text else text
+
+
+class _NumericLoader(Loader):
+    def load(self, data: Buffer) -> int | float:
+        digits = bytes(data)
+        return float(digits) if b"." in digits else int(digits)
+
+
+_ADAPTERS: Final = AdaptersMap(psycopg.adapters)
+_ADAPTERS.register_dumper(str, _TextDumper)
+_ADAPTERS.register_loader("text", _TextLoader)
+_ADAPTERS.register_loader("varchar", _TextLoader)
+_ADAPTERS.register_loader("numeric", _NumericLoader)
+# The driver is in autocommit mode so that BEGIN, the settings and the locks can share one round trip.
+_DRIVER: Final[dict[str, Any]] = {"autocommit": True, "prepare_threshold": None, "context": _ADAPTERS}
+_ENGINE: Final[dict[str, Any]] = {"isolation_level": "AUTOCOMMIT", "max_overflow": 0, "use_native_hstore": False}
