@@ -199,6 +199,7 @@ class Chosen:
     decision_id: str | None = None
     principal: str | None = None
     site: str | None = None
+    sites: tuple[str, ...] = ()
 
 
 def alike(conn: Connection, tenant: str, *, after_ms: int, until_ms: int) -> tuple[Alike, ...]:
@@ -251,7 +252,8 @@ def _orphans_alike(conn: Connection, tenant: str, after_ms: int, until_ms: int) 
 def awaiting(conn: Connection, tenant: str, chosen: Chosen, limit: int) -> tuple[str, ...]:
     """Return the commands awaiting approval, lowest risk first, then oldest first."""
     named = {C.decision_id: chosen.decision_id, C.principal: chosen.principal, C.site: chosen.site}
-    own = (column == name for column, name in named.items() if name is not None)
+    own = [column == name for column, name in named.items() if name is not None]
+    own += [C.site.in_(chosen.sites)] if chosen.sites else []
     wanted = select(C.command_id).join(schema.APPROVALS, A.root_id == C.command_id)
     wanted = wanted.outerjoin(schema.DECISIONS, D.decision_id == C.decision_id)
     wanted = wanted.where(C.tenant == tenant, _PENDING, C.ending.is_(None), *own)

@@ -66,11 +66,26 @@ class Wanted:
 
     agent: str
     intents: tuple[IntentName, ...] = (Intent.PUBLISH,)
-    site: str = "*"
-    article: str = "*"
+    site: str | tuple[str, ...] = "*"
+    article: str | tuple[str, ...] = "*"
     any_query: bool = False
     evidence: tuple[str, ...] = ()
     risk: RiskClass = RiskClass.MEDIUM
+
+    @property
+    def sites(self) -> tuple[str, ...]:
+        """The places that the scope is limited to; empty for all."""
+        return _limited_to(self.site)
+
+    @property
+    def objects(self) -> tuple[str, ...]:
+        """The objects that the scope is limited to; empty for all."""
+        return _limited_to(self.article)
+
+
+def _limited_to(given: str | tuple[str, ...]) -> tuple[str, ...]:
+    names = (given,) if isinstance(given, str) else given
+    return () if "*" in names else names
 
 
 def decided(at: Installation, wanted: Wanted, *, by: str, tokens: int, uses: int, days: float) -> authority.Decision:
@@ -114,26 +129,31 @@ def patterns(at: Installation, wanted: Wanted) -> tuple[str, ...]:
 
 
 def _patterns(settings: Settings, wanted: Wanted, intent: IntentName) -> list[str]:
-    target, known, name = target_of(intent.action), settings.places(intent), wanted.article
-    if wanted.site != "*" and known and wanted.site not in known:
+    target, known = target_of(intent.action), settings.places(intent)
+    chosen = [place for place in wanted.sites or known if place in known]
+    unknown = [place for place in wanted.sites if all(place not in settings.places(each) for each in wanted.intents)]
+    if known and (unknown or not chosen):
         problem = f"no {target.site_argument} with this name is configured for {intent}"
-        raise ConfigError(f"--{target.site_argument} {wanted.site}", problem, f"Use one of: {', '.join(known)}.")
+        raise ConfigError(
+            f"--{target.site_argument} {(unknown or wanted.sites)[0]}", problem, f"Use one of: {', '.join(known)}."
+        )
     if intent not in settings.grants():
         section = f"[{target.site_argument}.NAME]" if intent.action in TARGETS else f"[intent.{intent}]"
         raise ConfigError(
             section, f"no {target.site_argument} is configured", f"Add a {section} section to remit.toml."
         )
-    if intent in settings.intent and name != "*" and not is_segment(name):
+    names = wanted.objects
+    if intent in settings.intent:
         from execution.api.planning import object_id
 
-        name = object_id(name)
-    return [resource_name(target.kind, place, name) for place in (known if wanted.site == "*" else [wanted.site])]
+        names = tuple(name if is_segment(name) else object_id(name) for name in names)
+    return [resource_name(target.kind, place, name) for place in chosen for name in names or ("*",)]
 
 
 def places(settings: Settings, wanted: Wanted) -> tuple[str, ...]:
     """Return the places in scope."""
     every = {place for intent in wanted.intents for place in settings.places(intent)}
-    return tuple(sorted(every)) if wanted.site == "*" else (wanted.site,)
+    return wanted.sites or tuple(sorted(every))
 
 
 def permission_of(intent: IntentName, resources: Iterable[str]) -> Permission:

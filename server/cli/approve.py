@@ -22,6 +22,7 @@ from server.cli.options import (
     ReasonOption,
     acting,
     does,
+    repeated,
     with_home,
     with_installation,
 )
@@ -36,7 +37,7 @@ if TYPE_CHECKING:
     from server.configuration.loader import Config
     from server.installation import Installation
 
-CommandArgument = Annotated[str, typer.Argument(help="Command ID (cmd_…).")]
+CommandArgument = Annotated[str, typer.Argument(help="Command ID, ID prefix or object name.")]
 
 
 def register(app: typer.Typer) -> None:
@@ -47,7 +48,9 @@ def register(app: typer.Typer) -> None:
 
 
 def approve(
-    command: Annotated[str | None, typer.Argument(help="Command ID (cmd_…). Omit it with --many.")] = None,
+    command: Annotated[
+        str | None, typer.Argument(help="Command ID, ID prefix or object name. Omit it with --many.")
+    ] = None,
     hashes: Annotated[
         list[str] | None,
         typer.Option(
@@ -65,7 +68,9 @@ def approve(
         str | None, typer.Option("--decision", help="With --many: filter by an ID from `remit decision ls`.")
     ] = None,
     agent: Annotated[str | None, typer.Option("--agent", help="With --many: filter by agent.")] = None,
-    site: Annotated[str | None, typer.Option("--site", "--place", help="With --many: filter by site or place.")] = None,
+    site: Annotated[
+        list[str] | None, typer.Option("--site", "--place", help="With --many: filter by site or place. Repeatable.")
+    ] = None,
     limit: Annotated[
         int, typer.Option("--limit", min=1, max=50, help="With --many: maximum number, oldest first.")
     ] = 10,
@@ -86,13 +91,13 @@ def approve(
         from server.cli.bulk_approvals import approve_many
         from server.cli.decisions import decision_of
 
-        if site is not None and site not in at.config.settings.places():
-            raise CommandFailed(
-                "unknown_site", f'Unknown site "{site}".', "Use a site name from remit.toml.", Exit.USAGE
-            )
+        known = at.config.settings.places()
+        if unknown := [name for name in repeated(site) if name not in known]:
+            fix = f"Use one of: {', '.join(known)}."
+            raise CommandFailed("unknown_site", f'Unknown site "{unknown[0]}".', fix, Exit.USAGE)
         if decision is not None:
             await decision_of(at, decision)
-        chosen = Chosen(decision_id=decision, principal=agent and agent_subject(agent), site=site)
+        chosen = Chosen(decision_id=decision, principal=agent and agent_subject(agent), sites=repeated(site))
         key = None if show else partial(_key, at.config, operator_key)
         return await approve_many(at, chosen, limit, hashes or (), key, Output(as_json))
 

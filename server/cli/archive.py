@@ -9,6 +9,7 @@ import typer
 from server.cli.help_text import group
 from server.cli.options import HomeOption, JsonOption, OperatorOption, acting, duration_s, with_installation
 from server.cli.output import Output, counted, line
+from server.cli.progress import progress
 from server.configuration.roles import Verb
 from server.exits import CommandFailed, Exit
 
@@ -49,8 +50,9 @@ def move(
             raise CommandFailed("usage", "No minimum age for archiving is set.", fix, Exit.USAGE)
         older_than_s = duration_s(older_than) if older_than is not None else (days or 0) * 86_400
         await acting(at, operator, Verb.ARCHIVE).signs("journal", older_than_s=older_than_s)
-        done = await archive_now(at, older_than_s)
-        freed = shrink_file(at.config.database) if shrink else 0
+        with progress("Archiving", hidden=as_json):
+            done = await archive_now(at, older_than_s)
+            freed = shrink_file(at.config.database) if shrink else 0
         data = {"commands": done.commands, "file": str(done.file), "freed_bytes": freed}
         rest = f" Freed {freed // 1024} KiB of disk space." if shrink else ""
         told = (
@@ -65,7 +67,7 @@ def move(
 
 @archive.command("restore")
 def restore(
-    command: Annotated[str, typer.Argument(help="Command ID (cmd_…) or idempotency key.")],
+    command: Annotated[str, typer.Argument(help="Command ID, ID prefix, object name or idempotency key.")],
     operator: OperatorOption = None,
     home: HomeOption = None,
     as_json: JsonOption = False,

@@ -66,7 +66,7 @@ def write(
 
 @checkpoint.command("prove")
 def prove(
-    command: Annotated[str, typer.Argument(help="Command ID (cmd_…) or idempotency key.")],
+    command: Annotated[str, typer.Argument(help="Command ID, ID prefix, object name or idempotency key.")],
     out: Annotated[Path | None, typer.Option("--out", help="Write the proof to this file instead of stdout.")] = None,
     home: HomeOption = None,
     as_json: JsonOption = False,

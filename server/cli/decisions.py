@@ -3,14 +3,14 @@
 from __future__ import annotations
 
 import json
-from collections.abc import Collection
+from collections.abc import Collection, Sequence
 from dataclasses import replace
 from typing import TYPE_CHECKING, Annotated, Any
 
 import typer
 
 from server.cli.help_text import group
-from server.cli.options import HomeOption, JsonOption, OperatorOption, acting, with_installation
+from server.cli.options import HomeOption, JsonOption, OperatorOption, acting, repeated, with_installation
 from server.cli.output import Output, document, line, table
 from server.configuration.roles import Verb
 from server.exits import CommandFailed, Exit
@@ -25,24 +25,23 @@ if TYPE_CHECKING:
 
 decisions = group("Manage decisions, which set what an agent may propose.")
 
-DecisionArgument = Annotated[str, typer.Argument(help="Decision ID (dec_…).")]
+DecisionArgument = Annotated[str, typer.Argument(help="Decision ID or prefix.")]
 AgentOption = Annotated[str, typer.Option("--agent", help="Name of the agent (or person), e.g. writer.")]
 IntentOption = Annotated[
-    str | None,
+    list[str] | None,
     typer.Option(
         "--intent",
-        help="Intents to allow, separated by commas: publish, provision or a custom one. "
+        help="Intent to allow: publish, provision or a custom one. Repeatable. "
         "Default: publish, or the only one configured.",
     ),
 ]
 SiteOption = Annotated[
-    str,
-    typer.Option(
-        "--site", "--service", "--place", help="Site, service or place to allow; * allows all configured ones."
-    ),
+    list[str] | None,
+    typer.Option("--site", "--service", "--place", help="Site, service or place to allow. Repeatable. Default: all."),
 ]
 ArticleOption = Annotated[
-    str, typer.Option("--article", "--application", "--object", help="ID of the object to allow; * allows any.")
+    list[str] | None,
+    typer.Option("--article", "--application", "--object", help="ID of the object to allow. Repeatable. Default: any."),
 ]
 
 
@@ -54,8 +53,8 @@ def register(app: typer.Typer) -> None:
 def open_(
     agent: AgentOption,
     intent: IntentOption = None,
-    site: SiteOption = "*",
-    article: ArticleOption = "*",
+    site: SiteOption = None,
+    article: ArticleOption = None,
     budget: Annotated[int, typer.Option("--tokens", min=1, help="Maximum number of tokens to issue.")] = 100,
     uses: Annotated[int, typer.Option("--uses", min=1, help="Maximum proposals across all tokens.")] = 100,
     days: Annotated[float, typer.Option("--days", min=0.001, max=365, help="Days until the decision expires.")] = 7,
@@ -82,8 +81,8 @@ def open_(
 
     wanted = Wanted(
         agent=agent_named(agent),
-        site=site,
-        article=article,
+        site=repeated(site),
+        article=repeated(article),
         evidence=tuple(evidence or ()),
         risk=risk_named(risk),
     )
@@ -233,13 +232,13 @@ def agent_named(name: str) -> str:
     return bare
 
 
-def intents_named(at: Installation, names: str | None) -> tuple[IntentName, ...]:
+def intents_named(at: Installation, names: str | Sequence[str] | None) -> tuple[IntentName, ...]:
     """Parse `--intent`. Raises CommandFailed."""
     offered = list(at.config.settings.grants())
     if not names and "publish" not in offered and len(offered) > 1:
         fix = f"Add --intent with one or more of: {', '.join(offered)}."
         raise CommandFailed("usage", "Several intents are configured.", fix, Exit.USAGE)
-    listed = (names or offered[0]).replace(",", " ").split() or [","]
+    listed = (",".join(repeated(names)) or offered[0]).replace(",", " ").split() or [","]
     return tuple(dict.fromkeys(intent_named(name, at.config.settings.intent) for name in listed))
 
 

@@ -11,6 +11,7 @@ from rich.console import RenderableType
 from server.admin.lookup import find
 from server.cli.options import HomeOption, JsonOption, OperatorOption, acting, duration_s, with_installation
 from server.cli.output import Output, counted, fields, line, table
+from server.cli.progress import progress
 from server.configuration.roles import Verb
 from server.exits import Exit
 
@@ -43,7 +44,8 @@ def doctor(
     from server.observability.logs import start_logging
 
     start_logging("error")
-    report = asyncio.run(examine(find_home(home), offline=offline))
+    with progress("Running checks", hidden=as_json):
+        report = asyncio.run(examine(find_home(home), offline=offline))
     Output(as_json).show(report.document(), *_rendered(report))
     raise typer.Exit(Exit.OK if report.ok else Exit.FAILED)
 
@@ -83,7 +85,8 @@ def audit(
             pace_s=pace,
         )
         by = await acting(at, operator, Verb.AUDIT).signs(root_id or "all") if open_reviews else None
-        report = await run_audit(at, wanted, actor=by)
+        with progress("Comparing with the external systems", hidden=as_json):
+            report = await run_audit(at, wanted, actor=by)
         Output(as_json).show(report.document(), *_findings(report))
         return Exit.FAILED if report.findings else Exit.OK
 

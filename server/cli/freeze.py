@@ -21,7 +21,7 @@ if TYPE_CHECKING:
     from server.installation import Installation
 
 freeze = group("Pause all writes, or those of one site, system or tenant.")
-CommandArgument = Annotated[str, typer.Argument(help="Command ID (cmd_…).")]
+CommandArgument = Annotated[str, typer.Argument(help="Command ID, ID prefix or object name.")]
 ScopeOption = Annotated[
     str | None, typer.Option("--scope", help="site:NAME, system:NAME or tenant:NAME; default: everything.")
 ]

@@ -14,10 +14,11 @@ import typer
 from typer._completion_classes import completion_init
 
 from server.cli.errors import as_failure, expected_errors
-from server.cli.help_text import Verbs, explained
+from server.cli.help_text import Verbs, each, explained
 from server.cli.index import COMMANDS
 from server.cli.options import with_home
 from server.cli.output import Output
+from server.cli.short_names import accepting_short_names
 from server.exits import CommandFailed, Exit
 
 if TYPE_CHECKING:
@@ -118,7 +119,11 @@ def _application(modules: Collection[str]) -> typer.Typer:
 @cache
 def _parser(modules: tuple[str, ...]) -> Command:
     completion_init()
-    return explained(_application(modules))
+    parser = explained(_application(modules))
+    for name, command in each(parser):
+        if command.callback is not None:
+            command.callback = accepting_short_names(name, command.callback)
+    return parser
 
 
 def __getattr__(name: str) -> Any:

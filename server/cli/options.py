@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import re
 import shlex
-from collections.abc import Awaitable, Callable
+from collections.abc import Awaitable, Callable, Sequence
 from pathlib import Path
 from typing import TYPE_CHECKING, Annotated, Any, Final, TypeVar
 
@@ -69,6 +69,11 @@ def with_home(advice: str, home: Path | None) -> str:
     if home is None:
         return advice
     return _TAKES_HOME.sub(lambda found: f"`{found[1]} --home {shlex.quote(str(home))}`", advice)
+
+
+def repeated(given: str | Sequence[str] | None) -> tuple[str, ...]:
+    """Return the distinct values of a repeatable option. Python callers may pass a single string."""
+    return (given,) if isinstance(given, str) else tuple(dict.fromkeys(given or ()))
 
 
 def duration_s(text: str) -> int:

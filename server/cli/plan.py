@@ -26,7 +26,7 @@ plan = group("Preview a command's steps without running them.")
 NameOption = Annotated[
     str | None, typer.Option("--operator", help="Operator to preview as (default: the home's operator).")
 ]
-CommandArgument = Annotated[str, typer.Argument(help="Command ID (cmd_…).")]
+CommandArgument = Annotated[str, typer.Argument(help="Command ID, ID prefix or object name.")]
 
 
 def register(app: typer.Typer) -> None:
@@ -83,7 +83,7 @@ def propose(
 
 @plan.command("withdraw")
 def withdraw(
-    command: Annotated[str, typer.Argument(help="ID of the command that published the article.")],
+    command: Annotated[str, typer.Argument(help="The article, or the command that published it.")],
     operator: NameOption = None,
     home: HomeOption = None,
     as_json: JsonOption = False,

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterator, Sequence
+from collections.abc import Callable, Iterator, Sequence
 from dataclasses import asdict, dataclass
 from pathlib import Path
 from typing import TYPE_CHECKING, Annotated, Literal
@@ -12,6 +12,7 @@ from rich.console import RenderableType
 
 from server.cli.options import HomeOption, JsonOption, with_installation
 from server.cli.output import Output, counted, line, table
+from server.cli.progress import progress
 from server.exits import CommandFailed, Exit
 
 if TYPE_CHECKING:
@@ -44,7 +45,8 @@ def verify(
     from server.jobs.archive import examine
 
     async def work(at: Installation) -> int:
-        chains, said, kept = await _chains(at), await _said(at, checkpoints, key), await examine(at)
+        with progress("Verifying events", hidden=as_json) as report:
+            chains, said, kept = await _chains(at, report), await _said(at, checkpoints, key), await examine(at)
         data = {
             "ok": not chains.findings and said.ok and all(archive.ok is not False for archive in kept),
             "commands": chains.commands,
@@ -68,7 +70,7 @@ class _Chains:
     findings: tuple[Finding, ...]
 
 
-async def _chains(at: Installation) -> _Chains:
+async def _chains(at: Installation, report: Callable[[int, int | None], None]) -> _Chains:
     from execution.store.journal import verify_batch
 
     commands = events = 0
@@ -79,6 +81,7 @@ async def _chains(at: Installation) -> _Chains:
         batch = await at.store.read(lambda conn, start=start: verify_batch(conn, start))  # type: ignore[misc]  # a default argument binds the loop's value
         commands, events, after = commands + batch.commands, events + batch.events, batch.next_after
         findings += batch.findings
+        report(events, None)
     return _Chains(commands=commands, events=events, findings=tuple(findings))
 
 

@@ -24,7 +24,7 @@ if TYPE_CHECKING:
     from execution.proposal import Accepted
     from server.installation import Installation
 
-CommandArgument = Annotated[str, typer.Argument(help="Command ID (cmd_…).")]
+CommandArgument = Annotated[str, typer.Argument(help="Command ID, ID prefix or object name.")]
 
 
 def register(app: typer.Typer) -> None:
@@ -33,7 +33,7 @@ def register(app: typer.Typer) -> None:
 
 
 def withdraw(
-    command: Annotated[str, typer.Argument(help="ID of the command that published the article.")],
+    command: Annotated[str, typer.Argument(help="The article, or the command that published it.")],
     reason: ReasonOption = "withdrawn by an operator",
     operator: OperatorOption = None,
     home: HomeOption = None,

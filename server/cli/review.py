@@ -35,7 +35,7 @@ if TYPE_CHECKING:
     from server.installation import Installation
 
 review = group("Resolve problems that need an operator's ruling.")
-ReviewArgument = Annotated[str, typer.Argument(help="Review ID (rev_…).")]
+ReviewArgument = Annotated[str, typer.Argument(help="Review ID or prefix.")]
 KindOption = Annotated[str | None, typer.Option("--kind", help="Filter by review kind, e.g. OUTCOME_UNKNOWN.")]
 
 
@@ -153,7 +153,7 @@ def assign(
 
 @review.command("rule")
 def rule(
-    review_id: Annotated[str | None, typer.Argument(help="Review ID (rev_…). Omit it to rule in bulk.")] = None,
+    review_id: Annotated[str | None, typer.Argument(help="Review ID or prefix. Omit it to rule in bulk.")] = None,
     verdict: Annotated[str | None, typer.Argument(help="A verdict listed by `remit review show`.")] = None,
     reason: ReasonOption = "",
     as_: Annotated[str | None, typer.Option("--as", help="The verdict, instead of the VERDICT argument.")] = None,

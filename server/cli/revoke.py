@@ -106,7 +106,7 @@ def revoke_any(
 
 
 def reauthorize(
-    command: Annotated[str, typer.Argument(help="Command ID (cmd_…).")],
+    command: Annotated[str, typer.Argument(help="Command ID, ID prefix or object name.")],
     lasting: Annotated[
         str, typer.Option("--for", help="Length of the new authorization, e.g. 12h (maximum 7d).")
     ] = "24h",

@@ -21,7 +21,7 @@ if TYPE_CHECKING:
     from execution.store.authority import Restriction
     from server.installation import Installation
 
-CommandArgument = Annotated[str, typer.Argument(help="Command ID (cmd_…) or idempotency key.")]
+CommandArgument = Annotated[str, typer.Argument(help="Command ID, ID prefix, object name or idempotency key.")]
 BundleOption = Annotated[
     Path | None, typer.Option("--bundle", help="Also write a support bundle (tar.gz, without secrets) to this file.")
 ]

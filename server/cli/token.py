@@ -31,6 +31,7 @@ from server.cli.options import (
     ReasonOption,
     acting,
     duration_s,
+    repeated,
     with_installation,
 )
 from server.cli.output import Output, document, table
@@ -84,8 +85,8 @@ def register(app: typer.Typer) -> None:
 def issue(
     agent: AgentOption,
     intent: IntentOption = None,
-    site: SiteOption = "*",
-    article: ArticleOption = "*",
+    site: SiteOption = None,
+    article: ArticleOption = None,
     ttl: TtlOption = None,
     uses: Annotated[int, typer.Option("--uses", min=1, help="Maximum number of proposals.")] = 1,
     open_commands: Annotated[int, typer.Option("--open", min=1, help="Maximum unfinished commands at a time.")] = 1,
@@ -124,7 +125,9 @@ def issue(
         )
     if allow_rules and approvals > 1:
         raise CommandFailed("usage", "A rule cannot replace several approvers.", "Remove --allow-rules.", Exit.USAGE)
-    wanted = Wanted(agent=agent_named(agent), intents=(), site=site, article=article, any_query=any_query)
+    wanted = Wanted(
+        agent=agent_named(agent), intents=(), site=repeated(site), article=repeated(article), any_query=any_query
+    )
     limits = {
         "ttl_s": None if ttl is None else seconds(ttl),
         "uses": uses,
@@ -325,7 +328,7 @@ def _request(at: Installation, decision: DecisionRecord, wanted: Wanted, limits:
     from capabilities.issuer import TokenRequest
     from server.admin import tokens as issuing
 
-    narrowed = issuing.patterns(at, wanted) if wanted.site != "*" or wanted.article != "*" else None
+    narrowed = issuing.patterns(at, wanted) if wanted.sites or wanted.objects else None
     permissions = [
         issuing.permission_of(item.intent, narrowed or item.resources)
         for item in decision.permissions

@@ -42,7 +42,9 @@ def register(app: typer.Typer) -> None:
 
 
 def watch(
-    command: Annotated[str | None, typer.Argument(help="Command ID (cmd_…) or idempotency key.")] = None,
+    command: Annotated[
+        str | None, typer.Argument(help="Command ID, ID prefix, object name or idempotency key.")
+    ] = None,
     everything: Annotated[bool, typer.Option("--all", help="Follow new events of all commands until Ctrl-C.")] = False,
     forever: Annotated[
         bool, typer.Option("--forever", help="Keep watching after the command ends or needs an operator.")

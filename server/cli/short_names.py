@@ -1,0 +1,33 @@
+"""Lets every command that takes a command, review or decision ID also take a prefix or an object's name.
+
+Names are resolved before the command runs, so what it signs, records and prints is always the full ID.
+"""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Callable
+from functools import partial
+from typing import Any, Final
+
+from server.cli.options import with_installation
+
+_KINDS: Final = {"command": "cmd", "review_id": "rev", "decision_id": "dec", "decision": "dec"}
+"""The kind of ID that a parameter of each name holds."""
+_FULL_ID: Final = re.compile("[a-z]{3}_[0-9A-Z]{26}")
+
+
+def accepting_short_names(name: str, run: Callable[..., Any]) -> Callable[..., Any]:
+    """Wrap the function of the command `name`."""
+
+    def resolved(**arguments: Any) -> Any:
+        for parameter, kind in _KINDS.items():
+            typed = arguments.get(parameter)
+            if typed and not _FULL_ID.fullmatch(typed):
+                from server.admin.names import resolve
+
+                work = partial(resolve, kind=kind, typed=typed, took_effect=name.endswith("withdraw"))
+                arguments[parameter] = with_installation(arguments["home"], work, urgent=True)
+        return run(**arguments)
+
+    return resolved
