@@ -15,6 +15,7 @@ COMPILE = $(BIN)/uv pip compile --quiet --universal --python-version 3.11 --gene
 # Many tests wait for other processes, so four jobs keep two cores busy. TESTS="-k name" narrows a run.
 JOBS ?= 4
 TESTS ?=
+BENCH ?=
 SEEDS ?= 100000
 FUZZ_S ?= 360
 
@@ -45,8 +46,8 @@ check: $(VENV)/.dev ## format, lint, types, import contracts
 docs: $(VENV)/.dev ## regenerate docs/reference
 	$(BIN)/python docs/generate_reference.py docs/reference
 
-bench: $(VENV)/.dev ## run the benchmarks
-	$(BIN)/python -m tests.benchmarks
+bench: $(VENV)/.dev ## run the benchmarks (BENCH="publication sqlite" selects sections)
+	$(BIN)/python -m tests.benchmarks $(BENCH)
 
 soak: $(VENV)/.dev ## run the long simulation, mutation, crash and fuzz tests
 	$(BIN)/python -m tests.soak --seeds $(SEEDS)

@@ -1,1 +1,1 @@
-"""Measured ratios against hand-written bounds, printed and never asserted: `make bench`."""
+"""The benchmarks of `make bench`. Their figures are printed, never asserted."""

@@ -1,0 +1,58 @@
+"""Provides what Remit is compared with, the last release and the peers, and prints comparisons."""
+
+import os
+import subprocess
+import sys
+from pathlib import Path
+
+from tests.compat.conftest import RELEASE
+from tests.repo.tree import ROOT
+
+SCRIPTS = Path(__file__).with_name("scripts")
+PINS = Path(__file__).with_name("peers.txt")
+RUN_MAX_S = 600
+
+
+class Unavailable(Exception):
+    """Something cannot be measured on this machine. The other measurements continue."""
+
+
+def output_of(*command, **options):
+    """Run a program and return its output. Raises Unavailable with the last line of its error."""
+    try:
+        done = subprocess.run(command, capture_output=True, timeout=RUN_MAX_S, **options)
+    except (OSError, subprocess.TimeoutExpired) as error:
+        raise Unavailable(str(error)) from error
+    if done.returncode:
+        raise Unavailable(done.stderr.decode().strip().rpartition("\n")[2] or f"exit status {done.returncode}")
+    return done.stdout
+
+
+def release_source(folder):
+    """Return the tree of the last release, extracted from git history."""
+    source = folder / RELEASE
+    if not source.exists():
+        archive = output_of("git", "archive", f"--prefix={RELEASE}/", RELEASE, cwd=ROOT)
+        output_of("tar", "-x", input=archive, cwd=folder)
+    return source
+
+
+def peers_python():
+    """Return the interpreter of the peers' environment, which is installed on first use."""
+    folder = Path(os.environ.get("BENCH_PEERS") or Path(sys.prefix, "peers")).absolute()
+    python, installed = folder / "bin" / "python", folder / PINS.name
+    if not installed.exists() or installed.read_text() != PINS.read_text():
+        output_of(sys.executable, "-m", "venv", folder)
+        pip = (python, "-m", "pip", "--disable-pip-version-check", "--retries=1")
+        output_of(*pip, "install", "--no-deps", "--only-binary=:all:", "-r", PINS)
+        installed.write_text(PINS.read_text())
+    return python
+
+
+def print_ratio(baseline, ratio, *, at_least=None, at_most=None):
+    verdict = ""
+    if at_least is not None:
+        verdict = f"  target at least {at_least}: {'met' if ratio >= at_least else 'MISSED'}"
+    if at_most is not None:
+        verdict = f"  target at most {at_most}: {'met' if ratio <= at_most else 'MISSED'}"
+    print(f"  Remit / {baseline:12}{ratio:5.2f}{verdict}")
