@@ -27,6 +27,10 @@ class MemoryBus:
             self._queue.put(due.tenant, due)
             self._said.set()
 
+    def enqueue(self, due: Due) -> None:
+        """The same as `publish`, because this bus reaches only one worker."""
+        self.publish(due)
+
     async def next(self) -> Due:
         """Wait for the next saga."""
         while not self._queue:

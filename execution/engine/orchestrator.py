@@ -9,7 +9,7 @@ step.
 from __future__ import annotations
 
 import json
-from collections.abc import Collection, Iterator
+from collections.abc import Callable, Collection, Iterator
 from typing import Final, assert_never
 
 from execution.core.apply import landed_receipt
@@ -58,11 +58,13 @@ _UNSETTLED: Final = IN_DOUBT | {State.RUNNING}
 """States whose outcome has to be established."""
 
 
-async def run_saga(env: WorkerContext, root_id: str, *, alone: bool = True) -> int | None:
+async def run_saga(
+    env: WorkerContext, root_id: str, *, alone: bool = True, draining: Callable[[], bool] = lambda: False
+) -> int | None:
     """Run the saga as far as possible. Return when it is next due (Unix ms), or None if nothing is scheduled.
 
     Pass `alone=False` if other sagas run in this process. A saga suspected of crashing workers then raises
-    NeedsIsolation.
+    NeedsIsolation. Once `draining()` is true, the saga is handed over before its next step.
     """
     claimed = await claim(env, root_id, alone=alone)
     if claimed is None:
@@ -70,6 +72,10 @@ async def run_saga(env: WorkerContext, root_id: str, *, alone: bool = True) -> i
     drive, following = claimed
     try:
         while not isinstance(following, Wait):
+            if draining() and not isinstance(following, VerifyReceipt):
+                await drive.commit(requeue, fold=False)
+                await release_lease(env, root_id, clean=True)
+                return None
             with working(_named(following), drive.saga.root, _worked_on(drive, following)):
                 following = await _dispatch(drive, following)
     except LeaseLost:
@@ -77,6 +83,17 @@ async def run_saga(env: WorkerContext, root_id: str, *, alone: bool = True) -> i
     if drive.saga.root.is_terminal and following.until_ms is None:
         env.doubts.forget(drive.saga)
     return following.until_ms
+
+
+async def release_lease(env: WorkerContext, root_id: str, *, clean: bool) -> None:
+    """Let another worker claim the saga now. Unless `clean`, it is taken over as if the lease had expired."""
+    saga = await env.store.hot(lambda conn: load_if(conn, root_id, lambda root: root.lease_owner == env.owner))
+    if saga is not None:
+        draft = UnitOfWork(saga, actor=env.owner, now_ms=env.clock.now_ms())
+        owner, until_ms = (None, None) if clean else (env.owner, draft.now_ms)
+        draft.set(root_id, lease_owner=owner, lease_until_ms=until_ms, next_check_at_ms=draft.now_ms)
+        draft.announce()
+        await _commit_unless_stale(env, draft)
 
 
 async def _dispatch(drive: LeasedSaga, following: Next) -> Next:

@@ -5,7 +5,8 @@ failures in a row (the breaker opens). When the pause ends, a single request pro
 doubles the number of permits until the limit is reached, so a backlog drains gradually.
 
 A bounded number of commands wait in memory: reconciliation and compensation first, tenants in rotation. The rest are
-rescheduled. Workers exchange their pauses through `news` and `share`.
+rescheduled. Workers exchange their pauses through `news` and `share`. With `SharedRates`, the rate limit and the probe
+after a pause apply to all workers together. The concurrency limit is per worker.
 """
 
 from __future__ import annotations
@@ -20,6 +21,7 @@ from execution.bus.fair_queue import FairQueue
 from execution.core.outage import PROBE_INTERVAL_MAX_S, Pause, is_misconfigured
 from execution.core.outcomes import Absent, Answer, CannotTell, FailureClass, Lost, Refused, Sighting, Unsent
 from execution.ports import Clock
+from execution.store.rate_limits import Rate, SharedRates
 
 RETRY_AFTER_MAX_S: Final = 3_600.0
 FULL_FOR: Final = 4.0
@@ -74,6 +76,8 @@ class _System:
     pauses: int = 0
     writes_failing: bool = False
     closed: Pause | None = None
+    probing: bool = False
+    delayed: set[asyncio.Future[None]] = field(default_factory=set)
     timer: asyncio.TimerHandle | None = None
     full_since_s: float | None = None
     urgent: FairQueue[asyncio.Future[None]] = field(default_factory=FairQueue)
@@ -94,9 +98,15 @@ class Throttle:
     """One worker's throttle. Systems without an entry in `rules` use `common`."""
 
     def __init__(
-        self, clock: Clock, rules: Mapping[str, ThrottleRules] | None = None, common: ThrottleRules | None = None
+        self,
+        clock: Clock,
+        rules: Mapping[str, ThrottleRules] | None = None,
+        common: ThrottleRules | None = None,
+        shared: SharedRates | None = None,
     ) -> None:
         self._clock = clock
+        self._shared = shared
+        self._stopped = False
         self._rules = dict(rules or {})
         self._common = common or ThrottleRules()
         self._systems: dict[str, _System] = {}
@@ -107,7 +117,8 @@ class Throttle:
     def enter(self, system: str) -> bool:
         """Take a permit without waiting. If this returns True, the caller must call `leave`."""
         at = self._system(system)
-        if at.queued or not self._room(at):
+        asks_others = self._shared is not None and (at.probing or at.rules.per_minute is not None)
+        if asks_others or at.queued or not self._room(at):
             return False
         self._take(at)
         return True
@@ -121,7 +132,7 @@ class Throttle:
     async def wait(self, system: str, *, tenant: str, urgent: bool) -> None:
         """Wait for a permit. Raises SystemPaused if the system is or becomes paused."""
         at = self._system(system)
-        if self._closed_for_s(at) > 0.0:
+        if self._stopped or self._closed_for_s(at) > 0.0:
             raise SystemPaused(system)
         place: asyncio.Future[None] = asyncio.get_running_loop().create_future()
         queue = at.urgent if urgent else at.waiting
@@ -137,6 +148,42 @@ class Throttle:
             queue.forget(tenant, place)
             self._admit(at)
             raise
+        if self._shared is not None:
+            try:
+                await self._wait_for_others(at, system, self._shared)
+            except BaseException:
+                self.leave(system)
+                raise
+
+    async def _wait_for_others(self, at: _System, system: str, shared: SharedRates) -> None:
+        """Wait for the result of another worker's probe, then for a turn under the common rate limit."""
+        rules, rates = at.rules, {}
+        if at.probing and at.closed is not None:
+            at.probing = False
+            rates[f"probe:{system}:{at.closed.until_ms}"] = Rate(interval_s=rules.pause_s)
+        if rules.per_minute is not None:
+            rates[f"system:{system}"] = Rate(interval_s=60.0 / rules.per_minute, burst=rules.burst, reserve=True)
+        paused: asyncio.Future[None] = asyncio.get_running_loop().create_future()
+        at.delayed.add(paused)
+        try:
+            for name, rate in rates.items():
+                if wait_s := await shared.take(name, rate):
+                    await asyncio.wait({paused}, timeout=wait_s)
+                if paused.done():
+                    raise SystemPaused(system)
+        finally:
+            at.delayed.discard(paused)
+
+    def stop(self) -> None:
+        """End all present and future waits with SystemPaused, because the worker is draining."""
+        self._stopped = True
+        for name, at in self._systems.items():
+            self._reject_waiters(at, name)
+
+    def load(self) -> tuple[int, bool]:
+        """Return the number of permits in use, and whether any system has none left."""
+        systems = self._systems.values()
+        return sum(at.under_way for at in systems), any(at.under_way >= at.limit for at in systems)
 
     def _admit(self, at: _System) -> None:
         """Hand out free permits, and set one timer for when the rate limit frees the next."""
@@ -221,13 +268,15 @@ class Throttle:
         own = min(at.rules.pause_max_s, at.rules.pause_s * 2.0**at.pauses)
         usable = asked_s is not None and math.isfinite(asked_s) and asked_s > 0
         wait_s = min(asked_s, RETRY_AFTER_MAX_S) if usable and asked_s is not None else own
-        at.pauses, at.limit = min(at.pauses + 1, 16), 1
+        at.pauses, at.limit, at.probing = min(at.pauses + 1, 16), 1, True
         until = self._clock.now_ms() + int(wait_s * 1000)
         if at.closed is None or until > at.closed.until_ms:
             at.closed = self._news[system] = Pause(until_ms=until, code=code)
         self._reject_waiters(at, system)
 
     def _reject_waiters(self, at: _System, system: str) -> None:
+        while at.delayed:
+            at.delayed.pop().set_result(None)
         while at.queued:
             place = (at.urgent or at.waiting).take()
             if not place.done():
@@ -267,7 +316,9 @@ class Throttle:
         for name, found in closed.items():
             at = self._system(name)
             if at.closed is None or found.until_ms > at.closed.until_ms:
-                at.closed, at.limit = found, 1
+                at.closed, at.limit, at.probing = found, 1, True
+                if self._shared is not None and found.code == "no_answer":  # one failed probe renews the pause
+                    at.silent, at.pauses = at.rules.silent, min(at.pauses + 1, 16)
                 self._reject_waiters(at, name)
 
     def _system(self, name: str) -> _System:

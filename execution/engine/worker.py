@@ -10,14 +10,16 @@ import asyncio
 import logging
 from collections import Counter
 from collections.abc import Awaitable, Callable
+from contextlib import suppress
 from typing import Final
 
 from execution.bus.memory import MemoryBus
+from execution.bus.protocol import Bus
 from execution.catalog import Catalog
 from execution.core.command import Due
 from execution.core.outage import Pause
 from execution.engine.leased_saga import WorkerContext
-from execution.engine.orchestrator import run_saga
+from execution.engine.orchestrator import release_lease, run_saga
 from execution.engine.performer import Performer
 from execution.engine.quarantine import NeedsIsolation
 from execution.engine.quiescence_timer import QuiescenceTimer
@@ -34,6 +36,10 @@ from execution.store.writer import Store
 
 _LOG: Final = logging.getLogger("remit.worker")
 RELAY_BATCH: Final = 500
+RELEASE_S: Final = 2.0
+"""The time allowed for releasing leases after the grace period."""
+CLAIMING_MAX: Final = 8
+"""A worker with this many sagas between requests counts as busy, so that a burst is spread over all workers."""
 TIMER_MAX_S: Final = 60.0
 """Sagas due within this time get a local timer. The sweep finds the others."""
 THAW_S: Final = 900.0
@@ -43,7 +49,7 @@ run.
 
 
 class Worker:
-    """Runs sagas until it is told to stop."""
+    """Runs sagas until it is told to stop. `peers` is the number of other workers, if known."""
 
     def __init__(
         self,
@@ -60,7 +66,7 @@ class Worker:
         incarnation: str,
         approvers: Approvers,
         operators: Approvers,
-        bus: MemoryBus | None = None,
+        bus: Bus | None = None,
         pace: Throttle | None = None,
     ) -> None:
         self._settings = settings
@@ -72,6 +78,8 @@ class Worker:
         self._suspects: set[str] = set()
         self._announced: dict[Due, float] = {}
         self._timers: dict[str, asyncio.TimerHandle] = {}
+        self.draining = False
+        self.peers = 0
         self.env = WorkerContext(
             store=store,
             catalog=catalog,
@@ -91,12 +99,27 @@ class Worker:
             slots=asyncio.Semaphore(settings.slots),
         )
 
+    @property
+    def running(self) -> int:
+        """The number of sagas in progress."""
+        return len(self._driving)
+
+    def is_busy(self) -> bool:
+        """Whether new work would wait here and should be left to the other workers."""
+        if not self.peers:
+            return False
+        in_flight, saturated = self.env.pace.load()
+        return saturated or self.env.slots.locked() or self.running - in_flight >= CLAIMING_MAX
+
     def wake(self, due: Due) -> None:
         """Queue the saga to run soon."""
-        self._bus.publish(due)
+        self._bus.enqueue(due)
 
-    async def run(self, stop: asyncio.Event, *, grace_s: float = 10.0) -> None:
-        """Run until `stop` is set, then give running sagas `grace_s` to finish."""
+    async def run(self, stop: asyncio.Event, *, grace_s: float = 10.0, drain: bool = False) -> None:
+        """Run until `stop` is set, then give running sagas `grace_s` to finish.
+
+        With `drain`, they finish only their current step, and their leases are released.
+        """
         loops = [
             asyncio.create_task(self._consume(), name="remit-consume"),
             asyncio.create_task(self._every(self._settings.relay_s, self.relay), name="remit-relay"),
@@ -107,6 +130,9 @@ class Worker:
         try:
             await asyncio.wait([*loops, stopping], return_when=asyncio.FIRST_COMPLETED)
         finally:
+            if drain:
+                self.draining = True
+                self.env.pace.stop()
             await self._wind_down([*loops, stopping], grace_s)
         for task in loops:
             if not task.cancelled() and task.exception() is not None:
@@ -121,9 +147,15 @@ class Worker:
         driving = list(self._driving.values())
         if driving:
             await asyncio.wait(driving, timeout=grace_s)
+        unfinished = list(self._driving)
         for drive in driving:
             drive.cancel()
         await asyncio.gather(*driving, return_exceptions=True)
+        if self.draining and unfinished:
+            _LOG.warning("interrupted %d commands; the next worker checks their outcome", len(unfinished))
+            released = (release_lease(self.env, root_id, clean=False) for root_id in unfinished)
+            with suppress(TimeoutError):
+                await asyncio.wait_for(asyncio.gather(*released, return_exceptions=True), RELEASE_S)
 
     async def _every(self, seconds: float, work: Callable[[], Awaitable[None]]) -> None:
         while True:
@@ -154,7 +186,7 @@ class Worker:
     async def _drive(self, due: Due, *, alone: bool) -> None:
         root_id, next_ms = due.root_id, None
         try:
-            next_ms = await run_saga(self.env, root_id, alone=alone)
+            next_ms = await run_saga(self.env, root_id, alone=alone, draining=lambda: self.draining)
         except NeedsIsolation:
             _LOG.warning("command_isolated", extra={"root_id": root_id})
             self._suspects.add(root_id)
@@ -229,7 +261,7 @@ class Worker:
         for due in found:
             if due.root_id not in self._driving and due not in self._announced:
                 self._announced[due] = self._clock.awake_s()
-                self._bus.publish(due)
+                self._bus.enqueue(due)
 
 
 def _report_crash(ended: asyncio.Task[None]) -> None:

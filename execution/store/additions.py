@@ -8,11 +8,36 @@ from __future__ import annotations
 
 from typing import Final
 
-from sqlalchemy import Connection, MetaData, text
+from sqlalchemy import Boolean, Column, Connection, Double, MetaData, Table, Text, text
 
 from execution.store import schema
+from execution.store.columns import number, required
 
 METADATA: Final = MetaData(naming_convention=schema.METADATA.naming_convention)
+
+WORKERS: Final = Table(
+    "workers",
+    METADATA,
+    Column("id", Text, primary_key=True),
+    *map(required, ("host", "version", "configuration")),
+    *map(number, ("pid", "running", "slots", "started_at_ms", "seen_at_ms")),
+    Column("draining", Boolean, nullable=False),
+)
+
+RATE_LIMITS: Final = Table(
+    "rate_limits",
+    METADATA,
+    Column("name", Text, primary_key=True),
+    Column("tokens", Double, nullable=False),
+    *map(number, ("at_ms", "full_at_ms")),
+)
+
+INTENT_FILES: Final = Table(
+    "intent_files",
+    METADATA,
+    Column("signature", Text, primary_key=True),
+    *map(required, ("path", "content")),
+)
 
 INDEXES: Final[dict[str, str]] = {}
 """Additional indexes on the tables of `schema`: the name, and the SQL that follows `ON`."""
