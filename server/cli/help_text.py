@@ -32,6 +32,7 @@ token ls
 token revoke TOKEN --reason "it was pasted into a chat"
 console
 notify test team
+export-home gateway gateway-home
 ls --limit 50
 ls --articles --site blog
 status COMMAND

@@ -38,12 +38,12 @@ def failover_url(*servers, database="postgres"):
 
 
 class Postgres:
-    def __init__(self, cleanup, settings):
+    def __init__(self, cleanup, settings, port=None):
         self._cleanup, self._settings = cleanup, settings
         self.folder = Path(cleanup.enter_context(tempfile.TemporaryDirectory(prefix="remit-pg-")))
         if OWNER:
             shutil.chown(self.folder, OWNER)
-        self.port = free_port()
+        self.port = port or free_port()
 
     def url(self, database="postgres"):
         return f"postgresql://remit@127.0.0.1:{self.port}/{database}"
@@ -64,6 +64,7 @@ class Postgres:
 
     def start(self):
         settings = {"port": self.port, "listen_addresses": "127.0.0.1", "unix_socket_directories": self.folder}
+        settings["dynamic_shared_memory_type"] = "mmap"  # a crash would leave the default kind behind in /dev/shm
         options = [f"--{name}={value}" for name, value in (settings | self._settings).items()]
         command = [program("postgres"), "-D", "data", *options]
         self.process = Child(command, self.folder / "postgres.log", stop_signal="QUIT", user=OWNER, cwd=self.folder)
@@ -78,9 +79,9 @@ class Postgres:
         self.crash()
         self.start()
 
-    def standby(self, *, synchronous=False):
+    def standby(self, *, synchronous=False, port=None):
         """Start a streaming standby. With `synchronous`, every later commit waits for it."""
-        standby = Postgres(self._cleanup, self._settings)
+        standby = Postgres(self._cleanup, self._settings, port)
         standby.run("pg_basebackup", "-d", self.url(), "-D", "data", "-R", "-c", "fast", "--no-sync", "--no-manifest")
         standby.start()
         standby.catch_up(self)
