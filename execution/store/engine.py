@@ -1,4 +1,4 @@
-"""Creates the database engines: a synchronous one for the writer thread and an asynchronous one for readers.
+"""Creates the database engines for the writer thread and for readers.
 
 On SQLite:
 
@@ -102,8 +102,22 @@ def writer_engine(url: URL) -> Engine:
     return engine
 
 
+def snapshot_engine(url: URL) -> Engine:
+    """Create the engine of the reader threads. Its connections cannot write."""
+    if url.get_backend_name() != "sqlite":
+        from execution.store import postgresql
+
+        engine = postgresql.writer_engine(url, READERS_MAX)
+    else:
+        engine = create_engine(url.set(drivername="sqlite+pysqlite"), connect_args={"check_same_thread": False})
+        event.listen(engine, "connect", _reader_pragmas)
+        event.listen(engine, "begin", _begin)
+    engine.update_execution_options(**{READING: True})
+    return engine
+
+
 def reader_engine(url: URL) -> AsyncEngine:
-    """Create the engine for operator and tool queries. Each read is one short snapshot."""
+    """Create an asynchronous engine, for reading a journal without opening a store."""
     if url.get_backend_name() != "sqlite":
         from execution.store import postgresql
 

@@ -28,6 +28,7 @@ from execution.store.engine import (
 from execution.store.errors import StoreError, StoreTooNew, StoreTooOld, StoreUnusable
 from execution.store.executors import Executor, ThreadExecutor
 from execution.store.incarnation import is_lost
+from execution.store.readers import Readers
 from execution.store.writer import Store
 
 T = TypeVar("T")
@@ -82,7 +83,7 @@ def open_store(
         engine.dispose()
         raise
     shared = url.get_backend_name() != "sqlite" or path is not None
-    reader = reader_engine(url) if readers and shared else None
+    reader = Readers(url) if readers and shared else None
     return Store(engine, executor=executor or ThreadExecutor(), reader=reader)
 
 

@@ -12,16 +12,12 @@ from collections.abc import Awaitable, Callable, Collection
 from typing import Any, TypeVar
 
 from sqlalchemy import Connection, Engine
-from sqlalchemy.exc import DBAPIError
-from sqlalchemy.exc import TimeoutError as PoolTimeout
 from sqlalchemy.ext.asyncio import AsyncEngine
 
 from execution.core.unit_of_work import Unit
 from execution.store.batch import Job
-from execution.store.driver_errors import damaged, failure
-from execution.store.engine import read_snapshot
-from execution.store.errors import StoreUnavailable
 from execution.store.executors import Executor
+from execution.store.readers import Readers
 
 T = TypeVar("T")
 
@@ -29,11 +25,10 @@ T = TypeVar("T")
 class Store:
     """A process's handle on the journal. Without a `reader` every read goes through the writer (simulations)."""
 
-    def __init__(self, engine: Engine, *, executor: Executor, reader: AsyncEngine | None = None) -> None:
+    def __init__(self, engine: Engine, *, executor: Executor, reader: Readers | AsyncEngine | None = None) -> None:
         self.engine = engine
         self._executor = executor
-        self._reader = reader
-        self._snapshots: set[asyncio.Task[Any]] = set()
+        self._reader = Readers(reader.url) if isinstance(reader, AsyncEngine) else reader
         executor.open(engine)
 
     def commit(self, unit: Unit) -> Awaitable[None]:
@@ -56,41 +51,15 @@ class Store:
         return self._submit(work, reading=True)
 
     async def read(self, work: Callable[[Connection], T]) -> T:
-        """Read in one snapshot, concurrently with the writer.
-
-        The read runs to completion even if the caller is cancelled. A connection cancelled mid-statement and again
-        while closing would never finish closing, and the process could not exit.
-        """
-        if self._reader is None:
-            return await self.hot(work)
-        snapshot = asyncio.create_task(self._snapshot(self._reader, work), name="snapshot")
-        self._snapshots.add(snapshot)
-        snapshot.add_done_callback(self._taken)
-        return await asyncio.shield(snapshot)
-
-    async def _snapshot(self, reader: AsyncEngine, work: Callable[[Connection], T]) -> T:
-        try:
-            return await read_snapshot(reader, work)
-        except DBAPIError as error:
-            raise failure(error) from error
-        except PoolTimeout as error:
-            raise StoreUnavailable("all connections for reading the journal are busy") from error
-        except UnicodeDecodeError as error:
-            raise damaged("the database", "it contains invalid UTF-8") from error
+        """Read in one snapshot on a reader thread, concurrently with the writer."""
+        return await (self.hot(work) if self._reader is None else self._reader.read(work))
 
     async def close(self) -> None:
         """Finish the submitted jobs, then close the database."""
         await self._executor.close()
-        if self._snapshots:
-            await asyncio.wait(self._snapshots)
         if self._reader is not None:
-            await self._reader.dispose()
+            await self._reader.close()
         self.engine.dispose()
-
-    def _taken(self, snapshot: asyncio.Task[Any]) -> None:
-        self._snapshots.discard(snapshot)
-        if not snapshot.cancelled():
-            snapshot.exception()  # mark it as retrieved, in case the caller was cancelled
 
     def _submit(self, work: Unit | Callable[[Connection], Any], *, reading: bool) -> asyncio.Future[Any]:
         future: asyncio.Future[Any] = asyncio.get_running_loop().create_future()

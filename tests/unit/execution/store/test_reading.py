@@ -4,14 +4,14 @@ from __future__ import annotations
 
 import asyncio
 import sqlite3
-from contextlib import AsyncExitStack, closing
+from contextlib import closing
 from functools import partial
 from pathlib import Path
 
 import pytest
 
-from execution.store import engine, incarnation, statements
-from execution.store.errors import StoreUnavailable
+from execution.store import incarnation, readers, statements
+from execution.store.errors import StoreError, StoreUnavailable
 from execution.store.opening import open_store, read_as_it_is
 
 TURNS: tuple[int, ...] = tuple(range(0, 60, 3))
@@ -45,12 +45,18 @@ async def test_a_commit_between_two_queries_of_one_read_is_invisible(store, data
     assert await read(around_a_commit) == (1, 1), "the next read takes a new snapshot"
 
 
-async def test_a_read_that_gets_no_connection_is_a_temporary_failure(database, monkeypatch):
-    monkeypatch.setattr(engine, "create_async_engine", partial(engine.create_async_engine, pool_timeout=0.01))
+async def test_a_read_that_waited_too_long_for_a_connection_is_a_temporary_failure(database, monkeypatch):
     store = open_store(database)
-    async with AsyncExitStack() as busy:
-        busy.push_async_callback(store.close)
-        for _ in range(engine.READERS_MAX):
-            await busy.enter_async_context(store._reader.connect())
-        with pytest.raises(StoreUnavailable):
-            await store.read(incarnation.identity)
+    monkeypatch.setattr(readers, "QUEUED_MAX_S", -1.0)
+    with pytest.raises(StoreUnavailable):
+        await store.read(incarnation.identity)
+    await store.close()
+
+
+async def test_readers_cannot_write_and_still_work_after_errors(database):
+    store = open_store(database)
+    for _ in range(5 * readers.READERS_MAX):
+        with pytest.raises(StoreError):
+            await store.read(lambda conn: statements.one(conn, "UPDATE authority SET revision = 1"))
+    assert await store.read(lambda conn: statements.fetch(conn, "SELECT revision FROM authority")) == [(0,)]
+    await store.close()
