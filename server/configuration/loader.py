@@ -25,6 +25,7 @@ from capabilities.errors import KeyFileError
 from capabilities.file_cache import when_changed
 from capabilities.keyfile import read_secret
 from remit import _files, _import_path
+from server.configuration.connectors import with_connectors
 from server.configuration.listeners import Section
 from server.configuration.private_files import told
 from server.configuration.sandbox_timings import without_sandbox_timings
@@ -358,7 +359,7 @@ def parse_settings(text: str, file: Path) -> Settings:
     except (RecursionError, ValueError):
         raise ConfigError(str(file), "a value is too long or nested too deeply", "Correct that value.") from None
     try:
-        settings = Settings.model_validate_json(json.dumps(document, default=str))
+        settings = with_connectors(Settings.model_validate_json(json.dumps(document, default=str)))
     except ValidationError as error:
         raise _explain(error, file, text) from None
     _check(settings, file, text)

@@ -15,7 +15,14 @@ from pydantic import ConfigDict, Field, field_validator
 from adapters.transport.network import LOOPBACK, Proxy
 from capabilities.details import APPROVERS_MAX, Intent
 from capabilities.issuer import RiskClass
-from server.configuration.listeners import ConsoleSection, HttpSection, MetricsSection, Section, TokenEndpointSection
+from server.configuration.listeners import (
+    ConnectorsSection,
+    ConsoleSection,
+    HttpSection,
+    MetricsSection,
+    Section,
+    TokenEndpointSection,
+)
 from server.configuration.roles import Role
 
 Seconds = float
@@ -541,7 +548,7 @@ class AlertsSection(Section):
     notify: tuple[str, ...] = ()
     """Lists that receive alerts."""
     every_min: float = Field(default=15.0, gt=0, le=24 * 60)
-    """Minimum number of minutes between two alerts."""
+    """Minimum number of minutes between two alerts. If unset, it drops to 1 once all earlier items are handled."""
 
 
 class CheckpointsSection(Section):
@@ -641,6 +648,8 @@ class Settings(Section):
     """The MCP endpoint."""
     token_endpoint: TokenEndpointSection = TokenEndpointSection()
     """The OAuth token endpoint."""
+    connectors: ConnectorsSection = ConnectorsSection()
+    """OAuth sign-in for remote MCP clients."""
     console: ConsoleSection = ConsoleSection()
     """The web console."""
     metrics: MetricsSection = MetricsSection()

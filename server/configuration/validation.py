@@ -197,6 +197,9 @@ def _token_endpoint(settings: Settings) -> Iterator[Problem]:
     if not is_safe_url(section.url()) or urlsplit(section.url()).path:
         fix = "Use https://host or https://host:port; http:// only for a loopback address."
         yield Problem("token_endpoint.public_url", "invalid token endpoint URL", fix)
+    if settings.connectors.enabled and settings.console.link() is None:
+        fix = "Set [console] enabled = true with a fixed port, or set [console] public_url."
+        yield Problem("connectors.enabled", "connectors need the console, where an operator gives consent", fix)
     if gateway.issuer != section.url():
         fix = f'Set [gateway] issuer = "{section.url()}". Tokens with the old issuer will be refused.'
         yield Problem("gateway.issuer", "must equal the URL of the token endpoint", fix)

@@ -24,6 +24,7 @@ from server.agent_api.errors import Refusal
 from server.configuration.listeners import CONSOLE_NAME, LOOPBACK
 from server.configuration.loader import ConfigError, load_config
 from server.console import pages, signing
+from server.console.consent import ConsentPages
 from server.console.login import ATTEMPTS_MAX, Challenges, login_message, signer_of
 from server.console.login_link import Pads, link_id
 from server.console.preview import picture, preview
@@ -38,7 +39,7 @@ from server.transport.http_guard import Guard, HttpRefused, bounded, document, s
 
 COOKIE: Final = "__Host-remit"
 FORM_BYTES_MAX: Final = 16_384
-FIELDS_MAX: Final = 16
+FIELDS_MAX: Final = 128
 PASSIVE: Final = "again"
 """Query parameter that marks an automatic refresh, which does not extend the session."""
 HEADERS: Final[Mapping[str, str]] = {
@@ -66,7 +67,7 @@ log = logging.getLogger("remit.console")
 
 def console_app(at: Installation) -> ASGIApp:
     """Build the console application."""
-    door = Door(at)
+    door, consent = Door(at), ConsentPages()
     routes = [
         Route("/static/{name}", static, methods=["GET"]),
         Route("/login", door.login, methods=["GET", "POST"]),
@@ -75,6 +76,10 @@ def console_app(at: Installation) -> ASGIApp:
         Route("/logout", door.logout, methods=["POST"]),
         Route("/session", door.session, methods=["GET"]),
         *(Route(path, door.showing(show), methods=["GET"]) for path, show in pages.PAGES.items()),
+        Route("/connect", door.showing(consent.choose), methods=["GET"]),
+        Route("/connect", door.taking(consent.prepare), methods=["POST"]),
+        Route("/connect/{decision_id}", door.showing(consent.confirm), methods=["GET"]),
+        Route("/connect/{decision_id}", door.taking(consent.sign), methods=["POST"]),
         Route("/previews/{command_id}", door.showing(preview), methods=["GET"]),
         Route("/pictures/{command_id}", door.showing(picture), methods=["GET"]),
         *(Route(path, door.taking(deed), methods=["POST"]) for path, deed in signing.DEEDS.items()),

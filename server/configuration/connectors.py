@@ -1,0 +1,29 @@
+"""Derives the listener and token settings that `[connectors]` implies."""
+
+from __future__ import annotations
+
+from typing import TypeVar
+from urllib.parse import urlsplit
+
+from server.configuration.listeners import HttpSection, TokenEndpointSection
+from server.configuration.settings import Settings
+
+Listener = TypeVar("Listener", HttpSection, TokenEndpointSection)
+
+
+def with_connectors(settings: Settings) -> Settings:
+    """Enable the token endpoint, fill in unset public URLs, and replace the placeholder issuer and audience."""
+    if not settings.connectors.enabled:
+        return settings
+    http, endpoint = settings.http, settings.token_endpoint.model_copy(update={"enabled": True})
+    if origin := settings.connectors.public_url:
+        http, endpoint = _published(http, origin, http.path), _published(endpoint, origin, "")
+    urls = {"issuer": endpoint.url(), "audience": http.url()}
+    claims = {name: url for name, url in urls.items() if url and ".remit.invalid/" in getattr(settings.gateway, name)}
+    gateway = settings.gateway.model_copy(update=claims)
+    return settings.model_copy(update={"http": http, "token_endpoint": endpoint, "gateway": gateway})
+
+
+def _published(section: Listener, origin: str, path: str) -> Listener:
+    hosts = (*section.allowed_hosts, urlsplit(origin).netloc)
+    return section.model_copy(update={"public_url": section.public_url or origin + path, "allowed_hosts": hosts})

@@ -1,0 +1,175 @@
+"""The OAuth consent pages, where an operator chooses what a connector may propose and signs that decision."""
+
+from __future__ import annotations
+
+import json
+import re
+from collections import Counter, OrderedDict
+from collections.abc import Mapping
+from dataclasses import dataclass, replace
+from typing import Any, Final
+
+from mcp.server.auth.provider import construct_redirect_uri
+from pydantic import ValidationError
+from starlette.responses import Response
+
+from capabilities import base64url
+from capabilities.details import DETAILS_MAX, RESOURCES_MAX, grant_named
+from capabilities.identifiers import is_segment
+from capabilities.keys import ACT_DOMAIN
+from capabilities.token import LIFETIME_S_MAX
+from execution.core.events import canonical
+from execution.policy import signed_acts
+from execution.store import authority
+from execution.store.acts import Act
+from server.admin import connectors, tokens
+from server.admin.connectors import Consent, ConsentRequest
+from server.admin.signing import OPERATOR, asked, believe, keep
+from server.configuration.roles import Verb
+from server.console.rendering import Visit, rendered
+from server.exits import CommandFailed, Exit
+from server.machine import new_secret
+from server.operators import check_role
+
+DRAFTS_MAX: Final = 100
+DAYS_MAX: Final = 365
+PROPOSALS_MAX: Final = 100_000
+TOKENS_PER_LIFETIME: Final = 3
+"""Sizes the decision's token budget. Clients refresh before a token expires."""
+EXCHANGE_S: Final = 60
+"""The least time that a client has to exchange its code."""
+_START_AGAIN: Final = "Start connecting again from the application."
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class Draft:
+    """A decision that awaits its signature. `code` is worthless until then."""
+
+    request: ConsentRequest
+    grants: list[tuple[str, str]]
+    decision: authority.Decision
+    act: Act
+    code: str
+
+
+class ConsentPages:
+    """Handlers for `/connect` and `/connect/{decision_id}`. Only the session that prepared a draft can use it."""
+
+    def __init__(self) -> None:
+        self._drafts: OrderedDict[tuple[str, str], Draft] = OrderedDict()
+
+    async def choose(self, visit: Visit) -> Response:
+        """Show who is asking, and the permissions to choose from."""
+        client = _client(visit, _request(visit))
+        agent = "-".join([*re.findall("[a-z0-9]+", client["name"].lower()[:40]), "connector"])
+        limits = {"days_max": DAYS_MAX, "proposals_max": PROPOSALS_MAX}
+        return rendered("consent.html", visit, **client, **limits, draft=None, grants=_grants(visit), agent=agent)
+
+    async def prepare(self, visit: Visit, form: Mapping[str, str]) -> str:
+        """Build the unsigned decision and return the path of its confirmation page."""
+        request, agent = _request(visit), form.get("agent", "").strip()
+        _client(visit, request)
+        grants = [grant for grant in _grants(visit) if "/".join(grant) in form]
+        decision = _decision(visit, agent, grants, form)
+        code = f"{decision.decision_id}.{new_secret()}"
+        consent = Consent(
+            **request.model_dump(exclude={"client_id", "state"}),
+            client=connectors.principal_of(request.client_id),
+            code_sha256=connectors.sha256(code),
+            code_expires_s=decision.opened_at_ms // 1000 + connectors.CODE_TTL_S,
+        )
+        decision = replace(decision, evidence=canonical([consent.model_dump_json()]))
+        what = tokens.particulars(decision)
+        act = await asked(visit.at, visit.operator, Verb.DECISION_OPEN, agent, act_id=decision.decision_id, **what)
+        draft = Draft(request=request, grants=grants, decision=decision, act=act, code=code)
+        self._drafts[visit.session.csrf, act.act_id] = draft
+        if len(self._drafts) > DRAFTS_MAX:
+            self._drafts.popitem(last=False)
+        return f"/connect/{act.act_id}"
+
+    async def confirm(self, visit: Visit) -> Response:
+        """Show the decision to sign."""
+        draft = self._draft(visit)
+        statement = signed_acts.statement(draft.act)
+        signing = {"statement": statement.decode(), "message": base64url.encode(ACT_DOMAIN + statement)}
+        return rendered("consent.html", visit, **_client(visit, draft.request), **signing, draft=draft)
+
+    async def sign(self, visit: Visit, form: Mapping[str, str]) -> str:
+        """Record the signed decision and return the client's redirect URI with the code."""
+        draft = self._draft(visit)
+        act = replace(draft.act, signature=form.get("signature", ""))
+        _client(visit, draft.request)
+        believe(visit.at, act)
+        del self._drafts[visit.session.csrf, act.act_id]
+        await keep(visit.at, act)
+        await visit.at.store.transact(lambda conn: authority.open_decision(conn, draft.decision))
+        return _redirect(visit, draft.request, code=draft.code)
+
+    def _draft(self, visit: Visit) -> Draft:
+        draft = self._drafts.get((visit.session.csrf, visit.request.path_params["decision_id"]))
+        if draft is None or visit.now_ms - draft.decision.opened_at_ms > (connectors.CODE_TTL_S - EXCHANGE_S) * 1000:
+            raise CommandFailed("unknown_act", f"This request has expired or was already signed. {_START_AGAIN}")
+        return draft
+
+
+def _request(visit: Visit) -> ConsentRequest:
+    try:
+        return ConsentRequest.model_validate(dict(visit.request.query_params))
+    except ValidationError:
+        raise _invalid(f"This connection request is incomplete. {_START_AGAIN}") from None
+
+
+def _client(visit: Visit, request: ConsentRequest) -> dict[str, Any]:
+    """Check the request again, because anyone can link to this page. Return the client's details for display."""
+    settings = visit.at.config.settings
+    if not settings.connectors.enabled:
+        raise _invalid("Connectors are disabled. Set [connectors] enabled = true in remit.toml.")
+    registration = connectors.registration_of(request.client_id, settings.connectors)
+    if registration is None or not registration.redirects_to(request.redirect_uri):
+        raise _invalid(f"This application or its redirect URI is not allowed. {_START_AGAIN}")
+    check_role(settings, visit.operator, Verb.DECISION_OPEN)
+    return {
+        "name": registration.name,
+        "origin": connectors.origin_of(request.redirect_uri),
+        "local": connectors.is_loopback(request.redirect_uri),
+        "deny": _redirect(visit, request, error="access_denied"),
+    }
+
+
+def _grants(visit: Visit) -> list[tuple[str, str]]:
+    return [(intent, place) for intent, places in visit.at.config.settings.grants().items() for place in places]
+
+
+def _decision(visit: Visit, agent: str, grants: list[tuple[str, str]], form: Mapping[str, str]) -> authority.Decision:
+    if not grants:
+        raise _invalid("Select at least one permission.")
+    if not is_segment(agent):
+        raise _invalid("The agent name must have 1 to 64 characters from a-z, 0-9, '.', '_' and '-'.")
+    at, issuer = visit.at, visit.at.config.settings.issuer
+    intents = Counter(intent for intent, _ in grants)
+    if len(intents) >= DETAILS_MAX or max(intents.values()) > RESOURCES_MAX:
+        raise _invalid(f"Select at most {DETAILS_MAX - 1} intents, with at most {RESOURCES_MAX} places each.")
+    days, uses = _number(form, "days", 1, DAYS_MAX), _number(form, "proposals", len(intents), PROPOSALS_MAX)
+    budget = TOKENS_PER_LIFETIME * days * 86_400 // (issuer.token_ttl_s if issuer else LIFETIME_S_MAX)
+    wanted = tokens.Wanted(agent=agent, intents=())
+    decision = tokens.decided(at, wanted, by=OPERATOR + visit.operator, tokens=budget, uses=uses, days=days)
+    resources = json.loads(decision.resources)
+    for intent, place in grants:
+        resources += tokens.patterns(at, replace(wanted, intents=(grant_named(intent),), site=place))
+    return replace(decision, intents=canonical(list(intents)), resources=canonical(resources))
+
+
+def _number(form: Mapping[str, str], name: str, least: int, most: int) -> int:
+    text = form.get(name, "").strip()
+    if not re.fullmatch("[0-9]{1,9}", text) or not least <= int(text) <= most:
+        raise _invalid(f"The number of {name} must be between {least} and {most:,}.")
+    return int(text)
+
+
+def _redirect(visit: Visit, request: ConsentRequest, **result: str) -> str:
+    issuer = visit.at.config.settings.gateway.issuer
+    return construct_redirect_uri(str(request.redirect_uri), **result, state=request.state, iss=issuer)
+
+
+def _invalid(message: str) -> CommandFailed:
+    return CommandFailed("usage", message, "", Exit.USAGE)
