@@ -8,7 +8,7 @@ from __future__ import annotations
 
 from typing import Final
 
-from sqlalchemy import Boolean, Column, Connection, Double, MetaData, Table, Text, text
+from sqlalchemy import Boolean, Column, Connection, Double, MetaData, PrimaryKeyConstraint, Table, Text, text
 
 from execution.store import schema
 from execution.store.columns import number, required
@@ -38,6 +38,20 @@ INTENT_FILES: Final = Table(
     Column("signature", Text, primary_key=True),
     *map(required, ("path", "content")),
 )
+
+HOST_MARKS: Final = Table(
+    "host_marks", METADATA, Column("host", Text, primary_key=True), number("serial"), number("worked_ms")
+)
+"""A counter for each home, which the home also keeps on its own disk (`execution.store.high_water`)."""
+
+ERASURES: Final = Table(
+    "erasures",
+    METADATA,
+    *map(required, ("sha256", "by", "reason")),
+    number("at_ms"),
+    PrimaryKeyConstraint("sha256", "at_ms"),
+)
+"""Carries the erasure list from one host to the others (`execution.store.erased`)."""
 
 INDEXES: Final[dict[str, str]] = {}
 """Additional indexes on the tables of `schema`: the name, and the SQL that follows `ON`."""
