@@ -40,11 +40,14 @@ class Standing:
     since_ms: int
 
 
-def history_of(conn: Connection, tenant: str, workflow: str, *, whole: bool = False) -> History:
-    """Read an object's history in one pass. `whole` includes the names of the successful steps."""
-    roots = registry.workflow_roots(conn, tenant, workflow)
+def history_of(conn: Connection, tenant: str, workflow: str, *, whole: bool = False, lock: bool = False) -> History:
+    """Read an object's history in one pass. `whole` includes the names of the successful steps.
+
+    With `lock`, workers cannot change the history until the transaction ends, for example by passing a pivot.
+    """
+    roots = (registry.lock_workflow_roots if lock else registry.workflow_roots)(conn, tenant, workflow)
     unfinished = [root for root in roots if root.state not in TERMINAL]
-    previous = _previous(registry.landed_pivots(conn, tenant, workflow), roots)
+    previous = _previous(registry.landed_pivots(conn, tenant, workflow) if roots else (), roots)
     return History(
         previous=_whole(conn, previous) if whole and previous.command_id else previous,
         unfinished=tuple(sorted(unfinished, key=_order)),

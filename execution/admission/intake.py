@@ -49,6 +49,7 @@ from execution.store import artifacts, authority, registry, usage
 from execution.store.connection import Connection
 from execution.store.errors import LocksHeld, Stale
 from execution.store.incarnation import judged_ms
+from execution.store.locking import ADMISSION
 from execution.store.units import apply_unit
 from execution.store.writer import Store
 from execution.text.timestamps import spelt
@@ -92,7 +93,7 @@ class Intake:
             for _ in range(PLAN_TRIES):
                 incoming = await self._plan(intent, proposal, proposer)
                 try:
-                    accepted = await self._store.transact(partial(self._accept, incoming=incoming))
+                    accepted = await self._store.transact(partial(self._accept, incoming=incoming), locks=ADMISSION)
                 except Stale:
                     continue
                 if accepted is not None:
@@ -220,16 +221,18 @@ class Intake:
                 found[ARTIFACT + sha256] = Stored(sha256=sha256, size=known[0], head=known[1])
         return replace(proposal, stored=found) if found else proposal
 
-    def _history(self, conn: Connection, intent: Intent, tenant: str, proposal: Proposal) -> History:
+    def _history(
+        self, conn: Connection, intent: Intent, tenant: str, proposal: Proposal, *, lock: bool = False
+    ) -> History:
         whole = intent.definition.takes_down
         workflow = workflow_id(tenant, intent.object_kind, proposal.site, proposal.object_id)
-        return history_of(conn, tenant, workflow, whole=whole)
+        return history_of(conn, tenant, workflow, whole=whole, lock=lock)
 
     # -- inside the transaction -----------------------------------------------------------------------------------
 
     def _accept(self, conn: Connection, incoming: PlannedProposal) -> Accepted | None:
         """Check and insert the proposal. Returns None if the object's history changed since it was planned."""
-        checked = self._check(conn, incoming)
+        checked = self._check(conn, incoming, lock=True)
         if checked is None:
             return None
         if checked.existing is not None:
@@ -251,7 +254,7 @@ class Intake:
             _check_uses_left(conn, incoming.proposer)
         return checked
 
-    def _check(self, conn: Connection, incoming: PlannedProposal) -> PlannedProposal | None:
+    def _check(self, conn: Connection, incoming: PlannedProposal, *, lock: bool = False) -> PlannedProposal | None:
         """Run the read-only admission checks. Returns None if the proposal must be planned again."""
         proposal, proposer = incoming.proposal, incoming.proposer
         stopped = self._restrictions(conn, incoming)
@@ -268,7 +271,7 @@ class Intake:
         if not incoming.plan.params:
             return None
         generation = self._generation(conn, newest, incoming)
-        history = self._history(conn, incoming.intent, proposer.tenant, proposal)
+        history = self._history(conn, incoming.intent, proposer.tenant, proposal, lock=lock)
         if history.previous != incoming.previous:
             return None
         if incoming.intent.admit is not None:

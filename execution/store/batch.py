@@ -3,6 +3,9 @@
 Consecutive units are written with grouped statements. If that fails, each is retried in its own savepoint, so only the
 conflicting one fails. A function always has its own savepoint. No result is delivered before the commit. If the commit
 is not confirmed, every job fails with `UnknownCommit`.
+
+On PostgreSQL, batches of several processes run concurrently (see `locking`). A batch that meets a deadlock or loses its
+connection before the commit is run again.
 """
 
 from __future__ import annotations
@@ -17,14 +20,17 @@ from sqlalchemy import Connection, Engine
 from sqlalchemy.exc import DBAPIError, IntegrityError
 
 from execution.core.unit_of_work import Unit
-from execution.store.driver_errors import damaged, failure, unanswered
-from execution.store.engine import READING
-from execution.store.errors import Duplicate, StoreError
-from execution.store.statements import one
+from execution.store import locking
+from execution.store.connection import PREAMBLE, READING
+from execution.store.driver_errors import LOCK_TIMEOUT, can_retry, damaged, failure, sqlstate, unanswered
+from execution.store.errors import Duplicate, Stale, StoreError
+from execution.store.statements import control
 from execution.store.units import apply_unit, apply_wave, waves
 
 BATCH_MAX: Final = 256
 """The maximum number of jobs per transaction."""
+TRIES_MAX: Final = 4
+"""How often a batch is run before its jobs fail with `StoreUnavailable`."""
 SAVE: Final = "SAVEPOINT member"
 UNDO: Final = "ROLLBACK TO SAVEPOINT member"
 RELEASE: Final = "RELEASE SAVEPOINT member"
@@ -35,12 +41,15 @@ Function = Callable[[Connection], Any]
 class Job:
     """A submitted job and its outcome."""
 
-    __slots__ = ("error", "future", "reading", "result", "work")
+    __slots__ = ("error", "future", "locks", "reading", "result", "work")
 
-    def __init__(self, work: Unit | Function, future: Future[Any], *, reading: bool = False) -> None:
+    def __init__(
+        self, work: Unit | Function, future: Future[Any], *, reading: bool = False, locks: locking.Locks = None
+    ) -> None:
         self.work = work
         self.future = future
         self.reading = reading
+        self.locks = (locking.ADMISSION if work.locks_take else ()) if isinstance(work, Unit) else locks
         self.result: Any = None
         self.error: Exception | None = None
 
@@ -91,26 +100,32 @@ class Writer:
 
     def read(self, jobs: Sequence[Job]) -> None:
         """Run functions that only read, in one snapshot; they see whatever was acknowledged before."""
-        with Caught() as broken:
-            conn = self._reading
-            if conn is None:
-                conn = self._reading = self._engine.connect().execution_options(**{READING: True})
-            snapshot = conn.begin()
-            for job in jobs:
-                _call(conn, job)
-            snapshot.rollback()
-        if broken.error is not None:
-            _give_up(self._reading)
-            self._reading = None
-            _fail(jobs, _failure(broken.error))
+        for left in reversed(range(TRIES_MAX)):
+            with Caught() as broken:
+                self._snapshot(jobs)
+            if broken.error is None:
+                return
+            conn, self._reading = self._reading, None
+            _give_up(conn)
+            if conn is None or not left or not can_retry(broken.error):
+                _fail(jobs, _failure(broken.error))
+                return
 
     def write(self, jobs: Sequence[Job]) -> None:
         """Apply everything in one transaction and commit it."""
-        with Caught() as broken:
-            self._transaction(jobs)
-        if broken.error is not None:
+        was_blocked = False
+        for left in reversed(range(TRIES_MAX)):
+            with Caught() as broken:
+                self._transaction(jobs, was_blocked=was_blocked)
+            if broken.error is None:
+                return
+            connected, was_blocked = self._writing is not None, sqlstate(broken.error) == LOCK_TIMEOUT
             self.discard()
-            _fail(jobs, _failure(broken.error))
+            if not connected or not left or not can_retry(broken.error):
+                _fail(jobs, _failure(broken.error))
+                return
+            for job in jobs:
+                job.error = None
 
     def discard(self) -> None:
         """Drop the write connection. The next batch opens a new one."""
@@ -124,12 +139,31 @@ class Writer:
                 conn.close()
         self._reading = self._writing = None
 
-    def _transaction(self, jobs: Sequence[Job]) -> None:
+    def _snapshot(self, jobs: Sequence[Job]) -> None:
+        conn = self._reading
+        if conn is None:
+            conn = self._reading = self._engine.connect().execution_options(**{READING: True})
+        conn.begin()
+        for job in jobs:
+            _call(conn, job)
+            if job.error is not None and conn.dialect.name != "sqlite":  # a failed statement ends the transaction
+                conn.rollback()
+                conn.begin()
+        conn.rollback()
+
+    def _transaction(self, jobs: Sequence[Job], *, was_blocked: bool) -> None:
         conn = self._writing
         if conn is None:
             conn = self._writing = self._engine.connect()
+        concurrent = conn.dialect.name != "sqlite"
+        if was_blocked:
+            locking.end_stalled_batches(conn)
+        if concurrent:
+            conn.info[PREAMBLE] = locking.lock_statement([job.locks for job in jobs])
         transaction = conn.begin()
-        _apply(conn, jobs)
+        if concurrent:
+            _lock_roots(conn, jobs)
+        _apply(conn, [job for job in jobs if job.error is None])
         if all(job.error is not None for job in jobs):
             transaction.rollback()
             return
@@ -153,6 +187,13 @@ def _give_up(conn: Connection | None) -> None:
             conn.close()
 
 
+def _lock_roots(conn: Connection, jobs: Sequence[Job]) -> None:
+    units = {job: job.work for job in jobs if isinstance(job.work, Unit) and job.error is None}
+    for job, has_lost in zip(units, locking.lock_roots(conn, list(units.values())), strict=True):
+        if has_lost:
+            job.error = Stale("the command was changed by another process")
+
+
 def _apply(conn: Connection, jobs: Sequence[Job]) -> None:
     alone = len(jobs) == 1
     for is_unit, group in groupby(jobs, key=_is_unit):
@@ -165,13 +206,14 @@ def _apply(conn: Connection, jobs: Sequence[Job]) -> None:
             if alone:
                 _run(conn, members)
             else:
-                one(conn, SAVE)
+                control(conn, SAVE)
                 _run(conn, members)
-                one(conn, RELEASE)
+                _release(conn)
         if failed.error is not None:
+            error = _own(failed.error)
             if not alone:
                 _undo(conn)
-            _one_by_one(conn, members, failed.error)
+            _one_by_one(conn, members, error)
 
 
 def _is_unit(job: Job) -> bool:
@@ -196,7 +238,7 @@ def _waves(members: Sequence[Job]) -> Iterator[list[tuple[Job, Unit]]]:
 def _one_by_one(conn: Connection, members: Sequence[Job], error: Exception) -> None:
     """Retry a rolled-back run one unit at a time, to isolate the failure."""
     if len(members) == 1:
-        members[0].error = _own(error)
+        members[0].error = error
         return
     for job in members:
         job.error = None
@@ -205,17 +247,23 @@ def _one_by_one(conn: Connection, members: Sequence[Job], error: Exception) -> N
 
 def _guarded(conn: Connection, job: Job, apply: Callable[[Connection, Job], None]) -> None:
     """Run a job in a savepoint and roll it back on failure. If the savepoint itself fails, so does the batch."""
-    one(conn, SAVE)
+    control(conn, SAVE)
     apply(conn, job)
     if job.error is None:
-        one(conn, RELEASE)
+        _release(conn)
     else:
         _undo(conn)
 
 
+def _release(conn: Connection) -> None:
+    """On PostgreSQL this would cost a round trip, and the next savepoint hides this one anyway."""
+    if conn.dialect.name == "sqlite":
+        control(conn, RELEASE)
+
+
 def _undo(conn: Connection) -> None:
-    one(conn, UNDO)
-    one(conn, RELEASE)
+    control(conn, UNDO)
+    _release(conn)
 
 
 def _apply_one(conn: Connection, job: Job) -> None:
@@ -231,7 +279,9 @@ def _call(conn: Connection, job: Job) -> None:
 
 
 def _own(error: Exception) -> Exception:
-    """Translate a job's exception into a store error."""
+    """Translate a job's exception into a store error. Raise it if the whole batch has to be run again."""
+    if can_retry(error):
+        raise error
     match error:
         case IntegrityError():
             return Duplicate(str(error.orig))

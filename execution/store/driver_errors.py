@@ -35,6 +35,9 @@ _POSTGRESQL: Final[tuple[tuple[str, type[StoreUnusable | StoreUnavailable], str,
     (r"^(?![0-9A-Z]{5}$)|^08|^57P", StoreUnavailable, "cannot be reached", _REACH),
 )
 """Patterns for a SQLSTATE, or for the message of a connection error, which has none."""
+LOCK_TIMEOUT: Final = "55P03"
+_RETRIED: Final = ("40001", "40P01", LOCK_TIMEOUT, "25P03", "25006", "08", "57P")
+"""Serialization failure, deadlock, lock timeout, idle timeout, demoted primary, lost connection and shutdown."""
 
 
 def failure(error: DBAPIError, target: str = "the database") -> StoreUnusable | StoreUnavailable:
@@ -65,6 +68,19 @@ def _from_postgresql(error: Any, target: str) -> StoreUnusable | StoreUnavailabl
         if re.search(pattern, error.sqlstate or reason):
             return kind(f"{target} {problem} ({reason})", fix)
     return StoreUnavailable(reason)
+
+
+def can_retry(error: BaseException | None) -> bool:
+    """Return whether PostgreSQL ended the transaction for a reason that a new one on a new connection may not meet."""
+    if not isinstance(error, DBAPIError) or not hasattr(error.orig, "sqlstate"):
+        return False
+    state = sqlstate(error)
+    return state.startswith(_RETRIED) if state else type(error.orig).__name__ in ("OperationalError", "DatabaseError")
+
+
+def sqlstate(error: BaseException | None) -> str:
+    """Return PostgreSQL's code for a SQLAlchemy error, or an empty string."""
+    return getattr(getattr(error, "orig", None), "sqlstate", None) or ""
 
 
 def shut(database: Path) -> Path | None:

@@ -7,11 +7,13 @@
 
 from __future__ import annotations
 
+import json
 import re
 import time
 from typing import Any, Final, TypeVar
 
 import psycopg
+from psycopg import generators, pq
 from psycopg.abc import Buffer, PQGen
 from psycopg.adapt import AdaptersMap, Dumper, Loader
 from psycopg.conninfo import conninfo_to_dict
@@ -19,7 +21,7 @@ from sqlalchemy import URL, Column, Connection, Engine, String, create_engine, e
 from sqlalchemy.dialects.postgresql.base import PGDDLCompiler
 from sqlalchemy.ext.asyncio import AsyncEngine, create_async_engine
 
-from execution.store import statements
+from execution.store import bulk, statements
 from execution.store.connection import PREAMBLE, READING
 from execution.store.errors import StoreUnusable
 
@@ -48,6 +50,10 @@ _URL_FORM: Final = (
     "write it as postgresql://USER:PASSWORD@HOST:PORT/DATABASE, and percent-encode special characters in the password"
     " (@ as %40, / as %2F, % as %25)"
 )
+_BY_INDEX: Final = "".join(
+    f"SET LOCAL {name} = off;" for name in ("jit", "enable_seqscan", "enable_hashjoin", "enable_mergejoin")
+)
+"""A plan that was cached while a table was small must not scan it once it has grown."""
 _BEGIN_READING: Final = (
     "BEGIN ISOLATION LEVEL REPEATABLE READ READ ONLY; SET LOCAL jit = off;"
     f" SET LOCAL idle_in_transaction_session_timeout = {READ_IDLE_TIMEOUT_MS}"
@@ -103,7 +109,7 @@ def reader_engine(url: URL, pool_size: int) -> AsyncEngine:
 def without_timeouts(conn: Connection) -> None:
     """Lift the time limits for the current transaction of the writer's engine, such as a migration."""
     limits = ("idle_in_transaction_session_timeout", "lock_timeout", "statement_timeout")
-    statements.one(conn, "; ".join(f"SET LOCAL {name} = 0" for name in limits))
+    statements.control(conn, "; ".join(f"SET LOCAL {name} = 0" for name in limits))
     _driver(conn).timeout_s = float("inf")
 
 
@@ -113,6 +119,22 @@ class _Connection(psycopg.Connection[Any]):
 
     def wait(self, gen: PQGen[T], *args: Any, **kwargs: Any) -> T:
         return super().wait(_bounded(self, gen, self.timeout_s), *args, **kwargs)
+
+    def run_script(self, script: str) -> None:
+        """Execute SQL without a cursor, which would drop all prepared statements whenever it sees a rollback."""
+        self.pgconn.send_query(script.encode())
+        for result in self.wait(generators.execute(self.pgconn)):
+            if result.status == pq.ExecStatus.FATAL_ERROR:
+                raise psycopg.errors.error_from_result(result)
+
+    def rollback(self) -> None:
+        if not self.closed and self.pgconn.transaction_status != pq.TransactionStatus.IDLE:
+            self.run_script("ROLLBACK")
+
+    def commit(self) -> None:
+        if self.pgconn.transaction_status == pq.TransactionStatus.INERROR:  # the server would roll back silently
+            raise psycopg.errors.InFailedSqlTransaction("an earlier statement of the transaction failed")
+        super().commit()
 
 
 class _AsyncConnection(psycopg.AsyncConnection[Any]):
@@ -152,7 +174,7 @@ def _connect(url: URL) -> _Connection:
     if pid == conn.info.backend_pid:  # a pooler reports a process ID of its own, and may lose prepared statements
         conn.prepare_threshold, conn.prepared_max = 2, 500
     conn.begin_writing = (
-        "BEGIN ISOLATION LEVEL READ COMMITTED; SET LOCAL jit = off;"
+        f"BEGIN ISOLATION LEVEL READ COMMITTED; {_BY_INDEX}"
         f" SET LOCAL synchronous_commit = {'remote_apply' if durability == 'remote_apply' else 'on'};"
         f" SET LOCAL lock_timeout = {LOCK_TIMEOUT_MS};"
         f" SET LOCAL idle_in_transaction_session_timeout = {IDLE_TIMEOUT_MS};"
@@ -170,7 +192,7 @@ def _begin(conn: Connection) -> None:
     driver = _driver(conn)
     driver.timeout_s = RESPONSE_TIMEOUT_S
     reading = conn.get_execution_options().get(READING, False)
-    statements.one(conn, _BEGIN_READING if reading else driver.begin_writing + conn.info.pop(PREAMBLE, ""))
+    statements.control(conn, _BEGIN_READING if reading else driver.begin_writing + conn.info.pop(PREAMBLE, ""))
 
 
 class _CodePointOrder(PGDDLCompiler):
@@ -191,6 +213,15 @@ class _TextDumper(Dumper):
         return escape(obj).encode()
 
 
+class _RowsDumper(Dumper):
+    def dump(self, obj: bulk.Rows) -> bytes:
+        text = json.dumps(obj.values, ensure_ascii=False)
+        if "\\u0000" in text or "\ufdd0" in text:
+            rows = [[escape(value) if isinstance(value, str) else value for value in row] for row in obj.values]
+            text = json.dumps(rows, ensure_ascii=False)
+        return text.encode()
+
+
 class _TextLoader(Loader):
     def load(self, data: Buffer) -> str:
         text = str(data, "utf-8")
@@ -205,6 +236,7 @@ class _NumericLoader(Loader):
 
 _ADAPTERS: Final = AdaptersMap(psycopg.adapters)
 _ADAPTERS.register_dumper(str, _TextDumper)
+_ADAPTERS.register_dumper(bulk.Rows, _RowsDumper)
 _ADAPTERS.register_loader("text", _TextLoader)
 _ADAPTERS.register_loader("varchar", _TextLoader)
 _ADAPTERS.register_loader("numeric", _NumericLoader)

@@ -29,7 +29,7 @@ from sqlalchemy.exc import DBAPIError
 from sqlalchemy.sql.elements import ColumnElement
 
 from execution.core.command import Command
-from execution.store import rows, schema
+from execution.store import bulk, rows, schema
 
 COLUMN_SETS_MAX: Final = 256
 """The maximum number of column sets that get their own cached UPDATE."""
@@ -51,6 +51,7 @@ class Statements:
     def __init__(self, dialect: Dialect) -> None:
         positional = "qmark" if dialect.name == "sqlite" else "format"
         self._dialect: Dialect = type(dialect)(paramstyle=positional)  # type: ignore[call-arg]  # untyped in the base
+        self.shapes: dict[str, bulk.Write] = {}
         command, attempt = rows.COMMAND, rows.ATTEMPT
         self.insert_command = self._insert(command.table, command.columns)
         self._guarded: dict[frozenset[str], Guarded] = {}
@@ -67,6 +68,7 @@ class Statements:
         self.delete_locks = self._text(
             delete(schema.LOCKS).where(schema.LOCKS.c.owner == bindparam("owner_")), ("owner_",)
         )
+        self.shapes[self.delete_locks] = bulk.Write(schema.LOCKS, keys=("owner",))
         authority = schema.AUTHORITY.c
         self.share_authority = self._text(
             select(authority.revision, select(schema.STORE_META.c.clock_high_ms).scalar_subquery())
@@ -152,13 +154,17 @@ class Statements:
         return str(compiled)
 
     def _insert(self, table: Table, columns: Sequence[str]) -> str:
-        return self._text(insert(table).inline().values({name: bindparam(name) for name in columns}), columns)
+        text = self._text(insert(table).inline().values({name: bindparam(name) for name in columns}), columns)
+        self.shapes[text] = bulk.Write(table, tuple(columns))
+        return text
 
     def _update(self, mapped: rows.Mapped[Any], columns: Sequence[str], keys: Sequence[str]) -> str:
         table = mapped.table
         where = [table.c[key] == bindparam(f"{key}_") for key in keys]
         statement = update(table).where(*where).values({name: bindparam(name) for name in columns})
-        return self._text(statement, [*columns, *(f"{key}_" for key in keys)])
+        text = self._text(statement, [*columns, *(f"{key}_" for key in keys)])
+        self.shapes[text] = bulk.Write(table, tuple(columns), tuple(keys))
+        return text
 
     def guarded_update(self, changed: frozenset[str]) -> Guarded:
         """Return the version-checked UPDATE for these columns, or for all if none are given.
@@ -247,6 +253,26 @@ def many(conn: Connection, statement: str, values: Sequence[rows.Values]) -> int
         raise _wrapped(conn, statement, error) from error
     finally:
         cursor.close()
+
+
+def write_all(conn: Connection, writes: Sequence[tuple[str, Sequence[rows.Values]]]) -> bool:
+    """Execute fixed statements in order, each for its rows. Stop and return False if an UPDATE misses a row."""
+    shapes, writes = of(conn).shapes, [write for write in writes if write[1]]
+    if conn.dialect.name == "sqlite" or not writes:
+        return all(many(conn, text, values) == len(values) or not shapes[text].is_update for text, values in writes)
+    combined = bulk.statement(tuple(shapes[text] for text, _ in writes))
+    return bool(fetch(conn, combined, [bulk.Rows(values) for _, values in writes])[0][0])
+
+
+def control(conn: Connection, script: str) -> None:
+    """Execute transaction control, such as a savepoint. On PostgreSQL it may be several statements."""
+    if conn.dialect.name == "sqlite":
+        one(conn, script)
+        return
+    try:
+        conn.connection.run_script(script)
+    except _driver_error(conn) as error:
+        raise _wrapped(conn, script, error) from error
 
 
 def one(conn: Connection, statement: str, values: rows.Values = ()) -> int:

@@ -13,7 +13,7 @@ from __future__ import annotations
 from collections.abc import Iterator, Sequence
 from dataclasses import dataclass
 from itertools import chain
-from typing import Any, Final
+from typing import Final
 
 from sqlalchemy import Connection, select
 from sqlalchemy.exc import IntegrityError
@@ -24,7 +24,7 @@ from execution.core.states import ApprovalState
 from execution.core.unit_of_work import Fence, Unit
 from execution.store import acts, rows, schema, spacing, statements
 from execution.store.errors import Duplicate, FenceRefused, LocksHeld, Refusal, Stale, StoreError
-from execution.store.statements import Statements, fetch, fetch_in, many
+from execution.store.statements import Statements, fetch, fetch_in, write_all
 
 WHOLE: Final = frozenset[str]()
 """The empty column set, meaning that any column may have changed."""
@@ -73,8 +73,8 @@ def apply_wave(conn: Connection, wave: Sequence[Unit]) -> list[StoreError | None
     sql = statements.of(conn)
     refusals: list[StoreError | None] = [None] * len(wave)
     _judge(conn, sql, wave, refusals)
-    _take_locks(conn, sql, wave, refusals)
-    _write(conn, sql, [unit for unit, refusal in zip(wave, refusals, strict=True) if refusal is None])
+    locks = _take_locks(conn, sql, wave, refusals)
+    _write(conn, sql, [unit for unit, refusal in zip(wave, refusals, strict=True) if refusal is None], locks)
     return refusals
 
 
@@ -169,13 +169,16 @@ def _approval_verdict(fence: Fence, facts: _Facts) -> FenceRefused | None:
     return None if digest == (fence.plan_hash or fence.request_digest) else FenceRefused(Refusal.APPROVAL_DIFFERS)
 
 
-def _take_locks(conn: Connection, sql: Statements, wave: Sequence[Unit], refusals: list[StoreError | None]) -> None:
-    """Decide who gets which locks. They are written after the rows of new roots, to which they refer."""
+def _take_locks(
+    conn: Connection, sql: Statements, wave: Sequence[Unit], refusals: list[StoreError | None]
+) -> list[rows.Values]:
+    """Decide who gets which locks, and return the lock rows to insert."""
     takers = [i for i, unit in enumerate(wave) if unit.locks_take and refusals[i] is None]
     if not takers:
-        return
+        return []
     wanted = list({resource for i in takers for resource in wave[i].locks_take})
     owners = {(tenant, resource): owner for tenant, resource, owner in fetch_in(conn, sql.lock_owners, wanted)}
+    stored = set(owners)
     for i in takers:
         unit = wave[i]
         tenant = _tenant(conn, unit)
@@ -184,6 +187,7 @@ def _take_locks(conn: Connection, sql: Statements, wave: Sequence[Unit], refusal
             refusals[i] = LocksHeld(owners[tenant, held], held)
             continue
         owners.update({(tenant, resource): unit.root_id for resource in unit.locks_take})
+    return sorted((*key, owner) for key, owner in owners.items() if key not in stored)
 
 
 def _tenant(conn: Connection, unit: Unit) -> str:
@@ -195,58 +199,37 @@ def _tenant(conn: Connection, unit: Unit) -> str:
     return found
 
 
-def _write(conn: Connection, sql: Statements, units: Sequence[Unit]) -> None:
-    """Write tables in a fixed order, with updates sorted by key, to avoid deadlocks."""
-    command = rows.COMMAND.values
-    _update_guarded(conn, sql, units)
-    many(conn, sql.insert_command, [command(row) for unit in units for row in unit.new_commands])
-    many(conn, sql.insert_event, [rows.event_values(event) for unit in units for event in unit.events])
-    _beside(conn, sql, units)
-    many(conn, sql.insert_outbox, [(topic, unit.root_id) for unit in units for topic in unit.outbox])
-    _write_locks(conn, sql, units)
+def _write(conn: Connection, sql: Statements, units: Sequence[Unit], locks: Sequence[rows.Values]) -> None:
+    """Write the units. Each update matches at most one row, so the row counts verify every guard."""
+    command, attempt, approval, review = rows.COMMAND, rows.ATTEMPT, rows.APPROVAL, rows.REVIEW
+    freed = [(unit.root_id,) for unit in units if unit.locks_free]
+    writes = [
+        *_guarded_updates(conn, sql, units),
+        (sql.insert_command, [command.values(row) for unit in units for row in unit.new_commands]),
+        (sql.insert_event, [rows.event_values(event) for unit in units for event in unit.events]),
+        (sql.insert_attempt, [attempt.values(new) for unit in units for new in unit.new_attempts]),
+        (sql.update_attempt, [(*attempt.changes(a), a.attempt_id) for unit in units for a in unit.attempts]),
+        (sql.update_approval, [(*approval.changes(a), a.approval_id) for unit in units for a in unit.approvals]),
+        (sql.insert_approval, [approval.values(new) for unit in units for new in unit.new_approvals]),
+        (sql.insert_review, [review.values(new) for unit in units for new in unit.new_reviews]),
+        (sql.update_review, [(*review.changes(r), r.review_id) for unit in units for r in unit.reviews]),
+        (sql.insert_outbox, [(topic, unit.root_id) for unit in units for topic in unit.outbox]),
+        (sql.insert_lock, [lock for lock in locks if (lock[2],) not in freed]),
+        (sql.delete_locks, freed),
+    ]
+    if not write_all(conn, writes):
+        raise Stale("a row was changed by another process")
 
 
-def _update_guarded(conn: Connection, sql: Statements, units: Sequence[Unit]) -> None:
-    """Run one statement per set of changed columns.
-
-    Each update matches at most one row, so the total row count verifies every guard.
-    """
+def _guarded_updates(
+    conn: Connection, sql: Statements, units: Sequence[Unit]
+) -> Iterator[tuple[str, Sequence[rows.Values]]]:
+    """Yield one statement per set of changed columns. PostgreSQL rewrites the whole row anyway, so it gets one."""
+    by_columns = conn.dialect.name == "sqlite"
     groups: dict[frozenset[str], list[tuple[Command, int]]] = {}
     for unit in units:
         for place, guarded in enumerate(unit.cas):
-            groups.setdefault(unit.changed[place] if unit.changed else WHOLE, []).append(guarded)
+            groups.setdefault(unit.changed[place] if unit.changed and by_columns else WHOLE, []).append(guarded)
     for changed, members in groups.items():
         update = sql.guarded_update(changed)
-        values = [(*update.values(row), row.command_id, expected) for row, expected in members]
-        values.sort(key=_guard_key)
-        if many(conn, update.text, values) != len(values):
-            raise Stale("a row was changed by another process")
-
-
-def _guard_key(values: rows.Values) -> Any:
-    return values[-2]
-
-
-def _beside(conn: Connection, sql: Statements, units: Sequence[Unit]) -> None:
-    attempt, approval, review = rows.ATTEMPT, rows.APPROVAL, rows.REVIEW
-    many(conn, sql.insert_attempt, [attempt.values(new) for unit in units for new in unit.new_attempts])
-    _exactly(conn, sql.update_attempt, [(*attempt.changes(a), a.attempt_id) for unit in units for a in unit.attempts])
-    _exactly(conn, sql.update_approval, [(*approval.changes(a), a.approval_id) for u in units for a in u.approvals])
-    many(conn, sql.insert_approval, [approval.values(new) for unit in units for new in unit.new_approvals])
-    many(conn, sql.insert_review, [review.values(new) for unit in units for new in unit.new_reviews])
-    _exactly(conn, sql.update_review, [(*review.changes(r), r.review_id) for unit in units for r in unit.reviews])
-
-
-def _exactly(conn: Connection, statement: str, values: Sequence[rows.Values]) -> None:
-    if many(conn, statement, values) != len(values):
-        raise Stale("a row to be updated does not exist")
-
-
-def _write_locks(conn: Connection, sql: Statements, units: Sequence[Unit]) -> None:
-    takers = [unit for unit in units if unit.locks_take]
-    if takers:
-        taken = list({resource for unit in takers for resource in unit.locks_take})
-        owned = {(tenant, resource) for tenant, resource, _ in fetch_in(conn, sql.lock_owners, taken)}
-        new = [(_tenant(conn, unit), resource, unit.root_id) for unit in takers for resource in unit.locks_take]
-        many(conn, sql.insert_lock, sorted(lock for lock in new if lock[:2] not in owned))
-    many(conn, sql.delete_locks, [(unit.root_id,) for unit in units if unit.locks_free])
+        yield update.text, [(*update.values(row), row.command_id, expected) for row, expected in members]

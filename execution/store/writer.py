@@ -42,9 +42,12 @@ class Store:
         """Run the function in the writer's transaction, and return its value once committed.
 
         An exception rolls back its writes and is re-raised here. The function must not commit, and must be quick
-        because it blocks other jobs.
+        because it blocks other jobs. It may be run again after a deadlock or a lost connection.
+
+        By default it runs alone, across all processes. With `locks`, on PostgreSQL, it runs beside units and beside
+        functions that name other locks.
         """
-        return self._submit(work, reading=False)
+        return self._submit(work, reading=False, locks=locks)
 
     def hot(self, work: Callable[[Connection], T]) -> Awaitable[T]:
         """Read on the writer's thread: sees every commit that was acknowledged before."""
@@ -61,7 +64,9 @@ class Store:
             await self._reader.close()
         self.engine.dispose()
 
-    def _submit(self, work: Unit | Callable[[Connection], Any], *, reading: bool) -> asyncio.Future[Any]:
+    def _submit(
+        self, work: Unit | Callable[[Connection], Any], *, reading: bool, locks: Collection[str] | None = None
+    ) -> asyncio.Future[Any]:
         future: asyncio.Future[Any] = asyncio.get_running_loop().create_future()
-        self._executor.submit(Job(work, future, reading=reading))
+        self._executor.submit(Job(work, future, reading=reading, locks=locks))
         return future

@@ -1,0 +1,69 @@
+"""Writes all rows of a wave to PostgreSQL in one statement.
+
+Each table's rows travel as one JSON array, so the statement's text does not depend on how many there are.
+"""
+
+# ruff: noqa: S608 (only names from the schema are interpolated)
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+from dataclasses import dataclass
+from functools import cache
+from typing import Final
+
+from sqlalchemy import Table
+
+_TYPES: Final = {str: "text", int: "bigint", float: "float8", bool: "boolean"}
+
+
+@dataclass(frozen=True, slots=True)
+class Write:
+    """The shape of a write: an INSERT has only `columns`, a DELETE only `keys`, and an UPDATE both, in that order."""
+
+    table: Table
+    columns: tuple[str, ...] = ()
+    keys: tuple[str, ...] = ()
+
+    @property
+    def is_update(self) -> bool:
+        return bool(self.columns and self.keys)
+
+
+@dataclass(frozen=True, slots=True)
+class Rows:
+    """A parameter that the driver sends as a JSON array of arrays."""
+
+    values: Sequence[tuple[object, ...]]
+
+
+@cache
+def statement(writes: tuple[Write, ...]) -> str:
+    """Return SQL that takes one JSON array of rows per write, and selects whether every update matched all its rows.
+
+    A write runs only after the updates before it have matched, so a lost race is not reported as a duplicate row.
+    """
+    parts, matched = [], "true"
+    for number, write in enumerate(writes):
+        rows = f"(SELECT data FROM rows{number})"
+        parts += [f"rows{number} AS (SELECT %s::jsonb AS data)", f"write{number} AS ({_sql(write, rows, matched)})"]
+        if write.is_update:
+            matched = f"(SELECT count(*) FROM write{number}) = jsonb_array_length({rows})"
+    return f"WITH {', '.join(parts)} SELECT {matched}"
+
+
+def _sql(write: Write, rows: str, condition: str) -> str:
+    table, count = write.table, len(write.columns)
+    values = [
+        (f'"{name}"', f"(r ->> {place})::{_TYPES[table.c[name].type.python_type]}")
+        for place, name in enumerate((*write.columns, *write.keys))
+    ]
+    source = f"jsonb_array_elements({rows}) r WHERE {condition}"
+    if not write.keys:
+        names, selected = map(", ".join, zip(*values, strict=True))
+        return f"INSERT INTO {table.name} ({names}) SELECT {selected} FROM {source}"
+    pairs = [f"{name} = {value}" for name, value in values]
+    source = " AND ".join((source, *pairs[count:]))
+    if not write.columns:
+        return f"DELETE FROM {table.name} USING {source}"
+    return f"UPDATE {table.name} SET {', '.join(pairs[:count])} FROM {source} RETURNING 1"
