@@ -1,14 +1,17 @@
-"""Keeps an intent's configured secrets out of its results and error codes. APIs echo them in links and errors."""
+"""Keeps an intent's credentials out of its results and error codes. APIs echo them in links and errors."""
 
 from __future__ import annotations
 
+import base64
 import json
 import logging
-from collections.abc import Collection, Mapping
+from collections import deque
+from collections.abc import Collection, Iterator, Mapping
 from contextlib import suppress
 from dataclasses import replace
 from typing import Any, Final, TypeVar, cast
-from urllib.parse import unquote
+from urllib.parse import quote_plus, unquote, unquote_plus
+from weakref import WeakKeyDictionary
 
 from execution.api.model import secret_fields
 from execution.api.user_code import UserCodeError, guarded
@@ -18,6 +21,15 @@ T = TypeVar("T")
 REDACTED: Final = "code_redacted"
 _LOG: Final = logging.getLogger("remit.intents")
 _SECRET_LENGTH_MIN: Final = 8  # a shorter one occurs in ordinary values by chance
+_DERIVED_MAX: Final = 64
+_DERIVED: Final[WeakKeyDictionary[object, deque[str]]] = WeakKeyDictionary()
+
+
+def protect(client: object, credential: str) -> None:
+    """Treat a credential that a client derived or fetched as a secret, for as long as that client exists."""
+    recent = _DERIVED.setdefault(client, deque(maxlen=_DERIVED_MAX))
+    if credential not in recent:
+        recent.append(credential)
 
 
 def secrets_of(settings: Any) -> list[str]:
@@ -31,10 +43,22 @@ def secrets_of(settings: Any) -> list[str]:
 
 
 def reveals(value: object, secrets: Collection[str]) -> bool:
-    """Whether a value contains a secret, ignoring case and URL encoding."""
-    text = json.dumps(value, default=str).lower()
-    spellings = (json.dumps(secret)[1:-1].lower() for secret in secrets if len(secret) >= _SECRET_LENGTH_MIN)
-    return any(secret in text or secret in unquote(text) for secret in spellings)
+    """Whether a value contains a secret or a protected credential: in any case, URL-encoded or in base64."""
+    text = json.dumps(value, default=str, ensure_ascii=False)
+    texts = {each.lower() for each in (text, unquote(text), unquote_plus(text), unquote(unquote(text)))}
+    known = (*secrets, *(credential for recent in _DERIVED.values() for credential in recent))
+    forms = (form for secret in known if _SECRET_LENGTH_MIN <= len(secret) <= len(text) for form in _forms(secret))
+    return any(form.lower() in each for form in forms for each in texts)
+
+
+def _forms(secret: str) -> Iterator[str]:
+    """Yield the secret's encodings. Inside a longer base64 text, such as a Basic login, it has three alignments."""
+    yield from (secret, json.dumps(secret, ensure_ascii=False)[1:-1])
+    for text in {secret, quote_plus(secret, errors="replace")}:  # OAuth URL-encodes a secret for a Basic login
+        for offset, first in enumerate((0, 2, 3)):
+            raw = bytes(offset) + text.encode(errors="replace")
+            for encode in (base64.b64encode, base64.urlsafe_b64encode):
+                yield encode(raw)[first : len(raw) * 4 // 3].decode()
 
 
 def safe_fields(fields: Mapping[str, T], secrets: Collection[str]) -> dict[str, T]:

@@ -11,6 +11,7 @@ from adapters.oauth import AccessTokens
 from adapters.transport.http import HttpSystem
 from adapters.transport.network import Network
 from adapters.transport.responses import NoReply, Reply
+from execution.api.redaction import protect
 from execution.core.outcomes import Answer, FailureClass, Unprepared, Unsent
 from execution.core.quiescence import Bounds
 from execution.core.request import Prepared
@@ -29,7 +30,9 @@ class Credentials:
         self._headers = render_headers(system.headers | bearer, scope)
         if system.basic:
             login = f"{text(system.basic.user)}:{text(system.basic.password)}"
-            self._headers["authorization"] = f"Basic {base64.b64encode(login.encode()).decode()}"
+            encoded = base64.b64encode(login.encode()).decode()
+            self._headers["authorization"] = f"Basic {encoded}"
+            protect(self, encoded.rstrip("="))
         self._tokens: AccessTokens | None = None
         if oauth := system.oauth:
             self._tokens = AccessTokens(
@@ -52,6 +55,7 @@ class Credentials:
         if isinstance(token, Unsent):
             code = token.code if token.code == "not_authenticated" else "connect_oauth_failed"
             raise Unprepared(FailureClass.TRANSIENT, code)
+        protect(self, token)
         return self._headers | {"authorization": f"Bearer {token}"}
 
     def note_status(self, status: int | None) -> None:

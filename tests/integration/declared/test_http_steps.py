@@ -334,3 +334,20 @@ def test_a_mistake_is_reported_with_file_key_and_fix(old, new, key, fix):
         parse(REFUND.replace(old, new, 1), source="refund.toml")
     assert caught.value.where == f"refund.toml, {key}"
     assert fix in caught.value.fix
+
+
+@pytest.mark.parametrize("user", ["a", "ab", "abc"])
+async def test_access_tokens_and_encoded_secrets_in_a_response_are_not_stored(api, user):
+    def echo(request):
+        login, bearer = (each.headers["Authorization"] for each in (api.sent("POST /token")[0], request))
+        return 200, {"id": "1", "login": login, "bearer": bearer, "form": "key=p%C3%A4ss+word%2F1", "note": "kept"}
+
+    api.routes |= {"POST /token": (200, {"access_token": "fetched-token", "expires_in": 900}), "POST /things": echo}
+    fields = ", ".join(f'{name} = "body.{name}"' for name in ("id", "login", "bearer", "form", "note"))
+    oauth = 'token_url = "${settings.url}/token", client_secret = "${secrets.api_key}", basic = true'
+    intent = parse(f"""name = "thing"\nsummary = "Make a thing"\nkey = "ref"\n[arguments]\nref = "string"
+        [systems.api]\nurl = "${{settings.url}}"\noauth = {{ {oauth}, client_id = "{user}" }}
+        [[steps]]\nname = "make"\n{POST}result = {{ {fields} }}""")
+    async with Harness(intent, intent.settings(url=api.url, api_key=Secret("päss word/1"))) as h:
+        out = await h.run(ref="a")
+    assert (out.state, dict(out.results["make"].data)) == ("SUCCESS", {"id": "1", "note": "kept"})
