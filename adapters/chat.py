@@ -1,14 +1,16 @@
 """Webhook bodies and error responses of Slack and Microsoft Teams.
 
 Events carry text that agents wrote, such as article titles. It is sent as plain text, so that it cannot mention a
-channel, apply formatting or hide a link behind other words.
+channel, apply formatting or add a link.
 """
 
 from __future__ import annotations
 
 import html
 import re
+from functools import partial
 from typing import Any, Final
+from urllib.parse import quote
 
 from adapters.transport.responses import Reply, Unreadable, parse_object, text
 from execution.core.outcomes import FailureClass, Refused
@@ -24,13 +26,28 @@ _SLACK_ERRORS: Final = {
     "not_permitted": ("action_prohibited", "posting_to_general_channel_denied"),
     "message_refused": ("invalid_payload", "no_text", "missing_text_or_fallback_or_attachments"),
 }
+_SLACK_SECTION: Final = re.compile(r".{1,2900}(?:\n|\Z)|.{1,2900}(?:\w{0,3};)?", re.DOTALL)
+"""A section holds 3,000 characters. Split at the end of a line if possible, and never inside an entity."""
 _INSIDE_CARD_FUNCTION: Final = re.compile(r"(?<=\{)(?=\{(?:DATE|TIME)\()")
 
 
 def slack_body(event: Event) -> dict[str, Any]:
-    """Return a message for an incoming webhook. Slack reads &, < and > as markup even with formatting off."""
-    escaped = html.escape("\n".join(_lines(event)), quote=False)
-    return {"text": escaped, "mrkdwn": False, "link_names": False, "unfurl_links": False, "unfurl_media": False}
+    """Return a message for an incoming webhook.
+
+    Slack turns URLs in `text` into links, so the message is shown from plain-text blocks and `text` serves only for
+    notifications. It reads &, < and > as markup even with formatting off.
+    """
+    escape = partial(html.escape, quote=False)
+    sections = _SLACK_SECTION.findall(escape("\n".join(_lines(event))))
+    texts = [{"type": "plain_text", "text": section, "emoji": False} for section in sections]
+    for label, url in _links(event):
+        texts.append({"type": "mrkdwn", "text": f"<{escape(url)}|{escape(label)}>", "verbatim": True})
+    return {
+        "text": "\n".join([sections[0], *(escape(url) for _, url in event.links)]),
+        "blocks": [{"type": "section", "text": each} for each in texts],
+        "parse": "none",
+        **dict.fromkeys(("mrkdwn", "link_names", "unfurl_links", "unfurl_media"), False),
+    }
 
 
 def teams_body(event: Event) -> dict[str, Any]:
@@ -44,6 +61,7 @@ def teams_body(event: Event) -> dict[str, Any]:
         "type": "AdaptiveCard",
         "version": "1.2",
         "body": [{"type": "RichTextBlock", "inlines": runs} for runs in lines],
+        "actions": [{"type": "Action.OpenUrl", "title": label, "url": url} for label, url in _links(event)],
     }
     attachment = {"contentType": "application/vnd.microsoft.card.adaptive", "contentUrl": None, "content": card}
     return {"type": "message", "attachments": [attachment]}
@@ -64,6 +82,14 @@ def teams_refusal(reply: Reply) -> Refused | None:
     except Unreadable:
         return None
     return None if code is None else Refused(failure=FailureClass.PERMANENT, code=code)
+
+
+def _links(event: Event) -> tuple[tuple[str, str], ...]:
+    """Return the clickable links: Remit's own, or the URL that the site gave a published article."""
+    url = quote(str(event.data.get("url", "")), safe="%/:?=&#+")
+    if event.kind == "article.published" and url.startswith(("https://", "http://")):
+        return (("Open the article", url),)
+    return event.links
 
 
 def _lines(event: Event) -> list[str]:

@@ -162,7 +162,8 @@ def encode(event: Event, body_format: Format = "standard") -> bytes:
 
 
 def _standard_body(event: Event) -> dict[str, Any]:
-    return {"type": event.kind, **({"timestamp": event.at} if event.at else {}), "data": dict(event.data)}
+    links = {"links": [{"label": label, "url": url} for label, url in event.links]} if event.links else {}
+    return {"type": event.kind, **({"timestamp": event.at} if event.at else {}), "data": {**event.data, **links}}
 
 
 def signature(key: bytes, event_id: str, timestamp: int, body: bytes) -> str:

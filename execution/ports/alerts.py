@@ -17,6 +17,8 @@ class Alert:
     kind: str
     summary: str
     lines: tuple[str, ...] = ()
+    pages: tuple[tuple[str, ...], ...] = ()
+    """Console pages to link to: each is a label without agent text, followed by the segments of the path."""
 
 
 class Notifier(Protocol):

@@ -18,6 +18,8 @@ class Event:
     kind: str
     data: Mapping[str, str | int]
     at: str = ""
+    links: tuple[tuple[str, str], ...] = ()
+    """Labels and URLs that Remit itself wrote."""
 
 
 class Webhook(Protocol):

@@ -199,6 +199,7 @@ class Chosen:
     decision_id: str | None = None
     principal: str | None = None
     site: str | None = None
+    requested_after_ms: int | None = None
     sites: tuple[str, ...] = ()
 
 
@@ -257,5 +258,7 @@ def awaiting(conn: Connection, tenant: str, chosen: Chosen, limit: int) -> tuple
     wanted = select(C.command_id).join(schema.APPROVALS, A.root_id == C.command_id)
     wanted = wanted.outerjoin(schema.DECISIONS, D.decision_id == C.decision_id)
     wanted = wanted.where(C.tenant == tenant, _PENDING, C.ending.is_(None), *own)
+    if chosen.requested_after_ms is not None:
+        wanted = wanted.where(A.requested_at_ms > chosen.requested_after_ms)
     routine = case((D.risk_class == RiskClass.LOW.value, 0), else_=1)
     return tuple(conn.execute(wanted.order_by(routine, A.requested_at_ms, C.command_id).limit(limit)).scalars())

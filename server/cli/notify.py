@@ -28,20 +28,35 @@ def register(app: typer.Typer) -> None:
 
 
 def send_test(
-    name: Annotated[str, typer.Argument(metavar="LIST", help="Name of a [notify.LIST] section in remit.toml.")],
+    name: Annotated[
+        str | None,
+        typer.Argument(metavar="[LIST]", help="Name of a [notify.LIST] section. Default: all in [alerts] notify."),
+    ] = None,
     home: HomeOption = None,
     as_json: JsonOption = False,
 ) -> None:
-    """Send a test message to a notification list.
+    """Send a test alert to a notification list.
 
     Run this as the worker's user, because it reads the worker's secrets.
     """
-    if code := with_installation(home, lambda at: _send(at, name)):
-        message = f'The test message to list "{name}" failed: {code}.'
-        raise CommandFailed("notification_failed", message, _FIXES.get(code, _OTHERWISE).format(name=name))
-    Output(as_json).show(
-        {"list": name, "accepted": True}, line(f'Test message sent to "{name}". Check that it arrived.')
-    )
+
+    async def work(at: Installation) -> None:
+        alerted = at.config.settings.alerts.notify
+        names = alerted if name is None else (name,)
+        if not names:
+            fix = 'Set [alerts] notify = ["LIST"] in remit.toml, where LIST names a [notify.LIST] section.'
+            raise CommandFailed("usage", "No notification list receives alerts.", fix, Exit.USAGE)
+        if failed := [(each, code) for each in names if (code := await _send(at, each))]:
+            message = " ".join(f'The test message to list "{each}" failed: {code}.' for each, code in failed)
+            fix = " ".join(_FIXES.get(code, _OTHERWISE).format(name=each) for each, code in failed)
+            raise CommandFailed("notification_failed", message, fix)
+        listed = ", ".join(names)
+        text = f"Test message sent to {listed}. Check that it arrived."
+        if names[0] not in alerted:
+            text += " To send approval and review alerts there, add the list to [alerts] notify in remit.toml."
+        Output(as_json).show({"list": listed, "accepted": True}, line(text))
+
+    with_installation(home, work)
 
 
 async def _send(at: Installation, name: str) -> str | None:

@@ -51,15 +51,21 @@ class Alerts:
     def _request(self, name: str, alert: Alert) -> Prepared:
         if (receiver := self.ports.webhooks.get(name)) is not None:
             data = {"summary": alert.summary, "lines": "\n".join(alert.lines[:LINES_MAX])}
-            return receiver.send(Event(event_id=self.ids.new("alert"), kind=f"remit.{alert.kind}", data=data))
+            kind, links = f"remit.{alert.kind}", self._links(alert)
+            return receiver.send(Event(event_id=self.ids.new("alert"), kind=kind, data=data, links=links))
         recipients = needed(self.ports.recipients.get(name), "unknown_list")
         return needed(self.ports.mail, "mail_not_configured").send(self._mail(alert, recipients))
+
+    def _links(self, alert: Alert) -> tuple[tuple[str, str], ...]:
+        console, pages = self.config.settings.console, (*alert.pages, ("Open the console",))
+        return tuple((label, url) for label, *path in pages if (url := console.link(*path)))
 
     def _mail(self, alert: Alert, recipients: tuple[str, ...]) -> Message:
         section = self.config.settings.mail
         domain = (section.sender if section else "").rpartition("@")[2]
         more = len(alert.lines) - LINES_MAX
         lines = [*alert.lines[:LINES_MAX], *([f"... and {more} more"] if more > 0 else [])]
+        lines += [f"\n{label}:\n{url}" for label, url in self._links(alert)]
         home = f"Tenant {self.config.settings.gateway.tenant}, home {self.config.home}."
         return Message(
             message_id=f"<remit.{self.ids.new('alert')}@{domain}>",

@@ -33,6 +33,9 @@ TURN_S: Final = 10.0
 """How often a worker checks for new alerts."""
 WRITTEN_WITHIN_MS: Final = 10_000
 """Newer items wait for the next alert, because a row is committed slightly after its timestamp."""
+CAUGHT_UP_MS: Final = 60_000
+PAGES_MAX: Final = 5
+"""Teams shows six buttons, and one of them opens the overview."""
 TOKENS_MAX: Final = 50
 ALIKE_SHOWN: Final = 3
 """How many similar commands are listed individually, so that a flood cannot hide the others."""
@@ -62,7 +65,7 @@ async def due(at: Installation, now_ms: int) -> tuple[Alert, ...]:
 
 
 async def _due(at: Installation, name: str, topic: Topic, now_ms: int) -> Alert | None:
-    every_ms = int(at.config.settings.alerts.every_min * 60_000)
+    every_ms = await at.store.read(lambda conn: _interval_ms(conn, at.config.settings, name))
 
     def look(conn: Connection) -> tuple[Alert, int] | None:
         began_ms = schedule.began_ms(conn, name, now_ms)
@@ -98,9 +101,29 @@ def _questions(conn: Connection, settings: Settings, after_ms: int, until_ms: in
     if not fresh:
         return None
     summary = f"{every} {'approval or review' if every == 1 else 'approvals or reviews'} waiting, {fresh} new"
-    return Alert(
-        kind="questions.open", summary=summary, lines=tuple(_line(group, settings) for group in groups)
-    ), until_ms
+    lines = tuple(_line(group, settings) for group in groups)
+    pages = _new_pages(conn, settings.gateway.tenant, after_ms)
+    return Alert(kind="questions.open", summary=summary, lines=lines, pages=pages), until_ms
+
+
+def _new_pages(conn: Connection, tenant: str, after_ms: int) -> tuple[tuple[str, ...], ...]:
+    """Return the pages of the first new reviews and approvals. An agent chooses object names, so labels use IDs."""
+    reviews = pending.open_questions(conn, pending.Filter(tenant=tenant, opened_after_ms=after_ms), ALIKE_SHOWN)
+    review_ids = [each.review.review_id for each in reviews.questions]
+    commands = pending.awaiting(conn, tenant, pending.Chosen(requested_after_ms=after_ms), PAGES_MAX - len(review_ids))
+    return (
+        *((f"Review {each}", "reviews", each) for each in review_ids),
+        *((f"Approve or reject {each}", "approvals", each) for each in commands),
+    )
+
+
+def _interval_ms(conn: Connection, settings: Settings, name: str) -> int:
+    """Return the time between alerts. By default it is short once operators have handled all that they were sent."""
+    if name == periodic_jobs.QUESTIONS and "every_min" not in settings.alerts.model_fields_set:
+        sent = pending.alike(conn, settings.gateway.tenant, after_ms=0, until_ms=_told_until_ms(conn, name))
+        if not any(group.fresh for group in sent):
+            return CAUGHT_UP_MS
+    return int(settings.alerts.every_min * 60_000)
 
 
 def _line(group: Alike, settings: Settings) -> str:

@@ -73,4 +73,5 @@ def _alert(outage: Outage) -> Alert:
         advice(outage.code),
     )
     summary = f"{outage.system} has been {condition(outage.code)} since {spelt(outage.since_ms)}"
-    return Alert(kind="system.unavailable", summary=summary, lines=tuple(filter(None, lines)))
+    pages = (("Open a waiting command", "commands", outage.example),)
+    return Alert(kind="system.unavailable", summary=summary, lines=tuple(filter(None, lines)), pages=pages)
