@@ -53,6 +53,10 @@ ERASURES: Final = Table(
 )
 """Carries the erasure list from one host to the others (`execution.store.erased`)."""
 
+REFRESH_TOKENS: Final = Table(
+    "refresh_tokens", METADATA, Column("decision_id", Text, primary_key=True), required("sha256")
+)
+
 INDEXES: Final[dict[str, str]] = {}
 """Additional indexes on the tables of `schema`: the name, and the SQL that follows `ON`."""
 

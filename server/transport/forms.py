@@ -30,6 +30,19 @@ async def form_of(request: Request, *, bytes_max: int, fields_max: int) -> dict[
     kind = request.headers.get("content-type", "").partition(";")[0].strip().lower()
     if kind != FORM or request.headers.get("content-encoding", "identity") != "identity":
         raise BadForm("content_type_not_supported")
+    body = await body_of(request, bytes_max)
+    try:
+        text = body.decode("ascii")
+        pairs = parse_qsl(text, keep_blank_values=True, strict_parsing=True, errors="strict", max_num_fields=fields_max)
+    except ValueError:
+        raise BadForm("not_a_form") from None
+    if any(count > 1 for count in Counter(name for name, _ in pairs).values()):
+        raise BadForm("duplicate_parameter")
+    return dict(pairs)
+
+
+async def body_of(request: Request, bytes_max: int) -> bytes:
+    """Read the whole body. Raises BadForm."""
     body = bytearray()
     try:
         async with asyncio.timeout(BODY_S_MAX):
@@ -39,11 +52,4 @@ async def form_of(request: Request, *, bytes_max: int, fields_max: int) -> dict[
                     raise BadForm("payload_too_large", 413)
     except TimeoutError:
         raise BadForm("body_too_slow", 408) from None
-    try:
-        text = body.decode("ascii")
-        pairs = parse_qsl(text, keep_blank_values=True, strict_parsing=True, errors="strict", max_num_fields=fields_max)
-    except ValueError:
-        raise BadForm("not_a_form") from None
-    if any(count > 1 for count in Counter(name for name, _ in pairs).values()):
-        raise BadForm("duplicate_parameter")
-    return dict(pairs)
+    return bytes(body)

@@ -2,7 +2,8 @@
 
 A registered client names the gateway as `resource` (RFC 8707) and may narrow its permissions with
 `authorization_details` (RFC 9396). It gets the same kind of token, under the same budget, as from `remit token issue`.
-This runs in its own process so that the gateway never holds the signing key.
+This runs in its own process so that the gateway never holds the signing key. If connectors are enabled, the same
+application serves their endpoints from `oauth_routes`.
 
 Errors follow RFC 6749 §5.2, with a stable code as the description, and never echo the request.
 """
@@ -10,7 +11,7 @@ Errors follow RFC 6749 §5.2, with a stable code as the description, and never e
 from __future__ import annotations
 
 import logging
-from collections.abc import Mapping
+from collections.abc import Awaitable, Mapping
 from dataclasses import dataclass
 from functools import partial
 from typing import Any, Final
@@ -37,6 +38,7 @@ from server.installation import Installation
 from server.rate_limit import Rates
 from server.transport.forms import BadForm, form_of
 from server.transport.http_guard import Guard, HttpRefused, answering, document, only
+from server.transport.oauth_routes import GRANT_TYPES, REGISTER_PATH, REVOKE_PATH, ConnectorRoutes, connector_metadata
 
 CLIENT_PREFIX: Final = "client:"
 METADATA_PATH: Final = "/.well-known/oauth-authorization-server"
@@ -56,11 +58,7 @@ log = logging.getLogger("remit.issuer")
 class Refused(Exception):
     """The token request was refused.
 
-    `error` is from RFC 6749
-    5.2, RFC 8707
-    2, RFC 9396
-    5 or RFC 8628
-    3.5. `code` is Remit's error code, and `again_s` the retry delay.
+    `error` is the OAuth error, `code` is Remit's error code, and `again_s` is the retry delay.
     """
 
     error: str
@@ -86,7 +84,7 @@ def types(config: Config) -> list[str]:
 
 
 def issuer_metadata(config: Config) -> Mapping[str, Any]:
-    """Return the authorization server metadata (RFC 8414 §2). The authorization endpoint always refuses."""
+    """Return the authorization server metadata (RFC 8414 §2)."""
     url = config.settings.token_endpoint.url()
     return {
         "issuer": url,
@@ -97,6 +95,7 @@ def issuer_metadata(config: Config) -> Mapping[str, Any]:
         "token_endpoint_auth_methods_supported": ["private_key_jwt"],
         "token_endpoint_auth_signing_alg_values_supported": ["EdDSA", "ES256"],
         "authorization_details_types_supported": types(config),
+        **(connector_metadata(url) if config.settings.connectors.enabled else {}),
     }
 
 
@@ -111,7 +110,7 @@ def keys_of(config: Config) -> Mapping[str, VerificationKey]:
 def issuer_app(at: Installation, guard: Guard) -> ASGIApp:
     """The application. Raises ConfigError, KeyFileError."""
     endpoint = Endpoint(at)
-    told = issuer_metadata(at.config)
+    told, connectors = issuer_metadata(at.config), endpoint.connectors
 
     async def answer(request: Request) -> Response:
         await guard(request)
@@ -122,12 +121,21 @@ def issuer_app(at: Installation, guard: Guard) -> ASGIApp:
             case path if path == TOKEN_PATH:
                 only(request, "POST")
                 return await endpoint(request)
+            case path if path == REGISTER_PATH and connectors:
+                only(request, "POST")
+                return await connectors.register(request)
+            case path if path == REVOKE_PATH and connectors:
+                only(request, "POST")
+                return await connectors.revoke(request, await _form(request))
+            case path if path == AUTHORIZE_PATH and connectors:
+                only(request, "GET")
+                return await connectors.authorize(request)
             case path if path == AUTHORIZE_PATH:
                 return _refusal(Refused(error="unsupported_response_type", code="no_authorization_page"))
             case _:
                 raise HttpRefused(404, Refusal(code="not_found", fix=""))
 
-    return answering(answer, body=_as_error)
+    return answering(lambda request: _or_refusal(answer(request)), body=_as_error)
 
 
 class Endpoint:
@@ -142,18 +150,19 @@ class Endpoint:
         self._rates = Rates(at.clock)
         keys_of(at.config)
         tokens.issuer_of(at)
+        self.connectors = ConnectorRoutes(at) if at.config.settings.connectors.enabled else None
 
     async def __call__(self, request: Request) -> Response:
         """Handle a token request with an uncacheable response."""
-        try:
-            form = await _form(request)
-            return document(200, await self._issued(load_config(self._at.config.home), form), {"Pragma": "no-cache"})
-        except Refused as error:
-            log.info("token request refused: %s, %s", error.error, error.code)
-            return _refusal(error)
-        except (StoreError, KeyFileError, ConfigError) as error:
-            log.error("cannot issue tokens: %s", error)
-            return _refusal(Refused(error="temporarily_unavailable", code="unavailable", status=503))
+        return await _or_refusal(self._respond(request))
+
+    async def _respond(self, request: Request) -> Response:
+        form = await _form(request)
+        if self.connectors and form.get("grant_type") in GRANT_TYPES:
+            return await self.connectors.token(request, form)
+        if request.headers.get("authorization") is not None:
+            raise _unproven("private_key_jwt_required")
+        return document(200, await self._issued(load_config(self._at.config.home), form), {"Pragma": "no-cache"})
 
     async def _issued(self, config: Config, form: Mapping[str, str]) -> Mapping[str, Any]:
         if form.get("grant_type") != "client_credentials":
@@ -237,12 +246,22 @@ async def _form(request: Request) -> Mapping[str, str]:
     """Parse the form, rejecting duplicate parameters and parameters in the URL."""
     if request.url.query:
         raise Refused(error="invalid_request", code="query_not_allowed")
-    if request.headers.get("authorization") is not None:
-        raise _unproven("private_key_jwt_required")
+    return await form_of(request, bytes_max=BODY_BYTES_MAX, fields_max=FIELDS_MAX)
+
+
+async def _or_refusal(response: Awaitable[Response]) -> Response:
+    """Return the response, or the OAuth error for an expected failure."""
     try:
-        return await form_of(request, bytes_max=BODY_BYTES_MAX, fields_max=FIELDS_MAX)
+        return await response
+    except Refused as error:
+        refused = error
     except BadForm as error:
-        raise Refused(error="invalid_request", code=error.code, status=error.status) from None
+        refused = Refused(error="invalid_request", code=error.code, status=error.status)
+    except (StoreError, KeyFileError, ConfigError) as error:
+        log.error("cannot issue tokens: %s", error)
+        return _refusal(Refused(error="temporarily_unavailable", code="unavailable", status=503))
+    log.info("token request refused: %s, %s", refused.error, refused.code)
+    return _refusal(refused)
 
 
 def _unproven(code: str) -> Refused:

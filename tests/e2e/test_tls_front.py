@@ -53,11 +53,14 @@ async def test_the_front_of_the_manual_passes_an_agent_of_another_machine_on(hom
     assert (found["command_id"], found["done"]) == (command_id, False)
 
 
+def fronted(nginx: str, folder: Path, upstream: int):
+    return running_nginx(nginx, folder, shown("nginx", "server").replace("8765", str(upstream)), free_port())
+
+
 @contextlib.contextmanager
-def fronted(nginx: str, folder: Path, upstream: int) -> Iterator[int]:
-    """The manual's nginx before a gateway, with a certificate of the test's."""
-    port = free_port()
-    server = shown("nginx", "server").replace("listen 443", f"listen 127.0.0.1:{port}").replace("8765", str(upstream))
+def running_nginx(nginx: str, folder: Path, server: str, port: int) -> Iterator[int]:
+    """Run a documented server block on loopback, with the certificate in `folder`."""
+    server = server.replace("listen 443", f"listen 127.0.0.1:{port}")
     server = re.sub(r"/etc/ssl/remit\.(pem|key)", str(folder / "server.pem"), server)
     server = server.replace("remit.example.org", "localhost")
     places = "".join(

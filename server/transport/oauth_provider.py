@@ -1,0 +1,253 @@
+"""Issues, rotates and revokes connector tokens, as a provider for the MCP SDK's authorization server.
+
+A refresh token is valid only if it has the issuer's HMAC and its hash is the current one in the journal. Neither write
+access to the database nor a copy of the HMAC secret is therefore enough to create one.
+"""
+
+from __future__ import annotations
+
+import hmac
+import logging
+from contextlib import suppress
+from functools import partial
+from typing import Final
+from urllib.parse import urlencode
+
+from mcp.server.auth.provider import (
+    AccessToken,
+    AuthorizationCode,
+    AuthorizationParams,
+    AuthorizeError,
+    OAuthAuthorizationServerProvider,
+    RefreshToken,
+    RegistrationError,
+    TokenError,
+)
+from mcp.shared.auth import InvalidRedirectUriError, OAuthClientInformationFull, OAuthToken
+from pydantic import AnyUrl, ValidationError
+
+from capabilities.errors import CredentialError, IssueError, KeyFileError
+from capabilities.identifiers import is_id
+from capabilities.issuer import DecisionRecord, TokenRequest
+from capabilities.keyfile import create_private_file, read_private_file
+from capabilities.revocation import RevocationKind, RevocationScope, token_scope
+from execution.store import authority, refresh_tokens
+from server.admin import connectors, tokens
+from server.admin.connectors import ConsentRequest, Registration, principal_of, sha256
+from server.agent_api.records import why_not
+from server.configuration.loader import ConfigError
+from server.installation import Installation
+from server.machine import new_secret
+
+SECRET_NAME: Final = "connectors.secret"  # noqa: S105 (a file name)
+SECRET_CHARS_MIN: Final = 32
+
+log = logging.getLogger("remit.issuer")
+
+
+class Client(OAuthClientInformationFull):
+    """A registered connector."""
+
+    registration: Registration
+
+    def validate_scope(self, requested_scope: str | None) -> None:
+        """Ignore OAuth scopes: the operator chooses the permissions."""
+
+    def validate_redirect_uri(self, redirect_uri: AnyUrl | None) -> AnyUrl:
+        if redirect_uri is None:
+            return super().validate_redirect_uri(None)
+        if not self.registration.redirects_to(redirect_uri):
+            raise InvalidRedirectUriError("redirect_uri is not registered for this client")
+        return redirect_uri
+
+
+class Refresh(RefreshToken):
+    """An authentic refresh token. `token_id` and `issued_s` describe the access token that was issued with it."""
+
+    token_id: str
+    issued_s: int
+
+
+def load_secret(at: Installation) -> bytes:
+    """Return the HMAC secret, creating it next to the issuer key on first use. Raises KeyFileError, ConfigError."""
+    path = tokens.issued_file(at).with_name(SECRET_NAME)
+    with suppress(KeyFileError):  # it exists, or reading it reports the problem
+        create_private_file(path, f"{new_secret()}{new_secret()}\n".encode())
+    secret = read_private_file(path).strip()
+    if len(secret) < SECRET_CHARS_MIN:
+        raise ConfigError(str(path), "the secret is too short", "Delete the file, then add each connector again.")
+    return secret
+
+
+class Provider(OAuthAuthorizationServerProvider[AuthorizationCode, Refresh, AccessToken]):
+    """Handles one request. The `subject` of a code or token is its decision ID.
+
+    `client_id` is the ID in the request, which the SDK authenticates before it loads a token.
+    """
+
+    def __init__(self, at: Installation, secret: bytes, client_id: str = "") -> None:
+        self._at = at
+        self._settings = at.config.settings
+        self._secret = secret
+        self._client_id = client_id
+
+    def serves(self, resource: str | None) -> bool:
+        """Whether a resource indicator (RFC 8707) names the gateway, which is also the default."""
+        return not resource or resource.removesuffix("/") == self._settings.gateway.audience.removesuffix("/")
+
+    async def register_client(self, client_info: OAuthClientInformationFull) -> None:
+        """Replace the credentials that the SDK generated with ones that need no storage."""
+        section = self._settings.connectors
+        uris = [uri for uri in client_info.redirect_uris or () if connectors.is_allowed_redirect(uri, section)]
+        if not uris:
+            problem = "use a loopback redirect URI, or add its origin to [connectors] redirect_origins in remit.toml"
+            log.info("connector registration refused: %s", problem)
+            raise RegistrationError("invalid_redirect_uri", problem)
+        registration = Registration(
+            nonce=new_secret()[:16],
+            name=(client_info.client_name or "")[: connectors.NAME_CHARS_MAX],
+            auth_method=client_info.token_endpoint_auth_method or "none",
+            redirect_uris=uris,
+        )
+        client = await self.get_client(registration.client_id())
+        if client is None:
+            raise RegistrationError("invalid_client_metadata", "the redirect URIs are too many or too long")
+        for name in ("client_id", "client_secret", "redirect_uris", "grant_types"):
+            setattr(client_info, name, getattr(client, name))
+
+    async def get_client(self, client_id: str) -> Client | None:
+        registration = connectors.registration_of(client_id, self._settings.connectors)
+        if registration is None:
+            return None
+        return Client(
+            client_id=client_id,
+            client_secret=None if registration.auth_method == "none" else self._mac("client", client_id),
+            token_endpoint_auth_method=registration.auth_method,
+            redirect_uris=registration.redirect_uris,
+            registration=registration,
+        )
+
+    async def authorize(self, client: OAuthClientInformationFull, params: AuthorizationParams) -> str:
+        """Return the URL of the console's consent page."""
+        if not self.serves(params.resource):
+            raise AuthorizeError("invalid_target", f"resource must be {self._settings.gateway.audience}")
+        try:
+            request = ConsentRequest(client_id=client.client_id, **params.model_dump())
+        except ValidationError as error:
+            raise AuthorizeError("invalid_request", f"invalid {error.errors()[0]['loc'][0]}") from None
+        return f"{self._settings.console.link('connect')}?{urlencode(request.model_dump(exclude_none=True))}"
+
+    async def load_authorization_code(
+        self, client: OAuthClientInformationFull, authorization_code: str
+    ) -> AuthorizationCode | None:
+        decision_id, consent = authorization_code.partition(".")[0], None
+        if is_id(decision_id, "dec"):
+            with suppress(IssueError):
+                consent = connectors.consent_of(await tokens.believed(self._at, decision_id))
+        presented = (principal_of(client.client_id), sha256(authorization_code))
+        if consent is None or (consent.client, consent.code_sha256) != presented:
+            return None
+        return AuthorizationCode(
+            code=authorization_code,
+            subject=decision_id,
+            scopes=[],
+            client_id=client.client_id,
+            expires_at=consent.code_expires_s,
+            code_challenge=consent.code_challenge,
+            redirect_uri=consent.redirect_uri,
+            redirect_uri_provided_explicitly=consent.redirect_uri_provided_explicitly,
+        )
+
+    async def load_refresh_token(self, client: OAuthClientInformationFull, refresh_token: str) -> Refresh | None:
+        body, _, mac = refresh_token.rpartition(".")
+        if not hmac.compare_digest(mac.encode(), self._mac("refresh", client.client_id, body).encode()):
+            return None
+        decision_id, token_id, issued_s, _ = body.split(".")
+        return Refresh(
+            token=refresh_token,
+            subject=decision_id,
+            scopes=[],
+            client_id=client.client_id,
+            token_id=token_id,
+            issued_s=int(issued_s),
+        )
+
+    async def load_access_token(self, token: str) -> AccessToken | None:
+        try:
+            claims = self._at.verifier().verify(token, self._at.clock.now_ms() // 1000).claims
+        except CredentialError:
+            return None
+        if claims.client_id != principal_of(self._client_id):
+            return None
+        return AccessToken(token=token, subject=claims.dec, scopes=[], client_id=self._client_id)
+
+    async def exchange_authorization_code(
+        self, client: OAuthClientInformationFull, authorization_code: AuthorizationCode
+    ) -> OAuthToken:
+        return await self._exchange(authorization_code)
+
+    async def exchange_refresh_token(
+        self, client: OAuthClientInformationFull, refresh_token: Refresh, scopes: list[str]
+    ) -> OAuthToken:
+        return await self._exchange(refresh_token)
+
+    async def revoke_token(self, token: AccessToken | Refresh) -> None:
+        await self._disconnect(token.subject or "", "the connector revoked its token")
+
+    async def _exchange(self, grant: AuthorizationCode | Refresh) -> OAuthToken:
+        """Spend a code or refresh token. A second use means that it may be stolen, and ends the connection."""
+        at, decision_id, token_id = self._at, grant.subject or "", self._at.ids.new("tok")
+        body = f"{decision_id}.{token_id}.{at.clock.now_ms() // 1000}.{new_secret()}"
+        refresh = f"{body}.{self._mac('refresh', grant.client_id, body)}"
+        old = sha256(grant.token) if isinstance(grant, Refresh) else None
+        rotate = partial(refresh_tokens.rotate, decision_id=decision_id, old_sha256=old, new_sha256=sha256(refresh))
+        try:
+            decision = await tokens.believed(at, decision_id)
+            await self._check_not_invalidated(grant, decision)
+            request = self._request(grant.client_id, decision)
+            raw, claims = await tokens.issue(at, decision, request, token_id=token_id, by=decision.who, once=rotate)
+        except tokens.AskedTwice:
+            await self._disconnect(decision_id, "an authorization code or refresh token was used twice")
+            raise TokenError("invalid_grant", "already_used") from None
+        except IssueError as error:
+            raise TokenError("invalid_grant", error.code) from None
+        return OAuthToken(access_token=raw, expires_in=claims.exp - claims.iat, refresh_token=refresh)
+
+    async def _check_not_invalidated(self, grant: AuthorizationCode | Refresh, decision: DecisionRecord) -> None:
+        """Refuse a grant that predates a restore of the journal, or whose access token was revoked."""
+        scopes, issued_s = [], decision.opened_at_s
+        if isinstance(grant, Refresh):
+            scopes = [token_scope(tenant=self._at.tenant, iss=self._settings.gateway.issuer, jti=grant.token_id)]
+            issued_s = grant.issued_s
+        check = partial(why_not, scopes=scopes, issued_s=issued_s, expires_s=decision.valid_until_s)
+        if (code := await self._at.store.read(check)) not in (None, "clock_skew"):  # `tokens.issue` reports expiry
+            raise TokenError("invalid_grant", code)
+
+    def _request(self, client_id: str, decision: DecisionRecord) -> TokenRequest:
+        section, issuer = self._settings.connectors, self._settings.issuer
+        uses_left = (decision.budget.uses - decision.spent.uses) // len(decision.permissions)
+        assert issuer is not None, "the endpoint checks for an issuer key"
+        return TokenRequest(
+            client_id=principal_of(client_id),
+            permissions=decision.permissions,
+            queries=tokens.queries_of(decision),
+            ttl_s=issuer.token_ttl_s,
+            uses=max(1, min(section.uses, uses_left)),
+            open_commands_max=section.open,
+        )
+
+    async def _disconnect(self, decision_id: str, reason: str) -> None:
+        """Revoke and close the decision. If an operator already closed it, its accepted commands continue."""
+        at = self._at
+        scope = RevocationScope(tenant=at.tenant, kind=RevocationKind.DECISION, value=decision_id)
+        decision = await at.store.read(lambda conn: authority.find_decision(conn, decision_id))
+        if decision is None or decision.closed_at_ms is not None:
+            return
+        await at.operations().revoke(scope, operator="issuer", reason=reason)
+        await at.store.transact(
+            partial(authority.close_decision, decision_id=decision_id, by="issuer", now_ms=at.clock.now_ms())
+        )
+        log.warning("decision %s is revoked: %s", decision_id, reason)
+
+    def _mac(self, *parts: str) -> str:
+        return hmac.new(self._secret, " ".join(parts).encode(), "sha256").hexdigest()
