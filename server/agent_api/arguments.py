@@ -109,8 +109,10 @@ class ProposePublish(Arguments):
     article_id: Segment = Field(
         description="Your ID for the article, the same for every version: a-z, 0-9, . _ -, e.g. article-0028."
     )
-    version: int = Field(ge=1, le=1_000_000, description="1 for a new article; one higher for every change.")
-    site: Segment = Field(description="Configured name of the site (not its URL), e.g. blog.")
+    version: int = Field(ge=1, le=1_000_000, description="1 for a new article, otherwise its next_version.")
+    site: Segment = Field(
+        description="Configured name of the site (not its URL), from `allowed` of query_command_status."
+    )
     title: Annotated[str, AfterValidator(_one_line)] = Field(
         min_length=1, max_length=TITLE_CHARS_MAX, description="Headline, plain text, at most 200 characters."
     )
@@ -194,14 +196,22 @@ class QueryCommandStatus(Arguments):
     )
     detail: Literal["concise", "detailed"] = Field(
         default="concise",
-        description="detailed adds every step and warning; without an ID, the configured names you can use.",
+        description="detailed adds every step and warning; without an ID, the names and limits of your token.",
     )
-    cursor: Annotated[str, Field(max_length=20, pattern=r"^[0-9]+$")] | None = Field(
-        default=None, description="With detail=detailed: the cursor from the previous page."
+    cursor: Annotated[str, Field(max_length=30, pattern=r"^([0-9]+|cmd_[0-9a-z]{26})$")] | None = Field(
+        default=None, description="The cursor from the previous page. Repeat the other arguments."
     )
     wait_seconds: int = Field(
         default=0, ge=0, le=WAIT_S_MAX, description="Seconds to wait for a status change (0 to 20)."
     )
+    article_id: Segment | None = Field(default=None, description="Get this article's latest status and next_version.")
+    object_id: Link | None = Field(default=None, description="The same for any other object, by its ID or key.")
+    site: Segment | None = Field(default=None, description="Only this site, service or place.")
+    for_edit: bool = Field(
+        default=False, description="With an ID: true adds `edit`, the arguments and text for the next version."
+    )
+    unfinished: bool = Field(default=False, description="true: list only what is waiting or running.")
+    search: Link | None = Field(default=None, description="List by words of the title or ID, or by an article's URL.")
 
 
 A = TypeVar("A", bound=Arguments)

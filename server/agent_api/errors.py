@@ -14,7 +14,7 @@ from typing import Final
 from capabilities.errors import CredentialError, KeyFileCode, KeyFileError, ScopeCode, ScopeError
 from execution.proposal import IntakeRefused
 
-_REISSUE: Final = "Ask the user for a new token (run the same `remit token issue` command again), then retry."
+_REISSUE: Final = "Ask the user for a new token (restart `remit up`, or repeat their `remit token issue`), then retry."
 _OPERATOR: Final = "Tell the user: an operator must fix this on the server."
 _QUOTA: Final = "The proposal was not accepted. Tell the user, and retry after `retry_after_s` seconds."
 _NOT_GRANTED: Final = "Ask the user for a token that does; do not look for a workaround."
@@ -30,7 +30,7 @@ _FIXES: Final[Mapping[str, str]] = MappingProxyType(
         "no_token": "The call has no token. Ask the user to run `remit token issue --agent NAME --out FILE` and set "
         "REMIT_TOKEN_FILE to that file. Over HTTP, send the header `Authorization: Bearer TOKEN`.",
         "token_file_unreadable": "The token file is missing or unreadable. Ask the user to check the path in "
-        "REMIT_TOKEN_FILE or --token-file, or to create it with `remit token issue --agent NAME --out FILE`.",
+        "REMIT_TOKEN_FILE or --token-file, or to create it with `remit up` or `remit token issue`.",
         "token_file_open_permissions": "Other users can read the token file. Ask the user to run `chmod 600` on it.",
         "token_file_not_regular": "The token path does not lead to a regular file. " + _OPERATOR,
         "token_file_foreign_owner": "The token file belongs to another user. " + _OPERATOR,
@@ -136,8 +136,8 @@ _FIXES: Final[Mapping[str, str]] = MappingProxyType(
         "say that it failed. Call query_command_status without an ID to see your recent commands, or retry with the "
         "same values, which is safe.",
         "no_answer": "The Remit server did not respond to the query. Retry shortly.",
-        "gateway_unreachable": "The Remit server is unreachable, so nothing was sent. Retry later, and tell the user "
-        "if it persists.",
+        "gateway_unreachable": "The Remit server is unreachable, so nothing was sent. Retry later, or ask the user "
+        "to start it (`remit up`).",
         "gateway_untrusted": "The Remit server's TLS certificate is not trusted, so nothing was sent. " + _OPERATOR,
         "gateway_elsewhere": "The configured URL redirects or is not a Remit server. Nothing was accepted. Ask the "
         "user to check the URL given to `remit connect`.",

@@ -20,10 +20,12 @@ from capabilities.resources import QueryScope
 from capabilities.revocation import RevocationScope, scopes_of, token_scope
 from capabilities.scope import find_detail, may_query, permits, query_scopes
 from capabilities.token import Capability, Claims, Verifier
+from execution.core.command import Command
 from execution.core.identity import resource_name
 from execution.ports import Clock
 from execution.proposal import Accepted, CommandView, IntakeRefused, Proposal, Proposer
 from execution.store.errors import StoreError
+from execution.store.registry import Cursor, Filter
 from execution.store.token_replays import WORTHLESS
 from server.agent_api.arguments import CONTENT_BYTES_MAX, QueryCommandStatus
 from server.agent_api.callers import Caller
@@ -79,6 +81,15 @@ class RefusalRow:
     code: str
 
 
+@dataclass(frozen=True, slots=True)
+class Versions:
+    """An object's commands, oldest first, its next free version, and the ID of the last proposal that took effect."""
+
+    roots: Sequence[Command]
+    next: int
+    landed: str | None
+
+
 class Records(Protocol):
     """The store operations that the gateway uses directly."""
 
@@ -86,7 +97,12 @@ class Records(Protocol):
     async def revoke(self, scope: RevocationScope, reason: str) -> None: ...
     async def file_refusal(self, row: RefusalRow) -> None: ...
     async def payload(self, ref: str) -> Payload | None: ...
-    async def has_uses_left(self, claims: Claims, uses_max: int) -> bool: ...
+    async def uses_left(self, claims: Claims, uses_max: int) -> int: ...
+    async def text(self, sha256: str) -> str | None: ...
+    async def versions(self, tenant: str, workflow: str) -> Versions: ...
+    async def roots(
+        self, wanted: Filter, limit: int, after: Cursor | None
+    ) -> tuple[Sequence[Command], Cursor | None]: ...
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -116,11 +132,11 @@ class Gateway:
     ) -> None:
         self._verifier = verifier
         self._proposals = proposals
-        self._statuses = statuses
-        self._records = records
+        self.statuses = statuses
+        self.records = records
         self._clock = clock
         self._lists = lists
-        self._places = places
+        self.places = places
         self._rates = Rates(clock)
         self._anonymous = Rates(clock)
         self._refused = Rates(clock)
@@ -139,24 +155,24 @@ class Gateway:
 
     async def check_tool(self, capability: Capability, tool: str, given: Mapping[str, Any]) -> None:
         """Refuse a token that allows no call of that tool, whatever its arguments. Raises GatewayRefused."""
-        known: tuple[IntentName, ...] = (Intent.QUERY, Intent.PUBLISH, Intent.PROVISION, *self._places)
+        known: tuple[IntentName, ...] = (Intent.QUERY, Intent.PUBLISH, Intent.PROVISION, *self.places)
         needed = next((intent for intent in known if intent.action == tool), None)
         if needed is None or find_detail(capability.claims.details, needed) is not None:
             return
         await self._revoke_leaked(given)
         code = "query_not_granted" if needed is Intent.QUERY else "intent_not_granted"
-        raise await self._refuse(refusal(code), capability, tool, "")
+        raise await self.refuse(refusal(code), capability, tool, "")
 
     async def refuse_anonymous(self, found: Refusal) -> GatewayRefused:
         """Record and return the refusal of an unauthenticated request."""
         if self._anonymous.take("", STRANGERS_FILED_MAX) > 0:
             return GatewayRefused(found)
-        return await self._refuse(found, None, "http", "")
+        return await self.refuse(found, None, "http", "")
 
     async def refuse_leaked_tokens(self, intent: str, given: Mapping[str, Any]) -> None:
         """Refuse arguments that contain a token, and revoke it, because it has passed through a prompt."""
         if await self._revoke_leaked(given):
-            raise await self._refuse(refusal("credential_in_arguments"), None, intent, "")
+            raise await self.refuse(refusal("credential_in_arguments"), None, intent, "")
 
     async def refuse_misplaced_tokens(self, given: Sequence[str]) -> None:
         """Refuse a request with a token outside the Authorization header, and revoke it: it may be logged."""
@@ -171,17 +187,17 @@ class Gateway:
 
     def offers(self, intent: Intent) -> bool:
         """Whether any site or service is configured for the intent."""
-        return bool(self._places.get(intent))
+        return bool(self.places.get(intent))
 
     async def authorize(self, proposal: Proposal, caller: Caller) -> AuthorizedProposal:
         """Check a proposal against the caller's token, scope and limits. Raises GatewayRefused."""
         resource = resource_of(proposal)
-        capability = await self._identify(caller, proposal.intent, resource)
+        capability = await self.identify(caller, proposal.intent, resource)
         try:
-            payload = await find_payload(proposal, self._records)
+            payload = await find_payload(proposal, self.records)
             detail = self._check_scope(proposal, capability, payload.size)
         except GatewayRefused as error:
-            raise await self._refuse(error.refusal, capability, proposal.intent, resource) from None
+            raise await self.refuse(error.refusal, capability, proposal.intent, resource) from None
         return AuthorizedProposal(
             proposal=with_payload(proposal, payload),
             proposer=proposer_of(capability, detail),
@@ -197,40 +213,42 @@ class Gateway:
         except IntakeRefused as error:
             found = from_intake(error, command_id=await self._visible_id(error.command_id, admitted.capability))
             intent = admitted.proposal.intent
-            raise await self._refuse(found, admitted.capability, intent, admitted.target) from None
+            raise await self.refuse(found, admitted.capability, intent, admitted.target) from None
 
     async def command(self, arguments: QueryCommandStatus, caller: Caller) -> CommandView:
         """Return the requested command. A forbidden command is reported as not found."""
-        capability = await self._authorize_query(caller)
+        return await self.visible_command(arguments, await self.authorize_query(caller))
+
+    async def visible_command(self, arguments: QueryCommandStatus, capability: Capability) -> CommandView:
+        """Like `command`, for a caller that `authorize_query` has accepted."""
         view = await self._find(arguments, capability)
-        if view is None or not _visible(capability, view):
-            raise await self._refuse(refusal("command_not_found"), capability, "query_command_status", "command")
+        if view is None or not visible(capability, view):
+            raise await self.refuse(refusal("command_not_found"), capability, "query_command_status", "command")
         return view
 
     async def refreshed(self, shown: CommandView) -> CommandView:
         """Reload a command that the caller was already allowed to see."""
-        return await self._statuses.view(shown.command_id) or shown
+        return await self.statuses.view(shown.command_id) or shown
 
     async def status_of(self, accepted: Accepted) -> CommandView:
         """Return the status of the command that admission just returned."""
-        view = await self._statuses.view(accepted.command_id)
+        view = await self.statuses.view(accepted.command_id)
         if view is None:
             raise refused("unavailable")
         return view
 
     async def latest(self, caller: Caller) -> tuple[CommandView, ...]:
         """The caller's last ten commands; the tenant's for a caller who may ask about all of them."""
-        capability = await self._authorize_query(caller)
+        capability = await self.authorize_query(caller)
         claims = capability.claims
         everything = QueryScope() in query_scopes(claims.details)
-        views = await self._statuses.recent(claims.tenant, None if everything else claims.sub)
-        return tuple(view for view in views if _visible(capability, view))
+        views = await self.statuses.recent(claims.tenant, None if everything else claims.sub)
+        return tuple(view for view in views if visible(capability, view))
 
-    async def allowed_names(self, caller: Caller) -> dict[str, list[str]]:
+    def allowed_names(self, capability: Capability) -> dict[str, list[str]]:
         """Return the values of `site`, `service`, `notify` and each `TOOL.place` that the caller can propose."""
-        capability = await self._identify(caller, "query_command_status", "command")
         names = {}
-        for intent in self._places:
+        for intent in self.places:
             target = target_of(intent.action)
             argument = f"{intent.action}.place" if target.site_argument == "place" else target.site_argument
             names[argument] = self._sites(capability, target)
@@ -244,45 +262,47 @@ class Gateway:
         except (CredentialError, KeyFileError):
             return False
         detail = next((each for each in claims.details if target_of(each.intent.action).kind == kind), None)
-        return detail is not None and await self._records.has_uses_left(claims, detail.limits.max_uses)
+        return detail is not None and await self.records.uses_left(claims, detail.limits.max_uses) > 0
 
     async def _visible_id(self, command_id: str | None, capability: Capability) -> str | None:
         """The id, when the caller's query scope covers that command."""
-        view = None if command_id is None else await self._statuses.view(command_id)
-        return command_id if view is not None and _visible(capability, view) else None
+        view = None if command_id is None else await self.statuses.view(command_id)
+        return command_id if view is not None and visible(capability, view) else None
 
     async def _find(self, arguments: QueryCommandStatus, capability: Capability) -> CommandView | None:
         if arguments.command_id is not None:
-            return await self._statuses.view(arguments.command_id)
+            return await self.statuses.view(arguments.command_id)
         assert arguments.idempotency_key is not None, "a query without an id returns a list"
-        return await self._statuses.by_key(capability.claims.tenant, arguments.idempotency_key)
+        return await self.statuses.by_key(capability.claims.tenant, arguments.idempotency_key)
 
-    async def _authorize_query(self, caller: Caller) -> Capability:
-        capability = await self._identify(caller, "query_command_status", "command")
+    async def authorize_query(self, caller: Caller) -> Capability:
+        """Check that the caller may query, and count the call against its rate. Raises GatewayRefused."""
+        capability = await self.identify(caller, "query_command_status", "command")
         detail = find_detail(capability.claims.details, Intent.QUERY)
         if detail is None or not query_scopes(capability.claims.details):
-            raise await self._refuse(refusal("query_not_granted"), capability, "query_command_status", "command")
+            raise await self.refuse(refusal("query_not_granted"), capability, "query_command_status", "command")
         wait_s = self._rates.take(capability.claims.jti, detail.limits.max_uses)
         if wait_s > 0:
             raise GatewayRefused(refusal("rate_limited", limit=detail.limits.max_uses, retry_after_s=wait_s))
         return capability
 
-    async def _identify(self, caller: Caller, intent: str, target: str) -> Capability:
+    async def identify(self, caller: Caller, intent: str, target: str) -> Capability:
+        """Verify the caller's token and check that it is not revoked. Raises GatewayRefused."""
         try:
             capability = caller()
         except CredentialError as error:
-            raise await self._refuse(from_credential(error), None, intent, target) from None
+            raise await self.refuse(from_credential(error), None, intent, target) from None
         except KeyFileError as error:
-            raise await self._refuse(from_token_file(error), None, intent, target) from None
+            raise await self.refuse(from_token_file(error), None, intent, target) from None
         await self._check_revocation(capability, intent, target)
         return capability
 
     async def _check_revocation(self, capability: Capability, intent: str, target: str) -> None:
         """Refuse a correctly signed token that is no longer valid."""
         times = capability.claims
-        why = await self._records.why_not(scopes_of(capability), issued_s=times.iat, expires_s=times.exp)
+        why = await self.records.why_not(scopes_of(capability), issued_s=times.iat, expires_s=times.exp)
         if why is not None:
-            raise await self._refuse(refusal(why), capability, intent, target)
+            raise await self.refuse(refusal(why), capability, intent, target)
 
     def _check_scope(self, proposal: Proposal, capability: Capability, size: int) -> AuthorizationDetail:
         if size > CONTENT_BYTES_MAX:
@@ -294,23 +314,21 @@ class Gateway:
         except ScopeError as error:
             if error.code is not ScopeCode.RESOURCE_NOT_GRANTED:
                 raise GatewayRefused(from_scope(error)) from None
-            objects = _granted_objects(capability, target, proposal.site)
+            objects = granted_objects(capability, target, proposal.site)
             field = target.object_argument if objects else target.site_argument
-            raise _with_choices(from_scope(error, field), objects or self._sites(capability, target)) from None
-        if proposal.site not in self._places.get(target.intent, ()):
+            raise with_choices(from_scope(error, field), objects or self._sites(capability, target)) from None
+        if proposal.site not in self.places.get(target.intent, ()):
             unknown = refusal(f"unknown_{target.site_argument}", field=target.site_argument)
-            raise _with_choices(unknown, self._sites(capability, target))
+            raise with_choices(unknown, self._sites(capability, target))
         lists = proposal.arguments.get("notify", ()) if target.intent is Intent.PUBLISH else ()
         if missing := [name for name in lists if name not in self._lists]:
             fix = f"No notification list is named {', '.join(missing)}. Correct or remove it."
-            raise _with_choices(refusal("unknown_list", field="notify", fix=fix), sorted(self._lists))
+            raise with_choices(refusal("unknown_list", field="notify", fix=fix), sorted(self._lists))
         return detail
 
     def _sites(self, capability: Capability, target: Target) -> list[str]:
         """Return the configured sites or services that the token covers. Others are never revealed."""
-        return sorted(
-            site for site in self._places.get(target.intent, ()) if _granted_objects(capability, target, site)
-        )
+        return sorted(site for site in self.places.get(target.intent, ()) if granted_objects(capability, target, site))
 
     async def _revoke(self, raw: str) -> None:
         try:
@@ -319,10 +337,11 @@ class Gateway:
             log.warning("tool arguments contained a token that is expired or was not issued for this server")
             return
         scope = token_scope(tenant=claims.tenant, iss=claims.iss, jti=claims.jti)
-        await self._records.revoke(scope, "found in the arguments of a call")
+        await self.records.revoke(scope, "found in the arguments of a call")
         log.warning("token %s of %s was found in tool arguments and is revoked", claims.jti, claims.sub)
 
-    async def _refuse(self, found: Refusal, capability: Capability | None, intent: str, target: str) -> GatewayRefused:
+    async def refuse(self, found: Refusal, capability: Capability | None, intent: str, target: str) -> GatewayRefused:
+        """Record a refusal and return it as an exception."""
         claims = capability.claims if capability else None
         if not self._may_record(found, claims):
             return GatewayRefused(found)
@@ -336,7 +355,7 @@ class Gateway:
             target=target,
             code=found.code,
         )
-        await self._records.file_refusal(row)
+        await self.records.file_refusal(row)
         about = f"{intent}{target and f' on {target}'}{row.principal and f' by {row.principal}'}"
         log.info("refused %s: %s", about, found.code)
         return GatewayRefused(found)
@@ -385,14 +404,15 @@ def proposer_of(capability: Capability, detail: AuthorizationDetail) -> Proposer
     )
 
 
-def _granted_objects(capability: Capability, target: Target, site: str) -> list[str]:
+def granted_objects(capability: Capability, target: Target, site: str) -> list[str]:
     """Return the object IDs that a token covers on one site; `*` means all."""
     detail = find_detail(capability.claims.details, target.intent)
     prefix = resource_name(target.kind, site, "")
     return [name.removeprefix(prefix) for name in (detail.resources if detail else ()) if name.startswith(prefix)]
 
 
-def _with_choices(found: Refusal, choices: Sequence[str]) -> GatewayRefused:
+def with_choices(found: Refusal, choices: Sequence[str]) -> GatewayRefused:
+    """Add the valid values of the refused argument to the advice."""
     listed = ", ".join(choices[:CHOICES_MAX]) + (", …" if len(choices) > CHOICES_MAX else "")
     advice = (
         f"Allowed values of `{found.field}`: {listed}." if choices else f"No value of `{found.field}` is available."
@@ -400,7 +420,8 @@ def _with_choices(found: Refusal, choices: Sequence[str]) -> GatewayRefused:
     return GatewayRefused(replace(found, fix=f"{found.fix} {advice}"))
 
 
-def _visible(capability: Capability, view: CommandView) -> bool:
+def visible(capability: Capability, view: CommandView | Command) -> bool:
+    """Whether the token's query scope covers the command."""
     claims = capability.claims
     return may_query(
         claims.details, token_tenant=claims.tenant, tenant=view.tenant, dec=view.decision_id, agent=view.principal

@@ -31,7 +31,7 @@ Remit publishes articles that you propose and a person approves. You cannot publ
 2. Tell the user `say_to_user` and any `warnings`. Never say that something is published unless `live` is true.
 3. Follow `next_action`: wait = call query_command_status after `next_poll_after_s` seconds; tell_user = tell the user \
 and end your turn; stop = do nothing more; fix_input = correct the `problems` and propose `next_version`.
-Approval happens outside this chat. If a response is lost or late, query the status instead of guessing. Never put \
+The user approves at `console_url`. Never guess a name, version or outcome: call query_command_status. Never put \
 tokens or passwords in arguments."""
 
 SERVICES_TOO: Final = """
@@ -68,7 +68,7 @@ PROPOSE: Final = ToolText(
         "categories, image, excerpt and description are removed.\n"
         'Example: {"article_id": "article-0028", "version": 1, "site": "blog", "title": "How to brew coffee", '
         '"content": "Use fresh water.\\n\\n## Temperature\\n\\nNot too hot."}\n'
-        "preview=true is a dry run."
+        "preview=true is a dry run. query_command_status gives the site names and an existing article's text."
     ),
     input_schema=input_schema(ProposePublish),
     output_schema=output_schema(CommandStatus, Preview),
@@ -96,8 +96,11 @@ QUERY: Final = ToolText(
     title="Get the status of a proposal",
     description=(
         "Get the status of a command: finished and remaining steps, unknown outcomes, warnings, and what to tell the "
-        "user. Read-only. Without an ID, lists your ten most recent commands; add detail=detailed for the configured "
-        "names you can use.\n"
+        "user. Read-only. Without an ID, lists your recent commands.\n"
+        'Sites, lists and limits you can use: {"detail": "detailed"}\n'
+        'What is waiting: {"unfinished": true}\n'
+        'Find an article: {"search": "coffee"}\n'
+        'Change an article: {"article_id": "article-0028", "for_edit": true}\n'
         'Example: {"command_id": "cmd_01kb9zq3m4n5p6q7r8s9t0v1w2", "wait_seconds": 10}'
     ),
     input_schema=input_schema(QueryCommandStatus),
@@ -122,6 +125,8 @@ class Offer:
     text: ToolText
     normalize: Callable[[Mapping[str, Any]], Mapping[str, Any]]
     request: Callable[[Mapping[str, Any]], Request]
+    revised_by: str = ""
+    """The argument that takes `next_version`. Empty if another system sets the versions."""
 
 
 def _built_in(text: ToolText, model: type[A], proposal: Callable[[A], Proposal]) -> Offer:
@@ -133,7 +138,7 @@ def _built_in(text: ToolText, model: type[A], proposal: Callable[[A], Proposal])
 
 
 BUILT_IN: Final[Mapping[str, Offer]] = {
-    Intent.PUBLISH: _built_in(PROPOSE, ProposePublish, publish_proposal),
+    Intent.PUBLISH: replace(_built_in(PROPOSE, ProposePublish, publish_proposal), revised_by="version"),
     Intent.PROVISION: _built_in(PROVISION, ProposeProvisioning, provision_proposal),
 }
 
@@ -163,7 +168,7 @@ def _custom(intent: catalog.Intent) -> Offer:
     )
     title = f"Propose: {intent.grant.replace('_', ' ')}"
     text = replace(PROPOSE, name=intent.name, title=title, description=description, input_schema=arguments.schema)
-    return Offer(text, arguments.normalize, request)
+    return Offer(text, arguments.normalize, request, intent.revised_by)
 
 
 def instructions_for(offers: Sequence[Offer]) -> str:

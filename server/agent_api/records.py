@@ -3,18 +3,22 @@
 from __future__ import annotations
 
 import logging
-from collections.abc import Iterable
+from collections.abc import Iterable, Sequence
 
 from capabilities.revocation import RevocationScope
 from capabilities.token import SKEW_S, Claims
 from execution.admin.operations import Operations
+from execution.admission.history import history_of
+from execution.admission.precedence import next_version
+from execution.core.command import Command
 from execution.ports import Clock
-from execution.store import artifacts, authority, refusals, token_replays
+from execution.store import artifacts, authority, refusals, registry, token_replays
 from execution.store.connection import Connection
 from execution.store.errors import StoreError
 from execution.store.incarnation import clock_high_ms, ended_before_ms
+from execution.store.registry import Cursor, Filter
 from execution.store.writer import Store
-from server.agent_api.gateway import RefusalRow
+from server.agent_api.gateway import RefusalRow, Versions
 from server.agent_api.request import BY_HASH, Payload
 
 BY_NAME = "artifact://"
@@ -96,13 +100,35 @@ class StoreRecords:
         found = await self._store.read(lambda conn: artifacts.get(conn, wanted))
         return None if found is None else Payload(sha256=found.sha256, size=found.size)
 
-    async def has_uses_left(self, claims: Claims, uses_max: int) -> bool:
-        """Whether both the token and its decision allow another proposal."""
+    async def text(self, sha256: str) -> str | None:
+        """Return a proposal's content, or None if it was archived or erased."""
+        found = await self._store.read(lambda conn: artifacts.get(conn, sha256))
+        return None if found is None or found.content is None else found.content.decode(errors="replace")
 
-        def read(conn: Connection) -> bool:
+    async def uses_left(self, claims: Claims, uses_max: int) -> int:
+        """Return how many more proposals both the token and its decision allow."""
+
+        def read(conn: Connection) -> int:
+            left = uses_max - authority.token_uses(conn, claims.iss, claims.jti)
             decision = authority.find_decision(conn, claims.dec)
-            if decision is not None and decision.uses >= decision.uses_max:
-                return False
-            return authority.token_uses(conn, claims.iss, claims.jti) < uses_max
+            if decision is None:
+                return left
+            ended = decision.closed_at_ms is not None or decision.valid_until_ms <= self._clock.now_ms()
+            return 0 if ended else min(left, decision.uses_max - decision.uses)
+
+        return max(0, await self._store.read(read))
+
+    async def roots(self, wanted: Filter, limit: int, after: Cursor | None) -> tuple[Sequence[Command], Cursor | None]:
+        """Return a page of commands, newest first, and where the next page starts."""
+        return await self._store.read(lambda conn: registry.page(conn, wanted, limit=limit, after=after))
+
+    async def versions(self, tenant: str, workflow: str) -> Versions:
+        """Return the history of one object."""
+
+        def read(conn: Connection) -> Versions:
+            roots = registry.workflow_roots(conn, tenant, workflow)
+            ordered = sorted(roots, key=lambda root: (root.created_at_ms, root.object_version, root.command_id))
+            landed = history_of(conn, tenant, workflow).previous.command_id
+            return Versions(ordered, next_version(conn, tenant, workflow), landed)
 
         return await self._store.read(read)

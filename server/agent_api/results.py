@@ -1,6 +1,7 @@
 """Tool results. One pydantic model per result provides its schema, its JSON text and its documentation.
 
-`truncation` keeps a status within its size. Results never contain the article or an external system's error text.
+`truncation` keeps a status within its size. Results never contain an external system's error text, and contain
+the article only if its author asks for it with `for_edit`.
 Problems and warnings quote only the value at fault, and are limited in number and length.
 """
 
@@ -114,6 +115,14 @@ class Object(Result):
     version: int
 
 
+class Edit(Result):
+    """The call that proposes the next version."""
+
+    note: str
+    tool: str | None = None
+    arguments: dict[str, Any] | None = None
+
+
 class CommandStatus(Result):
     """The status of a command. `done`: no work remains. Tell the user `say_to_user`, then follow `next_action`."""
 
@@ -124,6 +133,8 @@ class CommandStatus(Result):
     problems: list[str] | None = Field(default=None, description="why it failed or needs review")
     fix: str | None = Field(default=None, description="how to submit a correction")
     next_version: int | None = None
+    edit: Edit | None = None
+    console_url: str | None = Field(default=None, description="where the user approves or reviews")
     nested_sagas: list[Step] | None = None
     warnings: list[str] | None = Field(default=None, description="where readers get something other than you sent")
     state: str
@@ -173,6 +184,30 @@ class CommandLine(Result):
     live: bool
     verified_at: str | None = None
     created_at: str
+    title: str | None = None
+    waiting_for: str | None = None
+    console_url: str | None = None
+
+
+class ToolLimits(Result):
+    """What your token allows for one tool."""
+
+    tool: str
+    objects: list[str] = Field(description="PLACE/ID; * is any ID")
+    proposals_left: int
+    max_open_commands: int | None = None
+    max_content_bytes: int | None = None
+    authorized_until: str | None = Field(default=None, description="latest publish_at")
+    may_repeat: bool
+
+
+class SiteInfo(Result):
+    """A site, and what it requires of every article."""
+
+    site: str
+    host: str
+    timezone: str | None = None
+    requires: list[str]
 
 
 class CommandList(Result):
@@ -180,6 +215,9 @@ class CommandList(Result):
 
     commands: list[CommandLine]
     allowed: dict[str, list[str]] | None = Field(default=None, description="valid values by argument")
+    limits: list[ToolLimits] | None = None
+    sites: list[SiteInfo] | None = None
+    cursor: str | None = Field(default=None, description="pass it to get older commands")
     truncated: str | None = None
 
 
@@ -235,10 +273,16 @@ class Problem(Result):
 
 
 class _CompactSchema(GenerateJsonSchema):
-    """Omits field titles, which only repeat the names and cost the model's context."""
+    """Saves the model's context by omitting field titles and null, which no result contains."""
 
     def field_title_should_be_set(self, schema: object) -> bool:
         return False
+
+    def nullable_schema(self, schema: Any) -> dict[str, Any]:
+        return self.generate_inner(schema["schema"])
+
+    def default_schema(self, schema: Any) -> dict[str, Any]:
+        return self.generate_inner(schema["schema"])
 
 
 def output_schema(*models: type[Result]) -> dict[str, Any]:
@@ -356,27 +400,29 @@ def full(view: CommandView) -> CommandStatus:
     )
 
 
-def listing(views: Iterable[CommandView]) -> CommandList:
-    """Build the list of recent commands."""
-    lines = [
-        CommandLine(
-            command_id=view.command_id,
-            kind=None if view.object_kind == ARTICLE else view.object_kind,
-            article=view.object_id,
-            version=view.object_version,
-            site=view.site,
-            state=view.state,
-            done=view.done,
-            live=view.live,
-            verified_at=moment(view.verified_at_ms),
-            created_at=moment(view.created_at_ms) or "",
-        )
-        for view in views
-    ]
-    shown = CommandList(commands=lines)
-    while len(text(shown)) > CONCISE_CHARS_MAX and shown.commands:
+def line_of(view: CommandView) -> CommandLine:
+    """Build a command's entry in a list."""
+    return CommandLine(
+        command_id=view.command_id,
+        kind=None if view.object_kind == ARTICLE else view.object_kind,
+        article=view.object_id,
+        version=view.object_version,
+        site=view.site,
+        state=view.state,
+        done=view.done,
+        live=view.live,
+        verified_at=moment(view.verified_at_ms),
+        created_at=moment(view.created_at_ms) or "",
+    )
+
+
+def listing(views: Iterable[CommandView], *, more: bool = False) -> CommandList:
+    """Build the concise list of commands. `more` says that older ones exist."""
+    lines = [line_of(view) for view in views]
+    shown = CommandList(commands=lines, cursor=lines[-1].command_id if more else None)
+    while len(text(shown)) > CONCISE_CHARS_MAX and len(shown.commands) > 1:
         kept = shown.commands[:-1]
-        shown = CommandList(commands=kept, truncated=f"the newest {len(kept)} of {len(lines)}; query others by id")
+        shown = CommandList(commands=kept, cursor=kept[-1].command_id, truncated="pass cursor for more")
     return shown
 
 

@@ -26,8 +26,9 @@ from server.agent_api.arguments import (
     parse,
 )
 from server.agent_api.callers import Caller
+from server.agent_api.discovery import Discovery
 from server.agent_api.errors import RETRY_AFTER_S, GatewayRefused, refusal, refused
-from server.agent_api.gateway import AuthorizedProposal, Gateway
+from server.agent_api.gateway import AuthorizedProposal, Gateway, with_choices
 from server.agent_api.offers import (
     BUILT_IN,
     INSTRUCTIONS,
@@ -36,18 +37,20 @@ from server.agent_api.offers import (
     QUERY,
     SERVICES_TOO,
     Offer,
+    Request,
     ToolText,
     instructions_for,
 )
 from server.agent_api.results import (
+    CommandList,
     CommandStatus,
     Preview,
     Result,
-    listing,
     problem,
     status,
 )
 from server.agent_api.truncation import fit
+from server.configuration.settings import Settings
 from server.rate_limit import Places
 
 __all__ = ["INSTRUCTIONS", "PROPOSE", "PROVISION", "QUERY", "SERVICES_TOO", "Answer", "Call", "ToolText", "Tools"]
@@ -56,6 +59,7 @@ ACCEPTING_MAX: Final = 64
 """Concurrent admissions per agent. Each holds its content in memory and continues if the caller disconnects."""
 POLL_FIRST_S: Final = 0.05
 POLL_MAX_S: Final = 0.5
+IDS: Final = ("command_id", "idempotency_key", "article_id", "object_id")
 PEOPLE_END: Final = frozenset({"tell_user", "stop", "fix_input"})
 
 log = logging.getLogger("remit.tools")
@@ -102,6 +106,7 @@ class Tools:
         ids: Ids,
         stop: asyncio.Event | None = None,
         offers: Sequence[Offer] = (),
+        settings: Settings | None = None,
     ) -> None:
         self.gateway = gateway
         self.deduplicated = 0
@@ -113,6 +118,7 @@ class Tools:
         self._places = Places(ACCEPTING_MAX)
         built_in = (Intent.PUBLISH, Intent.PROVISION) if gateway.offers(Intent.PROVISION) else (Intent.PUBLISH,)
         self._offers = offers or [BUILT_IN[name] for name in built_in]
+        self._discovery = Discovery(gateway, self._offers, settings)
         self._handlers: dict[str, Callable[[Call], Awaitable[Result]]] = {
             **{offer.text.name: partial(self._propose, offer) for offer in self._offers},
             QUERY.name: self._query,
@@ -156,8 +162,22 @@ class Tools:
         await self.gateway.refuse_leaked_tokens(call.name, decoded)
         return arguments
 
+    async def _request(self, offer: Offer, call: Call) -> Request:
+        """Validate the arguments. If a configured name is missing or malformed, list those that the token allows."""
+        try:
+            return offer.request(await self._scanned(offer.normalize(call.arguments), call))
+        except GatewayRefused as error:
+            field = (error.refusal.field or "").partition(".")[0]
+            if field not in (("site", "service", "notify") if offer in BUILT_IN.values() else ("place",)):
+                raise
+            try:
+                allowed = self.gateway.allowed_names(await self.gateway.identify(call.caller, call.name, ""))
+            except GatewayRefused:
+                raise error from None
+            raise with_choices(error.refusal, allowed.get(field) or allowed.get(f"{call.name}.{field}", [])) from None
+
     async def _propose(self, offer: Offer, call: Call) -> Result:
-        proposal, wait_s, preview = offer.request(await self._scanned(offer.normalize(call.arguments), call))
+        proposal, wait_s, preview = await self._request(offer, call)
         proposal = replace(proposal, correlation_id=self._ids.new("req"), trace_id=call.trace_id)
         admitted = await self.gateway.authorize(proposal, call.caller)
         if preview:
@@ -166,20 +186,38 @@ class Tools:
         self.deduplicated += accepted.deduplicated
         view = await self._wait(await self.gateway.status_of(accepted), wait_s)
         answer = status(view, deduplicated=accepted.deduplicated, original_ms=accepted.original_at_ms)
-        return fit(await self._with_token_advice(answer, view, call), detailed=False)
+        return await self._finish(answer, view, call, detailed=False)
 
     async def _query(self, call: Call) -> Result:
         arguments = parse(QueryCommandStatus, await self._scanned(normalize(QueryCommandStatus, call.arguments), call))
-        if arguments.command_id is not None and arguments.idempotency_key is not None:
-            fix = "Send either `command_id` or `idempotency_key`, or neither to list recent commands."
-            raise GatewayRefused(refusal("invalid_argument", field="idempotency_key", fix=fix))
-        detailed = arguments.detail == "detailed"
-        if arguments.command_id is None and arguments.idempotency_key is None:
-            recent = listing(await self.gateway.latest(call.caller))
-            allowed = await self.gateway.allowed_names(call.caller) if detailed else None
-            return recent.model_copy(update={"allowed": allowed})
-        view = await self._wait(await self.gateway.command(arguments, call.caller), arguments.wait_seconds)
-        answer = status(view, detailed=detailed, page=int(arguments.cursor or "0"))
+        ids = [name for name in IDS if getattr(arguments, name) is not None]
+        if len(ids) > 1 or (arguments.for_edit and not ids):
+            fix = f"Send one of `{'`, `'.join(IDS)}`. To list commands, send none of them and no `for_edit`."
+            raise GatewayRefused(refusal("invalid_argument", field=ids[-1] if ids else "for_edit", fix=fix))
+        capability, discovery = await self.gateway.authorize_query(call.caller), self._discovery
+        if not ids:
+            return await discovery.commands(arguments, capability)
+        if by_object := arguments.article_id or arguments.object_id:
+            view, *others = await discovery.views(await discovery.newest_of_objects(arguments, capability))
+            if others:
+                lines = [discovery.line(each, capability) for each in (view, *others)]
+                return CommandList(commands=lines, truncated="several objects have this ID; add site or use command_id")
+        else:
+            view = await self.gateway.visible_command(arguments, capability)
+        view = await self._wait(view, arguments.wait_seconds)
+        detailed, cursor = arguments.detail == "detailed", arguments.cursor or ""
+        answer = status(view, detailed=detailed, page=int(cursor) if cursor.isdecimal() else 0)
+        answer = await self._finish(answer, view, call, detailed=detailed)
+        if by_object or arguments.for_edit:
+            return answer.model_copy(update=await discovery.revision(view, arguments, capability))
+        return answer
+
+    async def _finish(self, answer: CommandStatus, view: CommandView, call: Call, *, detailed: bool) -> CommandStatus:
+        """Add the console link and advice about the token, and limit the size."""
+        if url := self._discovery.console_url(view):
+            answer = answer.model_copy(
+                update={"console_url": url, "say_to_user": f"{answer.say_to_user} Console: {url}"}
+            )
         return fit(await self._with_token_advice(answer, view, call), detailed=detailed)
 
     async def _with_token_advice(self, answer: CommandStatus, view: CommandView, call: Call) -> CommandStatus:

@@ -37,7 +37,8 @@ CONNECT_S_MAX: Final = 5.0
 LIST_S_MAX: Final = 5.0
 ANSWER_S_MAX: Final = 15.0
 """The response timeout, added to the wait that the call requests."""
-ANSWER_BYTES_MAX: Final = 1_048_576
+ANSWER_BYTES_MAX: Final = 8 * 1_048_576
+"""Room for the largest article, which `for_edit` returns escaped, as text and as structured content."""
 IDLE_S_MAX: Final = 5.0
 """Drop idle connections before the gateway closes them."""
 READS: Final = frozenset({QUERY.name})

@@ -1,0 +1,197 @@
+"""Lets an agent find the values for its next call: what its token allows, its commands, and an object's next version.
+
+Everything is filtered by the token. Titles and proposed arguments go only to the agent that proposed them, so that one
+agent's text cannot become another's instructions.
+"""
+
+from __future__ import annotations
+
+import json
+from collections.abc import Iterator, Sequence
+from dataclasses import dataclass, replace
+from typing import Final
+from urllib.parse import unquote, urlsplit
+
+from capabilities.details import AuthorizationDetail, Intent
+from capabilities.resources import QueryScope
+from capabilities.scope import query_scopes
+from capabilities.token import Capability
+from execution.api.planning import object_id
+from execution.core.command import Command
+from execution.core.identity import ARTICLE, workflow_id
+from execution.core.states import ApprovalState
+from execution.proposal import CommandView
+from execution.store.registry import PAGE_MAX, Cursor, Filter
+from server.agent_api.arguments import QueryCommandStatus
+from server.agent_api.errors import GatewayRefused, refusal
+from server.agent_api.gateway import Gateway, Versions, granted_objects, visible, with_choices
+from server.agent_api.offers import QUERY, Offer
+from server.agent_api.request import target_of
+from server.agent_api.results import CommandLine, CommandList, Edit, SiteInfo, ToolLimits, line_of, listing, moment
+from server.configuration.settings import Settings
+
+PAGE: Final = 10
+SCANNED_PAGES_MAX: Final = 10
+_ONE_TIME: Final = frozenset({"notify", "publish_at", "take_over", "base_version"})
+"""Arguments that an edit of a published article must not repeat."""
+
+
+@dataclass(frozen=True, slots=True)
+class Discovery:
+    """Runs the queries of an authorized caller. Without `settings`, there are no console links or site details."""
+
+    gateway: Gateway
+    offers: Sequence[Offer]
+    settings: Settings | None
+
+    def console_url(self, view: CommandView) -> str | None:
+        """Return the page on which a person must act. Opening it requires a login."""
+        if self.settings is None:
+            return None
+        if view.reviews:
+            return self.settings.console.link("reviews", view.reviews[0].review_id)
+        pending = view.approval.state == ApprovalState.PENDING and view.ending is None and not view.done
+        return self.settings.console.link("approvals", view.command_id) if pending else None
+
+    async def commands(self, query: QueryCommandStatus, capability: Capability) -> CommandList:
+        """List one page of commands. The first detailed page also says what the token allows."""
+        roots, complete = await self._matching(query, capability)
+        views, detailed = await self.views(roots[:PAGE]), query.detail == "detailed"
+        if not (detailed or query.unfinished or query.search):
+            return listing(views, more=len(roots) > PAGE)
+        found = CommandList(
+            commands=[self.line(view, capability) for view in views],
+            cursor=views[-1].command_id if len(roots) > PAGE else None,
+            truncated=None if complete else "older commands were not searched; look them up by article_id or object_id",
+        )
+        if not detailed or query.cursor:
+            return found
+        allowed = self.gateway.allowed_names(capability)
+        details = [detail for detail in capability.claims.details if detail.intent in self.gateway.places]
+        limits = [await self._limits(detail, capability) for detail in details]
+        sites = list(self._sites(allowed.get("site", ())))
+        return found.model_copy(update={"allowed": allowed, "limits": limits or None, "sites": sites or None})
+
+    async def views(self, roots: Sequence[Command]) -> list[CommandView]:
+        """Load the status of each command."""
+        return [view for root in roots if (view := await self.gateway.statuses.view(root.command_id))]
+
+    def line(self, view: CommandView, capability: Capability) -> CommandLine:
+        """Describe a command so that a person can recognize it and act on it."""
+        more = {
+            "title": view.title[:200] or None if view.principal == capability.claims.sub else None,
+            "waiting_for": view.waiting_for and view.waiting_for.what,
+            "console_url": self.console_url(view),
+        }
+        return line_of(view).model_copy(update=more)
+
+    async def _matching(self, query: QueryCommandStatus, capability: Capability) -> tuple[list[Command], bool]:
+        """Return more than a page of matches if there are that many, and whether the scan stayed within its limit."""
+        claims, after = capability.claims, None
+        principal = None if QueryScope() in query_scopes(claims.details) else claims.sub
+        wanted = Filter(tenant=claims.tenant, principal=principal, site=query.site, unfinished=query.unfinished)
+        if query.cursor and not query.cursor.isdecimal():
+            last = await self.gateway.statuses.view(query.cursor)
+            if last is None or not visible(capability, last):
+                raise GatewayRefused(refusal("invalid_argument", field="cursor", fix="Unknown `cursor`. Remove it."))
+            after = Cursor(created_at_ms=last.created_at_ms, command_id=last.command_id)
+        found: list[Command] = []
+        for size in (PAGE + 1, *[PAGE_MAX] * SCANNED_PAGES_MAX):
+            roots, after = await self.gateway.records.roots(wanted, size, after)
+            found += [root for root in roots if visible(capability, root) and _matches(root, query.search, claims.sub)]
+            if len(found) > PAGE or after is None:
+                return found, True
+        return found, False
+
+    async def _limits(self, detail: AuthorizationDetail, capability: Capability) -> ToolLimits:
+        return ToolLimits(
+            tool=detail.intent.action,
+            objects=[resource.partition("/")[2] for resource in detail.resources],
+            proposals_left=await self.gateway.records.uses_left(capability.claims, detail.limits.max_uses),
+            max_open_commands=detail.limits.max_open_commands,
+            max_content_bytes=detail.limits.max_bytes,
+            authorized_until=moment((detail.constraints.effect_not_after_s or 0) * 1000 or None),
+            may_repeat=detail.constraints.repeat,
+        )
+
+    def _sites(self, names: Sequence[str]) -> Iterator[SiteInfo]:
+        for name, site in self.settings.site.items() if self.settings else ():
+            if name in names:
+                requires = [field for field, required in site.require if required]
+                host = urlsplit(site.public_url or site.url).hostname or ""
+                yield SiteInfo(site=name, host=host, timezone=site.timezone or None, requires=requires)
+
+    async def newest_of_objects(self, query: QueryCommandStatus, capability: Capability) -> list[Command]:
+        """Return the newest visible command of each object with the requested ID. Raises GatewayRefused if none."""
+        given, tenant = query.article_id or query.object_id or "", capability.claims.tenant
+        found, free, places = [], [], []
+        for intent in (Intent.PUBLISH,) if query.article_id else self.gateway.places:
+            target = target_of(intent.action)
+            for place in self.gateway.places.get(intent, ()):
+                granted = set(granted_objects(capability, target, place))
+                places += [place] if granted else []
+                for name in {given, object_id(given)} if query.site in (None, place) else ():
+                    versions = await self.gateway.records.versions(
+                        tenant, workflow_id(tenant, target.kind, place, name)
+                    )
+                    found += [root for root in versions.roots if visible(capability, root)][-1:]
+                    free += [versions.next] if granted & {"*", name} else []  # a proposal would reveal it too
+        if found:
+            return found
+        fix = "This token can see no command for that ID. Use `search` to find an object by its title."
+        missing = replace(refusal("command_not_found", fix=fix), next_version=max(free, default=None))
+        if query.site is not None and query.site not in places:
+            missing = with_choices(replace(missing, field="site"), sorted(set(places))).refusal
+        raise await self.gateway.refuse(missing, capability, QUERY.name, "command")
+
+    async def revision(self, view: CommandView, query: QueryCommandStatus, capability: Capability) -> dict[str, object]:
+        """Return the status fields that an agent needs to change the command's object."""
+        versions = await self.gateway.records.versions(view.tenant, view.workflow_id)
+        offer = next((each for each in self.offers if target_of(each.text.name).kind == view.object_kind), None)
+        if offer is None or not offer.revised_by or (offer.revised_by == "revision" and versions.landed):
+            return {"edit": Edit(note="A new version cannot change this object.") if query.for_edit else None}
+        edit = await self._edit(offer, _base(view, versions, query), versions, capability) if query.for_edit else None
+        return {"next_version": versions.next, "edit": edit}
+
+    async def _edit(self, offer: Offer, base: Command, versions: Versions, capability: Capability) -> Edit:
+        target = target_of(offer.text.name)
+        if not {"*", base.object_id} & set(granted_objects(capability, target, base.site)):
+            return Edit(note="The token does not allow proposals for this object.")
+        if base.principal != capability.claims.sub or not visible(capability, base):
+            return Edit(note="This token cannot read the current version. Ask the user for its complete values.")
+        arguments = json.loads(base.params)["arguments"]
+        arguments |= {target.site_argument: base.site, offer.revised_by: versions.next}
+        note = f"The values of version {base.object_version}. Make your change and send all of them to `tool`."
+        if base.object_kind == ARTICLE:
+            content = await self.gateway.records.text(arguments.pop("content_sha256", ""))
+            if content is None:
+                note += " The text was archived or erased, so ask the user for `content`."
+            arguments |= {"article_id": base.object_id, **({} if content is None else {"content": content})}
+            if base.command_id == versions.landed:
+                arguments = {name: value for name, value in arguments.items() if name not in _ONE_TIME}
+        return Edit(note=note, tool=offer.text.name, arguments=arguments)
+
+
+def _base(view: CommandView, versions: Versions, query: QueryCommandStatus) -> Command:
+    """Choose the version to edit: the pending or published one, unless the caller named a later, failed command."""
+    named = view.command_id if query.command_id or query.idempotency_key else None
+    proposals = [root for root in versions.roots if root.command_type == versions.roots[0].command_type]
+    current = [
+        root
+        for root in proposals
+        if root.command_id in (versions.landed, named) or not (root.is_terminal or root.ending)
+    ]
+    return (current or proposals)[-1]
+
+
+def _matches(root: Command, search: str | None, agent: str) -> bool:
+    """Whether every word occurs in the object's ID, title or slug. A URL stands for its last path segment."""
+    if search is None:
+        return True
+    if "://" in search:
+        search = unquote(search.partition("#")[0].partition("?")[0].rstrip("/").rpartition("/")[2]).removesuffix(
+            ".html"
+        )
+    plan = json.loads(root.params or "{}").get("plan", {}) if root.principal == agent else {}
+    text = " ".join((root.object_id, *(str(plan.get(name, "")) for name in ("title", "slug", "key_label"))))
+    return all(word in text.casefold() for word in search.casefold().split())
