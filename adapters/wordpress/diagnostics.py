@@ -29,14 +29,16 @@ _SAMPLE_POST: Final = b'{"content":"<!-- wp:paragraph --><p><a href=\\"https://e
 _LOCATION: Final = re.compile(r"(?:https?://[\w.:\[\]-]{1,253})?(?:/[\w./~%-]{0,200})?(?=[?#]|$)", re.ASCII)
 _API_SUFFIX: Final = re.compile(r"/(?:wp-json/.*|index\.php)$")
 _ROLE: Final = "Give the account the Editor role in WordPress."
-_LOGIN: Final = "Check user in remit.toml, and save a new application password (Users > Profile) in password_file."
+LOGIN_ADVICE: Final = (
+    "Check user in remit.toml, and save a new application password (Users > Profile) in password_file."
+)
 _HEADER: Final = (
     "Configure the web server and any reverse proxy to pass the Authorization header to PHP "
     "(Apache: CGIPassAuth On; nginx: fastcgi_param HTTP_AUTHORIZATION $http_authorization)."
 )
 _COPY_PLUGIN: Final = f"Copy {PLUGIN} into the site's wp-content/mu-plugins folder."
 _FIXES: Final = {
-    "not_authorised": f"{_LOGIN} If they are correct, the header is being removed. {_HEADER}",
+    "not_authorised": f"{LOGIN_ADVICE} If they are correct, the header is being removed. {_HEADER}",
     "cannot_publish": f"The account cannot publish posts. {_ROLE}",
     "cannot_see_others": f"The account cannot see other users' drafts, so Remit cannot rule out duplicates. {_ROLE}",
     "cannot_upload": f"The account cannot upload images. {_ROLE}",
@@ -95,7 +97,7 @@ async def _login_failure(system: HttpSystem, reply: Reply) -> tuple[str, str]:
     if not code:
         return "the web server requires a login of its own", "Exempt the REST API from the site's password protection."
     if code in ("incorrect_password", "invalid_username", "invalid_email"):
-        return "WordPress rejected the user name or application password", _LOGIN
+        return "WordPress rejected the user name or application password", LOGIN_ADVICE
     index = await _read(system, "/wp-json/", {"_fields": "authentication"})
     methods = index.get("authentication")
     if code.startswith("application_passwords_disabled") or (
@@ -109,7 +111,7 @@ async def _login_failure(system: HttpSystem, reply: Reply) -> tuple[str, str]:
         case False:
             return "the Authorization header does not reach WordPress", _HEADER
         case True:
-            return "WordPress rejected the user name or application password", _LOGIN
+            return "WordPress rejected the user name or application password", LOGIN_ADVICE
         case _:
             return "the password is wrong or the Authorization header is removed", _FIXES["not_authorised"]
 

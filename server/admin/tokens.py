@@ -259,6 +259,14 @@ async def issue(
     return raw, claims
 
 
+async def check_issuable(at: Installation, decision: DecisionRecord, request: TokenRequest) -> None:
+    """Raise the error that `issue` would, without counting or returning a token."""
+    issuer = issuer_of(at)
+    await _check_revoked(at, decision, request, issuer.key.kid)
+    now_ms = await at.store.read(lambda conn: judged_ms(conn, at.clock.now_ms()))
+    issuer.issue(decision, request, now_s=now_ms // 1000, new_id=lambda: at.ids.new("tok"))
+
+
 def _default_effects_until_s(at: Installation, request: TokenRequest, now_ms: int) -> int:
     """Return a limit that outlasts the approval period. Like that period, it does not count freeze windows.
 

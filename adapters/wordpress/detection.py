@@ -1,0 +1,134 @@
+"""Finds the WordPress site behind a pasted URL, tests an account and reads the site's settings. Changes nothing."""
+
+from __future__ import annotations
+
+import base64
+import re
+from contextlib import aclosing
+from dataclasses import dataclass
+from typing import Final
+from urllib.parse import urljoin, urlsplit
+
+from adapters.transport.network import LOOPBACK, Network
+from adapters.transport.responses import NoReply, Reply, Unreadable
+from adapters.wordpress.posts import error_code, parse_answer
+from adapters.wordpress.rest import API, WordPressReader
+from adapters.wordpress.transport import REDIRECTS, WordPressHttp
+from capabilities.strict_json import JsonValue
+from execution.core.quiescence import Bounds
+from execution.text.timestamps import NotAMoment, zone_named
+
+REQUESTS_MAX: Final = 12
+_INDEX: Final = {"_fields": "namespaces,home,timezone_string,gmt_offset"}
+_INSIDE_SITE: Final = re.compile(r"/(?:wp-admin|wp-json|wp-content|[^/]+\.php)(?:/.*)?$")
+_SLUG_ONLY: Final = re.compile(r"(?:/index\.php)?/%postname%(?:/|\.html?)?")
+
+
+class SiteNotFound(Exception):
+    """No REST API responded at `url`. `code` is a transport error, or `other_host` if `url` is a redirect target."""
+
+    def __init__(self, code: str, url: str) -> None:
+        super().__init__(code)
+        self.code = code
+        self.url = url
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class DetectedSite:
+    """A site's settings. `permalinks` is an example for people; `public_url` and `timezone` are empty if unknown."""
+
+    url: str
+    permalinks: str
+    public_url: str
+    timezone: str
+    plugin: bool
+
+
+def site_url(pasted: str) -> str:
+    """Reduce a URL from an address bar to the site's URL, with HTTPS unless it is local. Raises ValueError."""
+    text = pasted.strip("<>\"'“”\ufeff\u200b\xa0 \t\r\n")
+    parts = urlsplit(text if re.match(r"\w+://", text) else f"//{text.lstrip('/')}")
+    host = (parts.hostname or "").encode("idna").decode()
+    if parts.scheme not in ("", "http", "https") or not re.fullmatch(r"[\w.:-]+", host) or parts.username is not None:
+        raise ValueError("not a site URL")
+    scheme = parts.scheme or "http" if host in LOOPBACK else "https"
+    default = parts.port is None or (parts.scheme or scheme, parts.port) in (("http", 80), ("https", 443))
+    netloc = (f"[{host}]" if ":" in host else host) + ("" if default else f":{parts.port}")
+    return f"{scheme}://{netloc}{_INSIDE_SITE.sub('', parts.path).rstrip('/')}"
+
+
+async def locate(url: str, network: Network) -> str:
+    """Return the URL that serves the REST API, trying redirects and parent paths. Raises SiteNotFound, ValueError.
+
+    No credential is sent, and no redirect to another domain is followed, because the password goes to the result.
+    """
+    tried: set[str] = set()
+    while len(tried) < REQUESTS_MAX and url not in tried:
+        tried.add(url)
+        async with aclosing(WordPressHttp(url, bounds=Bounds(), headers={}, network=network)) as http:
+            reply = await http.get("/wp-json/", _INDEX)
+        if isinstance(reply, NoReply):
+            raise SiteNotFound(reply.code, url)
+        index = _document(reply)
+        if isinstance(index, dict) and "namespaces" in index:
+            return _without_page(url, str(index.get("home", url)))
+        if reply.status in (401, 403) and error_code(reply.body, reply.status):  # the API requires a login
+            return url
+        target = site_url(urljoin(url, reply.headers.get("location", ""))) if reply.status in REDIRECTS else url
+        if _domain(target) != _domain(url):
+            raise SiteNotFound("other_host", target)
+        if target not in tried:
+            url = target
+        elif urlsplit(url).path:
+            url = url.rpartition("/")[0]
+    raise SiteNotFound("http_404" if reply.status == 200 else f"http_{reply.status}", url)
+
+
+async def detect(url: str, user: str, password: str, network: Network) -> DetectedSite:
+    """Read the settings of a site that accepts this account."""
+    headers = {"Authorization": f"Basic {base64.b64encode(f'{user}:{password}'.encode()).decode()}"}
+    newest = {"context": "edit", "per_page": "1", "status": "any", "_fields": "permalink_template"}
+    async with aclosing(WordPressHttp(url, bounds=Bounds(), headers=headers, network=network)) as http:
+        index = _document(await http.get("/wp-json/", _INDEX))
+        posts = _document(await http.get(f"{API}/posts", newest))
+        plugin = await WordPressReader(http).has_plugin() is True
+    index = index if isinstance(index, dict) else {}
+    post = posts[0] if isinstance(posts, list) and posts and isinstance(posts[0], dict) else {}
+    home, template = str(index.get("home", url)).rstrip("/"), str(post.get("permalink_template", ""))
+    permalinks = template.replace("%postname%", "{slug}")
+    if _SLUG_ONLY.fullmatch(template.removeprefix(home)):
+        public_url = permalinks
+    else:  # the site reports each article's URL; a pattern is needed only to name a public host that differs
+        public_url = "" if urlsplit(home)[:2] == urlsplit(url)[:2] else f"{home}/?name={{slug}}"
+    timezone = _timezone(str(index.get("timezone_string") or ""), str(index.get("gmt_offset")))
+    return DetectedSite(
+        url=_without_page(url, home), permalinks=permalinks, public_url=public_url, timezone=timezone, plugin=plugin
+    )
+
+
+def _document(reply: Reply | NoReply) -> JsonValue:
+    try:
+        return parse_answer(reply.body) if isinstance(reply, Reply) and reply.status == 200 else None
+    except Unreadable:
+        return None
+
+
+def _domain(url: str) -> str:
+    return (urlsplit(url).hostname or "").removeprefix("www.")
+
+
+def _without_page(url: str, home: str) -> str:
+    """Cut an article's path from the URL. WordPress serves `?rest_route=` below any path, so the API does not tell."""
+    parts, root = urlsplit(url), urlsplit(home).path.rstrip("/")
+    inside = _domain(home) == _domain(url) and parts.path.startswith(f"{root}/")
+    return parts._replace(path=root).geturl() if inside else url
+
+
+def _timezone(name: str, offset_h: str) -> str:
+    """Return the IANA name. A site set to "UTC+2" has only an offset, whose sign the Etc zones invert."""
+    try:
+        name = name or (f"Etc/GMT{-float(offset_h):+g}" if float(offset_h) else "UTC")
+        zone_named(name)
+    except (ValueError, NotAMoment):
+        return ""
+    return name
