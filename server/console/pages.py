@@ -2,25 +2,37 @@
 
 from __future__ import annotations
 
+import asyncio
+import hashlib
 import json
 from collections.abc import Awaitable, Callable, Mapping
+from functools import partial
 from types import MappingProxyType
-from typing import Final
-from urllib.parse import urlencode
+from typing import Any, Final
 
-from starlette.responses import Response
+from starlette.responses import RedirectResponse, Response
 
+from execution.api.planning import object_id
+from execution.core.command import Review
+from execution.core.identity import workflow_id
+from execution.store.search import OPEN
+from execution.views.causes import causes_of
+from execution.views.search import Search, search
+from server.console.health import health_of
+from server.console.timeline import timeline_of
+from server.console.word_diff import Passage, word_diff
+from server.exits import CommandFailed
+from server.jobs.outages import current_outages
 from execution.core.orphan import BY_HAND, OPTIONS
-from execution.core.states import TERMINAL, State
 from execution.store import authority, orphans
 from execution.store.acts import recent
-from execution.store.registry import Cursor, Filter
+from execution.store.registry import Cursor
 from execution.views.review_case import Option, open_case
 from server.admin import approvals
 from server.admin.apply_act import freezable
 from server.admin.approval_rules import list_rules
-from server.admin.diff import read_compared
-from server.admin.event_text import gist, is_told, told
+from server.admin.diff import read_text
+from server.admin.event_text import told
 from server.admin.freezes import in_words, stopping
 from server.admin.lookup import find, question_of
 from server.admin.signing import as_document as act_document
@@ -28,12 +40,15 @@ from server.configuration.roles import ROLES, Role, Verb
 from server.console import signing
 from server.console.pending import needs_of
 from server.console.rendering import Visit, rendered
-from server.console.wording import STATES
+from server.console.wording import STATES, review_summary
 from server.jobs.archive import journal_of
 from server.operators import having, known_operators
 
-LISTED_MAX: Final = 100
+LISTED_MAX: Final = 50
 ACTS_MAX: Final = 100
+QUERY_CHARS_MAX: Final = 400
+_NOT_FILTERED: Final = ("RECEIVED", "VALIDATING", "AUTHORIZED", "DISPATCHING", "CONFLICT", "NOT_RUN", "CANCELLED")
+"""States that only steps have, or that a command leaves at once."""
 _SOMETIMES: Final = (
     "customer",
     "difference",
@@ -51,29 +66,47 @@ _SOMETIMES: Final = (
 
 async def overview(visit: Visit) -> Response:
     """Show everything that needs an operator."""
-    return rendered("overview.html", visit, needs=await needs_of(visit.at), frozen=await _restrictions(visit))
+    at = visit.at
+    outages = await at.store.read(partial(current_outages, at.catalog, visit.now_ms))
+    return rendered("overview.html", visit, needs=await needs_of(at), frozen=await _restrictions(visit), outages=outages)
 
 
 async def commands(visit: Visit) -> Response:
-    """List recent commands, filtered by the query string."""
-    query = visit.request.query_params
-    chosen = {name: query.get(name, "") for name in ("site", "agent", "article", "state")}
-    state = chosen["state"]
-    ended = frozenset({State(state)} & TERMINAL) if state in set(State) else frozenset()
-    wanted = Filter(
-        tenant=visit.at.tenant,
-        site=chosen["site"] or None,
-        principal=f"agent:{chosen['agent'].removeprefix('agent:')}" if chosen["agent"] else None,
-        object_id=chosen["article"] or None,
-        states=ended,
-        unfinished=state != "" and not ended,
+    """List commands, newest first, filtered by the query string."""
+    return rendered("commands.html", visit, **await _results(visit, latest_only=False))
+
+
+async def objects(visit: Visit) -> Response:
+    """List the objects of every intent, each with its latest command."""
+    return rendered("objects.html", visit, **await _results(visit, latest_only=True))
+
+
+articles = objects
+
+
+async def _results(visit: Visit, *, latest_only: bool) -> dict[str, Any]:
+    at, query, settings = visit.at, visit.request.query_params, visit.at.config.settings
+    names = ("q", "state", "kind", "site", "agent", "article")
+    chosen = {name: query.get(name, "").strip()[:QUERY_CHARS_MAX] for name in names}
+    configured = {"article": settings.site, "service": settings.service, **settings.intent}
+    kinds, sites = [kind for kind, section in configured.items() if section], settings.places()
+    key, agent = chosen["q"] or chosen["article"], chosen["agent"]
+    ids = {key, object_id(key), object_id(*key.split("/"))} if key else ()
+    wanted = Search(
+        tenant=at.tenant,
+        text=chosen["q"],
+        state=chosen["state"],
+        site=chosen["site"],
+        principal=f"agent:{agent}" if agent and not agent.startswith(("agent:", "operator:")) else agent,
+        object_kind=chosen["kind"],
+        object_id=chosen["article"],
+        workflows=frozenset(workflow_id(at.tenant, kind, site, one) for kind in kinds for site in sites for one in ids),
+        latest_only=latest_only,
     )
-    views = await visit.at.status.listed(wanted, LISTED_MAX, _cursor(query.get("after", "")))
-    shown = [view for view in views if state in ("", "open", view.state)]
-    last = views[-1] if len(views) == LISTED_MAX else None
-    older = urlencode({**chosen, "after": f"{last.created_at_ms}.{last.command_id}"}) if last else ""
-    sites = visit.at.config.settings.places()
-    return rendered("commands.html", visit, views=shown, chosen=chosen, sites=sites, states=STATES, older=older)
+    found, older = await at.store.read(lambda conn: search(conn, wanted, LISTED_MAX, _cursor(query.get("after", ""))))
+    views = [await at.status.view(command_id) for command_id in found]
+    states = [OPEN, *(state for state in STATES if state not in _NOT_FILTERED)]
+    return {"views": views, "older": older, "chosen": chosen, "kinds": kinds, "sites": sites, "states": states}
 
 
 def _cursor(text: str) -> Cursor | None:
@@ -87,30 +120,45 @@ async def command(visit: Visit) -> Response:
     view = await find(visit.at, visit.request.path_params["command_id"])
     saga = await visit.at.status.saga(view.command_id)
     assert saga is not None, "the command was found just now"
-    names = {row.command_id: row.command_type for row in saga.members}
-    events = [event for event in (await journal_of(visit.at, view.command_id)).events if is_told(event)]
-    happened = [(event, names.get(event.command_id, ""), gist(event)) for event in reversed(events)]
-    ended = saga.root.is_terminal
-    known = {"happened": happened, "ended": ended, "stops": await stopping(visit.at, saga)}
-    return rendered("command.html", visit, view=view, **known, may=_may(visit))
+    journal = await journal_of(visit.at, view.command_id)
+    return rendered(
+        "command.html",
+        visit,
+        view=view,
+        saga=saga,
+        timeline=timeline_of(saga, journal.events),
+        missing_archive=journal.absent,
+        stops=await stopping(visit.at, saga),
+        may=_may(visit),
+    )
 
 
 async def approval(visit: Visit) -> Response:
-    """Show a proposal with forms to approve or reject it."""
-    command_id = visit.request.path_params["command_id"]
-    shown = await approvals.pending(visit.at, command_id)
-    view = await find(visit.at, shown.approval.root_id)
+    """Show a proposal with forms to approve or reject it, or its command if no approval is pending."""
+    view = await find(visit.at, visit.request.path_params["command_id"])
+    try:
+        shown = await approvals.pending(visit.at, view.command_id)
+    except CommandFailed as error:
+        if not visit.active:
+            return rendered("base.html", visit)
+        if error.code not in ("not_awaiting_approval", "already_decided", "already_ended", "approval_expired"):
+            raise
+        return RedirectResponse(f"/commands/{view.command_id}", 303)
+    version = f"{shown.approval.approval_id} {view.state} {len(view.approval.given)}"
+    if not visit.active:
+        return rendered("base.html", visit, version=version)
     statement = approvals.statement(shown, visit.operator)
     return rendered(
         "approval_custom.html" if shown.sections() else "approval.html",
         visit,
         shown=shown,
+        version=version,
+        changes=await asyncio.to_thread(_changes, shown),
         view=view,
         subject={**dict.fromkeys(_SOMETIMES), **shown.subject},
         held=approvals.held_until(visit.at, shown),
         stops=await stopping(visit.at, shown.saga),
         whole="full" in visit.request.query_params,
-        named=approvals.named,
         technical=approvals.FOR_MACHINES,
         statement=statement.decode(),
         message=signing.approval_message(statement),
@@ -119,22 +167,38 @@ async def approval(visit: Visit) -> Response:
     )
 
 
+def _changes(shown: approvals.Shown) -> dict[str, list[Passage]]:
+    """Compare the content and each changed field with the live article."""
+    if shown.live is None:
+        return {}
+    fields = {approvals.named(name): word_diff(*shown.texts(name)) for name in shown.changes()}
+    return {**fields, "content": word_diff(shown.live.content, shown.proposed, html=True)}
+
+
 async def review(visit: Visit) -> Response:
     """Show a review's evidence and available verdicts."""
     at, review_id = visit.at, visit.request.path_params["review_id"]
     others, question = sorted(at.config.settings.operator), await question_of(at, review_id)
+    version = _version(question.review)
     orphan = await at.store.read(lambda conn: orphans.find(conn, review_id))
     if orphan is not None:
         facts, options = json.loads(orphan.review.facts), [Option(verdict=v, would=w) for v, w in OPTIONS.items()]
         known = {"orphan": orphan, "facts": facts, "options": options, "by_hand": BY_HAND}
-        return rendered("orphan.html", visit, **known, others=others, may=_may(visit))
+        return rendered("orphan.html", visit, **known, version=version, others=others, may=_may(visit))
     case = await open_case(at.store, at.catalog, at.clock, question.review)
     view = await find(at, case.saga.root.command_id)
-    compared = await read_compared(at.store, case.facts, whole="full" in visit.request.query_params)
+    compared = []
+    for each in case.facts.get("three_way") or ():
+        baseline, *sides = [await read_text(at.store, each.get(side)) for side in ("baseline", "live", "ours")]
+        compare = partial(word_diff, baseline, html=each["field"] == "content")
+        compared.append((each["field"], *[await asyncio.to_thread(compare, side) for side in sides]))
     return rendered(
         "review.html",
         visit,
         case=case,
+        version=version,
+        summary=review_summary(case),
+        causes=(*view.problems, *causes_of(case.saga)),
         url=view.reference or case.row.result_reference,
         view=view,
         facts=[
@@ -148,11 +212,17 @@ async def review(visit: Visit) -> Response:
     )
 
 
-async def articles(visit: Visit) -> Response:
-    """List recently changed articles and their status."""
-    site = visit.request.query_params.get("site") or None
-    found = await visit.at.status.articles(visit.at.tenant, site, LISTED_MAX)
-    return rendered("articles.html", visit, articles=found, site=site, sites=sorted(visit.at.config.settings.site))
+def _version(review: Review) -> str:
+    """Identify what the operator is ruling on. It is empty once there is a ruling."""
+    if review.verdict or review.closed_at_ms:
+        return ""
+    return hashlib.sha256(repr((review.owner, review.facts, review.verdicts)).encode()).hexdigest()
+
+
+async def systems(visit: Visit) -> Response:
+    """Show the health of the connected systems and the live workers."""
+    found = await visit.at.store.read(partial(health_of, visit.at, visit.now_ms))
+    return rendered("systems.html", visit, systems=found, frozen=await _restrictions(visit))
 
 
 async def freezes(visit: Visit) -> Response:
@@ -201,7 +271,9 @@ PAGES: Final[Mapping[str, Page]] = MappingProxyType(
         "/commands/{command_id}": command,
         "/approvals/{command_id}": approval,
         "/reviews/{review_id}": review,
-        "/articles": articles,
+        "/objects": objects,
+        "/articles": objects,
+        "/systems": systems,
         "/freezes": freezes,
         "/rules": rules,
         "/acts": deeds,

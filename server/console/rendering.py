@@ -16,6 +16,9 @@ from starlette.requests import Request
 from starlette.responses import HTMLResponse, Response
 
 from execution.text.invisible_chars import visible
+from execution.views.causes import explain
+from execution.views.outages import advice, condition
+from server.admin.event_text import gist
 from server.console import wording
 from server.console.sessions import Session
 from server.installation import Installation
@@ -92,5 +95,7 @@ _TEMPLATES.filters |= {
     "clock": wording.clock,
     "ago": wording.ago,
     "kind": wording.kind,
+    "time": wording.time,
+    "took": wording.took,
 }
-_TEMPLATES.globals |= {"state": wording.state, "link": wording.link, "rejections": wording.REJECTIONS}
+_TEMPLATES.globals |= {"state": wording.state, "link": wording.link, "rejections": wording.REJECTIONS, "advice": advice, "condition": condition, "explain": explain, "gist": gist}

@@ -184,7 +184,7 @@ async def _about(visit: Visit, act: Act) -> str:
     view = await visit.at.status.view(command_id)
     if view is None:
         raise CommandFailed("command_not_found", f"Command {command_id} was not found.")
-    return f"{view.object_id}, version {view.object_version}, on {view.site}"
+    return f"{view.object_label}, version {view.object_version}, on {view.site}"
 
 
 Deed = Callable[[Visit, Mapping[str, str]], Awaitable[str]]

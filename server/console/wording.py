@@ -13,6 +13,7 @@ from markupsafe import Markup, escape
 
 from execution.core.states import Because
 from execution.text.invisible_chars import visible
+from execution.views.review_case import Case
 
 _HIDDEN: Final = re.compile(r"&lt;U\+([0-9A-F]{4,6})&gt;")
 _STEP: Final = re.compile(r"\b[A-Z]+(?:_[A-Z]+)+\b")
@@ -91,7 +92,22 @@ _TITLES_BY_CAUSE: Final = {
     ("LATE_FACT", "approval_withdrawn"): "Approval withdrawn after the change started",
     ("STUCK", "too_late"): "Scheduled time was missed",
 }
-_NAMES: Final[Mapping[str, str]] = MappingProxyType({"wordpress": "WordPress", "cloudflare": "Cloudflare"})
+_RECOMMENDED: Final = {
+    ("OUTCOME_UNKNOWN", "absent"): "Look for the change in the target system. Choose Present if it is there, or Absent to "
+    "send it again.",
+    ("CONFLICT", "rebase"): "Choose Abandon to keep the edits made outside Remit. Choose Rebase only if they may be "
+    "overwritten.",
+    ("CONFLICT", "continue"): "Resolve the conflict in the target system and choose Continue, or choose Abandon to "
+    "keep its content.",
+    ("DUPLICATE", "compensate"): "Choose Compensate to remove the extra object, unless someone needs it.",
+    ("DUPLICATE", "continue"): "Remove the extra object in the target system, then choose Continue.",
+    ("DRIFT", "continue"): "Check the target system and restore the object if needed, then choose Continue.",
+    ("STUCK", "continue"): "Choose Continue if the step should still run.",
+    ("POISON", "continue"): "Fix the error shown in the worker log, then choose Continue to retry.",
+    ("REVOKED_AFTER_PIVOT", "abandon"): "Choose Abandon to skip the step, unless the revocation was a mistake.",
+}
+"""Advice by review kind and a verdict that the review must offer. The first match applies."""
+_NAMES: Final[Mapping[str, str]] = MappingProxyType({"wordpress": "WordPress", "cloudflare": "Cloudflare", "github": "GitHub"})
 
 
 def state(word: str) -> Markup:
@@ -109,6 +125,16 @@ def link(address: str | None) -> Markup:
 def kind(name: str, cause: str = "") -> str:
     """Return a review's title."""
     return _TITLES_BY_CAUSE.get((name, cause)) or KINDS.get(name, step(name))
+
+
+def review_summary(case: Case) -> tuple[str, str]:
+    """Return one sentence on what happened, and the recommended action."""
+    review = case.review
+    happened, _, action = case.asks.partition(". ")
+    if case.row.compensates is None:  # the verdicts mean something else for a compensation
+        offered = {(str(review.kind), verdict) for verdict in review.verdicts.split(",")}
+        action = next((advice for key, advice in _RECOMMENDED.items() if key in offered), action)
+    return f"{happened}.", action.replace("then acknowledge", "then choose Continue to acknowledge")
 
 
 def step(name: str) -> str:
@@ -147,6 +173,19 @@ def told(text: str) -> Markup:
 def moment(at_ms: int | None) -> str:
     """Format epoch milliseconds in UTC."""
     return "" if at_ms is None else _read(datetime.fromtimestamp(at_ms // 1000, UTC), "UTC")
+
+
+def time(at_ms: int) -> Markup:
+    """Render a time in UTC, to the second."""
+    at = datetime.fromtimestamp(at_ms // 1000, UTC)
+    return Markup('<time datetime="{}">{}</time>').format(at.isoformat(), f"{at:%-d %b %H:%M:%S}")
+
+
+def took(duration_ms: int) -> str:
+    """Format a duration that may be shorter than a minute."""
+    if duration_ms < 1000:
+        return f"{max(duration_ms, 0)} ms"
+    return f"{duration_ms / 1000:.1f} s" if duration_ms < _MINUTE_S * 1000 else lasting(duration_ms / 1000)
 
 
 def clock(text: str | None) -> str:

@@ -45,10 +45,11 @@ async function refresh() {
 
 async function keepRefreshing() {
   const began = performance.now();
+  if (!outdated && !regions().length) return;
   if (!document.hidden) await refresh();
   // A slow console is asked less often.
   setTimeout(keepRefreshing, REFRESH_MS + Math.min(4 * (performance.now() - began), 15000));
 }
 
 document.addEventListener("input", (event) => event.target.toggleAttribute("data-edited", event.target.value !== ""));
-if (outdated || served.size) setTimeout(keepRefreshing, REFRESH_MS);
+setTimeout(keepRefreshing, REFRESH_MS);

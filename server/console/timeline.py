@@ -1,0 +1,109 @@
+"""Arranges a command's steps, attempts, waits and events as a timeline."""
+
+from __future__ import annotations
+
+import json
+from collections.abc import Sequence
+from dataclasses import dataclass, field
+
+from execution.core.command import Attempt, Command, Review, Saga
+from execution.core.events import Event, Fact
+from execution.core.states import Blocker
+from execution.proposal import NestedSagaView
+from execution.views.nested import nested_sagas
+from execution.views.summary import shown_state
+from server.admin.event_text import is_told
+
+
+@dataclass(slots=True)
+class Wait:
+    """A period in which the command was blocked. `until_ms` is None while it lasts."""
+
+    blocker: Blocker
+    since_ms: int
+    until_ms: int | None
+
+
+@dataclass(slots=True, kw_only=True)
+class Entry:
+    """The root, a step or a compensation. `undoes` names the step that it compensates."""
+
+    row: Command
+    state: str
+    undoes: str | None
+    attempts: tuple[Attempt, ...]
+    reviews: list[Review]
+    events: list[Event] = field(default_factory=list)
+    waits: list[Wait] = field(default_factory=list)
+
+
+@dataclass(frozen=True, slots=True)
+class Group:
+    """A nested saga and its contents."""
+
+    nested: NestedSagaView
+    entries: list[Entry | Group] = field(default_factory=list)
+
+
+@dataclass(frozen=True, slots=True)
+class Timeline:
+    """A command's own history, its steps in order, and its compensations."""
+
+    root: Entry
+    steps: list[Entry | Group]
+    compensations: list[Entry]
+
+
+def timeline_of(saga: Saga, events: Sequence[Event]) -> Timeline:
+    """Build the timeline from the saga and its events, oldest first."""
+    entries = {row.command_id: _entry(saga, row) for row in (saga.root, *saga.members)}
+    root, *members = entries.values()
+    for event in filter(is_told, events):
+        entries.get(event.command_id, root).events.append(event)
+    for wait in _waits(saga.root, events):
+        ends = ((entry, entry.row.completed_at_ms) for entry in members)
+        delayed = next((entry for entry, end_ms in ends if end_ms is None or end_ms > wait.since_ms), root)
+        delayed.waits.append(wait)
+    for approval in saga.approvals:
+        if approval.state == "PENDING" and not entries[approval.command_id].row.is_terminal:
+            entries[approval.command_id].state = Blocker.AWAITING_APPROVAL
+    steps = _grouped([entry for entry in members if not entry.undoes], nested_sagas(saga))
+    return Timeline(root, steps, [entry for entry in members if entry.undoes])
+
+
+def _entry(saga: Saga, row: Command) -> Entry:
+    return Entry(
+        row=row,
+        state=shown_state(saga.root, row),
+        undoes=saga.member(row.compensates).command_type if row.compensates else None,
+        attempts=saga.attempts_of(row.command_id),
+        reviews=[review for review in saga.reviews if review.command_id == row.command_id],
+    )
+
+
+def _waits(root: Command, events: Sequence[Event]) -> list[Wait]:
+    waits: list[Wait] = []
+    current: dict[Blocker, Wait] = {}
+    for event in events:
+        if event.type in (Fact.BLOCKED, Fact.UNBLOCKED):
+            blocker = Blocker(json.loads(event.body)["blocker"])
+            if ended := current.pop(blocker, None):
+                ended.until_ms = event.at_ms
+            if event.type is Fact.BLOCKED:
+                current[blocker] = Wait(blocker, event.at_ms, None if blocker in root.blocked_by else root.completed_at_ms)
+                waits.append(current[blocker])
+    return waits
+
+
+def _grouped(entries: list[Entry], sagas: Sequence[NestedSagaView]) -> list[Entry | Group]:
+    """`sagas` lists each nested saga before those that it contains."""
+    top: list[Entry | Group] = []
+    for entry in entries:
+        level = top
+        for nested in (nested for nested in sagas if entry.row.command_type in nested.steps):
+            group = level[-1] if level else None
+            if not (isinstance(group, Group) and group.nested is nested):
+                level.append(group := Group(nested))
+            level = group.entries
+        level.append(entry)
+    return top
