@@ -308,11 +308,15 @@ class Shown:
 
     def difference(self, name: str, *, whole: bool) -> list[str]:
         """Return the diff of one field."""
+        return unified(*self.texts(name), _SIDES, whole=whole)
+
+    def texts(self, name: str) -> tuple[str, str]:
+        """Return one field's live and proposed value as text."""
         if self.live and name in ("categories", "tags"):
             old, new = ("\n".join(fields.get(name) or ()) for fields in (self.live.fields, self.subject))
-            return unified(old, new, _SIDES, whole=whole)
+            return old, new
         before, after = _parts(self.live.fields if self.live else {}), _parts(self.subject)
-        return unified(before.get(name, ""), after.get(name, ""), _SIDES, whole=whole)
+        return before.get(name, ""), after.get(name, "")
 
     def is_long(self) -> bool:
         """Whether any diff is shortened by default."""

@@ -15,19 +15,14 @@ from starlette.responses import RedirectResponse, Response
 from execution.api.planning import object_id
 from execution.core.command import Review
 from execution.core.identity import workflow_id
-from execution.store.search import OPEN
-from execution.views.causes import causes_of
-from execution.views.search import Search, search
-from server.console.health import health_of
-from server.console.timeline import timeline_of
-from server.console.word_diff import Passage, word_diff
-from server.exits import CommandFailed
-from server.jobs.outages import current_outages
 from execution.core.orphan import BY_HAND, OPTIONS
 from execution.store import authority, orphans
 from execution.store.acts import recent
 from execution.store.registry import Cursor
+from execution.store.search import OPEN
+from execution.views.causes import causes_of
 from execution.views.review_case import Option, open_case
+from execution.views.search import Search, search
 from server.admin import approvals
 from server.admin.apply_act import freezable
 from server.admin.approval_rules import list_rules
@@ -38,10 +33,15 @@ from server.admin.lookup import find, question_of
 from server.admin.signing import as_document as act_document
 from server.configuration.roles import ROLES, Role, Verb
 from server.console import signing
+from server.console.health import health_of
 from server.console.pending import needs_of
 from server.console.rendering import Visit, rendered
+from server.console.timeline import timeline_of
+from server.console.word_diff import Passage, word_diff
 from server.console.wording import STATES, review_summary
+from server.exits import CommandFailed
 from server.jobs.archive import journal_of
+from server.jobs.outages import current_outages
 from server.operators import having, known_operators
 
 LISTED_MAX: Final = 50
@@ -68,7 +68,9 @@ async def overview(visit: Visit) -> Response:
     """Show everything that needs an operator."""
     at = visit.at
     outages = await at.store.read(partial(current_outages, at.catalog, visit.now_ms))
-    return rendered("overview.html", visit, needs=await needs_of(at), frozen=await _restrictions(visit), outages=outages)
+    return rendered(
+        "overview.html", visit, needs=await needs_of(at), frozen=await _restrictions(visit), outages=outages
+    )
 
 
 async def commands(visit: Visit) -> Response:

@@ -98,4 +98,12 @@ _TEMPLATES.filters |= {
     "time": wording.time,
     "took": wording.took,
 }
-_TEMPLATES.globals |= {"state": wording.state, "link": wording.link, "rejections": wording.REJECTIONS, "advice": advice, "condition": condition, "explain": explain, "gist": gist}
+_TEMPLATES.globals |= {
+    "state": wording.state,
+    "link": wording.link,
+    "rejections": wording.REJECTIONS,
+    "advice": advice,
+    "condition": condition,
+    "explain": explain,
+    "gist": gist,
+}

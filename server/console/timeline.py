@@ -90,7 +90,9 @@ def _waits(root: Command, events: Sequence[Event]) -> list[Wait]:
             if ended := current.pop(blocker, None):
                 ended.until_ms = event.at_ms
             if event.type is Fact.BLOCKED:
-                current[blocker] = Wait(blocker, event.at_ms, None if blocker in root.blocked_by else root.completed_at_ms)
+                current[blocker] = Wait(
+                    blocker, event.at_ms, None if blocker in root.blocked_by else root.completed_at_ms
+                )
                 waits.append(current[blocker])
     return waits
 

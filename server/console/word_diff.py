@@ -18,7 +18,9 @@ from server.admin.html_text import as_read
 
 COMPARISONS_MAX: Final = 3_000_000
 CONTEXT_LINES: Final = 1
-_UNSPACED: Final = r"\u0e00-\u0eff\u1000-\u109f\u1780-\u17ff\u2e80-\u9fff\uf900-\ufaff\uff00-\uffef\U00020000-\U0003ffff"
+_UNSPACED: Final = (
+    r"\u0e00-\u0eff\u1000-\u109f\u1780-\u17ff\u2e80-\u9fff\uf900-\ufaff\uff00-\uffef\U00020000-\U0003ffff"
+)
 """Scripts without spaces between words, which are compared by character."""
 _UNITS: Final = (
     re.compile(r"[^\n]*\n+|[^\n]+"),

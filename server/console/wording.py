@@ -93,8 +93,10 @@ _TITLES_BY_CAUSE: Final = {
     ("STUCK", "too_late"): "Scheduled time was missed",
 }
 _RECOMMENDED: Final = {
-    ("OUTCOME_UNKNOWN", "absent"): "Look for the change in the target system. Choose Present if it is there, or Absent to "
-    "send it again.",
+    (
+        "OUTCOME_UNKNOWN",
+        "absent",
+    ): "Look for the change in the target system. Choose Present if it is there, or Absent to send it again.",
     ("CONFLICT", "rebase"): "Choose Abandon to keep the edits made outside Remit. Choose Rebase only if they may be "
     "overwritten.",
     ("CONFLICT", "continue"): "Resolve the conflict in the target system and choose Continue, or choose Abandon to "
@@ -107,7 +109,9 @@ _RECOMMENDED: Final = {
     ("REVOKED_AFTER_PIVOT", "abandon"): "Choose Abandon to skip the step, unless the revocation was a mistake.",
 }
 """Advice by review kind and a verdict that the review must offer. The first match applies."""
-_NAMES: Final[Mapping[str, str]] = MappingProxyType({"wordpress": "WordPress", "cloudflare": "Cloudflare", "github": "GitHub"})
+_NAMES: Final[Mapping[str, str]] = MappingProxyType(
+    {"wordpress": "WordPress", "cloudflare": "Cloudflare", "github": "GitHub"}
+)
 
 
 def state(word: str) -> Markup:
