@@ -16,6 +16,7 @@ from itertools import accumulate, islice
 from typing import Final
 from urllib.parse import unquote
 
+from execution.text.document_cache import document_cache
 from execution.text.html_tokens import meant
 from execution.text.notices import quoted
 from execution.text.outline import OBJECT, Media, Outline, outline
@@ -29,6 +30,7 @@ SEARCHES_MAX: Final = 2_000
 _IGNORED: Final = re.compile(
     r"""[\s'"`«»\u2018-\u201f\u2032\u2033\u2039\u203a\u300c-\u300f\xad\u200b\ufe0e\ufe0f\ufeff\ufffc]+"""
 )
+_IGNORED_ASCII: Final = bytes(code for code in range(128) if _IGNORED.match(chr(code)))
 _EQUIVALENT: Final = str.maketrans({"…": "...", "×": "x", "™": "(tm)"})
 _DASHES: Final = re.compile(r"[-\u2010-\u2015]+")
 _SMILIES: Final = (
@@ -84,12 +86,18 @@ class _Page:
         return " ".join(self.passages[bisect_right(self.starts, start) - 1 : bisect_right(self.starts, end - 1)])
 
 
+@document_cache
+def _page(html: str) -> _Page:
+    return _Page(outline(html))
+
+
+@document_cache
 def compare(intended_html: str, actual_html: str, *, whole_page: bool = False) -> tuple[Difference, ...]:
     """Return the differences, losses first. With `whole_page`, only losses are reported: the theme adds the rest."""
     if whole_page:
         intended_html = _first_page(intended_html)
     intended, actual = outline(intended_html), outline(actual_html)
-    expected, page = list(_expected(intended)), _Page(actual)
+    expected, page = _expected_parts(intended_html), _page(actual_html)
     changed = list(islice(_changed_code(intended, actual), DIFFERENCES_MAX))
     positions = _align(expected, page.text)
     checks = [
@@ -108,7 +116,9 @@ def compare(intended_html: str, actual_html: str, *, whole_page: bool = False) -
 
 def leftovers(previous_html: str, intended_html: str, page_html: str) -> tuple[Difference, ...]:
     """Return the passages that an update removed but the page still shows."""
-    kept = _Page(outline(intended_html)).text
+    if not previous_html:
+        return ()
+    kept = _page(intended_html).text
     served = {_normalized(passage.text) for passage in outline(page_html).passages}
     served -= {_normalized(passage.text) for passage in outline(intended_html).passages}
     old = {_normalized(passage.text): passage.text for passage in outline(previous_html).passages}
@@ -124,7 +134,7 @@ def same_text(plain: str, rendered_html: str) -> bool:
 
 def shows_text(plain: str, page_html: str) -> bool:
     """Whether this plain text is visible anywhere on the page."""
-    return _pattern(plain).search(_Page(outline(page_html)).text) is not None
+    return _pattern(plain).search(_page(page_html).text) is not None
 
 
 def _pattern(plain: str) -> re.Pattern[str]:
@@ -133,8 +143,11 @@ def _pattern(plain: str) -> re.Pattern[str]:
 
 
 def _normalized(text: str) -> str:
-    text = _DASHES.sub("-", text.translate(_EQUIVALENT))
-    return _IGNORED.sub("", text).replace("Wordpress", "WordPress")
+    if text.isascii() and "--" not in text:  # the same result, ten times faster
+        text = text.encode().translate(None, _IGNORED_ASCII).decode()
+    else:
+        text = _IGNORED.sub("", _DASHES.sub("-", text.translate(_EQUIVALENT)).replace(" ", ""))
+    return text.replace("Wordpress", "WordPress")
 
 
 def _difference(kind: str, message: str) -> Difference:
@@ -151,11 +164,17 @@ def _first_page(html: str) -> str:
     return html.rpartition("<!--noteaser-->")[2]
 
 
+@document_cache
+def _expected_parts(html: str) -> list[_Expected]:
+    return list(_expected(outline(html)))
+
+
 def _expected(intended: Outline) -> Iterator[_Expected]:
     paired = {name for passage in intended.passages for name in re.findall(r"\[/([\w-]++)\]", passage.source)}
     for passage in intended.passages:
         at = 0
-        for found in _GENERATED.finditer(passage.source):
+        may_generate = "[" in passage.source or "://" in passage.source
+        for found in _GENERATED.finditer(passage.source) if may_generate else ():
             if found["url"] and (passage.linked or OBJECT in passage.prose):
                 continue
             yield from _literal(passage.source[at : found.start()])
@@ -212,7 +231,7 @@ def _gaps(expected: list[_Expected], positions: dict[int, int], page: _Page, *, 
             continue
         end = positions.get(index, len(page.text))
         gap = page.text[start:end]
-        if not generated and not dynamic and re.search(r"\w", re.sub(_SMILIES, "", gap)):
+        if not generated and not dynamic and gap and re.search(r"\w", re.sub(_SMILIES, "", gap)):
             yield _difference("text_added", f"The site adds text: {_shown(page.around(start, end))}.")
         for one in (one for one in generated[:DIFFERENCES_MAX] if one.kind != "wrapper"):
             name, at = f"{one.kind} {_shown(one.text)}", page.text.find(_normalized(one.text), start, end)
@@ -228,6 +247,8 @@ def _code_lines(code: str) -> tuple[str, ...]:
 
 
 def _changed_code(intended: Outline, actual: Outline) -> Iterator[str]:
+    if intended.code == actual.code:
+        return
     shown = set(map(_code_lines, actual.code))
     joined = "".join(f"\n{line}" for code in actual.code for line in _code_lines(code)) + "\n"
     for code in dict.fromkeys(intended.code):
@@ -267,7 +288,8 @@ class _Urls:
 
 
 def _missing_links(intended: Outline, actual: Outline) -> Iterator[Difference]:
-    served = _Urls(actual.links)
+    unchanged = set(actual.links)
+    served = unchanged if unchanged.issuperset(intended.links) else _Urls(actual.links)
     for url in dict.fromkeys(intended.links):
         if url not in served:
             yield _difference("link_missing", f"The site drops or changes the link to {quoted(url)}.")

@@ -18,7 +18,7 @@ _VALUE: Final = r""""[^"]*+(?:"|\Z)|'[^']*+(?:'|\Z)|[^\t\n\f\r >"'][^\t\n\f\r >]
 _NAMED: Final = r"[^\t\n\f\r />][^\t\n\f\r />=]*+"
 _ATTRIBUTE: Final = re.compile(rf"(?P<name>{_NAMED})(?:{_SPACE}*+={_SPACE}*+(?P<value>{_VALUE})?+)?+")
 _PIECE: Final = re.compile(
-    r"(?P<text>(?:[^<]|<(?![a-zA-Z/!?]))++)"
+    r"(?P<text>(?:[^<]++|<(?![a-zA-Z/!?]))++)"
     r"|(?P<comment><!--(?:-?>|(?s:.*?)(?:--!?>|\Z))|<(?:[!?]|/(?![a-zA-Z]))[^>]*+>?)"
     r"|<(?P<end>/?)(?P<name>[a-zA-Z][^\t\n\f\r />]*+)"
     rf"(?P<more>(?:[\t\n\f\r /]++|{_NAMED}(?:{_SPACE}*+={_SPACE}*+(?:{_VALUE})?+)?+)*+)>?"
@@ -55,6 +55,8 @@ class Tag:
     @property
     def attributes(self) -> tuple[tuple[str, str], ...]:
         """Lower-case names with their decoded values."""
+        if not self.more:
+            return ()
         return tuple(
             (found["name"].lower(), meant(_unquoted(found["value"] or ""))) for found in _ATTRIBUTE.finditer(self.more)
         )
@@ -66,6 +68,11 @@ class Comment:
 
 
 Piece = str | Tag | Comment
+_COMMENT: Final = Comment()
+_BARE_TAGS: Final = {
+    f"<{slash}{name}>": Tag(name=name, ends=bool(slash), more="") for name in ELEMENTS for slash in ("", "/")
+}
+"""Most tags of a document have no attributes, and need no object of their own."""
 
 
 def pieces(html: str) -> Iterator[Piece]:
@@ -79,14 +86,14 @@ def pieces_with_source(html: str) -> Iterator[tuple[Piece, str]]:
     while at < len(html):
         found = _PIECE.match(html, at)
         assert found is not None, "every position starts text, a comment or a tag"
-        at = found.end()
-        if found["text"] is not None:
-            yield found[0], found[0]
-        elif found["comment"] is not None:
-            yield Comment(), found[0]
+        at, source, kind = found.end(), found[0], found.lastgroup
+        if kind == "text":
+            yield source, source
+        elif kind == "comment":
+            yield _COMMENT, source
         else:
-            tag = Tag(name=found["name"].lower(), ends=bool(found["end"]), more=found["more"])
-            yield tag, found[0]
+            tag = _BARE_TAGS.get(source) or Tag(name=found["name"].lower(), ends=bool(found["end"]), more=found["more"])
+            yield tag, source
             if tag.name in _TEXT_ALONE and not tag.ends:
                 end = _end_of(tag.name).search(html, at)
                 until = len(html) if end is None else end.start()
@@ -110,7 +117,7 @@ def depth(html: Iterable[Piece]) -> int:
 
 def meant(text: str) -> str:
     """Decode character references, including numbers that are too long for Python to convert."""
-    return unescape(_LONG_NUMBER.sub("&#1114112", text))
+    return unescape(_LONG_NUMBER.sub("&#1114112", text)) if "&" in text else text
 
 
 def _end_of(name: str) -> re.Pattern[str]:

@@ -32,6 +32,7 @@ _KINDS: Final = {"Cc": "control", "Cs": "surrogate", "Co": "private", "Cn": "una
     "Zp": "separator",
     "Cf": "invisible",
 }
+_UNUSUAL: Final = re.compile(r"[^\n\r\t -~]")
 _BREAKS: Final = frozenset("\n\r\t")
 """Normal in an article, but not in a single-line field."""
 
@@ -56,7 +57,8 @@ def suspicious_characters(text: str) -> tuple[Suspicious, ...]:
     if text.isascii() and text.isprintable():
         return ()
     flags = {i for match in _FLAGS.finditer(text) for i in range(*match.span())}
-    kinds = ((i, char, _kind(text, i)) for i, char in enumerate(text) if i not in flags)
+    unusual = (match.start() for match in _UNUSUAL.finditer(text))
+    kinds = ((i, text[i], _kind(text, i)) for i in unusual if i not in flags)
     return tuple(Suspicious(position=i, char=char, kind=kind) for i, char, kind in kinds if kind is not None)
 
 
@@ -78,8 +80,6 @@ def misleads_in_a_line(text: str) -> bool:
 
 def _kind(text: str, index: int) -> str | None:
     char = text[index]
-    if char in "\n\r\t" or " " <= char <= "~":
-        return None
     if char in _BIDI:
         return "bidi"
     if char in _JOINERS:

@@ -11,6 +11,7 @@ from collections.abc import Iterator
 from typing import Final
 from urllib.parse import unquote
 
+from execution.text.document_cache import document_cache
 from execution.text.front_matter import split_front_matter
 from execution.text.html_tokens import ELEMENTS, Tag, meant, pieces
 from execution.text.notices import Notice, notice_about
@@ -41,6 +42,7 @@ _CORE_SHORTCODE: Final = r"(?:audio|caption|embed|gallery|playlist|video|wp_capt
 _SHORTCODE: Final = rf"(?:{_CORE_SHORTCODE}|[a-z][\w-]*+ ++[\w-]++=|[a-z]++_\w++(?=\]))[^\[\]\n]{{0,300}}+\]"
 
 
+@document_cache
 def lint(html: str, content_format: str) -> tuple[Notice, ...]:
     """Return at most one notice of each kind for markup that was rendered from this format."""
     if content_format == "text":

@@ -3,10 +3,11 @@
 from __future__ import annotations
 
 import re
-from collections import Counter
+from collections import defaultdict
 from dataclasses import dataclass, field
 from typing import Final
 
+from execution.text.document_cache import document_cache
 from execution.text.html_tokens import BLOCK_LEVEL, VOID, Tag, meant, pieces_with_source
 
 OBJECT: Final = "\ufffc"
@@ -57,14 +58,15 @@ class Outline:
     dynamic: bool = False
 
 
+@document_cache
 def outline(html: str) -> Outline:
-    """Read a fragment, block markup or a whole page."""
+    """Read a fragment, block markup or a whole page. The result is shared, so do not modify it."""
     reader = _Reader()
     for piece, source in pieces_with_source(html):
         if isinstance(piece, str):
             reader.text(piece)
         elif not isinstance(piece, Tag):
-            if _DYNAMIC_BLOCK.fullmatch(source):
+            if source.endswith("/-->") and _DYNAMIC_BLOCK.fullmatch(source):
                 reader.found.dynamic = True
                 reader.end_passage()
         elif piece.ends:
@@ -78,7 +80,7 @@ def outline(html: str) -> Outline:
 class _Reader:
     def __init__(self) -> None:
         self.found = Outline()
-        self._open = Counter[str]()
+        self._open = defaultdict[str, int](int)
         self._inside: dict[str, tuple[str, int]] = {}  # "unseen", "code" or "math": the element and its depth
         self._source: list[str] = []
         self._prose: list[str] = []
@@ -97,7 +99,8 @@ class _Reader:
     def start(self, name: str, attributes: dict[str, str]) -> None:
         classes = attributes.get("class", "").split()
         self._boundary(name)
-        self.found.anchors.update(attributes[key] for key in ("id", "name") if key in attributes)
+        if attributes:
+            self.found.anchors.update(attributes[key] for key in ("id", "name") if key in attributes)
         if name == "a" and "href" in attributes:
             _, obfuscated, address = attributes["href"].partition(_OBFUSCATED_LINK)
             self.found.links.append(f"mailto:{_email(address)}" if obfuscated else attributes["href"].strip())
@@ -118,14 +121,19 @@ class _Reader:
             self._inside.setdefault("math" if "math" in classes else "code", (name, self._open[name]))
 
     def end(self, name: str) -> None:
+        if self._inside:
+            self._leave(name)
+        if self._open[name]:
+            self._open[name] -= 1
+        self._boundary(name)
+
+    def _leave(self, name: str) -> None:
         for kind in [kind for kind, element in self._inside.items() if element == (name, self._open[name])]:
             del self._inside[kind]
             if kind == "code":
                 code = "".join(self._code)
                 self.found.code.append(code if name == "pre" else " ".join(code.split()))
                 self._code = []
-        self._open[name] = max(0, self._open[name] - 1)
-        self._boundary(name)
 
     def _boundary(self, name: str) -> None:
         if name == "br" or name in BLOCK_LEVEL:

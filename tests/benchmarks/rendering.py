@@ -6,6 +6,7 @@ Run alone with `python -m tests.benchmarks.rendering`. Memory is the peak of Pyt
 import time
 import tracemalloc
 from functools import partial
+from unittest.mock import patch
 
 from execution.sagas.publishing.content import render
 from execution.text.comparison import compare
@@ -22,6 +23,7 @@ SHAPES = {
 }
 
 
+@patch("execution.text.document_cache.CHARS_MAX", 0)  # every round has the same input
 def report():
     """Print CPU time and peak memory at both sizes, with their ratios."""
     print("rendering, 25 KB -> 250 KB")

@@ -38,6 +38,8 @@ class UploadedImage:
 
 def inline_images(html: str) -> tuple[InlineImage, ...]:
     """Return each stored image once, in order of appearance."""
+    if "<img" not in html.lower():
+        return ()
     images: dict[str, InlineImage] = {}
     for piece in pieces(html):
         if isinstance(piece, Tag) and piece.name == "img":

@@ -95,7 +95,7 @@ class _Expected:
         found = _missing(self.content, page)
         if found and self.accepted is not None:
             found = _missing(self.accepted.content, page)
-        if self.title and not shows_text(self.title, page.html.replace("<title", "<p").replace("</title", "</p")):
+        if self.title and not _has_title(page, self.title):
             found.append(f'The title "{self.title}" is missing.')
         if self.description and not _has_description(page, self.description):
             found.append("Its meta description is missing or is not the approved one.")
@@ -105,6 +105,12 @@ class _Expected:
 def _missing(content: str, page: PublicPage) -> list[str]:
     found = compare(content.partition(_NEXT_PAGE)[0], page.html, whole_page=True)
     return [difference.message for difference in found if difference.lost]
+
+
+def _has_title(page: PublicPage, title: str) -> bool:
+    """Whether the page shows the title in its body, or at least in the browser's tab."""
+    html = page.html
+    return shows_text(title, html) or shows_text(title, html.replace("<title", "<p").replace("</title", "</p"))
 
 
 def _has_description(page: PublicPage, description: str) -> bool:

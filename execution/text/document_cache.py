@@ -1,0 +1,23 @@
+"""Remembers what was computed from recent documents, because a publication examines the same ones at several steps."""
+
+from __future__ import annotations
+
+from collections.abc import Callable
+from functools import lru_cache, wraps
+from typing import Any, Final, TypeVar, cast
+
+F = TypeVar("F", bound=Callable[..., Any])
+ENTRIES_MAX: Final = 8
+CHARS_MAX: Final = 150_000
+
+
+def document_cache(function: F) -> F:
+    """Cache a pure function of texts, unless they are large. Callers share the result and must not modify it."""
+    cached = lru_cache(maxsize=ENTRIES_MAX)(function)
+
+    @wraps(function)
+    def call(*args: Any, **kwargs: Any) -> Any:
+        chars = sum(len(value) for value in (*args, *kwargs.values()) if isinstance(value, str))
+        return (cached if chars <= CHARS_MAX else function)(*args, **kwargs)
+
+    return cast(F, call)
