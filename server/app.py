@@ -59,6 +59,7 @@ async def looked_into(config: Config) -> AsyncIterator[Installation]:
 
 @asynccontextmanager
 async def _joined(config: Config, identify: Identify, skip_invalid_intents: bool) -> AsyncIterator[Installation]:
+    from server.intents import sharing
     from server.intents.registry import catalog_of
 
     clock, ids = SystemClock(), Ulids()
@@ -67,6 +68,8 @@ async def _joined(config: Config, identify: Identify, skip_invalid_intents: bool
         identity = await identify(config, store, clock, ids)
         if config.uses_postgresql:
             mark_postgresql(config.home)
+        if config.uses_postgresql:
+            await sharing.download(config, store)
         catalog = catalog_of(config, skip_invalid=skip_invalid_intents)
         yield Installation(
             config=config,
@@ -151,6 +154,7 @@ def engine_settings(settings: Settings) -> EngineSettings:
         lease_s=section.lease_s * scale,
         renew_s=section.renew_s * scale,
         sweep_s=section.sweep_s * scale,
+        slots=section.slots,
         retry_window_s=section.retry_window_s,
         spacing_s={name: site.spacing_s * scale for name, site in settings.site.items()},
         windows=windows_of(settings),

@@ -19,6 +19,7 @@ from execution.engine.throttle import Throttle, ThrottleRules
 from execution.ports import Ports
 from execution.settings import EngineSettings
 from execution.store.incarnation import Identity
+from execution.store.rate_limits import SharedRates
 from execution.store.writer import Store
 from execution.views.status import StatusReader
 from server.configuration.loader import Config
@@ -29,7 +30,7 @@ if TYPE_CHECKING:
     from execution.admin.inbox import Inbox
     from execution.admin.operations import Operations
     from execution.admission.intake import Intake
-    from execution.bus.memory import MemoryBus
+    from execution.bus.protocol import Bus
     from execution.core.command import Due
     from execution.engine.observer import Observer
     from execution.engine.worker import Worker
@@ -62,7 +63,7 @@ class Installation:
         return Operations(self.store, self.clock)
 
     def intake(self, wake: Callable[[Due], None] | None = None) -> Intake:
-        """Return the service that accepts proposals. `wake` notifies a worker in this process."""
+        """Return the service that accepts proposals. `wake` notifies a worker."""
         from execution.admission.intake import Intake
 
         return Intake(self.store, self.catalog, self.clock, self.ids, self.engine, wake=wake, offload=asyncio.to_thread)
@@ -73,8 +74,8 @@ class Installation:
 
         return Inbox(self.store, self.clock, self.ids, self.tenant)
 
-    def worker(self, ports: Ports, bus: MemoryBus) -> Worker:
-        """Build a worker. `bus` announces the commands that this process accepts."""
+    def worker(self, ports: Ports, bus: Bus) -> Worker:
+        """Build a worker. `bus` announces the commands that need work."""
         from execution.engine.worker import Worker
         from server.operators import AsConfigured, approvers_of, known_operators
 
@@ -92,8 +93,16 @@ class Installation:
             approvers=AsConfigured(self.config, approvers_of),
             operators=AsConfigured(self.config, known_operators),
             bus=bus,
-            pace=Throttle(self.clock, paces(self.config.settings, self.catalog)),
+            pace=self.throttle(),
         )
+
+    def rates(self) -> SharedRates:
+        """Return the rate limit counters that all processes share."""
+        return SharedRates(self.store, self.clock.now_ms)
+
+    def throttle(self) -> Throttle:
+        """Build a throttle for the external systems."""
+        return Throttle(self.clock, paces(self.config.settings, self.catalog), shared=self.rates())
 
     def looker(self, ports: Ports, pace: Throttle, patience_s: float = 0.0) -> Observer:
         """Build an observer, which reads external systems without holding a lease."""
@@ -121,7 +130,7 @@ class Installation:
         return TokenFile(path=self.config.token_file, verifier=self.verifier(), clock=self.clock)
 
     def tools(self, wake: Callable[[Due], None] | None = None, stop: asyncio.Event | None = None) -> Tools:
-        """Build the MCP tools. `wake` notifies a worker in this process, and `stop` ends all waits."""
+        """Build the MCP tools. `wake` notifies a worker, and `stop` ends all waits."""
         from capabilities.details import grant_named
         from server.agent_api.gateway import Gateway
         from server.agent_api.offers import offers_of
@@ -136,6 +145,7 @@ class Installation:
             statuses=self.status,
             records=StoreRecords(self.store, self.clock),
             clock=self.clock,
+            rates=self.rates(),
             lists=frozenset(settings.notify),
             places={grant_named(name): places for name, places in settings.grants().items()},
         )

@@ -17,10 +17,12 @@ from pathlib import Path
 from typing import TYPE_CHECKING, Any, Final
 
 from adapters.transport.network import Proxy
-from execution.bus.memory import MemoryBus
+from execution.bus.network import NetworkBus
+from execution.bus.protocol import Bus
 from execution.ports import Severity
 from remit import _platform
 from server.app import opened
+from server.bus import open_bus
 from server.configuration.loader import TOKEN_FILE_VARIABLE, Config
 from server.installation import Installation
 from server.jobs.heartbeat import tick_from_time_to_time
@@ -37,7 +39,7 @@ if TYPE_CHECKING:
     from server.transport.mcp_stdio import Wire
 
 GRACE_EMBEDDED_S: Final = 1.0
-GRACE_WORKER_S: Final = 10.0
+GRACE_WORKER_S: Final = 10.0  # kept for compatibility; [engine] drain_s replaces it
 
 log = logging.getLogger("remit.server")
 
@@ -82,7 +84,8 @@ def over_http(listener: socket.socket, version: str, *, with_worker: bool, metri
         try:
             figures = None if metrics is None else (await _figures(at, tools), metrics)
             extra = () if figures is None else (serve(*figures, stop),)
-            await asyncio.gather(serve(app, listener, stop, lifespan="on"), *extra)
+            linger_s = at.config.settings.http.drain_s
+            await asyncio.gather(serve(app, listener, stop, lifespan="on", linger_s=linger_s), *extra)
             await tools.drained()
         finally:
             stop.set()
@@ -99,15 +102,16 @@ async def _figures(at: Installation, tools: Tools) -> ASGIApp:
     return metrics_app(metrics, Guard(security_of(at.config.settings.metrics)))
 
 
-async def run_gateway(config: Config, front: Front, formatter: JsonFormatter, *, with_worker: bool) -> None:
-    """Serve agents until a signal, or until the transport ends."""
+async def run_gateway(
+    config: Config, front: Front, formatter: JsonFormatter, *, with_worker: bool, grace_s: float = GRACE_EMBEDDED_S
+) -> None:
+    """Serve agents until a signal, or until the transport ends. The worker then drains for up to `grace_s`."""
     stop = stop_on_signals()
-    async with _started(config) as at:
-        bus = MemoryBus()
-        tools = at.tools(wake=bus.publish if with_worker else None, stop=stop)
+    async with _started(config) as at, open_bus(at, consume=with_worker) as bus:
+        tools = at.tools(wake=bus.publish if with_worker or isinstance(bus, NetworkBus) else None, stop=stop)
         tasks = [asyncio.create_task(front(at, tools, stop), name="gateway")]
         if with_worker:
-            tasks.append(asyncio.create_task(_work(at, stop, formatter, bus, GRACE_EMBEDDED_S), name="worker"))
+            tasks.append(asyncio.create_task(_work(at, stop, formatter, bus, grace_s), name="worker"))
         await _until_one_ends(tasks, stop)
 
 
@@ -150,8 +154,8 @@ async def run_console(config: Config, listener: socket.socket) -> None:
 async def run_worker(config: Config, formatter: JsonFormatter) -> None:
     """Work until a signal."""
     stop = stop_on_signals()
-    async with _started(config) as at:
-        await _work(at, stop, formatter, MemoryBus(), GRACE_WORKER_S)
+    async with _started(config) as at, open_bus(at) as bus:
+        await _work(at, stop, formatter, bus, config.settings.engine.drain_s)
 
 
 @asynccontextmanager
@@ -182,23 +186,27 @@ async def _until_one_ends(tasks: list[asyncio.Task[None]], stop: asyncio.Event) 
         task.result()
 
 
-async def _work(
-    at: Installation, stop: asyncio.Event, formatter: JsonFormatter, bus: MemoryBus, grace_s: float
-) -> None:
+async def _work(at: Installation, stop: asyncio.Event, formatter: JsonFormatter, bus: Bus, grace_s: float) -> None:
     from server.doctor.clock import note as note_clocks
     from server.intents.ports import outside_of, secrets_of
+    from server.jobs.presence import report_presence, share_intent_versions
 
     formatter.hide(secrets_of(at.config))
     note_clocks(at.config.home, at.clock)
     async with running_sandbox(at.config, stop):
         outside = outside_of(at)
         worker = at.worker(outside.ports, bus)
+        if isinstance(bus, NetworkBus):
+            bus.is_busy = worker.is_busy
         duties: dict[str, Duty] = {"tick": partial(tick_from_time_to_time, at)}
+        duties["presence"] = partial(report_presence, at, worker, stop)
+        if at.config.uses_postgresql and at.config.settings.intent:
+            duties["intent versions"] = partial(share_intent_versions, at)
         duties |= _watching(at, outside.ports, worker.env.pace) | _checkpoints(at)
         beside = [asyncio.create_task(kept_up(name, duty), name=name) for name, duty in duties.items()]
         try:
             log.info("worker is up")
-            await worker.run(stop, grace_s=grace_s)
+            await worker.run(stop, grace_s=grace_s, drain=True)
         finally:
             for task in beside:
                 task.cancel()

@@ -225,7 +225,9 @@ class Worker:
             if message.due.root_id not in self._driving:
                 self._bus.publish(message.due)
         numbers = [message.outbox_id for message in messages]
-        await self._store.transact(lambda conn: outbox.mark_sent(conn, numbers, self._clock.now_ms()))
+        await self._store.transact(
+            lambda conn: outbox.mark_sent(conn, numbers, self._clock.now_ms()), locks=("outbox",)
+        )
 
     async def thaw(self) -> None:
         """Wake the sagas that wait for a freeze window whose configuration has changed."""
@@ -248,7 +250,7 @@ class Worker:
         now, known = self._clock.now_ms(), self.env.catalog.known
         news = self.env.pace.news()
         if news:
-            await self._store.transact(lambda conn: pauses.note(conn, news))
+            await self._store.transact(lambda conn: pauses.note(conn, news), locks=("pauses",))
 
         restraints = self.env.restraints
 

@@ -32,6 +32,7 @@ from execution.store.opening import open_store
 from remit import _platform
 from server.configuration.loader import CONFIG_NAME, DATABASE_NAME, read_database_url
 from server.configuration.settings import DatabaseSection, has_password
+from server.intents.sharing import ensure_key
 from server.jobs.checkpoints import make_key
 
 UMASK: Final = 0o077
@@ -138,6 +139,7 @@ def _fill(made: Path, home: Path, clock: Clock, ids: Ids, names: Names, database
     signing = generate_signing_key(kid)
     save_private_key(signing, made / "keys" / f"{kid}.pem")
     write_key_set(made / "keys" / "jwks.json", KeySet.of([signing.verification_key()]))
+    ensure_key(made)
     key = generate_operator_key(operator)
     save_private_key(key, made / "operators" / f"{operator}.pem")
     create_private_file(made / "secrets" / "blog.password", f"{SANDBOX_SECRET}\n".encode())

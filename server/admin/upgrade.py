@@ -17,6 +17,7 @@ from typing import Any, Final
 from execution.core.definition import ApprovalGate, SagaDefinition
 from execution.ports import Ports
 from execution.ports.alerts import Alert, Notifier
+from execution.store import periodic_jobs
 from execution.store.connection import Connection
 from execution.store.errors import StoreError
 from execution.store.opening import HEAD, REVISIONS, read_as_it_is, stored_version
@@ -24,6 +25,7 @@ from execution.store.registry import ByDefinition, by_definition, frozen_params
 from server.configuration.loader import Config
 from server.installation import Installation
 from server.intents.registry import catalog_of
+from server.jobs import schedule
 from server.journal import check_switch
 
 TURN_S: Final = 60.0
@@ -141,17 +143,24 @@ def told(commands: ByDefinition) -> str:
 
 async def tell_of_left(at: Installation, notifier: Notifier) -> None:
     """Alert once per missing definition whose commands are overdue. Runs until cancelled."""
-    said: frozenset[tuple[str, int]] = frozenset()
     while True:
         try:
             before_ms = at.clock.now_ms() - int(TURN_S * 1000)
             left = await at.store.read(partial(by_definition, but=at.catalog.known, due_before_ms=before_ms))
-            if left.keys() - said:
+            if left and await at.store.transact(partial(_is_new, left, at.clock.now_ms())):
                 await notifier.alert(alert_of(left))
-            said = frozenset(left)
         except StoreError as error:
             log.warning("could not check for stranded commands: %s", error.code)
         await asyncio.sleep(TURN_S)
+
+
+def _is_new(left: ByDefinition, now_ms: int, conn: Connection) -> bool:
+    """Record the missing definitions, and return whether any of them was not recently seen by a worker."""
+    names = [f"missing:{name}:{version}" for name, version in left]
+    new = any(now_ms - schedule.began_ms(conn, name, now_ms) > 3 * TURN_S * 1000 for name in names)
+    for name in names:
+        periodic_jobs.note(conn, name, now_ms=now_ms)
+    return new
 
 
 def alert_of(left: ByDefinition) -> Alert:

@@ -25,6 +25,7 @@ from execution.core.identity import resource_name
 from execution.ports import Clock
 from execution.proposal import Accepted, CommandView, IntakeRefused, Proposal, Proposer
 from execution.store.errors import StoreError
+from execution.store.rate_limits import SharedRates
 from execution.store.registry import Cursor, Filter
 from execution.store.token_replays import WORTHLESS
 from server.agent_api.arguments import CONTENT_BYTES_MAX, QueryCommandStatus
@@ -129,6 +130,7 @@ class Gateway:
         clock: Clock,
         lists: frozenset[str],
         places: Mapping[IntentName, Collection[str]],
+        rates: SharedRates | None = None,
     ) -> None:
         self._verifier = verifier
         self._proposals = proposals
@@ -137,7 +139,7 @@ class Gateway:
         self._clock = clock
         self._lists = lists
         self.places = places
-        self._rates = Rates(clock)
+        self._rates = Rates(clock, rates)
         self._anonymous = Rates(clock)
         self._refused = Rates(clock)
 
@@ -281,7 +283,7 @@ class Gateway:
         detail = find_detail(capability.claims.details, Intent.QUERY)
         if detail is None or not query_scopes(capability.claims.details):
             raise await self.refuse(refusal("query_not_granted"), capability, "query_command_status", "command")
-        wait_s = self._rates.take(capability.claims.jti, detail.limits.max_uses)
+        wait_s = await self._rates.take_shared(f"token:{capability.claims.jti}", detail.limits.max_uses)
         if wait_s > 0:
             raise GatewayRefused(refusal("rate_limited", limit=detail.limits.max_uses, retry_after_s=wait_s))
         return capability

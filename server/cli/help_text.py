@@ -88,6 +88,7 @@ keys rotate
 keys retire KID --now
 keys operator ben
 worker
+workers --json
 connect https://remit.example.org/mcp --token-file writer.token
 issuer
 sandbox

@@ -54,6 +54,7 @@ SECTIONS: Final = {
     },
     "Operate": {
         "worker": Entry("processes", "Run a worker that executes accepted commands."),
+        "workers": Entry("workers", "List the running workers on all hosts."),
         "connect": Entry("processes", "Connect a stdio MCP client to an HTTP gateway."),
         "issuer": Entry("processes", "Run the OAuth token endpoint for registered clients."),
         "sandbox": Entry("processes", "Run fake WordPress, mail and other services for testing."),

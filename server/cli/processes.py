@@ -58,7 +58,7 @@ def serve(
     """Run the MCP gateway and a worker."""
     from server.configuration.loader import load_config
     from server.observability.logs import start_logging
-    from server.processes import over_http, over_stdio, run_gateway
+    from server.processes import GRACE_EMBEDDED_S, over_http, over_stdio, run_gateway
 
     config = load_config(home, token_file=token_file, http_host=host, http_port=port)
     section = config.settings.http
@@ -83,7 +83,8 @@ def serve(
             Output(as_json).note("Waiting for MCP messages on stdin. To serve over HTTP, run `remit serve --http`.")
         front = over_stdio(take_wire(), installed())
     formatter = start_logging(config.log_level)
-    asyncio.run(run_gateway(config, front, formatter, with_worker=not no_worker))
+    grace_s = config.settings.engine.drain_s if http else GRACE_EMBEDDED_S  # MCP hosts kill a slow stdio server
+    asyncio.run(run_gateway(config, front, formatter, with_worker=not no_worker, grace_s=grace_s))
 
 
 def _print_next_steps(config: Config, port: int) -> None:

@@ -256,14 +256,12 @@ def _show_owner(review_id: str, name: str, *, as_json: bool) -> None:
 
 
 async def _case(at: Installation, asked: Review, *, look: bool) -> Case:
-    from execution.engine.throttle import Throttle
     from execution.views.review_case import open_case
-    from server.installation import paces
 
     if not look:
         return await open_case(at.store, at.catalog, at.clock, asked)
     async with _outside(at) as ports:
-        looker = at.looker(ports, Throttle(at.clock, paces(at.config.settings, at.catalog)))
+        looker = at.looker(ports, at.throttle())
         return await open_case(at.store, at.catalog, at.clock, asked, looker)
 
 

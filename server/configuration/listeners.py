@@ -58,6 +58,8 @@ class HttpSection(ListenerSection):
     """URL path of the endpoint."""
     public_url: str | None = None
     """URL that clients use when the endpoint is behind a reverse proxy."""
+    drain_s: float = Field(default=0.0, ge=0, le=300)
+    """Time for which the gateway keeps serving after SIGTERM while `/readyz` fails, so that a load balancer notices."""
 
     def url(self) -> str | None:
         """The URL for clients, or None if it depends on a reverse proxy."""

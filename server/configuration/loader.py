@@ -44,6 +44,7 @@ DATABASE_NAME: Final = "remit.db"
 POSTGRESQL_MARKER: Final = "journal-in-postgresql"
 DATABASE_URL_VARIABLE: Final = "REMIT_DATABASE_URL"
 DATABASE_URL_FILE_VARIABLE: Final = "REMIT_DATABASE_URL_FILE"
+BUS_URL_VARIABLE: Final = "REMIT_BUS_URL"
 HOME_DEFAULT: Final = "remit-home"
 HOME_VARIABLE: Final = "REMIT_HOME"
 TOKEN_FILE_VARIABLE: Final = "REMIT_TOKEN_FILE"  # noqa: S105 (the name of a variable)
@@ -117,6 +118,18 @@ class Config:
             return read_database_url(self.database_override, self.home)
         section = self.settings.database
         return section and read_database_url(section, self.home, f"{self.home / CONFIG_NAME}, [database]")
+
+    def bus_url(self) -> Secret | None:
+        """Return the URL of the bus, if one is set. Raises ConfigError."""
+        if url := os.environ.get(BUS_URL_VARIABLE, "").strip():
+            return Secret(url)
+        section = self.settings.bus
+        if section.url_file is None:
+            return Secret(section.url) if section.url else None
+        if section.url or ":/" in section.url_file:
+            fix = "Set either url, or url_file with the name of a file that contains the URL."
+            raise ConfigError(f"{self.home / CONFIG_NAME}, [bus]", "url_file is a URL or is set together with url", fix)
+        return self.secret("bus", "url", section.url_file, None)
 
     def path(self, text: str) -> Path:
         """Resolve a configured path relative to the home."""
@@ -212,7 +225,7 @@ class Config:
         for name in (name for name, found in settings.notify.items() if found.is_webhook):
             yield from (partial(self.webhook_secret, name), partial(self.webhook_url, name))
         yield from (partial(self.service_url, name) for name, found in settings.service.items() if found.url is None)
-        yield from (self.journal_url, self.proxy_password, self.mail_password, self.monitoring_key)
+        yield from (self.journal_url, self.bus_url, self.proxy_password, self.mail_password, self.monitoring_key)
         if settings.github is not None:
             yield self.github_token
         if settings.publications is not None and settings.publications.url is None:

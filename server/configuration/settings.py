@@ -89,6 +89,22 @@ class DatabaseSection(Section):
         return url
 
 
+class BusSection(Section):
+    """The server that wakes workers. Set at most one key. REMIT_BUS_URL overrides it."""
+
+    url: str | None = None
+    """A nats:// or postgresql:// URL without credentials. The default is the journal's database."""
+    url_file: str | None = None
+    """File that contains the URL. Use it when the URL has credentials."""
+
+    @field_validator("url")
+    @classmethod
+    def _no_credentials(cls, url: str | None) -> str | None:
+        if url and (has_password(url) if url.startswith("postgres") else "@" in url):
+            raise ValueError("the URL contains credentials; save it in a file with mode 0600 and set url_file instead")
+        return url
+
+
 def has_password(url: str) -> bool:
     """Return whether a database URL may contain a password, even a badly escaped one."""
     return re.search(r"(?is)://.*:.*@|(password|secret|_key)\s*=", unquote(url)) is not None
@@ -476,6 +492,10 @@ class EngineSection(Section):
     """Interval between lease renewals. Must be less than `lease_s`."""
     sweep_s: Seconds = Field(default=1.0, gt=0, le=60)
     """Interval at which a worker looks for commands that are due."""
+    slots: int = Field(default=64, ge=1, le=10_000)
+    """Commands that one worker runs at once, not counting those that wait for an external system."""
+    drain_s: Seconds = Field(default=25.0, ge=0, le=3600)
+    """Time that a worker gives its requests in flight after SIGTERM."""
     approval_ttl_s: Seconds = Field(default=72 * 3600.0, gt=0)
     """Time after which an approval request expires."""
     saga_deadline_s: Seconds = Field(default=7 * 86_400.0, gt=0)
@@ -600,6 +620,8 @@ class Settings(Section):
     """Which tokens the gateway accepts."""
     database: DatabaseSection | None = None
     """The PostgreSQL database of the journal. Without it, the journal is a SQLite file in the home."""
+    bus: BusSection = BusSection()
+    """The command bus."""
     issuer: IssuerSection | None = None
     """Token signing."""
     operator: dict[str, OperatorSection] = Field(default_factory=dict)

@@ -22,6 +22,7 @@ from server.doctor import (
     decisions,
     disk,
     files,
+    fleet,
     intents,
     issuance,
     journal,
@@ -57,6 +58,7 @@ async def examine(home: Path, *, offline: bool) -> Report:
             content += about("tokens", (*await issuance.symptoms(at), *await decisions.symptoms(at)))
             content += about("keys", await key_sets.symptoms(at))
             content += about("systems", await outages.symptoms(at))
+            content += about("workers", await fleet.symptoms(at, offline=offline))
             asked, lookups, bounds = await _systems(at, offline=offline)
             return Report(checked=(*checked, *content, *asked), lookups=lookups, bounds=bounds)
     except StoreError as error:

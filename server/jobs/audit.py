@@ -19,7 +19,7 @@ from execution.store.connection import Connection
 from execution.store.errors import StoreError
 from execution.store.registry import Cursor
 from server.configuration.loader import Config, ConfigError
-from server.installation import Installation, paces
+from server.installation import Installation
 from server.jobs import schedule
 from server.sandbox_process import is_listening
 
@@ -46,9 +46,7 @@ async def run_audit(at: Installation, wanted: Wanted, *, actor: str | None) -> A
         raise ConfigError(f"{at.config.home}, [sandbox]", "the sandbox is not running", fix)
     outside = adapters_of(at)
     try:
-        return await auditor(at, outside.ports, Throttle(at.clock, paces(at.config.settings, at.catalog)), actor).audit(
-            wanted
-        )
+        return await auditor(at, outside.ports, at.throttle(), actor).audit(wanted)
     finally:
         await outside.aclose()
 

@@ -72,7 +72,7 @@ class Health:
             self._tried_s = now_s
             try:
                 async with asyncio.timeout(READ_S_MAX):
-                    await self.store.transact(partial(note, name=ROUND, now_ms=self.clock.now_ms()))
+                    await self.store.transact(partial(note, name=ROUND, now_ms=self.clock.now_ms()), locks=(ROUND,))
                 self._writable = True
             except (StoreError, TimeoutError):
                 self._writable = False

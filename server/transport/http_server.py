@@ -88,9 +88,14 @@ def url_of(listener: socket.socket, path: str = "") -> str:
 
 
 async def serve(
-    app: ASGIApp, listener: socket.socket, stop: asyncio.Event, *, lifespan: Literal["on", "off"] = "off"
+    app: ASGIApp,
+    listener: socket.socket,
+    stop: asyncio.Event,
+    *,
+    lifespan: Literal["on", "off"] = "off",
+    linger_s: float = 0.0,
 ) -> None:
-    """Serve until `stop`, then finish in-flight requests for at most GRACE_S."""
+    """Serve until `linger_s` after `stop`, then finish in-flight requests for at most GRACE_S."""
     config = uvicorn.Config(
         app,
         http=BoundedProtocol,
@@ -111,6 +116,7 @@ async def serve(
     stopped = asyncio.create_task(stop.wait(), name="stop")
     try:
         await asyncio.wait({serving, stopped}, return_when=asyncio.FIRST_COMPLETED)
+        await asyncio.wait({serving}, timeout=linger_s)
     finally:
         server.should_exit = True
         stopped.cancel()

@@ -147,7 +147,7 @@ class Endpoint:
 
     def __init__(self, at: Installation) -> None:
         self._at = at
-        self._rates = Rates(at.clock)
+        self._rates = Rates(at.clock, at.rates())
         keys_of(at.config)
         tokens.issuer_of(at)
         self.connectors = ConnectorRoutes(at) if at.config.settings.connectors.enabled else None
@@ -168,7 +168,7 @@ class Endpoint:
         if form.get("grant_type") != "client_credentials":
             raise Refused(error="unsupported_grant_type", code="unsupported_grant_type")
         assertion = self._authenticated(config, form)
-        again_s = self._rates.take(assertion.client_id, REQUESTS_MAX)
+        again_s = await self._rates.take_shared(f"client:{assertion.client_id}", REQUESTS_MAX)
         if again_s > 0:
             raise Refused(error="slow_down", code="rate_limited", status=429, again_s=again_s)
         if form.get("resource") != config.settings.gateway.audience:

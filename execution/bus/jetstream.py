@@ -1,0 +1,114 @@
+"""Bus messages in a NATS JetStream work queue, which delivers each to one worker. Needs the `cluster` extra."""
+
+from __future__ import annotations
+
+from collections import deque
+from collections.abc import AsyncIterator, Sequence
+from contextlib import asynccontextmanager, suppress
+from dataclasses import dataclass
+from typing import Final
+from urllib.parse import unquote, urlsplit
+
+import anyio
+from nats.aio.client import Client
+from nats.errors import NoServersError
+from nats.js import JetStreamContext
+from nats.js.api import AckPolicy, ConsumerConfig, RetentionPolicy, StreamConfig
+from nats.js.errors import NotFoundError, ServiceUnavailableError
+
+CONSUMER: Final = "workers"
+AGE_MAX_S: Final = 60.0
+"""Older messages are discarded, because a sweep finds their sagas."""
+STREAM_BYTES_MAX: Final = 16 * 1024 * 1024
+CLOSE_S: Final = 1.0
+
+
+class _TlsClient(Client):
+    """nats-py ignores the `tls://` scheme, and would log in unencrypted if the server does not ask for TLS."""
+
+    def _connect_command(self) -> bytes:
+        if not self._server_info.get("tls_required"):
+            raise ConnectionError("the URL starts with tls://, but the server does not require TLS")
+        return super()._connect_command()
+
+
+@dataclass(frozen=True, slots=True)
+class JetStreamChannel:
+    """A connection to one installation's stream."""
+
+    stream: JetStreamContext
+    subject: str
+    subscription: JetStreamContext.PullSubscription
+    is_queue = True
+
+    async def send(self, messages: Sequence[bytes]) -> None:
+        """Add the messages to the stream."""
+        for message in messages:
+            await self.stream.publish(self.subject, message)
+
+    async def receive(self, wait_s: float) -> Sequence[bytes]:
+        """Take one message. It is acknowledged at once: leases, not redelivery, recover a crashed worker's sagas."""
+        try:
+            (message,) = await self.subscription.fetch(1, timeout=wait_s)
+        except TimeoutError:
+            await self.subscription.consumer_info()  # raises if the stream was deleted
+            return ()
+        await message.ack()
+        return (message.data,)
+
+
+@asynccontextmanager
+async def connect(urls: Sequence[str], name: str) -> AsyncIterator[JetStreamChannel]:
+    """Connect to one of a cluster's servers, and create the stream `name` and its consumer if they are missing."""
+    client, servers = (_TlsClient if urls[0].startswith("tls:") else Client)(), [urlsplit(url) for url in urls]
+    user, password = (part and unquote(part) for part in (servers[0].username, servers[0].password))
+    errors: deque[Exception] = deque(maxlen=len(servers))
+
+    async def remember(error: Exception) -> None:
+        errors.append(error)
+
+    async def disconnected() -> None:
+        session.cancel()
+
+    try:
+        with anyio.CancelScope() as session:
+            await client.connect(
+                [f"{server.scheme}://{server.netloc.rpartition('@')[2]}" for server in servers],
+                name="remit",
+                user=user if password else None,
+                password=password,
+                token=None if password else user,
+                allow_reconnect=False,  # the caller reconnects, which also recreates a lost stream
+                max_reconnect_attempts=1,
+                reconnect_time_wait=0,
+                error_cb=remember,
+                closed_cb=disconnected,
+            )
+            yield await _channel(client.jetstream(), name)
+        if session.cancelled_caught:
+            raise ConnectionError("the server closed the connection")
+    except NoServersError as error:
+        raise min(errors, key=str, default=error) from None
+    except ServiceUnavailableError:
+        raise ConnectionError("JetStream is not available; start nats-server with --jetstream") from None
+    finally:
+        with anyio.move_on_after(CLOSE_S, shield=True), suppress(Exception):
+            await client.close()
+
+
+async def _channel(stream: JetStreamContext, name: str) -> JetStreamChannel:
+    subject = f"remit.wake.{name}"
+    try:
+        await stream.stream_info(name)  # an existing stream keeps its settings, such as replicas
+    except NotFoundError:
+        await stream.add_stream(
+            StreamConfig(
+                name=name,
+                subjects=[subject],
+                retention=RetentionPolicy.WORK_QUEUE,
+                max_age=AGE_MAX_S,
+                max_bytes=STREAM_BYTES_MAX,
+            )
+        )
+    consumer = ConsumerConfig(ack_policy=AckPolicy.EXPLICIT)
+    return JetStreamChannel(stream, subject, await stream.pull_subscribe(subject, CONSUMER, name, consumer))

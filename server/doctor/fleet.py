@@ -1,0 +1,50 @@
+"""Checks that the running workers agree on their configuration, and that the bus is reachable."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator, Sequence
+
+import anyio
+
+from execution.bus.network import TIMEOUT_S, cause
+from execution.ports import Severity, Symptom
+from execution.store import workers
+from server.bus import bus_server
+from server.configuration.loader import ConfigError
+from server.installation import Installation
+
+
+async def symptoms(at: Installation, *, offline: bool) -> list[Symptom]:
+    """`offline` skips connecting to the bus."""
+    live = await at.store.read(lambda conn: workers.live(conn, at.clock.now_ms()))
+    return [*differences(live), *await _bus(at, offline=offline)]
+
+
+def differences(live: Sequence[workers.Heartbeat]) -> Iterator[Symptom]:
+    """Compare the workers that are not draining."""
+    active = [worker for worker in live if not worker.draining]
+    names = sorted({name for worker in active for name in worker.configuration})
+    if differing := [name for name in names if len({worker.configuration.get(name) for worker in active}) > 1]:
+        detail = f"the workers differ in {', '.join(differing)}"
+        fix = "Deploy the same files to every host and restart the workers. `remit workers` shows their digests."
+        yield Symptom(code="worker_configurations_differ", severity=Severity.WARNING, detail=detail, fix=fix)
+    if len(versions := sorted({worker.version for worker in active})) > 1:
+        detail = f"the workers run releases {', '.join(versions)}"
+        yield Symptom(code="worker_versions_differ", severity=Severity.NOTE, detail=detail, fix="Finish the upgrade.")
+
+
+async def _bus(at: Installation, *, offline: bool) -> list[Symptom]:
+    try:
+        server = bus_server(at, consume=False)
+    except ConfigError as error:
+        return [Symptom(code=error.code, severity=Severity.PROBLEM, detail=str(error), fix=error.fix)]
+    if server is None or offline:
+        return []
+    connect, name = server
+    try:
+        with anyio.fail_after(TIMEOUT_S):
+            async with connect():
+                return [Symptom(code="bus_connected", detail=name)]
+    except Exception as error:  # noqa: BLE001 (each client library has its own errors)
+        fix = "Check REMIT_BUS_URL or [bus] in remit.toml. Until then, workers poll the journal for new commands."
+        return [Symptom(code="bus_unavailable", severity=Severity.WARNING, detail=f"{name}: {cause(error)}", fix=fix)]

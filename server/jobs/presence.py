@@ -1,0 +1,111 @@
+"""Keeps a worker in the list of workers, and its intent versions in step with theirs."""
+
+from __future__ import annotations
+
+import asyncio
+import logging
+import os
+import socket
+from contextlib import suppress
+from functools import partial
+from importlib import metadata
+from typing import Any, Final
+
+from capabilities.errors import KeyFileError
+from capabilities.jwks import load_key_set
+from execution.engine.worker import Worker
+from execution.store import workers
+from execution.store.errors import StoreError
+from server.configuration.loader import ConfigError, load_config
+from server.installation import Installation
+from server.intents import sharing
+
+HEARTBEAT_S: Final = 2.0
+HEARTBEAT_SQLITE_S: Final = 10.0
+SHARE_S: Final = 10.0
+LEAVE_S: Final = 2.0
+_SYSTEMS: Final = frozenset({"github", "intent", "mail", "monitoring", "notify", "publications", "service", "site"})
+_COMMON: Final = _SYSTEMS | {"alerts", "engine", "gateway", "limits", "links", "policy", "window"}
+"""The sections that should be the same on every worker."""
+_PER_HOST: Final = frozenset({"file", "jwks", "slots", "concurrent", "drain_s"})
+
+log = logging.getLogger("remit.server")
+
+
+async def report_presence(at: Installation, worker: Worker, stop: asyncio.Event) -> None:
+    """Record heartbeats until cancelled, and then leave the list. Draining is reported at once."""
+    started_ms, version = at.clock.now_ms(), metadata.version("remit")
+    interval_s = HEARTBEAT_S if at.config.uses_postgresql else HEARTBEAT_SQLITE_S
+    try:
+        while True:
+            heartbeat = workers.Heartbeat(
+                id=worker.env.owner,
+                host=socket.gethostname(),
+                pid=os.getpid(),
+                version=version,
+                running=worker.running,
+                slots=at.engine.slots,
+                draining=stop.is_set(),
+                configuration=configuration_digests(at),
+                started_at_ms=started_ms,
+                seen_at_ms=at.clock.now_ms(),
+            )
+            with suppress(StoreError):  # the sweep logs it
+                worker.peers = await at.store.transact(
+                    partial(workers.record, heartbeat=heartbeat), locks=workers.LOCKS
+                )
+            with suppress(TimeoutError):
+                async with asyncio.timeout(interval_s):
+                    await (asyncio.sleep(HEARTBEAT_S) if heartbeat.draining else stop.wait())
+    finally:
+        with suppress(StoreError, TimeoutError):
+            async with asyncio.timeout(LEAVE_S):
+                await at.store.transact(lambda conn: workers.remove(conn, worker.env.owner), locks=workers.LOCKS)
+
+
+def configuration_digests(at: Installation) -> dict[str, str]:
+    """Return a digest of each part of the configuration in force. Secrets and their locations are left out."""
+    config = at.config
+    parts = {
+        f"[{name}]": value for name, value in config.settings.model_dump(mode="json", include=set(_COMMON)).items()
+    }
+    parts["intent definitions"] = {name: intent.definition.version for name, intent in at.catalog.intents.items()}
+    # Operators and keys take effect without a restart.
+    with suppress(ConfigError):
+        parts["[operator]"] = load_config(config.home).settings.model_dump(mode="json", include={"operator"})
+    with suppress(KeyFileError):
+        parts["token keys"] = load_key_set(config.path(config.settings.gateway.jwks)).digest
+    if config.uses_postgresql and sharing.local_files(config.home):
+        parts[sharing.KEY_FILE] = (sharing.read_key(config.home) or b"").hex()
+    return {name: workers.digest(_common(value)) for name, value in parts.items()}
+
+
+def _common(value: Any) -> Any:
+    if not isinstance(value, dict):
+        return value
+    return {
+        key: _common(inner)
+        for key, inner in value.items()
+        if isinstance(inner, dict) or not (key in _PER_HOST or key.endswith(("_file", "_env")))
+    }
+
+
+async def share_intent_versions(at: Installation) -> None:
+    """Exchange files with the other hosts until cancelled. Tool schema digests appear while workers run."""
+    reported = ""
+    while True:
+        try:
+            await sharing.upload(at.config, at.store)
+            missing = await sharing.download(at.config, at.store)
+            problem = (
+                f"{len(missing)} in the journal cannot be verified or saved, so their commands cannot run here."
+                f" Copy {sharing.KEY_FILE} from another worker and restart this one"
+            ) * bool(missing)
+        except OSError as error:
+            problem = str(error)
+        except StoreError:
+            problem = reported
+        if problem and problem != reported:
+            log.warning("intent versions are not shared with other hosts: %s", problem)
+        reported = problem
+        await asyncio.sleep(SHARE_S)
