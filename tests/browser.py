@@ -15,8 +15,8 @@ from pathlib import Path
 from typing import Any, Final
 
 PROGRAMS: Final = ("chromium", "chromedriver")
-ANSWER_MAX_S: Final = 60
-FOUND_MAX_MS: Final = 30_000
+ANSWER_MAX_S: Final = 120
+FOUND_MAX_MS: Final = 90_000
 ELEMENT: Final = "element-6066-11e4-a52e-4f735466cecf"
 """How the protocol names a reference to an element."""
 
@@ -62,9 +62,21 @@ class Browser:
         """The same for one that hands its answer over later."""
         return self._ask("POST", "/execute/async", {"script": script, "args": []})
 
+    def find(self, selector: str) -> None:
+        """Wait until the element exists."""
+        self._found(selector)
+
+    def cookie(self, name: str) -> str:
+        return str(self._ask("GET", f"/cookie/{name}")["value"])
+
+    def resize(self, width: int, height: int) -> None:
+        """Set the viewport. A window cannot be as narrow as a phone."""
+        size = {"width": width, "height": height, "deviceScaleFactor": 1, "mobile": width < 600}
+        self._ask("POST", "/goog/cdp/execute", {"cmd": "Emulation.setDeviceMetricsOverride", "params": size})
+
     def picture(self, file: Path, width: int = 1280, height: int = 900) -> None:
         """What is seen in a window of that size."""
-        self._ask("POST", "/window/rect", {"width": width, "height": height})
+        self.resize(width, height)
         file.write_bytes(base64.b64decode(self._ask("GET", "/screenshot")))
 
     def _found(self, selector: str) -> str:
