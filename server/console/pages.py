@@ -16,7 +16,7 @@ from execution.api.planning import object_id
 from execution.core.command import Review
 from execution.core.identity import workflow_id
 from execution.core.orphan import BY_HAND, OPTIONS
-from execution.store import authority, orphans
+from execution.store import authority, orphans, workers
 from execution.store.acts import recent
 from execution.store.registry import Cursor
 from execution.store.search import OPEN
@@ -140,11 +140,9 @@ async def approval(visit: Visit) -> Response:
     view = await find(visit.at, visit.request.path_params["command_id"])
     try:
         shown = await approvals.pending(visit.at, view.command_id)
-    except CommandFailed as error:
+    except CommandFailed:
         if not visit.active:
             return rendered("base.html", visit)
-        if error.code not in ("not_awaiting_approval", "already_decided", "already_ended", "approval_expired"):
-            raise
         return RedirectResponse(f"/commands/{view.command_id}", 303)
     version = f"{shown.approval.approval_id} {view.state} {len(view.approval.given)}"
     if not visit.active:
@@ -224,7 +222,8 @@ def _version(review: Review) -> str:
 async def systems(visit: Visit) -> Response:
     """Show the health of the connected systems and the live workers."""
     found = await visit.at.store.read(partial(health_of, visit.at, visit.now_ms))
-    return rendered("systems.html", visit, systems=found, frozen=await _restrictions(visit))
+    live = await visit.at.store.read(lambda conn: workers.live(conn, visit.now_ms))
+    return rendered("systems.html", visit, systems=found, workers=live, frozen=await _restrictions(visit))
 
 
 async def freezes(visit: Visit) -> Response:
