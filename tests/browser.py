@@ -17,6 +17,8 @@ from typing import Any, Final
 PROGRAMS: Final = ("chromium", "chromedriver")
 ANSWER_MAX_S: Final = 120
 FOUND_MAX_MS: Final = 90_000
+NAVIGATIONS_MAX: Final = 5
+"""A navigation interrupts the search for an element."""
 ELEMENT: Final = "element-6066-11e4-a52e-4f735466cecf"
 """How the protocol names a reference to an element."""
 
@@ -80,8 +82,14 @@ class Browser:
         file.write_bytes(base64.b64decode(self._ask("GET", "/screenshot")))
 
     def _found(self, selector: str) -> str:
-        found = self._ask("POST", "/element", {"using": "css selector", "value": selector})
-        return str(found[ELEMENT])
+        query = {"using": "css selector", "value": selector}
+        for _ in range(NAVIGATIONS_MAX):
+            try:
+                return str(self._ask("POST", "/element", query)[ELEMENT])
+            except BrowserError as error:
+                if "Unable to locate element" in str(error):
+                    raise
+        return str(self._ask("POST", "/element", query)[ELEMENT])
 
     def _ask(self, method: str, path: str, body: Any = None) -> Any:
         return _asked(method, self.session + path, body)

@@ -171,7 +171,14 @@ def _changes(shown: approvals.Shown) -> dict[str, list[Passage]]:
     """Compare the content and each changed field with the live article."""
     if shown.live is None:
         return {}
-    fields = {approvals.named(name): word_diff(*shown.texts(name)) for name in shown.changes()}
+    fields = {}
+    for name in shown.changes():
+        old, new = shown.live.fields.get(name), shown.subject.get(name)
+        if isinstance(old, list) and isinstance(new, list):
+            texts = json.dumps(old, ensure_ascii=False)[1:-1], json.dumps(new, ensure_ascii=False)[1:-1]
+        else:
+            texts = shown.texts(name)
+        fields[approvals.named(name)] = word_diff(*texts)
     return {**fields, "content": word_diff(shown.live.content, shown.proposed, html=True)}
 
 

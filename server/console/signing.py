@@ -139,7 +139,7 @@ async def approve(visit: Visit, form: Mapping[str, str]) -> str:
     """Record a signed approval, if the typed slug matches and the request is still current."""
     command_id = visit.request.path_params["command_id"]
     shown = await approvals.pending(visit.at, command_id)
-    if form.get("slug", "").strip() != shown.slug:
+    if form.get("slug", "").strip().lower() != shown.slug.lower():
         raise CommandFailed("not_confirmed", f'Nothing was approved: type "{shown.slug}" to confirm.')
     if form.get("approval") != shown.approval.approval_id:
         raise CommandFailed(

@@ -5,6 +5,7 @@ from __future__ import annotations
 import re
 import unicodedata
 from collections.abc import Mapping
+from contextlib import suppress
 from datetime import UTC, datetime
 from types import MappingProxyType
 from typing import Final
@@ -12,6 +13,7 @@ from typing import Final
 from markupsafe import Markup, escape
 
 from execution.core.states import Because
+from execution.proposal import CommandView
 from execution.text.invisible_chars import visible
 from execution.views.review_case import Case
 
@@ -93,10 +95,8 @@ _TITLES_BY_CAUSE: Final = {
     ("STUCK", "too_late"): "Scheduled time was missed",
 }
 _RECOMMENDED: Final = {
-    (
-        "OUTCOME_UNKNOWN",
-        "absent",
-    ): "Look for the change in the target system. Choose Present if it is there, or Absent to send it again.",
+    ("OUTCOME_UNKNOWN", "absent"): "Look for the change in the target system. Choose Present if it is there. If you "
+    "are sure that it is not, choose Absent to send it again.",
     ("CONFLICT", "rebase"): "Choose Abandon to keep the edits made outside Remit. Choose Rebase only if they may be "
     "overwritten.",
     ("CONFLICT", "continue"): "Resolve the conflict in the target system and choose Continue, or choose Abandon to "
@@ -168,10 +168,13 @@ def _marked(found: re.Match[str]) -> str:
     return f'<mark class="hidden" title="{escape(name)}">U+{found[1]}</mark>'
 
 
-def told(text: str) -> Markup:
-    """Format the step names and timestamps in one of Remit's messages."""
-    named = _STEP.sub(lambda found: f"“{step(found[0])}”", text)
-    return shown(_TIME.sub(lambda found: clock(found[0]), named))
+def told(text: str, view: CommandView | None = None) -> Markup:
+    """Format the step names and timestamps in one of Remit's messages. Pass `view` if it may quote a proposal."""
+    steps = {each.name for each in view.steps} if view else set(_STEP.findall(text))
+    named = _STEP.sub(lambda found: f"“{step(found[0])}”" if found[0] in steps else found[0], text)
+    with suppress(ValueError):  # quoted text can look like a timestamp
+        named = _TIME.sub(lambda found: clock(found[0]), named)
+    return shown(named.replace(": `remit review ls`", ""))
 
 
 def moment(at_ms: int | None) -> str:

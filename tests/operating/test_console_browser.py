@@ -9,6 +9,7 @@ from dataclasses import replace
 
 import pytest
 
+from execution.settings import EngineSettings
 from server.app import opened
 from server.configuration.loader import load_config
 from server.console.app import console_app
@@ -16,7 +17,7 @@ from server.console.sessions import IDLE_S
 from server.transport.http_server import bind, serve
 from tests.browser import browser, missing_browser
 from tests.conftest import unavailable
-from tests.integration.world import proposal
+from tests.integration.world import proposal, world_at
 from tests.operating.test_reviews import lost_mail
 from tests.repo.tree import text
 from tests.services import SYSTEM_PATH
@@ -47,6 +48,12 @@ class Threaded:
         await self.find(selector)
         assert await self.run("const page = document.documentElement; return page.scrollWidth <= page.clientWidth")
         await self.click(selector)
+
+
+@pytest.fixture
+async def world(tmp_path):
+    async with world_at(tmp_path, settings=EngineSettings()) as made:
+        yield made
 
 
 @pytest.fixture(scope="module")

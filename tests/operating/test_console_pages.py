@@ -9,6 +9,7 @@ import pytest
 from adapters.sandbox.faults import FaultKind
 from capabilities import base64url
 from capabilities.keys import LOGIN_DOMAIN
+from execution.settings import EngineSettings
 from execution.views.search import Search, search
 from execution.views.status import object_label
 from remit import orders
@@ -18,8 +19,14 @@ from server.console.login_link import LINK_S, link_id
 from server.console.timeline import Group, timeline_of
 from tests.integration.test_orders import ORDER
 from tests.integration.test_services import applied, opening
-from tests.integration.world import PROPOSER, proposal
+from tests.integration.world import PROPOSER, proposal, world_at
 from tests.operating.visitor import ADDRESS, Visitor, text
+
+
+@pytest.fixture
+async def world(tmp_path):
+    async with world_at(tmp_path, settings=EngineSettings()) as made:
+        yield made
 
 
 def listed(page):
@@ -72,11 +79,12 @@ async def test_an_outage_is_shown_until_it_ends(world, olivia):
     assert "wordpress/blog no recent writes" in text(await olivia.get("/systems"))
     command_id = await world.until_approval()
     await world.approve(command_id)
-    world.arm("GET /wp-json", FaultKind.STATUS_BEFORE, status=503, headers={"Retry-After": "100"})
+    world.arm("GET /wp-json", FaultKind.STATUS_BEFORE, left=0, headers={"Retry-After": "100"})
     await world.turn(command_id)
     assert "wordpress/blog is unavailable" in text(await olivia.get("/"))
     assert "1 step waiting" in text(await olivia.get("/systems"))
     assert re.search("approved, publication pending .* Waiting for wordpress/blog", text(await olivia.get("/objects")))
+    world.sandbox.faults.clear()
     world.clock.move_on(200)
     assert (await world.settle(command_id)).live
     assert "Publish WordPress post , done healthy" in text(await olivia.get("/systems"))
