@@ -79,6 +79,9 @@ def canonical(value: JsonValue) -> bytes:
 
 def _check_structure(raw: bytes, depth_max: int, values_max: int | None) -> None:
     """Check structural limits before parsing, estimating the value count from opening brackets and commas."""
+    opened = raw.count(b"[") + raw.count(b"{")
+    if opened <= depth_max and (values_max is None or 1 + opened + raw.count(b",") <= values_max):
+        return  # within the limits even if the marks inside strings counted
     depth, values = 0, 1
     for match in _STRING_OR_MARK.finditer(raw):
         first = raw[match.start()]

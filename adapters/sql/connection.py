@@ -15,6 +15,7 @@ import hashlib
 import threading
 from collections.abc import Callable, Mapping
 from concurrent.futures import Future, ThreadPoolExecutor
+from functools import lru_cache
 from pathlib import Path
 from typing import Any, Final, TypeVar
 
@@ -221,15 +222,21 @@ class SqlWrite:
 
 def row_of(connection: sa.Connection, table: sa.Table, key: str, *, locked: bool = False) -> Row | None:
     """Return the row with this key. `locked` holds a row lock until the transaction ends."""
-    query = sa.select(table).where(table.c.key == key)
-    return connection.execute(query.with_for_update() if locked else query).one_or_none()
+    return connection.execute(_by_key(table, locked), {"key": key}).one_or_none()
+
+
+@lru_cache(maxsize=32)
+def _by_key(table: sa.Table, locked: bool) -> sa.Select[Any]:
+    """Building a statement costs more than running it."""
+    query = sa.select(table).where(table.c.key == sa.bindparam("key"))
+    return query.with_for_update() if locked else query
 
 
 def put(connection: sa.Connection, table: sa.Table, row: Row | None, fields: Mapping[str, Any]) -> Answer:
     """Insert the row, or update it if its revision is unchanged. A row that already matches is left alone."""
     key, said = fields["key"], {name: fields[name] for name in fields if name == "status"}
     if row is None:
-        connection.execute(sa.insert(table).values(**fields, revision=1))
+        connection.execute(sa.insert(table), {**fields, "revision": 1})
         return Landed(receipt=receipt_of(key, 1, **said))
     if holds(row, fields):
         return Landed(receipt=receipt_of(key, row.revision, **said))

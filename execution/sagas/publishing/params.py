@@ -229,8 +229,7 @@ def _draft_categories(context: Context) -> tuple[int, ...] | None:
 
 def step_marker(context: Context, system: str, operation: str) -> str:
     """Return the marker of one of the saga's effects. Every step and gate gets the same value."""
-    params = PublishParams.of(context.params)
-    key = effect_key(context, params.article_id, params.version, generation_of(context.key))
+    key = effect_key(context, context.params["article_id"], context.params["version"], generation_of(context.key))
     return marker(context.installation, key.of(system, operation))
 
 

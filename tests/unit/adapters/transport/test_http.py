@@ -7,7 +7,8 @@ from pathlib import Path
 
 import pytest
 
-from adapters.transport.http import TCP_USER_TIMEOUT_S, HttpSystem, _Connection
+from adapters.transport.connection import HttpConnection
+from adapters.transport.http import READ_CONNECTIONS_MAX, TCP_USER_TIMEOUT_S, HttpSystem
 from adapters.transport.responses import NoReply, Reply, Unreadable, parse_object, undocumented
 from execution.core.outcomes import Answer, FailureClass, Landed, Lost, Receipt, Refused, Unsent
 from execution.core.quiescence import Bounds
@@ -219,7 +220,7 @@ async def test_a_cancelled_write_is_cancelled_and_its_connection_is_gone() -> No
 async def test_the_kernel_gives_up_unacknowledged_bytes_after_a_known_time() -> None:
     async with serving(answering()) as server:
         opened = await system(server.url).open()
-        assert isinstance(opened, _Connection)
+        assert isinstance(opened, HttpConnection)
         raw = opened.stream.get_extra_info("socket")
         assert raw.getsockopt(socket.IPPROTO_TCP, socket.TCP_USER_TIMEOUT) == TCP_USER_TIMEOUT_S * 1000
         await opened.release()
@@ -234,6 +235,45 @@ async def test_reads_share_a_connection_and_bypass_caches() -> None:
         assert server.connects == 1
         assert b"GET /things?q=a+b " in server.requests[0] or b"GET /things?q=a%20b " in server.requests[0]
         assert b"no-cache" in server.requests[0].lower()
+
+
+@pytest.mark.parametrize(
+    "first",
+    [reply(200, b"1", "Connection: close"), reply(200, b"1") + reply(200, b"unrequested"), reply(200, b"1" * 100)],
+    ids=["closing", "extra_response", "too_large"],
+)
+async def test_a_connection_is_not_reused_unless_its_exchange_ended_cleanly(first):
+    async with serving(answering(first, reply(200, b"2"))) as server:
+        reading = system(server.url, body_bytes_max=50, read_s=60)
+        assert await reading.get("/things") == await reading.get("/things")
+        await reading.aclose()
+        assert server.connects == 2
+
+
+async def test_a_cancelled_read_does_not_leave_its_response_to_the_next():
+    async def late(server, reader, writer):
+        if b"/first" in await server.request(reader):
+            await server.request(reader)
+            writer.write(reply(200, b"first"))
+        writer.write(reply(200, b"second"))
+
+    async with serving(late) as server:
+        reading = system(server.url, read_s=60)
+        first = asyncio.create_task(reading.get("/first"))
+        await server.requested.wait()
+        first.cancel()
+        await asyncio.wait([first])
+        assert await reading.get("/second") == Reply(status=200, body=b"second")
+        await reading.aclose()
+
+
+async def test_concurrent_reads_use_a_limited_number_of_connections():
+    chunked = b"HTTP/1.1 103 X\r\n\r\nHTTP/1.1 200 X\r\nTransfer-Encoding: chunked\r\n\r\n1\r\n[\r\n1\r\n]\r\n0\r\n\r\n"
+    async with serving(answering(*[chunked] * 30)) as server:
+        reading = system(server.url, read_s=60)
+        replies = await asyncio.gather(*(reading.get("/things") for _ in range(30)))
+        await reading.aclose()
+        assert (replies, server.connects) == ([Reply(status=200, body=b"[]")] * 30, READ_CONNECTIONS_MAX)
 
 
 async def test_reads_keep_no_cookies() -> None:

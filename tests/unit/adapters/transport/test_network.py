@@ -76,6 +76,14 @@ async def test_a_failure_to_connect_through_the_proxy_is_unsent_and_named(tmp_pa
         assert origin.requests == []
 
 
+async def test_a_plain_http_read_is_forwarded_by_the_proxy_without_a_tunnel():
+    async with serving(answering()) as origin, serving(answering(reply(200, BODY))) as proxy:
+        network = Network(proxy=Proxy(url=proxy.url, login=("me", "p@ss")), no_proxy=())
+        assert await read(origin.url, network=network, read_s=60) == Reply(status=200, body=BODY)
+        assert proxy.requests[0].startswith(f"GET {origin.url}/things ".encode())
+        assert (base64.b64encode(b"me:p@ss") in proxy.requests[0], origin.connects) == (True, 0)
+
+
 async def test_a_proxy_does_not_make_a_private_address_reachable():
     async with serving(answering(reply())) as origin, serving(tunnel_to(origin)) as proxy:
         network = Network(proxy=Proxy.parse(proxy.url), no_proxy=())
