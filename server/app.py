@@ -7,12 +7,12 @@ from __future__ import annotations
 
 import logging
 from collections.abc import AsyncIterator, Awaitable, Callable
-from contextlib import asynccontextmanager
+from contextlib import asynccontextmanager, nullcontext
 from typing import Final
 
 from execution.settings import EngineSettings, Quotas
 from execution.store.errors import StoreUnusable
-from execution.store.incarnation import Identity, establish, has_changed, has_lost_events
+from execution.store.incarnation import Identity, attach, establish, has_changed, has_lost_events
 from execution.store.incarnation import identity as stored_identity
 from execution.store.writer import Store
 from execution.views.status import StatusReader
@@ -20,6 +20,7 @@ from server.configuration.loader import CONFIG_NAME, Config, ConfigError
 from server.configuration.settings import Settings
 from server.configuration.windows import windows_of
 from server.installation import Installation, paces
+from server.jobs.restore_check import RestoreCheck
 from server.journal import mark_postgresql, open_journal
 from server.machine import SystemChance, SystemClock, Ulids, new_secret
 
@@ -47,7 +48,9 @@ Identify = Callable[[Config, Store, SystemClock, Ulids], Awaitable[Identity]]
 async def opened(config: Config, *, skip_invalid_intents: bool = False) -> AsyncIterator[Installation]:
     """Open a home. A copied or restored journal is frozen first. Raises StoreError."""
     async with _joined(config, _identity, skip_invalid_intents) as at:
-        yield at
+        check = RestoreCheck(config, at.store, at.clock, at.ids)
+        async with check.repeating() if config.uses_postgresql else nullcontext():
+            yield at
 
 
 @asynccontextmanager
@@ -94,6 +97,15 @@ async def _identity(config: Config, store: Store, clock: SystemClock, ids: Ulids
     if known is not None:
         _check_identity(config, known)
     incarnation = ids.new("inc")
+    if (guard := attach(store, config.home, ids.new("host"))) is not None:
+        if known is None:
+            installation = config.settings.installation.id
+            await establish(store, installation=installation, incarnation=incarnation, now_ms=clock.now_ms())
+        guard.enforced = True
+        await RestoreCheck(config, store, clock, ids).run()
+        identity = await _identity_as_stored(config, store, clock, ids)
+        _check_identity(config, identity)
+        return identity
     if await has_changed(store):
         from execution.engine.after_restore import distrust
         from execution.policy.restrictions import lost_events_act_id, stop_everything
@@ -133,6 +145,7 @@ async def _erase_again(config: Config, store: Store, clock: SystemClock) -> None
 
 
 async def _identity_as_stored(config: Config, store: Store, clock: SystemClock, ids: Ulids) -> Identity:
+    attach(store, config.home, ids.new("host"))
     known = await store.hot(stored_identity)
     if known is None:
         raise StoreUnusable("the journal has not been initialized", "run `remit ls` once to initialize it")

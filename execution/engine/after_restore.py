@@ -17,9 +17,11 @@ from execution.core.transitions import TRANSITIONS, Trigger
 from execution.core.unit_of_work import UnitOfWork
 from execution.policy.restrictions import COPIED_OR_RESTORED, stop_everything
 from execution.ports import Clock, Ids
-from execution.store import registry
+from execution.store import history, registry
 from execution.store.connection import Connection
 from execution.store.errors import Stale
+from execution.store.incarnation import renew
+from execution.store.units import apply_unit
 from execution.store.writer import Store
 
 RESTORED: Final = "journal_restored"
@@ -36,6 +38,29 @@ async def distrust(store: Store, clock: Clock, ids: Ids, incarnation: str) -> in
     reason, now_ms = COPIED_OR_RESTORED, clock.now_ms()
     await store.transact(lambda conn: stop_everything(conn, ids.new("act"), reason=reason, now_ms=now_ms))
     return await doubt_everything(store, clock, ids, incarnation)
+
+
+def recover(conn: Connection, ids: Ids, now_ms: int) -> int | None:
+    """Do what `distrust` does and begin a new incarnation, in one transaction, because other hosts are running.
+
+    Return the number of unfinished sagas, or None if another process has already recovered this PostgreSQL journal.
+    """
+    if not history.stored(conn).lost:
+        return None
+    incarnation, count = ids.new("inc"), 0
+    stop_everything(conn, ids.new("act"), reason=COPIED_OR_RESTORED, now_ms=now_ms)
+    after: registry.Cursor | None = None
+    while True:
+        root_ids, after = _page(after, conn)
+        for root_id in root_ids:
+            saga = registry.load_saga(conn, root_id)
+            draft = UnitOfWork(saga, actor="recovery", now_ms=now_ms)
+            doubt_saga(draft, saga, ids, incarnation)
+            apply_unit(conn, draft.unit())
+        count += len(root_ids)
+        if after is None:
+            renew(conn, incarnation, now_ms)
+            return count
 
 
 async def doubt_everything(store: Store, clock: Clock, ids: Ids, incarnation: str) -> int:

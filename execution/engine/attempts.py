@@ -48,7 +48,7 @@ from execution.policy.approvers import check_approval
 from execution.policy.fence import fence_for, has_waited
 from execution.ports import Clock, Ports
 from execution.store.errors import FenceRefused, Refusal, StoreError, UnknownCommit
-from execution.store.incarnation import mark
+from execution.store.incarnation import current_incarnation, mark, send_permit, wait_for_permit
 
 _LOG: Final = logging.getLogger("remit.attempting")
 
@@ -117,6 +117,8 @@ async def execute(drive: LeasedSaga, command_id: str) -> Next:
 async def _prepare_and_send(drive: LeasedSaga, command_id: str) -> Next:
     action = drive.action(command_id)
     for _ in range(drive.env.settings.refences_max):
+        if send_permit(drive.env.store) is None:
+            await drive.with_heartbeat(wait_for_permit(drive.env.store))
         mends, forward = _has_landed(drive.saga, command_id), _to_send(drive, command_id)
         if forward is None:
             return await _record_decision(drive, command_id, _reconcile_again("receipt_on_record"), None)
@@ -192,7 +194,7 @@ async def _attempt(
         return await _record_unsent(drive, command_id, refusal, look)
     if look is not None and env.clock.awake_s() - looked_s > env.settings.absent_fresh_s:
         return None
-    stamp = Timestamp.of(env.clock)
+    stamp, permit = Timestamp.of(env.clock), send_permit(env.store)
     attempt = _new_attempt(drive, command_id, action, prepared)
     try:
         await _fence(drive, attempt, look, mends=mends)
@@ -207,7 +209,8 @@ async def _attempt(
         return await drive.commit(lambda draft: None)
     except LateResultArrived:
         return None
-    if not await _mark_restore_point(env, action) or stamp.elapsed_s(env.clock) > SEND_BUDGET_S:
+    is_durable = permit is not None and await _mark_restore_point(env, action) and send_permit(env.store) == permit
+    if not is_durable or stamp.elapsed_s(env.clock) > SEND_BUDGET_S:
         await _budget_missed(drive, attempt)
         return None
     lateness = SendBudget(env.clock, stamp, prepared.bounds.budget_s)
@@ -285,7 +288,7 @@ def _new_attempt(drive: LeasedSaga, command_id: str, action: Action[Ports], prep
         fenced_at_ms=drive.env.clock.now_ms(),
         terms=terms_text(bounds),
         quiescent_after_s=bounds.quiescent_after_s(),
-        incarnation=drive.env.incarnation,
+        incarnation=current_incarnation(drive.env.store, drive.env.incarnation),
     )
 
 

@@ -14,7 +14,7 @@ from execution.core.events import Fact
 from execution.core.outcomes import Answer
 from execution.core.unit_of_work import UnitOfWork
 from execution.engine.leased_saga import WorkerContext
-from execution.store.errors import Stale, StoreUnavailable, UnknownCommit
+from execution.store.errors import NotFound, Stale, StoreUnavailable, UnknownCommit
 from execution.store.registry import load_saga
 
 _LOG: Final = logging.getLogger("remit.evidence")
@@ -43,6 +43,8 @@ async def record_late_result(env: WorkerContext, attempt: Attempt, answer: Answe
             await _file(env, attempt, answer, late_s)
         except Stale:
             continue
+        except NotFound:  # a restore lost the command
+            break
         except (StoreUnavailable, UnknownCommit):
             await asyncio.sleep(EVIDENCE_PAUSE_S)
         else:

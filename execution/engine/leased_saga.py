@@ -36,7 +36,7 @@ from execution.policy.restrictions import Restraints
 from execution.ports import Chance, Clock, Ids, Ports
 from execution.settings import EngineSettings
 from execution.store.connection import Connection
-from execution.store.errors import Stale, StoreError
+from execution.store.errors import NotFound, Stale, StoreError
 from execution.store.registry import load_saga
 from execution.store.units import apply_unit
 from execution.store.writer import Store
@@ -163,7 +163,10 @@ class LeasedSaga:
     async def _reload(self) -> None:
         """Reload the saga. Another owner's version is never kept, because the next commit would then succeed."""
         root_id = self.saga.root.command_id
-        saga = await self.env.store.hot(lambda conn: load_saga(conn, root_id))
+        try:
+            saga = await self.env.store.hot(lambda conn: load_saga(conn, root_id))
+        except NotFound:  # a restore lost the command
+            raise LeaseLost(root_id) from None
         if saga.root.lease_epoch != self.epoch or saga.root.lease_owner != self.env.owner:
             raise LeaseLost(root_id)
         self.saga = saga

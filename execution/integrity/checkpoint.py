@@ -9,6 +9,7 @@ apply.
 
 from __future__ import annotations
 
+import asyncio
 import base64
 import binascii
 import re
@@ -21,10 +22,13 @@ from capabilities.errors import NoteCode, NoteError
 from capabilities.note import NoteKey, NotePublicKey, open_note, sign_note
 from execution.core.merkle import HASH_BYTES, Tree
 from execution.store import journal
+from execution.store.errors import StoreUnavailable
 from execution.store.writer import Store
 
 ORIGIN: Final = "remit-journal/"
 LEAVES_READ: Final = 2_000
+WRITER_POLL_S: Final = 0.05
+WRITER_POLLS_MAX: Final = 1_200
 _TIME: Final = "time "
 _RESTART: Final = "restart"
 _NUMBER: Final = re.compile("[0-9]{1,15}")
@@ -126,7 +130,7 @@ class Ledger:
     async def advance(self, sizes: frozenset[int] = frozenset()) -> dict[int, bytes]:
         """Read to the end of the journal, and return the root at each of `sizes` passed on the way."""
         roots = {self.size: self.root} if self.size in sizes else {}
-        until = await self._store.transact(journal.settled_position)
+        until = await self._settled_position()
         while self.position < until:
             after = self.position
             leaves = await self._store.read(lambda conn, after=after: journal.hashes(conn, after, LEAVES_READ, until))  # type: ignore[misc]  # a default argument binds the loop's value
@@ -136,6 +140,17 @@ class Ledger:
                     roots[self.size] = self.root
             self.position = leaves[-1].position if leaves else until
         return roots
+
+    async def _settled_position(self) -> int:
+        """Return a position before which no event can still be committed."""
+        position = await self._store.transact(journal.last_position, locks=())
+        writers = await self._store.hot(journal.active_writers)
+        for _ in range(WRITER_POLLS_MAX):
+            if not writers:
+                return position
+            await asyncio.sleep(WRITER_POLL_S)
+            writers &= await self._store.hot(journal.active_writers)
+        raise StoreUnavailable("a transaction that writes events has been open for a minute")
 
 
 def in_force(checkpoints: Sequence[Checkpoint]) -> Sequence[Checkpoint]:

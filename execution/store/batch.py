@@ -20,7 +20,7 @@ from sqlalchemy import Connection, Engine
 from sqlalchemy.exc import DBAPIError, IntegrityError
 
 from execution.core.unit_of_work import Unit
-from execution.store import locking
+from execution.store import history, locking
 from execution.store.connection import PREAMBLE, READING
 from execution.store.driver_errors import LOCK_TIMEOUT, can_retry, damaged, failure, sqlstate, unanswered
 from execution.store.errors import Duplicate, Stale, StoreError
@@ -162,6 +162,8 @@ class Writer:
             conn.info[PREAMBLE] = locking.lock_statement([job.locks for job in jobs])
         transaction = conn.begin()
         if concurrent:
+            if (refusal := history.refusal(conn)) is not None:
+                _fail([job for job in jobs if not isinstance(job.work, history.Unguarded)], refusal)
             _lock_roots(conn, jobs)
         _apply(conn, [job for job in jobs if job.error is None])
         if all(job.error is not None for job in jobs):

@@ -80,6 +80,53 @@ def examine_file(path: Path) -> FileCondition:
     )
 
 
+@dataclass(frozen=True, slots=True, kw_only=True)
+class ServerCondition:
+    """The condition of a PostgreSQL server, as far as an ordinary role can see it."""
+
+    version: str
+    bytes: int
+    fsync: bool
+    full_page_writes: bool
+    autovacuum: bool
+    standbys: int
+    connections: int
+    connections_max: int
+    oldest_transaction_s: int
+
+
+def examine_server(conn: Connection) -> ServerCondition:
+    """Read the settings and load of a PostgreSQL server."""
+    query = """
+        SELECT split_part(current_setting('server_version'), ' ', 1) AS version,
+            pg_database_size(current_database()) AS bytes, current_setting('fsync')::bool AS fsync,
+            current_setting('full_page_writes')::bool AS full_page_writes,
+            current_setting('autovacuum')::bool AS autovacuum, (SELECT count(*) FROM pg_stat_replication) AS standbys,
+            count(datid) AS connections, current_setting('max_connections')::int AS connections_max,
+            coalesce(extract(epoch FROM now() - min(xact_start) FILTER (WHERE datname = current_database())), 0)::int
+                AS oldest_transaction_s
+        FROM pg_stat_activity
+    """
+    return ServerCondition(**conn.exec_driver_sql(query).one()._mapping)
+
+
+def vacuum(engine: Engine, *tables: str) -> int:
+    """Rewrite PostgreSQL tables, which blocks access to them, and return the bytes freed. Raises StoreError."""
+    import psycopg
+
+    from execution.store.postgresql import parameters
+
+    size = "SELECT pg_database_size(current_database())"
+    try:
+        with psycopg.connect(**parameters(engine.url), autocommit=True) as conn:
+            ((before,),) = conn.execute(size)
+            conn.execute(f"VACUUM FULL {', '.join(tables)}")
+            ((after,),) = conn.execute(size)
+    except psycopg.Error as error:
+        raise judged(error, "the database") from None
+    return max(0, int(before - after))
+
+
 def empty_log(path: Path) -> bool:
     """Checkpoint and truncate the write-ahead log. Return False if a reader prevents it."""
     with _connected(path) as conn:

@@ -1,7 +1,7 @@
 """Lists erased content outside the journal, so that it can be erased again after a restore.
 
 `<database>.erased` is append-only and holds one hash and reason per line. Keep the current file when restoring a
-backup. PostgreSQL journals have no such file.
+backup. With PostgreSQL every home keeps the list, and the table `erasures` carries new entries between them.
 """
 
 from __future__ import annotations
@@ -11,15 +11,19 @@ import os
 from collections.abc import Iterator
 from dataclasses import asdict, dataclass
 from pathlib import Path
+from typing import Final
 
-from sqlalchemy import Connection, select
+from sqlalchemy import Connection, func, select
 
 from capabilities.keyfile import sync
-from execution.store import schema
+from execution.store import additions, history, schema
 from execution.store.engine import FILE_MODE, database_path
 from execution.store.errors import StoreUnavailable
+from execution.store.high_water import give_to_owner
+from execution.store.statements import insert_new
 from remit import _platform
 
+FILE_NAME: Final = "remit.db.erased"
 A = schema.ARTIFACTS.c
 
 
@@ -35,14 +39,37 @@ class Erased:
 
 def note(conn: Connection, erased: Erased) -> None:
     """Record the erasure durably before it takes effect. Raises StoreUnavailable."""
-    path = _list_of(conn)
-    if path is None:
-        return
+    if conn.dialect.name == "postgresql":
+        insert_new(conn, additions.ERASURES, asdict(erased))
+    if (path := _list_of(conn)) is not None:
+        append(path, erased)
+
+
+def exchange(conn: Connection) -> tuple[Erased, ...]:
+    """Add this home's erasures to the database, and return those that only the database has."""
+    here, shared = set(listed(conn)), _shared(conn)
+    for each in here - shared:
+        insert_new(conn, additions.ERASURES, asdict(each))
+    return tuple(shared - here)
+
+
+def shared_count(conn: Connection) -> int:
+    """Return how many erasures the database lists."""
+    return conn.execute(select(func.count()).select_from(additions.ERASURES)).scalar_one()
+
+
+def _shared(conn: Connection) -> set[Erased]:
+    return {Erased(**row._mapping) for row in conn.execute(select(additions.ERASURES))}
+
+
+def append(path: Path, erased: Erased) -> None:
+    """Add a record to the list durably. Raises StoreUnavailable."""
     try:
         with os.fdopen(os.open(path, os.O_WRONLY | os.O_CREAT | os.O_APPEND | os.O_CLOEXEC, FILE_MODE), "wb") as file:
             file.write(b"\n" + json.dumps(asdict(erased)).encode() + b"\n")  # the newline ends any torn earlier write
             file.flush()
             _platform.full_sync(file.fileno())
+        give_to_owner(path)
         sync(path.parent)
     except OSError as error:
         raise StoreUnavailable(f"{path.name} cannot be written ({error.strerror})") from None
@@ -56,13 +83,17 @@ def listed(conn: Connection) -> tuple[Erased, ...]:
 
 def came_back(conn: Connection) -> tuple[Erased, ...]:
     """Return the erasures whose content, stored before the erasure, is present again here or in an archive."""
-    newest = {each.sha256: each for each in listed(conn)}
+    known = {*listed(conn), *(_shared(conn) if conn.dialect.name == "postgresql" else ())}
+    newest = {each.sha256: each for each in sorted(known, key=lambda each: each.at_ms)}
     here = select(A.sha256, A.created_at_ms).where(A.erased_at_ms.is_(None))
     found = [conn.execute(here.where(A.sha256 == sha256)).first() for sha256 in newest]
     return tuple(newest[row.sha256] for row in found if row and row.created_at_ms <= newest[row.sha256].at_ms)
 
 
 def _list_of(conn: Connection) -> Path | None:
+    guard = history.GUARDS.get(conn.engine)
+    if guard is not None and guard.high_water.home is not None:
+        return guard.high_water.home / FILE_NAME
     database = database_path(conn.engine.url)
     return None if database is None else database.with_name(f"{database.name}.erased")
 

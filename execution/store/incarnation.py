@@ -12,8 +12,7 @@ a write that cannot be looked up later (`mark`). The history has changed if:
 * the side file is not the file into which its content was first written (both files were restored);
 * the side file is missing or unreadable.
 
-Rolling back a whole volume cannot be detected; the operator deletes the side file. On PostgreSQL, the row records the
-cluster's system identifier and timeline, which change on a restore and a promotion respectively.
+Rolling back a whole volume cannot be detected; the operator deletes the side file. For PostgreSQL, see `history`.
 
 The row is written first and the side file under the same write lock, so a crash between them shows as another change.
 Expiry is judged by the later of now and the high-water mark, so setting the clock back revives nothing.
@@ -21,20 +20,23 @@ Expiry is judged by the later of now and the high-water mark, so setting the clo
 
 from __future__ import annotations
 
+import asyncio
 import errno
 import json
 import os
 from contextlib import suppress
 from dataclasses import asdict, dataclass, fields, replace
+from functools import partial
 from pathlib import Path
 from typing import Any, Final
 
-from sqlalchemy import Connection, insert, select, text, update
+from sqlalchemy import Connection, insert, select, update
 
 from capabilities.keyfile import sync
-from execution.store import periodic_jobs, schema
+from execution.store import history, periodic_jobs, schema
 from execution.store.engine import FILE_MODE, READING, database_path
 from execution.store.errors import StoreUnavailable
+from execution.store.high_water import HighWater, Record
 from execution.store.journal import last_position
 from execution.store.statements import Query
 from execution.store.writer import Store
@@ -46,6 +48,8 @@ WRITTEN_WITHIN_MS: Final = 60_000
 """How long a stalled machine may take to rename a new side file into place."""
 BORN_WITHIN_MS: Final = 10
 """How far a new file's birth time and first modification time may differ: one tick of the kernel's clock."""
+ROLL_CALL_POLL_S: Final = 0.5
+LOCKS: Final = ("incarnation",)
 M: Final = schema.STORE_META
 _HIGH: Final = Query(select(M.c.clock_high_ms))
 
@@ -77,26 +81,94 @@ class _Side:
 
 async def establish(store: Store, *, installation: str, incarnation: str, now_ms: int) -> Identity:
     """Return the journal's identity at start-up. The two fresh IDs are used if it is new or has changed."""
-    return await store.transact(lambda conn: _establish(conn, installation, incarnation, now_ms))
+    guard = attach(store, None, incarnation)
+    work = history.Unguarded(lambda conn: _establish(conn, installation, incarnation, now_ms))
+    found = await store.transact(work)
+    if guard is not None:
+        guard.enforced = True
+    return found
+
+
+def attach(store: Store, home: Path | None, new_host: str) -> history.Guard | None:
+    """Name the home that keeps a PostgreSQL journal's high-water record, unless one was named before."""
+    if store.engine.dialect.name != "postgresql":
+        return None
+    return history.GUARDS.setdefault(store.engine, history.Guard(HighWater(home, new_host)))
 
 
 async def has_changed(store: Store) -> bool:
     """Return whether `establish` would report a change, so that the caller can suspend commands first."""
+    if store.engine.dialect.name == "postgresql":  # a snapshot could be older than the high-water record
+        return await store.transact(history.Unguarded(_has_changed), locks=())
     return await store.hot(_has_changed)
+
+
+async def check_in(store: Store) -> history.Witness:
+    """Run `history.check_in` on a PostgreSQL journal. Raises StoreError."""
+    work = partial(history.check_in, high_water=history.GUARDS[store.engine].high_water)
+    found, is_new = await store.transact(history.Unguarded(partial(work, save=False)), locks=())
+    if is_new:
+        found, _ = await store.transact(history.Unguarded(partial(work, save=True)), locks=LOCKS)
+    return found
+
+
+def send_permit(store: Store) -> tuple[int, int] | None:
+    """Return a value that changes with the database server and the incarnation, or None if nothing may be sent."""
+    guard = history.GUARDS.get(store.engine)
+    return guard.permit if guard is not None and guard.enforced else (0, 0)
+
+
+async def wait_for_permit(store: Store) -> None:
+    """Wait for the end of a roll call. Raises StoreError, also if the journal needs recovery."""
+    while send_permit(store) is None:
+        found = await check_in(store)
+        if found.lost:
+            raise history.needs_recovery(found.lost)
+        await asyncio.sleep(ROLL_CALL_POLL_S if found.absent else 0)
+
+
+def current_incarnation(store: Store, at_start: str) -> str:
+    """Return the incarnation. On PostgreSQL it can change while a process runs."""
+    guard = history.GUARDS.get(store.engine)
+    return guard.incarnation if guard is not None and guard.incarnation else at_start
 
 
 async def tick(store: Store, *, now_ms: int, vouched_ms: int) -> int:
     """Record a worker's heartbeat and the journal's position. Raise the clock high-water mark and return it."""
-    return await store.transact(lambda conn: _tick(conn, now_ms, vouched_ms))
+    high_ms = await store.transact(lambda conn: _tick(conn, now_ms, vouched_ms), locks=LOCKS)
+    await raise_high_water(store, worker=True)
+    return high_ms
+
+
+async def raise_high_water(store: Store, *, worker: bool = False, force: bool = False) -> None:
+    """Record a PostgreSQL journal's progress in the home. Raises StoreError."""
+    guard = history.GUARDS.get(store.engine)
+    if guard is not None and guard.enforced:
+        record = await store.transact(partial(history.raise_mark, guard=guard, worker=worker, force=force), locks=())
+        if record is not None:
+            await asyncio.to_thread(guard.high_water.save, record)
+
+
+async def accept_move(store: Store) -> None:
+    """Accept a copied journal as the original, without a new incarnation."""
+    if store.engine.dialect.name == "postgresql":
+        await store.transact(history.accept_move)
+    else:
+        await mark(store)
 
 
 async def mark(store: Store) -> None:
-    """Record the journal's position in the side file. Raises StoreUnavailable.
+    """Record the journal's position outside the database. Raises StoreUnavailable.
 
     This precedes every write that cannot be looked up, which a journal restored to an earlier point would resend.
     """
     if database_path(store.engine.url) is not None:
         await store.transact(_mark)
+    elif (guard := history.GUARDS.get(store.engine)) is not None:
+        task = guard.marking
+        if task is None or task.done():
+            task = guard.marking = asyncio.create_task(raise_high_water(store, worker=True, force=True))
+        await asyncio.shield(task)
 
 
 def clock_high_ms(conn: Connection) -> int:
@@ -129,6 +201,10 @@ def backdate(conn: Connection, since_ms: int) -> None:
 
 def has_lost_events(conn: Connection) -> bool:
     """Return whether the side file proves that the journal once had more events than it has now."""
+    if conn.dialect.name == "postgresql":
+        known, record = history.stored(conn), _record(conn)
+        is_current = record.generation >= known.generation
+        return (known.proven and bool(known.lost)) or (is_current and history.is_behind(conn, record))
     path = database_path(conn.engine.url)
     read = None if path is None else _read_side(path)
     return read is not None and read[0].position > _committed_position(conn)
@@ -151,12 +227,14 @@ def _establish(conn: Connection, installation: str, incarnation: str, now_ms: in
         _refresh_side(conn)
         return found
     if found is not None:
-        _renew(conn, incarnation, now_ms)
+        renew(conn, incarnation, now_ms)
         installation = found.installation
     else:
-        row = {"installation": installation, "incarnation": incarnation, "witness": _cluster(conn)}
+        row = {"installation": installation, "incarnation": incarnation, "witness": ""}
         times = {"incarnated_at_ms": now_ms, "created_at_ms": now_ms, "clock_high_ms": now_ms}
         conn.execute(insert(M).values(id=1, **row, **times))
+        if conn.dialect.name == "postgresql":
+            history.accept_server(conn)
         _note(conn, incarnation)
     return Identity(
         installation=installation,
@@ -180,10 +258,11 @@ def _has_changed(conn: Connection) -> bool:
     return found is not None and not _unchanged(conn, found)
 
 
-def _renew(conn: Connection, incarnation: str, now_ms: int) -> None:
-    conn.execute(
-        update(M).where(M.c.id == 1).values(incarnation=incarnation, incarnated_at_ms=now_ms, witness=_cluster(conn))
-    )
+def renew(conn: Connection, incarnation: str, now_ms: int) -> None:
+    """Begin a new incarnation. Unfinished commands must have been suspended first."""
+    conn.execute(update(M).where(M.c.id == 1).values(incarnation=incarnation, incarnated_at_ms=now_ms))
+    if conn.dialect.name == "postgresql":
+        history.begin_generation(conn, _record(conn))
     _note(conn, incarnation)
 
 
@@ -201,7 +280,7 @@ def _mark(conn: Connection) -> None:
 
 def _unchanged(conn: Connection, found: Identity) -> bool:
     if conn.dialect.name == "postgresql":
-        return conn.execute(select(M.c.witness)).scalar() == _cluster(conn)
+        return not history.loss(conn, _record(conn))
     path = database_path(conn.engine.url)
     if path is None:
         return True
@@ -240,12 +319,9 @@ def _file_id(descriptor: int, folder: Path) -> str:
         os.close(directory)
 
 
-def _cluster(conn: Connection) -> str:
-    """Return PostgreSQL's identifier for this database history; empty on SQLite."""
-    if conn.dialect.name != "postgresql":
-        return ""
-    system = "SELECT s.system_identifier || ':' || c.timeline_id FROM pg_control_system() s, pg_control_checkpoint() c"
-    return str(conn.execute(text(system)).scalar_one())
+def _record(conn: Connection) -> Record:
+    guard = history.GUARDS.get(conn.engine)
+    return Record() if guard is None else guard.high_water.read()
 
 
 def is_lost(database: Path) -> bool:

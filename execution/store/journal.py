@@ -172,6 +172,21 @@ def settled_position(conn: Connection) -> int:
     return last_position(conn)
 
 
+def active_writers(conn: Connection) -> frozenset[str]:
+    """Return the open PostgreSQL transactions that have written events.
+
+    Once those seen after reading a position have ended, no event can appear before it. Unlike `settled_position`,
+    waiting for them blocks nobody.
+    """
+    if conn.dialect.name != "postgresql":
+        return frozenset()
+    holders = text(
+        "SELECT virtualtransaction FROM pg_locks WHERE relation = 'events'::regclass AND mode = 'RowExclusiveLock'"
+        " AND database = (SELECT oid FROM pg_database WHERE datname = current_database())"
+    )
+    return frozenset(conn.execute(holders).scalars())
+
+
 def last_ms(conn: Connection, command_ids: Sequence[str], types: Sequence[EventType] = ()) -> int | None:
     """When something was last written about these commands (Unix ms); of these types alone, if named."""
     wanted = select(func.max(E.at_ms)).where(E.command_id.in_(command_ids))

@@ -35,6 +35,9 @@ T = TypeVar("T")
 REVISIONS: Final = tuple(f"{number:04}" for number in range(1, 14))
 """All migrations, oldest first. A test compares them with the files."""
 HEAD: Final = REVISIONS[-1]
+STAGED: Final = "incomplete-move"
+RETIRED: Final = "moved-to-postgresql"
+"""Versions that keep every release from opening a journal during and after a move (`execution.store.transfer`)."""
 VERSION_TABLE: Final = Table(
     "alembic_version",
     MetaData(),
@@ -163,6 +166,9 @@ def _check_version(conn: Connection) -> None:
     version = stored_version(conn)
     if version == HEAD:
         return
+    if version in (STAGED, RETIRED):
+        what = "was moved to PostgreSQL" if version == RETIRED else "has not been moved to PostgreSQL completely"
+        raise StoreUnusable(f"the journal {what}", "to finish the move, repeat your `remit move-to-postgresql` command")
     if version in REVISIONS:
         raise StoreTooOld(f"the database has schema {version}, this release needs {HEAD}", "run `remit migrate`")
     raise StoreTooNew(f"the database has schema {version}, which this release does not know", NEWER)

@@ -10,7 +10,7 @@ from dataclasses import dataclass, replace
 
 from execution.admin import move
 from execution.policy.restrictions import COPIED_OR_RESTORED, ITSELF, lost_events_act_id
-from execution.store import acts, authority, incarnation
+from execution.store import acts, authority, history, incarnation
 from execution.store.connection import Connection
 from server.admin.apply_act import carry_out
 from server.admin.signing import Acting
@@ -37,15 +37,18 @@ async def confirm_move(who: Acting, reason: str) -> Confirmation:
     await _check_checkpoints(at)
     if await incarnation.has_changed(at.store):  # nothing has opened the moved home yet, so nothing is suspended
         if await at.store.hot(incarnation.has_lost_events):
-            raise _history_lost("it is older than the file remit.db.incarnation records")
+            older = "it is older than the file remit.db.incarnation records"
+            raise _history_lost(history.MISSING_COMMITS if at.config.uses_postgresql else older)
         await who.signs(current, reason=reason)
-        await incarnation.mark(at.store)
+        await incarnation.accept_move(at.store)
         return Confirmation(confirmed=True)
     waiting, ran_elsewhere = await at.store.read(lambda conn: move.affected(conn, current))
     if await at.store.read(lambda conn: acts.done_by(conn, lost_events_act_id(current))) is not None:
         raise _history_lost("it was older than the file remit.db.incarnation recorded")
     if not waiting and not await at.store.read(_is_frozen_only_by_move):
         return Confirmation(confirmed=False)
+    if at.config.uses_postgresql and (await incarnation.check_in(at.store)).proven:
+        raise _history_lost(history.MISSING_COMMITS)
     if ran_elsewhere:
         raise _history_lost(f"{ran_elsewhere[0]} was carried out after this copy was made")
     operator = await who.signs(current, reason=reason)
@@ -86,5 +89,5 @@ def _is_for_a_copy(act: acts.Act) -> bool:
 
 
 def _history_lost(evidence: str) -> CommandFailed:
-    fix = "Copy the latest home again. If it is gone, rule on `remit review ls`, then run `remit freeze off`."
+    fix = "Copy the latest journal again. If it is gone, rule on `remit review ls`, then run `remit freeze off`."
     return CommandFailed("history_lost", f"This journal is not the latest copy: {evidence}.", fix)

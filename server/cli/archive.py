@@ -42,6 +42,7 @@ def move(
 
     async def work(at: Installation) -> None:
         from execution.store.diagnostics import shrink as shrink_file
+        from execution.store.diagnostics import vacuum
         from server.jobs.archive import archive as archive_now
 
         days = at.config.settings.retention.older_than_days
@@ -52,7 +53,10 @@ def move(
         await acting(at, operator, Verb.ARCHIVE).signs("journal", older_than_s=older_than_s)
         with progress("Archiving", hidden=as_json):
             done = await archive_now(at, older_than_s)
-            freed = shrink_file(at.config.database) if shrink else 0
+            if shrink and at.config.uses_postgresql:
+                freed = vacuum(at.store.engine, "events", "artifacts")
+            else:
+                freed = shrink_file(at.config.database) if shrink else 0
         data = {"commands": done.commands, "file": str(done.file), "freed_bytes": freed}
         rest = f" Freed {freed // 1024} KiB of disk space." if shrink else ""
         told = (

@@ -166,7 +166,7 @@ def erase(
         _confirm(digest, yes=yes, as_json=as_json)
         async with who.attempt(digest, reason=reason) as by, operating():
             done = await erase_everywhere(at, digest, operator=by, reason=reason)
-        emptied, absent = empty_log(at.config.database), ", ".join(done.absent)
+        emptied, absent = not at.config.uses_postgresql and empty_log(at.config.database), ", ".join(done.absent)
         data = {"sha256": digest, "erased": True, "commands": list(done.commands), "log_emptied": emptied}
         data |= {"absent_archives": list(done.absent)}
         rest = (
@@ -174,6 +174,8 @@ def erase(
             if emptied
             else " A copy remains in the write-ahead log until another process stops reading the database."
         )
+        if at.config.uses_postgresql:
+            rest = " PostgreSQL keeps a copy until it reuses the disk space and the write-ahead log."
         rest += f" These missing archives may contain a copy. Restore them and erase again: {absent}." if absent else ""
         Output(as_json).show(data, line(f"Erased {digest}, used by {counted(len(done.commands), 'command')}.{rest}"))
 

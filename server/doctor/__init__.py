@@ -30,6 +30,7 @@ from server.doctor import (
     keys,
     outages,
     packages,
+    postgresql,
     systems,
 )
 from server.doctor.report import Bound, Checked, Lookup, Report, about
@@ -54,7 +55,8 @@ async def examine(home: Path, *, offline: bool) -> Report:
         return Report(checked=checked)
     try:
         async with looked_into(config) as at:
-            content = about("journal", (*await journal.content_symptoms(at), *await checkpoints.symptoms(at)))
+            content = about("journal", await postgresql.symptoms(at) if config.uses_postgresql else ())
+            content += about("journal", (*await journal.content_symptoms(at), *await checkpoints.symptoms(at)))
             content += about("tokens", (*await issuance.symptoms(at), *await decisions.symptoms(at)))
             content += about("keys", await key_sets.symptoms(at))
             content += about("systems", await outages.symptoms(at))
@@ -87,9 +89,15 @@ def _beside_the_journal(home: Path) -> tuple[tuple[Checked, ...], Config | None]
         config = load_config(home)
     except ConfigError as error:
         return (*checked, Checked("configuration", _unusable(error))), None
+    if config.uses_postgresql:
+        checked = tuple(found for found in checked if found.symptom.code not in disk.SQLITE_ONLY)
     checked += (*about("configuration", _configuration(config)), *_files_and_keys(config, ours))
     checked += about("intents", intents.symptoms(config))
-    file = about("journal", journal.file_symptoms(config.database))
+    try:
+        database = config.journal
+    except ConfigError as error:
+        return (*checked, Checked("journal", _unusable(error))), None
+    file = about("journal", journal.file_symptoms(database) if isinstance(database, Path) else ())
     shut = any(found.symptom.code in journal.SHUT for found in file)
     return (*checked, *file), None if shut else config
 

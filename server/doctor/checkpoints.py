@@ -14,7 +14,7 @@ from remit import _platform
 from server.configuration.loader import ConfigError
 from server.configuration.private_files import told
 from server.installation import Installation
-from server.jobs.checkpoints import Exported, checking_key, export_file, read_exported
+from server.jobs.checkpoints import Exported, checking_key, export_file, read_exported, with_restart
 
 GET_FLAGS: Final = _platform.GET_FLAGS
 APPEND_ONLY: Final = _platform.APPEND_ONLY
@@ -22,7 +22,7 @@ APPEND_ONLY: Final = _platform.APPEND_ONLY
 
 async def symptoms(at: Installation) -> tuple[Symptom, ...]:
     """Check the newest checkpoint and its location. `remit verify` compares all of them with the journal."""
-    named = at.config.settings.checkpoints.file
+    named = None if at.config.uses_postgresql else at.config.settings.checkpoints.file
     return (await _newest(at), *(() if named is None else _place(at.config.database, at.config.path(named))))
 
 
@@ -50,9 +50,11 @@ async def _newest(at: Installation) -> Symptom:
     path = export_file(at.config)
     if not path.exists():
         fix = "Run `remit checkpoint`, or start a worker, which writes checkpoints automatically."
+        if at.config.uses_postgresql:
+            fix = "One worker with the checkpoint key exports them. Run `remit doctor` on its host, or share the file."
         return Symptom(code="checkpoints_none", severity=Severity.NOTE, detail=f"{path.name} does not exist", fix=fix)
     try:
-        exported = read_exported(path, checking_key(at.config))
+        exported = await with_restart(at, read_exported(path, checking_key(at.config)))
     except KeyFileError as error:
         fix = "Restore the checkpoint public key from a backup."
         return Symptom(code="checkpoints_unusable", severity=Severity.PROBLEM, detail=told(error)[0], fix=fix)

@@ -21,6 +21,7 @@ SLOW_S: Final = 0.05
 """Each commit waits for one fsync, and a five-step saga makes 12 commits."""
 ROOM_LOW_BYTES: Final = 500 * 1024 * 1024
 ROOM_OUT_BYTES: Final = 50 * 1024 * 1024
+SQLITE_ONLY: Final = frozenset({"home_on_a_network", "fsync_too_fast", "fsync_slow"})
 _IN_MEMORY: Final = frozenset({"tmpfs", "ramfs"})
 _OVER_A_NETWORK: Final = ("nfs", "cifs", "smb", "9p", "fuse", "ceph", "glusterfs", "lustre", "afs")
 

@@ -108,7 +108,7 @@ async def content_symptoms(at: Installation) -> tuple[Symptom, ...]:
 
     waits, unknown, audited, gone = await at.store.read(read)
     return (
-        _durable(settings.get("synchronous", _FULL), at),
+        *(() if at.config.uses_postgresql else (_durable(settings["synchronous"], at),)),
         _history(changed, at),
         *_archives(at, kept),
         *_erased(*erasures),
@@ -141,8 +141,8 @@ def _history(changed: bool, at: Installation) -> Symptom:
     if not changed:
         return Symptom(code="history_unbroken", detail=detail)
     fix = (
-        "The journal was copied or restored, so the next start freezes all writes. If you only moved the "
-        "home, run `remit confirm-move`."
+        "The journal was copied or restored, so the next start freezes all writes. If you only moved it, "
+        "run `remit confirm-move`."
     )
     return Symptom(code="history_changed", severity=Severity.WARNING, detail=detail, fix=fix)
 

@@ -1,7 +1,7 @@
 """Moves old commands to archive files, and reads, restores, erases and verifies archived data.
 
 Archives are SQLite files in one folder, one per year. The engine runs without them. Their contents are read on demand
-while the files are in that folder.
+while the files are in that folder. With PostgreSQL, each home writes files of its own, so sharing it is optional.
 """
 
 from __future__ import annotations
@@ -21,7 +21,7 @@ from execution.admin.erasure import erase
 from execution.admin.operations import OperationRefused
 from execution.admin.retention import archive_ended
 from execution.core.events import Event, canonical
-from execution.store import archives, artifacts, journal, periodic_jobs
+from execution.store import archives, artifacts, history, journal, periodic_jobs
 from execution.store.artifacts import Artifact
 from execution.store.connection import Connection
 from execution.store.diagnostics import empty_log
@@ -34,6 +34,7 @@ from remit import _platform
 from server.configuration.loader import Config
 from server.installation import Installation
 from server.jobs import schedule
+from server.jobs.lease import while_leased
 
 T = TypeVar("T")
 EVERY_MS: Final = 86_400_000
@@ -63,8 +64,15 @@ class Archived:
 
 async def archive(at: Installation, older_than_s: float) -> Archived:
     """Archive commands that ended long enough ago. Raises StoreError, with archiving_already if a run is active."""
-    now_ms, place = at.clock.now_ms(), folder(at.config)
-    path = place / f"{spelt(now_ms)[:4]}-{at.identity.incarnation[-8:]}.db"
+    return await while_leased(at, "archiving", partial(_archive, at, older_than_s))
+
+
+async def _archive(at: Installation, older_than_s: float) -> Archived:
+    now_ms, place, guard = at.clock.now_ms(), folder(at.config), history.GUARDS.get(at.store.engine)
+    name = at.identity.incarnation[-8:]
+    if guard is not None:
+        name = f"{guard.incarnation[-8:]}-{guard.high_water.own().host[-8:]}"
+    path = place / f"{spelt(now_ms)[:4]}-{name}.db"
     with _alone(place):
         kept = open_store(path, readers=False, extend=False)
         try:
@@ -91,12 +99,16 @@ def _alone(place: Path) -> Iterator[None]:
 
 
 async def archive_from_time_to_time(at: Installation, older_than_days: float) -> None:
-    """Archive once a day, on one worker, until cancelled."""
+    """Archive once a day, on one worker, until cancelled.
+
+    With PostgreSQL, a worker's disk may be temporary, so it takes part only if the folder was created for it.
+    """
     while True:
         try:
             now_ms = at.clock.now_ms()
             mine = partial(schedule.take, name=periodic_jobs.RETENTION, now_ms=now_ms, every_ms=EVERY_MS)
-            if await at.store.transact(mine):
+            may_archive = not at.config.uses_postgresql or folder(at.config).is_dir()
+            if may_archive and await at.store.transact(mine):
                 done = await archive(at, older_than_days * 86_400)
                 result, ended_ms = canonical({"commands": done.commands}), at.clock.now_ms()
                 await at.store.transact(
@@ -219,7 +231,10 @@ async def restore(at: Installation, root_id: str) -> bool:
 
 def absence(config: Config, file: str) -> StoreUnusable:
     """Return the error for a missing archive."""
-    return StoreUnusable(f"the archive {file} is missing or damaged", f"restore it from a backup to {folder(config)}")
+    fix = f"restore it from a backup to {folder(config)}"
+    if config.uses_postgresql:
+        fix = f"run this command on the host that wrote it, or {fix}"
+    return StoreUnusable(f"the archive {file} is missing or damaged", fix)
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)

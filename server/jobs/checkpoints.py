@@ -3,6 +3,9 @@
 The file is append-only: signed notes, each followed by an empty line. It should be stored where users who can write the
 database cannot rewrite it (a remote mount, `chattr +a`). If the journal contradicts the last checkpoint, no new one is
 signed, because that would endorse the altered journal.
+
+With PostgreSQL, the workers that have the signing key elect one exporter. Their files need not be shared: each holds
+valid checkpoints, and a signed restart note reaches the other hosts through the database.
 """
 
 from __future__ import annotations
@@ -14,7 +17,8 @@ import os
 import re
 from collections.abc import AsyncIterator
 from contextlib import asynccontextmanager, suppress
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
+from functools import partial
 from itertools import pairwise
 from pathlib import Path
 from typing import Any, Final
@@ -39,10 +43,12 @@ from execution.policy.restrictions import stop_everything
 from execution.store import journal
 from execution.store.connection import Connection
 from execution.store.errors import StoreError
+from execution.store.incarnation import current_incarnation
 from execution.store.leaves import Leaf
 from remit import _files, _platform
 from server.configuration.loader import CONFIG_NAME, Config, ConfigError
 from server.installation import Installation
+from server.jobs import lease, schedule
 from server.jobs.archive import absence, journal_of
 
 FILE_BYTES_MAX: Final = 256 * 1024 * 1024
@@ -55,6 +61,7 @@ CONTRADICTED_S: Final = 60.0
 """The delay before rechecking a journal that contradicts its checkpoints."""
 LOCK_POLL_S: Final = 0.05
 LOCK_TRIES: Final = 1_200
+RESTART: Final = "checkpoint_restart"
 
 log = logging.getLogger("remit.checkpoints")
 
@@ -179,8 +186,25 @@ class Compared(Exported):
 
 async def compare(at: Installation, exported: Exported) -> Compared:
     """Compare all exported checkpoints with the journal."""
+    exported = await with_restart(at, exported)
     found = await _compare(Ledger(at.store), exported)
     return Compared(checkpoints=exported.checkpoints, unreadable=exported.unreadable, findings=found)
+
+
+async def with_restart(at: Installation, exported: Exported, descriptor: int | None = None) -> Exported:
+    """Add a newer restart that was signed on another host, and append it to the file if a descriptor is given."""
+    if not at.config.uses_postgresql or not exported.checkpoints:
+        return exported
+    note = str((await at.store.read(partial(schedule.load_state, name=RESTART))).get("note", ""))
+    try:
+        found = open_checkpoint(note, checking_key(at.config))
+    except (NoteError, KeyFileError):
+        return exported
+    if not found.restart or found.at_ms <= exported.checkpoints[-1].at_ms:
+        return exported
+    if descriptor is not None:
+        _append(descriptor, note)
+    return replace(exported, checkpoints=(*exported.checkpoints, found))
 
 
 async def write_checkpoint(at: Installation, *, restart: bool = False) -> tuple[Checkpoint, str]:
@@ -190,11 +214,14 @@ async def write_checkpoint(at: Installation, *, restart: bool = False) -> tuple[
     """
     path, key, ledger = export_file(at.config), signing_key(at.config), Ledger(at.store)
     async with _alone(path) as descriptor:
-        found = await _compare(ledger, read_exported(path, key.public_key()))
+        found = await _compare(ledger, await with_restart(at, read_exported(path, key.public_key()), descriptor))
         if found and not restart:
             raise JournalContradicts(found[0])
         checkpoint = _checkpoint(at, ledger, key, restart=restart)
-        return checkpoint, _append(descriptor, checkpoint.signed(key))
+        note = _append(descriptor, checkpoint.signed(key))
+        if restart and at.config.uses_postgresql:
+            await at.store.transact(lambda conn: schedule.save_state(conn, RESTART, {"note": note}, checkpoint.at_ms))
+        return checkpoint, note
 
 
 async def prove(at: Installation, root_id: str) -> dict[str, Any]:
@@ -231,6 +258,7 @@ class Exporter:
         self._key = signing_key(at.config)
         self._ledger = Ledger(at.store)
         self._begun = False
+        self._incarnation = current_incarnation(at.store, "")
 
     @property
     def position(self) -> int:
@@ -241,7 +269,12 @@ class Exporter:
         """Export what is new, if anything is. Raises JournalContradicts, KeyFileError, OSError, StoreError."""
         async with _alone(self._path) as descriptor:
             exported = read_exported(self._path, self._key.public_key()) if not self._begun else self._last(descriptor)
+            exported = await with_restart(self._at, exported, descriptor)
             found = await _compare(self._ledger, exported)
+            if (incarnation := current_incarnation(self._at.store, "")) != self._incarnation:
+                # The journal was restored, so the events read so far may be gone.
+                self._ledger, self._begun, self._incarnation = Ledger(self._at.store), False, incarnation
+                return None
             if found:
                 raise JournalContradicts(found[0])
             self._begun = True
@@ -260,6 +293,15 @@ class Exporter:
 
 
 async def export_from_time_to_time(at: Installation) -> None:
+    """Export checkpoints whenever this worker is the elected exporter, until cancelled."""
+    while True:
+        if not at.config.uses_postgresql or at.config.path(at.config.settings.checkpoints.key_file).exists():
+            with suppress(StoreError):
+                await lease.while_leased(at, "exporting checkpoints", partial(_export, at))
+        await asyncio.sleep(lease.RENEW_S)
+
+
+async def _export(at: Installation) -> None:
     """Export checkpoints until cancelled, logging and retrying each failure.
 
     A journal that contradicts a checkpoint may have lost records of sent requests, so everything is frozen, once,

@@ -1,0 +1,304 @@
+"""Detects that a PostgreSQL journal may have lost commits, in a restore or a failover.
+
+There are two kinds of evidence:
+
+* The `Witness` in `store_meta` describes the server that the journal last ran on. It travels with every backup, so even
+  a host with an empty disk sees that the journal is now somewhere else.
+* Each home's `high_water` record proves a loss that looks like a restart or a clean failover from inside the database.
+  Only some homes may hold that proof, so after the server changed, sends wait for a roll call of the active workers.
+
+Every write transaction starts with `refusal`, because a pooler can switch servers without the client reconnecting.
+"""
+
+from __future__ import annotations
+
+import json
+import re
+from asyncio import Task
+from collections.abc import Callable
+from dataclasses import asdict, dataclass, fields, replace
+from enum import StrEnum
+from typing import Any, Final, Generic, TypeVar
+from weakref import WeakKeyDictionary
+
+from sqlalchemy import Connection, Engine, func, select, update
+
+from execution.store import additions, schema
+from execution.store.errors import StoreUnavailable
+from execution.store.high_water import HighWater, Record
+from execution.store.statements import fetch, insert_new
+
+T = TypeVar("T")
+ROLL_CALL_MS: Final = 30_000
+"""How long sends wait for a worker that does not answer the roll call."""
+ACTIVE_MS: Final = 60_000
+"""A worker is called if its last heartbeat is this close to the newest one."""
+ANCHOR: Final = "origin"
+"""A row of `host_marks` that is never updated. Its transaction ID survives VACUUM FULL, but not being loaded again."""
+MISSING_COMMITS: Final = "it lacks commits that a host has recorded"
+H: Final = additions.HOST_MARKS.c
+
+_STARTED: Final = "(extract(epoch FROM pg_postmaster_start_time()) * 1000)::bigint"
+_TABLES: Final = (
+    "concat((SELECT oid FROM pg_database WHERE datname = current_database()), ':',"
+    " (SELECT tableoid || ':' || xmin::text FROM host_marks WHERE host = 'origin'))"
+)
+_FINGERPRINT: Final = f"SELECT {_STARTED}, {_TABLES}, (SELECT witness FROM store_meta)"  # noqa: S608 (only constants)
+_SERVER: Final = f"""
+    SELECT (SELECT system_identifier FROM pg_control_system()) || ':' || {_TABLES},
+        left(pg_walfile_name(pg_current_wal_lsn()), 8), {_STARTED}, current_setting('synchronous_standby_names'),
+        (SELECT count(*) FROM pg_stat_replication r JOIN pg_stat_activity a USING (pid)
+         WHERE a.datid IS NULL AND r.application_name NOT IN ('pg_basebackup', 'pg_receivewal'))
+"""  # noqa: S608 (only constants)
+_NOW: Final = "(extract(epoch FROM clock_timestamp()) * 1000)::bigint"
+_RAISE_MARK: Final = f"""
+    INSERT INTO host_marks AS old VALUES (%s, 1, CASE WHEN %s THEN {_NOW} ELSE 0 END) ON CONFLICT (host)
+    DO UPDATE SET serial = old.serial + %s, worked_ms = greatest(old.worked_ms, excluded.worked_ms) RETURNING serial
+"""  # noqa: S608 (only constants)
+_PROGRESS: Final = "SELECT concat((SELECT max(position) FROM events), ':', (SELECT revision FROM authority))"
+
+
+class Synchronous(StrEnum):
+    """Which standbys have every acknowledged commit."""
+
+    NONE = "none"
+    SOME = "some"
+    ALL = "all"
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class Witness:
+    """The server that the journal runs on, and the state of the checks that follow a change of server.
+
+    origin: identifies the cluster, the database and the original rows.
+    backup_s: when the base backup that the server began as was written; 0 if none, -1 if the role cannot tell.
+    generation: rises with every recovery.
+    absent: the hosts that have yet to answer the roll call, which ends at `until_ms`.
+    needs_all: the promoted standby may have been asynchronous, so a missing answer counts as a loss.
+    lost: why the journal needs recovery; empty if it does not.
+    proven: a host has shown that commits were missing at the last recovery.
+    """
+
+    origin: str = ""
+    timeline: int = 0
+    started_ms: int = 0
+    backup_s: int = -1
+    synchronous: str = Synchronous.NONE
+    generation: int = 0
+    absent: tuple[str, ...] = ()
+    until_ms: int = 0
+    needs_all: bool = False
+    lost: str = ""
+    proven: bool = False
+
+
+@dataclass(slots=True)
+class Guard:
+    """What one process knows about its journal's history.
+
+    enforced: writes are checked. It is off for commands that inspect or confirm a restored journal.
+    permit: names the server and generation on which requests may be sent; None while they may not.
+    marking: a mark that has not reached the database yet, which further sends can share.
+    """
+
+    high_water: HighWater
+    enforced: bool = False
+    fingerprint: Any = None
+    permit: tuple[int, int] | None = None
+    marking: Task[None] | None = None
+    incarnation: str = ""
+    generation: int = 0
+
+
+GUARDS: Final[WeakKeyDictionary[Engine, Guard]] = WeakKeyDictionary()
+
+
+@dataclass(frozen=True, slots=True)
+class Unguarded(Generic[T]):
+    """A transaction that runs even on a journal that needs recovery."""
+
+    work: Callable[[Connection], T]
+
+    def __call__(self, conn: Connection) -> T:
+        return self.work(conn)
+
+
+def refusal(conn: Connection) -> StoreUnavailable | None:
+    """Return the error for writes in this transaction, or None if they may proceed. Normally this takes one query."""
+    guard = GUARDS.get(conn.engine)
+    if guard is None or not guard.enforced or (fingerprint := fetch(conn, _FINGERPRINT)) == guard.fingerprint:
+        return None
+    guard.permit = guard.fingerprint = None
+    record = guard.high_water.read()
+    known, server = stored(conn), describe_server(conn)
+    if reason := _loss(conn, known, server, record):
+        return needs_recovery(reason)
+    guard.fingerprint, guard.generation = fingerprint, known.generation
+    guard.incarnation = conn.execute(select(schema.STORE_META.c.incarnation)).scalar_one()
+    if known.started_ms == server.started_ms and not known.absent:
+        guard.permit = (known.started_ms, known.generation)
+    return None
+
+
+def needs_recovery(reason: str) -> StoreUnavailable:
+    """Return the error for a write to a journal that has yet to be recovered."""
+    return StoreUnavailable(f"the journal may be out of date ({reason})", "run `remit doctor`")
+
+
+def loss(conn: Connection, record: Record) -> str:
+    """Return why commits may have been lost, or an empty string. Read `record` before the transaction's snapshot."""
+    return _loss(conn, stored(conn), describe_server(conn), record)
+
+
+def _loss(conn: Connection, known: Witness, server: Witness, record: Record) -> str:
+    if known.lost:
+        return known.lost
+    if known.origin != server.origin:
+        return "it was loaded from a dump, copied or upgraded"
+    if known.timeline != server.timeline:
+        if known.synchronous == Synchronous.NONE:
+            return "a standby was promoted without synchronous replication, or a base backup was restored"
+        if _value(conn, "SELECT pg_last_wal_receive_lsn() IS NULL"):
+            return "the server was recovered from a backup instead of being promoted as a streaming standby"
+    elif known.started_ms != server.started_ms and _backup_label_s(conn) > known.backup_s >= 0:
+        return "a base backup was restored"
+    return MISSING_COMMITS if record.generation >= known.generation and is_behind(conn, record) else ""
+
+
+def is_behind(conn: Connection, record: Record) -> bool:
+    """Return whether the record proves that the database has lost a commit."""
+    serial = conn.execute(select(H.serial).where(H.host == record.host)).scalar() or 0
+    return serial < record.serial or stored(conn).generation < record.generation
+
+
+def check_in(conn: Connection, high_water: HighWater, *, save: bool) -> tuple[Witness, bool]:
+    """Compare the journal with the server and this home's record, and answer the roll call.
+
+    Return the resulting witness and whether it differs from the stored one.
+    """
+    record = high_water.read()
+    known, server = stored(conn), describe_server(conn)
+    if reason := _loss(conn, known, server, record):
+        _require_complete(conn)
+        found = replace(known, lost=reason, proven=known.proven and bool(known.lost))
+    else:
+        found = _roll_call(conn, known, server, high_water.own().host)
+    if not found.proven and (found.lost or record.generation < known.generation):
+        found = replace(found, proven=is_behind(conn, record))
+    if save and found != known:
+        _save(conn, found)
+    return found, found != known
+
+
+def _roll_call(conn: Connection, known: Witness, server: Witness, host: str) -> Witness:
+    absent, until_ms, needs_all = set(known.absent), known.until_ms, known.needs_all
+    if known.started_ms != server.started_ms:
+        since_ms = (conn.execute(select(func.max(H.worked_ms))).scalar() or 0) - ACTIVE_MS
+        absent.update(conn.execute(select(H.host).where(H.worked_ms > max(0, since_ms))).scalars())
+        until_ms = _now_ms(conn) + ROLL_CALL_MS
+        needs_all |= known.timeline != server.timeline and known.synchronous != Synchronous.ALL
+    absent.discard(host)
+    is_unread = known.backup_s < 0 or known.started_ms != server.started_ms
+    backup_s = _backup_label_s(conn) if is_unread else known.backup_s
+    found = replace(server, backup_s=backup_s, generation=known.generation, proven=known.proven)
+    if absent and _now_ms(conn) < until_ms:
+        return replace(found, absent=tuple(sorted(absent)), until_ms=until_ms, needs_all=needs_all)
+    if absent and needs_all:
+        reason = "the promoted standby may have been asynchronous, and a worker that could tell did not answer"
+        return replace(found, lost=reason, proven=False)
+    return found
+
+
+def raise_mark(conn: Connection, guard: Guard, *, worker: bool, force: bool) -> Record | None:
+    """Raise this home's counter if the journal has advanced. Return the record to save after the commit, if any."""
+    if force:
+        guard.marking = None
+    own, progress, is_raised = guard.high_water.own(), "", force
+    if not force:
+        last, progress = guard.high_water.read(), _value(conn, _PROGRESS)
+        is_raised = (last.progress, last.generation) != (progress, guard.generation)
+    if not is_raised and not worker:
+        return None
+    # A heartbeat before the roll call would make the other workers look inactive.
+    ((serial,),) = fetch(conn, _RAISE_MARK, (own.host, worker and guard.permit is not None, int(is_raised)))
+    return replace(own, generation=guard.generation, serial=serial, progress=progress) if is_raised else None
+
+
+def accept_server(conn: Connection, *, generation: int = 0, proven: bool = False) -> None:
+    """Record the current server as the one that the journal belongs on."""
+    _require_complete(conn)
+    insert_new(conn, additions.HOST_MARKS, {"host": ANCHOR, "serial": 0, "worked_ms": 0})
+    _save(conn, replace(describe_server(conn), backup_s=_backup_label_s(conn), generation=generation, proven=proven))
+
+
+def accept_move(conn: Connection) -> None:
+    """Accept the server on an operator's word. A home that can prove a loss still freezes the journal."""
+    accept_server(conn, generation=stored(conn).generation)
+
+
+def begin_generation(conn: Connection, record: Record) -> None:
+    """Accept the server after a recovery, and invalidate every saga that a running worker holds in memory.
+
+    Such a saga has a version from the lost history, which new commits could reach again. Adding the generation, a
+    timestamp, puts the stored version beyond it, so that the worker's fence fails.
+    """
+    known, commands = stored(conn), schema.COMMANDS.c
+    generation = max(_now_ms(conn), known.generation + 1, record.generation + 1)
+    runnable = update(schema.COMMANDS).where(commands.parent_id.is_(None), commands.next_check_at_ms.is_not(None))
+    conn.execute(runnable.values(version=commands.version + generation, lease_owner=None, lease_until_ms=None))
+    accept_server(conn, generation=generation, proven=known.proven)
+
+
+def stored(conn: Connection) -> Witness:
+    """Return the stored witness. A missing or unreadable one matches no server."""
+    text = _value(conn, "SELECT (SELECT witness FROM store_meta)")
+    try:
+        data = json.loads(text)
+        found = Witness(**{field.name: data[field.name] for field in fields(Witness) if field.name in data})
+    except (ValueError, TypeError):
+        server = describe_server(conn)  # the first release stored "system identifier:timeline"
+        is_same = text == f"{server.origin.partition(':')[0]}:{server.timeline}"
+        return replace(server, until_ms=1) if is_same else Witness()  # `check_in` resets the field and saves
+    return replace(found, absent=tuple(found.absent))
+
+
+def describe_server(conn: Connection) -> Witness:
+    """Describe the server of this transaction. No special privilege is needed."""
+    ((origin, timeline, started_ms, names, standbys),) = fetch(conn, _SERVER)
+    count = re.match(r"\s*(?:first|any)?\s*(\d+)\s*\(", names, re.IGNORECASE)
+    synchronous = Synchronous.ALL if standbys <= (int(count[1]) if count else 1) else Synchronous.SOME
+    return Witness(
+        origin=origin,
+        timeline=int(timeline, 16),
+        started_ms=started_ms,
+        synchronous=synchronous if names.strip() else Synchronous.NONE,
+    )
+
+
+def _backup_label_s(conn: Connection) -> int:
+    if not _value(conn, "SELECT has_function_privilege('pg_stat_file(text, boolean)', 'execute')"):
+        return -1
+    written_s = _value(conn, "SELECT extract(epoch FROM modification) FROM pg_stat_file('backup_label.old', true)")
+    return int(written_s or 0)
+
+
+def _require_complete(conn: Connection) -> None:
+    """Refuse to recover while a dump is being loaded. pg_restore adds keys after the data."""
+    tables = schema.METADATA.tables
+    keys = "SELECT count(*) FROM pg_constraint WHERE contype IN ('p', 'f') AND conrelid = ANY(%s::regclass[])"
+    ((found,),) = fetch(conn, keys, ("{" + ",".join(tables) + "}",))
+    is_complete = found >= sum(1 + len(table.foreign_keys) for table in tables.values())
+    if not is_complete or not _value(conn, "SELECT count(*) FROM store_meta"):
+        raise StoreUnavailable("the journal is only partly restored", "wait for the restore to finish, or repeat it")
+
+
+def _save(conn: Connection, witness: Witness) -> None:
+    conn.execute(update(schema.STORE_META).values(witness=json.dumps(asdict(witness))))
+
+
+def _now_ms(conn: Connection) -> int:
+    return int(_value(conn, f"SELECT {_NOW}"))
+
+
+def _value(conn: Connection, query: str) -> Any:
+    return fetch(conn, query)[0][0]

@@ -1,0 +1,86 @@
+"""Checks the server of a PostgreSQL journal: durability, replication and capacity."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+from typing import Final
+
+from execution.ports import Severity, Symptom
+from execution.store import diagnostics, history
+from execution.store.diagnostics import ServerCondition
+from execution.store.engine import display_name
+from execution.store.history import Synchronous, Witness
+from execution.store.opening import HEAD
+from server.installation import Installation
+from server.jobs.archive import folder
+
+CONNECTIONS_USED_MAX: Final = 0.8
+TRANSACTION_OLD_S: Final = 600
+
+
+async def symptoms(at: Installation) -> tuple[Symptom, ...]:
+    """Check the server, and the files that this host keeps beside it."""
+    found = await at.store.read(diagnostics.examine_server)
+    server, known = await at.store.read(lambda conn: (history.describe_server(conn), history.stored(conn)))
+    detail = f"{display_name(at.store.engine.url)}, version {found.version}, {found.bytes // 1024} KiB"
+    return (
+        Symptom(code="database_readable", detail=detail),
+        _durability(found),
+        *_replication(found, server, known),
+        *_capacity(found),
+        *_files(at),
+    )
+
+
+def _durability(found: ServerCondition) -> Symptom:
+    if not found.fsync:
+        fix = "A power cut can lose commands. Set fsync = on in postgresql.conf."
+        return Symptom(code="commits_not_durable", severity=Severity.PROBLEM, detail="fsync is off", fix=fix)
+    if not found.full_page_writes:
+        fix = "Set full_page_writes = on in postgresql.conf, unless the storage prevents torn pages."
+        return Symptom(code="commits_not_durable", severity=Severity.WARNING, detail="full_page_writes is off", fix=fix)
+    return Symptom(code="commits_are_durable", detail=f"schema {HEAD}, fsync on")
+
+
+def _replication(found: ServerCondition, server: Witness, known: Witness) -> Iterator[Symptom]:
+    if server.synchronous == Synchronous.NONE:
+        yield Symptom(
+            code="failover_needs_operator",
+            severity=Severity.WARNING if found.standbys else Severity.NOTE,
+            detail="there is no synchronous standby, so promoting a standby freezes all writes",
+            fix="For unattended failover, run a standby and set synchronous_standby_names.",
+        )
+    elif not found.standbys:
+        detail = "synchronous_standby_names is set but no standby is connected, so commits wait"
+        fix = "Start the standby, or clear synchronous_standby_names."
+        yield Symptom(code="standby_missing", severity=Severity.PROBLEM, detail=detail, fix=fix)
+    else:
+        yield Symptom(code="replication_synchronous", detail=f"{server.synchronous} standbys are synchronous")
+    if known.absent:
+        detail = f"the server changed, and sends are waiting for {len(known.absent)} worker hosts to check the journal"
+        fix = f"No action is needed. The wait ends within {history.ROLL_CALL_MS // 1000} seconds."
+        yield Symptom(code="waiting_for_workers", severity=Severity.NOTE, detail=detail, fix=fix)
+
+
+def _capacity(found: ServerCondition) -> Iterator[Symptom]:
+    if found.connections > found.connections_max * CONNECTIONS_USED_MAX:
+        detail = f"{found.connections} of {found.connections_max} connections are in use"
+        fix = "Raise max_connections, or connect through PgBouncer."
+        yield Symptom(code="few_connections_left", severity=Severity.WARNING, detail=detail, fix=fix)
+    if not found.autovacuum:
+        detail, fix = "old row versions and erased content stay on disk", "Set autovacuum = on in postgresql.conf."
+        yield Symptom(code="autovacuum_off", severity=Severity.WARNING, detail=detail, fix=fix)
+    if found.oldest_transaction_s > TRANSACTION_OLD_S:
+        detail = f"a transaction has been open for {found.oldest_transaction_s} s, which holds back vacuum"
+        fix = "Find it in pg_stat_activity and end it."
+        yield Symptom(code="long_transaction", severity=Severity.WARNING, detail=detail, fix=fix)
+
+
+def _files(at: Installation) -> Iterator[Symptom]:
+    if at.config.database.exists():
+        fix = f"Erasing content does not reach this file. Once PostgreSQL is backed up, delete {at.config.database}."
+        yield Symptom(code="sqlite_journal_left", severity=Severity.NOTE, detail="it is no longer used", fix=fix)
+    if at.config.settings.retention.older_than_days is not None and not folder(at.config).is_dir():
+        detail = f"{folder(at.config)} does not exist, so this host does not archive"
+        fix = "Create that folder on durable storage for at least one worker."
+        yield Symptom(code="archive_folder_missing", severity=Severity.NOTE, detail=detail, fix=fix)

@@ -1,0 +1,95 @@
+"""Keeps checking a PostgreSQL journal for a restore or failover, and recovers it without a restart."""
+
+from __future__ import annotations
+
+import asyncio
+import logging
+from collections.abc import AsyncIterator
+from contextlib import asynccontextmanager, suppress
+from dataclasses import dataclass
+from functools import partial
+from typing import Final
+
+from execution.ports import Clock, Ids
+from execution.store import artifacts, erased, history, incarnation
+from execution.store.errors import StoreError, StoreUnavailable
+from execution.store.writer import Store
+from server.configuration.loader import Config
+from server.jobs.supervisor import kept_up
+
+CHECK_S: Final = 1.0
+
+log = logging.getLogger("remit.app")
+
+
+@dataclass(slots=True)
+class RestoreCheck:
+    """One process's check. `erasures` is the generation and the list length that it last acted on."""
+
+    config: Config
+    store: Store
+    clock: Clock
+    ids: Ids
+    erasures: tuple[int, int] | None = None
+
+    async def run(self) -> None:
+        """Check once, and recover the journal if it may have lost commits. Raises StoreError."""
+        found = await incarnation.check_in(self.store)
+        if found.lost:
+            await self._recover(found.lost)
+        erasures = (found.generation, await self.store.hot(erased.shared_count))
+        if erasures != self.erasures:
+            await self._share_erasures()
+            self.erasures = erasures
+        with suppress(StoreUnavailable):  # only a worker needs a writable home, and its heartbeat reports the error
+            await incarnation.raise_high_water(self.store)
+
+    @asynccontextmanager
+    async def repeating(self) -> AsyncIterator[None]:
+        """Repeat the check in the background while the block runs."""
+        task = asyncio.create_task(kept_up("restore check", self._repeat, again_s=CHECK_S))
+        try:
+            yield
+        finally:
+            task.cancel()
+            await asyncio.wait({task})
+
+    async def _repeat(self) -> None:
+        reported = ""
+        while True:
+            await asyncio.sleep(CHECK_S)
+            try:
+                await self.run()
+                reported = ""
+            except StoreError as error:
+                if error.what != reported:
+                    log.warning("the journal is unavailable: %s", error)
+                reported = error.what
+
+    async def _recover(self, reason: str) -> None:
+        from execution.engine.after_restore import recover
+
+        count = await self.store.transact(history.Unguarded(lambda conn: recover(conn, self.ids, self.clock.now_ms())))
+        if count is not None:
+            log.warning(
+                "this journal is a copy or was restored (%s): writes are frozen, older tokens are refused, and %d "
+                "unfinished commands have unknown outcomes. If no commit was lost, run `remit confirm-move`. "
+                "Otherwise rule on `remit review ls`, then run `remit freeze off`",
+                reason,
+                count,
+            )
+
+    async def _share_erasures(self) -> None:
+        """Erase again what a restore brought back, and apply other hosts' erasures to this host's archives."""
+        from execution.admin.erasure import erase_again
+        from server.jobs.archive import erase_in_archives
+
+        news = await self.store.transact(erased.exchange, locks=("erasures",))
+        if again := await erase_again(self.store, self.clock):
+            log.warning("the restored journal contained %d erased artifacts, which were erased again", len(again))
+        for sha256 in {*again, *(each.sha256 for each in news)}:
+            if await self.store.hot(partial(artifacts.erased_at_ms, sha256=sha256)) is not None:
+                await erase_in_archives(self.config, sha256, self.clock.now_ms())
+        with suppress(StoreUnavailable):  # a read-only home keeps no list
+            for each in news:
+                await asyncio.to_thread(erased.append, self.config.home / erased.FILE_NAME, each)

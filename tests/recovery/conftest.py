@@ -1,0 +1,94 @@
+"""Several hosts of one installation, each with its own home, that send to one sandbox."""
+
+from contextlib import AsyncExitStack, asynccontextmanager
+from dataclasses import dataclass, replace
+
+import pytest
+
+from execution.bus.memory import MemoryBus
+from execution.store import authority, incarnation
+from execution.store.opening import open_store
+from server.app import opened
+from server.configuration.loader import load_config
+from server.installation import Installation
+from server.intents.ports import StoredArtifacts
+from server.jobs import restore_check
+from tests.conftest import unavailable
+from tests.desk import Desk, furnish
+from tests.integration.world import INSTALLATION, Process, World, proposal, world_at
+from tests.testbeds.postgres_cluster import private_postgres, program
+
+
+@dataclass
+class Host:
+    at: Installation
+    world: World
+    desk: Desk
+
+    async def approved(self, name="article"):
+        """Return a command that has yet to publish its article and send its e-mail."""
+        command_id = await self.world.until_approval(proposal(article=name, slug=name, notify=["team"]))
+        await self.world.approve(command_id)
+        return command_id
+
+    async def check(self):
+        await restore_check.RestoreCheck(self.at.config, self.at.store, self.at.clock, self.at.ids).run()
+
+    async def is_frozen(self):
+        return bool(await self.at.store.hot(authority.restrictions))
+
+
+class Hosts:
+    def __init__(self, world, stack):
+        self._world, self._stack = world, stack
+        self.url = None
+
+    async def install(self, url):
+        self.url = url
+        await open_store(url).close()
+
+    def desk(self, name):
+        home, sandbox = self._world.path / name, self._world.sandbox
+        if not home.exists():
+            home.mkdir()
+            desk = furnish(home, installation=INSTALLATION, url=sandbox.url, smtp_port=sandbox.smtp_port)
+            desk.rewrite(f"{home}/publications.db", f"{home.parent}/publications.db")
+            desk.rewrite("[gateway]", '[checkpoints]\nfile = "checkpoints/journal.notes"\n[gateway]')
+            if self.url is not None:
+                desk.rewrite("[gateway]", f'[database]\nurl = "{self.url}"\n[gateway]')
+        return Desk(home)
+
+    @asynccontextmanager
+    async def running(self, name):
+        desk, world = self.desk(name), self._world
+        async with opened(load_config(desk.home)) as real:
+            at = replace(real, clock=world.clock)
+            worker = at.worker(replace(world.ports, artifacts=StoredArtifacts(at.store)), MemoryBus())
+            process = Process(at.store, worker, at.intake(), at.operations(), at.status, changed=False)
+            await incarnation.tick(at.store, now_ms=real.clock.now_ms(), vouched_ms=0)
+            yield Host(real, replace(world, first=process), desk)
+
+    async def start(self, name):
+        return await self._stack.enter_async_context(self.running(name))
+
+    def sent(self):
+        """Return the number of live posts and of e-mails in the external systems."""
+        reality = self._world.reality()
+        return len(reality.live), len(reality.messages)
+
+
+@pytest.fixture
+async def hosts(tmp_path, monkeypatch):
+    monkeypatch.setattr(restore_check, "CHECK_S", 3600)  # the tests choose which host checks first
+    async with world_at(tmp_path) as world, AsyncExitStack() as stack:
+        yield Hosts(world, stack)
+
+
+@pytest.fixture(scope="module")
+def server():
+    """A server that tests may crash, with an unprivileged role `app`."""
+    if program("initdb") is None:
+        unavailable("PostgreSQL is not installed; run `make services` once (root)")
+    with private_postgres() as made:
+        made.sql("CREATE ROLE app LOGIN")
+        yield made
