@@ -107,6 +107,7 @@ artifact get REF --out article.md
 artifact erase REF --reason "data deletion request" --yes
 upgrade --check
 migrate
+move-to-postgresql postgresql://remit@db.example.com/remit
 confirm-move --reason "moved to the new server"
 version
 completion bash

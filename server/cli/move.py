@@ -1,8 +1,9 @@
-"""`remit confirm-move`: resume work after the home was moved to another disk or machine."""
+"""`remit confirm-move` and `move-to-postgresql`: moves the journal to another disk, machine or database."""
 
 from __future__ import annotations
 
 import asyncio
+from typing import Annotated
 
 import typer
 
@@ -13,6 +14,7 @@ from server.configuration.roles import Verb
 
 def register(app: typer.Typer) -> None:
     app.command("confirm-move")(confirm_move)
+    app.command("move-to-postgresql")(move_to_postgresql)
 
 
 def confirm_move(
@@ -21,8 +23,8 @@ def confirm_move(
     home: HomeOption = None,
     as_json: JsonOption = False,
 ) -> None:
-    """Resume work after moving the home. You sign that Remit did not run after this copy was made, and that the old
-    home will not be started again. Otherwise notifications could be sent twice."""
+    """Resume work after moving the home or its database. You sign that Remit did not run after this copy was made,
+    and that the old one will not be used again. Otherwise notifications could be sent twice."""
     from server.admin import freezes, move
     from server.app import looked_into
     from server.configuration.loader import load_config
@@ -31,10 +33,41 @@ def confirm_move(
         async with looked_into(load_config(home)) as at:
             result = await move.confirm_move(acting(at, operator, Verb.CONFIRM_MOVE), reason)
             frozen = await freezes.frozen(at)
-        text = "Move confirmed. Commands continue where they were. Do not start the old home again."
+        old = "use the old database" if at.config.uses_postgresql else "start the old home"
+        text = f"Move confirmed. Commands continue where they were. Do not {old} again."
         if not result.confirmed:
             text = "No move is waiting for confirmation. Nothing was changed."
         data = {"confirmed": result.confirmed, "resumed": list(result.resumed), "still": [f.scope for f in frozen]}
         Output(as_json).show(data, line(text), *(line(freezes.told(freeze), "bold") for freeze in frozen))
 
     asyncio.run(run())
+
+
+def move_to_postgresql(
+    url: Annotated[
+        str | None, typer.Argument(help="URL of an empty database (default: REMIT_DATABASE_URL or the configured one).")
+    ] = None,
+    operator: OperatorOption = None,
+    home: HomeOption = None,
+    as_json: JsonOption = False,
+) -> None:
+    """Move the journal from SQLite to PostgreSQL, with its unfinished commands.
+
+    Stop Remit first. The copy is verified before the SQLite file is retired. If the move is interrupted, run it again.
+    """
+    from execution.store.engine import display_name
+    from server.admin.move_to_postgresql import move_journal, target_url
+    from server.cli.progress import progress
+    from server.configuration.loader import load_config
+
+    config = load_config(home)
+    target = target_url(config, url)
+    with progress("Copying and verifying", hidden=as_json) as report:
+        rows = move_journal(config, target, lambda at: acting(at, operator, Verb.CONFIRM_MOVE), report)
+    name = display_name(target)
+    Output(as_json).show(
+        {"journal": name, "rows": rows, "retired": str(config.database)},
+        line(f"The journal is in {name}: {sum(rows.values()):,} rows copied and verified.", "bold green"),
+        line("Start Remit as before. Commands, approvals and tokens continue where they were."),
+        line(f"{config.database} is retired. Delete it once PostgreSQL is backed up."),
+    )

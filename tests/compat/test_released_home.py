@@ -72,7 +72,8 @@ async def write_history(old, token, proposals):
     return ids
 
 
-async def test_a_released_home_opens_and_its_commands_finish(release, tmp_path):
+@pytest.mark.parametrize("moved", [False, pytest.param(True, marks=pytest.mark.services)], ids=["sqlite", "postgresql"])
+async def test_a_released_home_opens_and_its_commands_finish(release, tmp_path, request, moved):
     old, new = ReleasedHome(tmp_path / "home", release), Home(tmp_path / "home")
     assert old.remit("init", "--operator", "olivia").code == 0
     token = token_of(old, "--uses", "20", "--open", "20")
@@ -82,7 +83,16 @@ async def test_a_released_home_opens_and_its_commands_finish(release, tmp_path):
 
     reads = [*LISTINGS, *((verb, ids["finished"]) for verb in ("status", "why", "journal"))]
     reads.append(("approve", ids["waiting"], "--show"))
+    reads = [("status", ids["finished"])] if moved else reads
     before = {words: old.remit(*words).document for words in reads}
+    if moved:
+        settings = new.path / "remit.toml"
+        original = settings.read_text()
+        assert new.remit("move-to-postgresql", request.getfixturevalue("postgres_url")).code == 0
+        switched = settings.read_text()
+        settings.write_text(original)
+        assert old.remit("ls").error == "store_too_new"
+        settings.write_text(switched)
     assert new.remit("upgrade", "--check").code == 0
     assert new.remit("migrate").code == 0
     for words, document in before.items():
