@@ -10,12 +10,14 @@ from pathlib import Path
 from typing import Any, Final
 
 from capabilities.keyfile import PRIVATE_MODE, replace_file
-from server.configuration.loader import CONFIG_NAME, Config
+from server.admin.tokens import connector_secret_file
+from server.configuration.home_role import MANIFEST_NAME
+from server.configuration.loader import CONFIG_NAME, POSTGRESQL_MARKER, Config
 from server.exits import CommandFailed
 from server.intents.declared.loader import HISTORY_FOLDER
 from server.intents.registry import catalog_of
+from server.intents.sharing import ensure_key
 
-MANIFEST_NAME: Final = "exported.json"
 COMMON_SECTIONS: Final = ("database", "bus")
 ISSUER_SECTIONS: Final = ("issuer", "client")
 
@@ -48,6 +50,8 @@ def export_home(config: Config, role: str, target: Path) -> Export:
         if (target / name).parent.resolve().is_relative_to(target.resolve()):
             (target / name).unlink()
     _write(target, MANIFEST_NAME, json.dumps({"owner": owner, "files": needed}, indent=2).encode())
+    if config.settings.database is None:  # a forgotten variable must not start an empty SQLite journal
+        _write(target, POSTGRESQL_MARKER, b"")
     for name in sorted(contents, key=lambda name: name == CONFIG_NAME):  # last, because running processes reload it
         _write(target, name, contents[name])
     warnings = list(_local_systems(config)) if role == "worker" else []
@@ -75,6 +79,11 @@ def _files_of(config: Config, role: str) -> Iterator[str]:
         if name in COMMON_SECTIONS or role == ("issuer" if name in ISSUER_SECTIONS else "worker"):
             yield from _file_settings(section)
     found = list(config.home.glob(f"{HISTORY_FOLDER}/*/*.toml"))
+    if role == "worker":
+        found.append(ensure_key(config.home))
+    if role == "issuer" and settings.issuer and settings.connectors.enabled:
+        folder = Path(settings.issuer.key_file).parent
+        yield str(folder / connector_secret_file(config.path(str(folder))).name)
     for file in (intent.file for intent in settings.intent.values() if intent.file):
         yield file
         if _is_file_in(config.home, file):  # with the modules that it may import or run

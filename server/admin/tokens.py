@@ -9,12 +9,13 @@ from __future__ import annotations
 import json
 import os
 from collections.abc import Callable, Iterable
+from contextlib import suppress
 from dataclasses import dataclass, replace
 from pathlib import Path
 from typing import Any, Final
 
 from capabilities.details import Intent, IntentName, grant_named
-from capabilities.errors import IssueCode, IssueError
+from capabilities.errors import IssueCode, IssueError, KeyFileError
 from capabilities.identifiers import is_segment
 from capabilities.issuer import (
     Budget,
@@ -25,7 +26,7 @@ from capabilities.issuer import (
     RiskClass,
     TokenRequest,
 )
-from capabilities.keyfile import PRIVATE_MODE, replace_file
+from capabilities.keyfile import PRIVATE_MODE, create_private_file, replace_file
 from capabilities.keys import load_signing_key
 from capabilities.resources import AGENT_PREFIX, QueryScope, parse_query_scope
 from capabilities.revocation import RevocationKind, RevocationScope
@@ -45,6 +46,7 @@ from server.configuration.roles import Verb
 from server.configuration.settings import Settings
 from server.installation import Installation
 from server.intents.registry import policy_hash
+from server.machine import new_secret
 from server.operators import known_operators
 
 DECISION_S_DEFAULT: Final = 7 * 86_400
@@ -291,6 +293,14 @@ def agent_subject(name: str) -> str:
 def write_token(path: Path, raw: str) -> None:
     """Atomically replace the token file, readable only by its owner."""
     replace_file(path, raw.encode() + b"\n", mode=PRIVATE_MODE)
+
+
+def connector_secret_file(folder: Path) -> Path:
+    """Return the file of the connectors' HMAC secret in the issuer key's folder, creating it on first use."""
+    path = folder / "connectors.secret"
+    with suppress(KeyFileError):  # it exists, or reading it reports the problem
+        create_private_file(path, f"{new_secret()}{new_secret()}\n".encode())
+    return path
 
 
 def issued_file(at: Installation) -> Path:

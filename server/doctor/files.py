@@ -13,6 +13,7 @@ from capabilities.errors import KeyFileError
 from capabilities.keyfile import follow_links, is_mounted_secret
 from execution.ports import Severity, Symptom
 from remit import _platform
+from server.configuration.home_role import exported_role
 from server.configuration.loader import CONFIG_NAME, DATABASE_NAME, Config, ConfigError
 from server.intents.places import known_secret_sources
 
@@ -117,6 +118,11 @@ def _readable(config: Config) -> Symptom:
     readable = [path for path in _credential_files(config) if os.access(path, os.R_OK)]
     if not readable:
         return Symptom(code="credentials_kept_away", detail="this user cannot read any credential or private key")
+    role, issuer = exported_role(config.home), config.settings.issuer
+    issuer_keys = {config.path(issuer.key_file)} if issuer else set()
+    signing_keys = issuer_keys | set(config.home.glob("operators/*.pem"))
+    if (role == "worker" and signing_keys.isdisjoint(readable)) or (role == "issuer" and issuer_keys == set(readable)):
+        return Symptom(code="credentials_separated", detail=f"this user can read only what the {role} needs")
     return Symptom(
         code="credentials_readable",
         severity=Severity.NOTE if config.settings.sandbox.start else Severity.WARNING,

@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterator
 
 from execution.ports import Severity, Symptom
+from server.configuration.home_role import has_role
 from server.configuration.loader import Config, ConfigError
 from server.doctor.report import UNTESTED
 from server.intents.places import secret_sources
@@ -16,7 +17,7 @@ def symptoms(config: Config) -> Iterator[Symptom]:
     for name in config.settings.intent:
         try:
             intent = custom_intent(config, name)
-            secrets = [source.read() for source in secret_sources(config, name)]
+            secrets = [source.read() for source in secret_sources(config, name) if has_role(config.home, "worker")]
         except ConfigError as error:
             yield Symptom(code=error.code, severity=Severity.PROBLEM, detail=str(error), fix=error.fix)
             continue

@@ -13,6 +13,7 @@ from capabilities.keys import SigningKey, decode_operator_key, load_client_key, 
 from capabilities.token import SKEW_S, Verifier
 from execution.ports import Clock, Severity, Symptom
 from execution.text.timestamps import age
+from server.configuration.home_role import has_role
 from server.configuration.loader import Config
 from server.configuration.private_files import told
 from server.configuration.settings import OperatorSection
@@ -31,7 +32,8 @@ def symptoms(config: Config, clock: Clock) -> Iterator[Symptom]:
         return
     yield Symptom(code="key_set_usable", detail=f"{', '.join(keys.kids)}")
     yield from _issuer(config, keys, clock)
-    yield from _clients(config)
+    if has_role(config.home, "issuer"):
+        yield from _clients(config)
     yield from _tokens(config, keys, clock)
 
 
@@ -50,7 +52,7 @@ def operator_symptoms(config: Config) -> Iterator[Symptom]:
 
 def _issuer(config: Config, keys: KeySet, clock: Clock) -> Iterator[Symptom]:
     section = config.settings.issuer
-    if section is None:
+    if section is None or not has_role(config.home, "issuer"):
         yield Symptom(code="no_issuer_here", detail="tokens are issued elsewhere")
         return
     path = config.path(section.key_file)

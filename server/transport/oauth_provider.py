@@ -26,10 +26,10 @@ from mcp.server.auth.provider import (
 from mcp.shared.auth import InvalidRedirectUriError, OAuthClientInformationFull, OAuthToken
 from pydantic import AnyUrl, ValidationError
 
-from capabilities.errors import CredentialError, IssueError, KeyFileError
+from capabilities.errors import CredentialError, IssueError
 from capabilities.identifiers import is_id
 from capabilities.issuer import DecisionRecord, TokenRequest
-from capabilities.keyfile import create_private_file, read_private_file
+from capabilities.keyfile import read_private_file
 from capabilities.revocation import RevocationKind, RevocationScope, token_scope
 from execution.store import authority, refresh_tokens
 from server.admin import connectors, tokens
@@ -39,7 +39,6 @@ from server.configuration.loader import ConfigError
 from server.installation import Installation
 from server.machine import new_secret
 
-SECRET_NAME: Final = "connectors.secret"  # noqa: S105 (a file name)
 SECRET_CHARS_MIN: Final = 32
 
 log = logging.getLogger("remit.issuer")
@@ -70,9 +69,7 @@ class Refresh(RefreshToken):
 
 def load_secret(at: Installation) -> bytes:
     """Return the HMAC secret, creating it next to the issuer key on first use. Raises KeyFileError, ConfigError."""
-    path = tokens.issued_file(at).with_name(SECRET_NAME)
-    with suppress(KeyFileError):  # it exists, or reading it reports the problem
-        create_private_file(path, f"{new_secret()}{new_secret()}\n".encode())
+    path = tokens.connector_secret_file(tokens.issued_file(at).parent)
     secret = read_private_file(path).strip()
     if len(secret) < SECRET_CHARS_MIN:
         raise ConfigError(str(path), "the secret is too short", "Delete the file, then add each connector again.")
