@@ -4,10 +4,12 @@ import asyncio
 import re
 import shutil
 import ssl
+import tomllib
 from contextlib import ExitStack
 
 import httpx2
 import pytest
+import tomlkit
 from mcp.client.auth import OAuthClientProvider
 from mcp.client.client import Client
 from mcp.client.streamable_http import streamable_http_client
@@ -57,9 +59,10 @@ def deployed(home, tmp_path):
     blocks = dict(re.findall(r"^```(\w+)\n(.*?)^```", text("docs/connectors.md"), re.M | re.S))
     port, file = free_port(), home.path / "remit.toml"
     origin = f"https://localhost:{port}"
-    settings = re.sub(r"^\[console\]\n.*?(?=^\[)", "", file.read_text(), flags=re.M | re.S)
-    settings += f'\n[console]\nenabled = true\nport = 0\npublic_url = "{origin}"\n[token_endpoint]\nport = 0\n'
-    file.write_text(settings + blocks["toml"].replace("https://remit.example.org", origin))
+    settings = tomllib.loads(file.read_text()) | {"console": {"port": 0}, "token_endpoint": {"port": 0}}
+    for name, keys in tomllib.loads(blocks["toml"].replace("https://remit.example.org", origin)).items():
+        settings.setdefault(name, {}).update(keys)
+    file.write_text(tomlkit.dumps(settings))
     server = blocks["nginx"]
     with ExitStack() as stack:
         for default, command in {8765: "serve --http --no-worker --port 0", 8766: "issuer", 8767: "console"}.items():

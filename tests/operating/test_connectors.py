@@ -174,8 +174,8 @@ async def test_one_of_many_concurrent_uses_succeeds_and_the_reuse_ends_the_conne
     async with issuer(flow.desk, flow.client_id) as second:
         for use, grant in ((Flow.exchange, code), (Flow.refresh, tokens)):
             results = await asyncio.gather(*(use(each, grant) for each in (flow, second) * 4))
-            (winner,) = (result for result in results if result.get("error") != "invalid_grant")
-            await flow.assert_cut_off(winner)
+            assert sorted(result.get("error", "") for result in results) == ["", *["invalid_grant"] * 7]
+            await flow.assert_cut_off(next(result for result in results if "error" not in result))
 
 
 async def test_closing_or_revoking_ends_refresh(flow):
