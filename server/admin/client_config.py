@@ -1,15 +1,16 @@
-"""Builds the JSON configuration that connects an MCP client to Remit.
+"""Builds the configuration that connects an MCP client to Remit.
 
 With the default transport, `connect`, the client runs `remit connect URL --token-file FILE`, so a renewed token takes
 effect on the next call. `stdio` runs the whole gateway as the client's child process. With `http`, the client sends the
 Authorization header itself; clients that cannot are refused.
 
-To keep the token out of the file, Claude Code uses `headersHelper`, Cursor uses `${env:NAME}` and VS Code uses
-`inputs`. The MCP Inspector has no such mechanism.
+To keep the token out of the file, Claude Code uses `headersHelper`, VS Code uses `inputs`, and Cursor, Codex and
+Gemini CLI use an environment variable. The MCP Inspector has no such mechanism.
 """
 
 from __future__ import annotations
 
+import json
 import shlex
 from collections.abc import Mapping
 from dataclasses import dataclass
@@ -32,6 +33,8 @@ class Host(StrEnum):
     CURSOR = "cursor"
     VSCODE = "vscode"
     INSPECTOR = "inspector"
+    CODEX = "codex"
+    GEMINI = "gemini"
 
 
 class Way(StrEnum):
@@ -44,11 +47,15 @@ class Way(StrEnum):
 
 HEADERLESS: Final = frozenset({Host.CLAUDE_DESKTOP})
 """Clients that cannot send a custom header."""
+VARIABLE_TOKEN: Final = frozenset({Host.CURSOR, Host.CODEX, Host.GEMINI})
+"""Clients that take the token for HTTP from TOKEN_VARIABLE."""
 FILES: Final[Mapping[Host, str]] = {
     Host.CLAUDE_DESKTOP: "claude_desktop_config.json (Settings > Developer > Edit Config opens its folder)",
     Host.CLAUDE_CODE: ".mcp.json",
     Host.CURSOR: ".cursor/mcp.json",
     Host.VSCODE: ".vscode/mcp.json",
+    Host.CODEX: "~/.codex/config.toml",
+    Host.GEMINI: "~/.gemini/settings.json",
     Host.INSPECTOR: "a file that you pass to the Inspector with --config FILE --server remit",
 }
 
@@ -75,12 +82,19 @@ def configuration(host: Host, way: Way, at: Reach) -> Mapping[str, Any]:
             return _called(host, at)
 
 
+def rendered(host: Host, entry: Mapping[str, Any]) -> str:
+    """Format a configuration in the syntax of the client's file."""
+    import tomlkit
+
+    return tomlkit.dumps(entry).rstrip() if host is Host.CODEX else json.dumps(entry, indent=2)
+
+
 def _started(host: Host, words: tuple[str, ...]) -> Mapping[str, Any]:
     command, *arguments = words
     entry = {"command": command, "args": arguments}
     if host is Host.VSCODE:
         return {"servers": {SERVER: {"type": "stdio", **entry}}}
-    return {"mcpServers": {SERVER: entry}}
+    return {"mcp_servers" if host is Host.CODEX else "mcpServers": {SERVER: entry}}
 
 
 def _called(host: Host, at: Reach) -> Mapping[str, Any]:
@@ -92,6 +106,10 @@ def _called(host: Host, at: Reach) -> Mapping[str, Any]:
             return {"mcpServers": {SERVER: {"type": "http", "url": at.url, "headersHelper": helper}}}
         case Host.CURSOR:
             return {"mcpServers": {SERVER: {"url": at.url, "headers": _header(f"${{env:{TOKEN_VARIABLE}}}")}}}
+        case Host.CODEX:
+            return {"mcp_servers": {SERVER: {"url": at.url, "bearer_token_env_var": TOKEN_VARIABLE}}}
+        case Host.GEMINI:
+            return {"mcpServers": {SERVER: {"httpUrl": at.url, "headers": _header(f"${{{TOKEN_VARIABLE}}}")}}}
         case Host.VSCODE:
             entry = {"type": "http", "url": at.url, "headers": _header(f"${{input:{INPUT}}}")}
             asked = {"type": "promptString", "id": INPUT, "description": "Remit token", "password": True}

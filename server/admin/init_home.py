@@ -1,4 +1,4 @@
-"""Creates a home with its configuration, keys, first operator and empty journal, set up for the sandbox.
+"""Creates a home with its configuration, keys, first operator and empty journal, for the sandbox or a real site.
 
 The home is built in a temporary directory and renamed into place, so a crash or power cut cannot leave half of one.
 Nothing is overwritten, and the files are private to the current user.
@@ -12,12 +12,14 @@ import shutil
 import socket
 import tempfile
 import zlib
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 from pathlib import Path
 from typing import Final
 
 import tomlkit
 
+from adapters.transport.network import Network
+from adapters.wordpress.detection import DetectedSite
 from adapters.wordpress_plugin import PLUGIN
 from capabilities.errors import KeyFileError
 from capabilities.identifiers import is_segment
@@ -65,6 +67,17 @@ class Names:
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
+class WordPressAccount:
+    """A tested account, and the `name` by which agents refer to its site."""
+
+    name: str
+    site: DetectedSite
+    user: str
+    password: str = field(repr=False)
+    network: Network
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
 class NewHome:
     """The result of creating a home."""
 
@@ -86,16 +99,16 @@ def create_home(
     tenant: str = TENANT_DEFAULT,
     operator: str | None = None,
     database: DatabaseSection | None = None,
+    wordpress: WordPressAccount | None = None,
 ) -> NewHome:
     """Create a home, with its journal in SQLite or in the PostgreSQL `database`.
 
     Raises HomeExists, HomeUnusable if the folder cannot be created, and ConfigError or StoreError for `database`.
     """
-    if home.exists() and (not home.is_dir() or any(home.iterdir())):
-        raise HomeExists(str(home))
+    check_unused(home)
     before = os.umask(UMASK)
     try:
-        return _make(home, clock, ids, Names(tenant, operator or login_name()), database)
+        return _make(home, clock, ids, Names(tenant, operator or login_name()), database, wordpress)
     except OSError as error:
         raise HomeUnusable(error.strerror or "failed") from None
     except KeyFileError as error:
@@ -108,12 +121,25 @@ def create_home(
         os.umask(before)
 
 
-def _make(home: Path, clock: Clock, ids: Ids, names: Names, database: DatabaseSection | None) -> NewHome:
+def check_unused(home: Path) -> None:
+    """Raise HomeExists unless the folder is missing or empty."""
+    if home.exists() and (not home.is_dir() or any(home.iterdir())):
+        raise HomeExists(str(home))
+
+
+def _make(
+    home: Path,
+    clock: Clock,
+    ids: Ids,
+    names: Names,
+    database: DatabaseSection | None,
+    wordpress: WordPressAccount | None,
+) -> NewHome:
     unmade = [folder for folder in home.absolute().parents if not folder.exists()]
     home.parent.mkdir(parents=True, exist_ok=True)
     made = Path(tempfile.mkdtemp(prefix=f".{home.name}.", dir=home.parent))
     try:
-        new = _fill(made, home, clock, ids, names, database)
+        new = _fill(made, home, clock, ids, names, database, wordpress)
         for path in (made, *made.rglob("*")):
             sync(path)
         made.rename(home)
@@ -130,9 +156,17 @@ def login_name() -> str:
     return name if is_segment(name) else "operator"
 
 
-def _fill(made: Path, home: Path, clock: Clock, ids: Ids, names: Names, database: DatabaseSection | None) -> NewHome:
+def _fill(
+    made: Path,
+    home: Path,
+    clock: Clock,
+    ids: Ids,
+    names: Names,
+    database: DatabaseSection | None,
+    wordpress: WordPressAccount | None,
+) -> NewHome:
     tenant, operator = names.tenant, names.operator
-    for folder in ("keys", "operators", "secrets", "sandbox", "tokens", "wordpress"):
+    for folder in ("keys", "operators", "secrets", "tokens", "wordpress"):
         (made / folder).mkdir()
     shutil.copyfile(PLUGIN, made / "wordpress" / PLUGIN.name)
     kid = next_kid(tenant, clock.now_ms() // 1000, ())
@@ -142,14 +176,13 @@ def _fill(made: Path, home: Path, clock: Clock, ids: Ids, names: Names, database
     ensure_key(made)
     key = generate_operator_key(operator)
     save_private_key(key, made / "operators" / f"{operator}.pem")
-    create_private_file(made / "secrets" / "blog.password", f"{SANDBOX_SECRET}\n".encode())
-    for system, token in SANDBOX_TOKENS.items():
-        create_private_file(made / "secrets" / f"{system}.token", f"{token}\n".encode())
-    create_private_file(made / "secrets" / "hook.secret", f"{SANDBOX_WEBHOOK}\n".encode())
+    if wordpress is None:
+        _write_sandbox_files(made)
     installation_id = ids.new("inst")
     make_key(made / "secrets" / "checkpoint.pem", made / "checkpoints" / "journal.pub", installation_id)
     url = None if database is None else read_database_url(database, home).value
-    text = _TEMPLATE.format(
+    text = (_SITE_TEMPLATE if wordpress else _TEMPLATE).format(
+        site=wordpress and _write_site(made, wordpress),
         database=_database_table(database, url),
         installation_id=installation_id,
         tenant=tenant,
@@ -173,6 +206,38 @@ def _fill(made: Path, home: Path, clock: Clock, ids: Ids, names: Names, database
         issuer_key=home / "keys" / f"{kid}.pem",
         journal=display_name(url or home / DATABASE_NAME),
     )
+
+
+def _write_secret(made: Path, name: str, value: str) -> str:
+    create_private_file(made / "secrets" / name, f"{value}\n".encode())
+    return f"secrets/{name}"
+
+
+def _write_sandbox_files(made: Path) -> None:
+    (made / "sandbox").mkdir()
+    _write_secret(made, "blog.password", SANDBOX_SECRET)
+    _write_secret(made, "hook.secret", SANDBOX_WEBHOOK)
+    for system, token in SANDBOX_TOKENS.items():
+        _write_secret(made, f"{system}.token", token)
+
+
+def _write_site(made: Path, account: WordPressAccount) -> str:
+    """Save the passwords, and return the `[site.NAME]` and `[network]` tables."""
+    found, proxy = account.site, account.network.proxy
+    site = {
+        "url": found.url,
+        "user": account.user,
+        "password_file": _write_secret(made, f"{account.name}.password", account.password),
+        "public_url": found.public_url,
+        "timezone": found.timezone,
+        "key_strategy": "plugin" if found.plugin else "",
+    }
+    network = {"ca_file": account.network.ca_file} if account.network.ca_file else {}
+    network |= {"proxy": proxy.url} if proxy else {}
+    if proxy and proxy.login:
+        network |= {"proxy_user": proxy.login[0], "proxy_password_file": _write_secret(made, "proxy", proxy.login[1])}
+    tables = {"site": {account.name: {key: value for key, value in site.items() if value}}}
+    return tomlkit.dumps(tables | ({"network": network} if network else {}))
 
 
 def _database_table(section: DatabaseSection | None, url: str | None) -> str:
@@ -221,6 +286,39 @@ def _is_free(port: int) -> bool:
         return True
 
 
+_SITE_TEMPLATE: Final = """\
+# Remit configuration. After editing it, run `remit doctor` and restart `remit up`.
+
+{site}
+[http]
+enabled = true
+port = {gateway_port}
+
+[console]
+enabled = true
+port = {console_port}
+
+[audit]
+every_h = 24
+
+[checkpoints]
+file = "checkpoints/journal.notes"
+
+[operator.{operator_table}]
+key = "{operator_key}"
+
+[issuer]
+key_file = "keys/{kid}.pem"
+{database}
+# These names identify this installation's tokens and posts. Do not change them.
+[gateway]
+issuer = "https://issuer.remit.invalid/{tenant}"
+audience = "https://gateway.remit.invalid/{tenant}"
+tenant = "{tenant}"
+
+[installation]
+id = "{installation_id}"
+"""
 _TEMPLATE: Final = """\
 # Remit configuration. As generated, everything runs against the sandbox: fake servers on this machine.
 # For production, edit the settings marked "real:", delete the sections you do not use, and set [sandbox] start = false.

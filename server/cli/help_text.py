@@ -22,7 +22,11 @@ EXAMPLES: Final = """\
 demo --keep demo-home
 demo order
 demo provisioning
+init --wordpress https://blog.example.org
+init --wordpress blog.example.org --user anna --password-file password.txt
 init --home remit-home --operator anna
+up --for claude-desktop --install
+up --new-decision --days 90
 serve --http
 token issue --agent writer --site blog --uses 5 --open 5 --for claude-code
 token issue --agent anna --query-only --any --out anna.token

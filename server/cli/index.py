@@ -15,7 +15,8 @@ class Entry(NamedTuple):
 SECTIONS: Final = {
     "Get started": {
         "demo": Entry("proofs", "Watch a command survive a worker crash."),
-        "init": Entry("setup", "Create a Remit home with configuration, keys and a sandbox."),
+        "init": Entry("setup", "Create a Remit home for your WordPress site or the sandbox."),
+        "up": Entry("up", "Run the gateway, worker, console and token renewal."),
         "serve": Entry("processes", "Run the MCP gateway and a worker."),
         "token": Entry("token", "Issue, inspect and revoke agent tokens."),
         "console": Entry("processes", "Run the web console for approvals and reviews."),

@@ -71,8 +71,8 @@ def serve(
         raise CommandFailed("usage", "--token-file requires the stdio transport.", fix, Exit.USAGE)
     if http:
         figures = config.settings.metrics
-        metrics = _listening(figures.host, figures.port, "[metrics] port in remit.toml") if figures.enabled else None
-        listener = _listening(section.host, section.port, "--port")
+        metrics = listening(figures.host, figures.port, "[metrics] port in remit.toml") if figures.enabled else None
+        listener = listening(section.host, section.port, "--port")
         front = over_http(listener, installed(), with_worker=not no_worker, metrics=metrics)
         if sys.stdout.isatty() and not as_json:
             _print_next_steps(config, listener.getsockname()[1])
@@ -101,7 +101,7 @@ def _print_next_steps(config: Config, port: int) -> None:
     sys.stdout.flush()
 
 
-def _listening(host: str, port: int, setting: str) -> socket.socket:
+def listening(host: str, port: int, setting: str) -> socket.socket:
     """Bind a listening socket. `setting` tells the user where to change the port."""
     from server.transport.http_server import bind
 
@@ -177,7 +177,7 @@ def issuer(home: HomeOption = None, as_json: JsonOption = False) -> None:
     if not section.enabled or config.settings.issuer is None:
         fix = "Set [token_endpoint] enabled = true and [issuer] key_file in remit.toml."
         raise CommandFailed("no_token_endpoint", "The token endpoint is disabled or has no issuer key.", fix)
-    listener = _listening(section.host, section.port, "[token_endpoint] port in remit.toml")
+    listener = listening(section.host, section.port, "[token_endpoint] port in remit.toml")
     start_logging(config.log_level)
     asyncio.run(run_issuer(config, listener))
 
@@ -197,7 +197,7 @@ def console(home: HomeOption = None, as_json: JsonOption = False) -> None:
     if not section.enabled:
         fix = "Set [console] enabled = true in remit.toml."
         raise CommandFailed("no_console", "The console is disabled.", fix)
-    listener = _listening(section.host, section.port, "[console] port in remit.toml")
+    listener = listening(section.host, section.port, "[console] port in remit.toml")
     start_logging(config.log_level)
     address = section.url(listener.getsockname()[1])
     told = f"Open {address} in a browser and log in with your operator key (operators/NAME.pem in the Remit home)."

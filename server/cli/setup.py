@@ -5,13 +5,17 @@ from __future__ import annotations
 import asyncio
 import shlex
 from importlib import metadata
-from typing import Annotated
+from pathlib import Path
+from typing import TYPE_CHECKING, Annotated
 
 import typer
 
 from server.cli.options import HomeOption, JsonOption
 from server.cli.output import Output, fields, line, table
 from server.exits import CommandFailed, Exit
+
+if TYPE_CHECKING:
+    from server.admin.init_home import NewHome, WordPressAccount
 
 
 def register(app: typer.Typer) -> None:
@@ -26,23 +30,50 @@ def init(
     tenant: Annotated[str, typer.Option("--tenant", help="Organization name, used in idempotency keys.")] = "local",
     operator: Annotated[str | None, typer.Option("--operator", help="Name of the first operator (you).")] = None,
     as_json: JsonOption = False,
+    wordpress: Annotated[
+        str | None, typer.Option("--wordpress", metavar="URL", help="Connect this site instead of the sandbox.")
+    ] = None,
+    user: Annotated[str | None, typer.Option("--user", help="WordPress user name (default: ask).")] = None,
+    password_file: Annotated[
+        Path | None,
+        typer.Option("--password-file", help="File with the application password, or - for stdin (default: ask)."),
+    ] = None,
+    site: Annotated[
+        str | None, typer.Option("--site", help="Name that agents use for the site (default: blog).")
+    ] = None,
+    proxy: Annotated[str | None, typer.Option("--proxy", help="HTTP proxy through which to reach the site.")] = None,
+    ca: Annotated[Path | None, typer.Option("--ca", help="Additional certificates to trust (PEM).")] = None,
 ) -> None:
-    """Create a Remit home with configuration, keys and a sandbox.
+    """Create a Remit home for your WordPress site or the sandbox.
 
     The journal is a SQLite file in the home. To keep it in PostgreSQL, set REMIT_DATABASE_URL.
     """
     from capabilities.identifiers import is_segment
-    from server.admin.init_home import HomeExists, HomeUnusable, create_home
-    from server.configuration.loader import CONFIG_NAME, database_from_environment, find_home
+    from server.admin.init_home import HomeExists, HomeUnusable, check_unused, create_home
+    from server.cli.wordpress_setup import network_of, tested_account
+    from server.configuration.loader import database_from_environment, find_home
     from server.machine import SystemClock, Ulids
 
-    if not all(is_segment(name) for name in (tenant, operator or "x")):
+    if not all(is_segment(name) for name in (tenant, operator or "x", site or "x")):
         fix = "Use 1 to 64 characters from a-z, 0-9, '.', '_' and '-', starting with a letter or digit."
-        raise CommandFailed("invalid_name", "The --tenant or --operator name is invalid.", fix, Exit.USAGE)
+        raise CommandFailed("invalid_name", "The --tenant, --operator or --site name is invalid.", fix, Exit.USAGE)
+    if wordpress is None and (user or password_file or site or proxy or ca):
+        message = "--user, --password-file, --site, --proxy and --ca describe a WordPress site."
+        raise CommandFailed("usage", message, "Add --wordpress URL.", Exit.USAGE)
+    output, account = Output(as_json), None
     folder, database = find_home(home), database_from_environment()
     try:
+        check_unused(folder)
+        if wordpress is not None:
+            account = tested_account(wordpress, site or "blog", user, password_file, network_of(proxy, ca), output)
         made = create_home(
-            folder, clock=SystemClock(), ids=Ulids(), tenant=tenant, operator=operator, database=database
+            folder,
+            clock=SystemClock(),
+            ids=Ulids(),
+            tenant=tenant,
+            operator=operator,
+            database=database,
+            wordpress=account,
         )
     except HomeExists:
         fix = "Nothing was changed. Choose another directory with --home."
@@ -52,6 +83,12 @@ def init(
             "Check the free disk space and the parent directory's permissions, or choose another directory with --home."
         )
         raise CommandFailed("home_unusable", f"Cannot create {folder}: {error}.", fix) from None
+    _show_home(made, account, output, f" --home {shlex.quote(str(made.home))}" if home else "")
+
+
+def _show_home(made: NewHome, account: WordPressAccount | None, output: Output, home_option: str) -> None:
+    from server.configuration.loader import CONFIG_NAME
+
     data = {
         "home": str(made.home),
         "installation_id": made.installation_id,
@@ -62,19 +99,26 @@ def init(
         "journal": made.journal,
         "config": str(made.home / CONFIG_NAME),
     }
-    at = shlex.quote(str(made.home))
-    Output(as_json).show(
-        data,
-        line(f"Created {made.home}. It is ready to use with the sandbox (local fake services).", "bold green"),
-        fields([(name.replace("_", " "), value) for name, value in data.items() if name != "home"]),
-        line(
-            f"\nNext, start the gateway:\n  remit serve --http --home {at}\n"
-            "In another terminal, set up your MCP client (claude-code, claude-desktop, cursor, vscode, inspector):\n"
-            f"  remit token issue --agent writer --uses 10 --open 5 --for claude-code --watch --home {at}\n"
-            f"Approve proposals in a browser:\n  remit console --home {at}\n"
-            f'To connect production systems, edit the lines marked "real:" in {CONFIG_NAME}.'
-        ),
-    )
+    ready = "It is ready to use with the sandbox (local fake services)."
+    rows = {name.replace("_", " "): data[name] for name in ("operator", "operator_key", "config", "journal")}
+    if account is not None:
+        site, ready = account.site, f"{account.user} can publish on {account.site.url}."
+        data |= {"site": account.name, "url": site.url, "permalinks": site.permalinks, "timezone": site.timezone}
+        rows = {
+            "site name": account.name,
+            "permalinks": site.public_url
+            or (f"like {site.permalinks}" if site.permalinks else "read when you publish"),
+            "time zone": site.timezone or "not detected, so times are shown in UTC",
+            "Remit plugin": "installed" if site.plugin else "not installed (optional)",
+            **rows,
+        }
+    output.show(data, line(f"Created {made.home}. {ready}", "bold green"), fields(rows.items()))
+    if not output.as_json:  # not wrapped, so that the command can be copied
+        print(
+            "\nNext, start Remit and connect your MCP client:\n"
+            f"  remit up --for claude-desktop --install{home_option}\n"
+            "--for also accepts claude-code, codex, cursor, gemini and vscode."
+        )
 
 
 def upgrade(

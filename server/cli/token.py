@@ -12,7 +12,17 @@ from typing import TYPE_CHECKING, Annotated, Any, Final
 import typer
 
 from execution.text.timestamps import spelt
-from server.admin.client_config import FILES, HEADERLESS, TOKEN_VARIABLE, Host, Reach, Way, configuration
+from server.admin.client_config import (
+    FILES,
+    HEADERLESS,
+    TOKEN_VARIABLE,
+    VARIABLE_TOKEN,
+    Host,
+    Reach,
+    Way,
+    configuration,
+    rendered,
+)
 from server.cli.decisions import (
     AgentOption,
     ArticleOption,
@@ -72,6 +82,17 @@ EffectsOption = Annotated[
     ),
 ]
 OutOption = Annotated[Path | None, typer.Option("--out", help="Write the token to this file (0600) instead of stdout.")]
+HostOption = Annotated[Host | None, typer.Option("--for", help="Print the configuration for this MCP client.")]
+InstallOption = Annotated[
+    bool, typer.Option("--install", help="With --for: add Remit to the client's configuration, keeping a backup.")
+]
+InstallInOption = Annotated[
+    Path | None, typer.Option("--install-in", help="Like --install, for another file, such as a project's .mcp.json.")
+]
+WatchOption = Annotated[
+    bool,
+    typer.Option("--watch", help="Keep renewing the token file until its decision ends (see `remit decision ls`)."),
+]
 TtlOption = Annotated[
     str | None, typer.Option("--ttl", help="Token lifetime, e.g. 90s (default: [issuer] token_ttl_s; maximum 15m).")
 ]
@@ -100,17 +121,16 @@ def issue(
     query_only: Annotated[bool, typer.Option("--query-only", help="Allow status queries only.")] = False,
     any_query: Annotated[bool, typer.Option("--any", help="With --query-only: include all agents' commands.")] = False,
     out: OutOption = None,
-    watch: Annotated[
-        bool,
-        typer.Option("--watch", help="Keep renewing the token file until its decision ends (see `remit decision ls`)."),
-    ] = False,
-    host: Annotated[Host | None, typer.Option("--for", help="Print the configuration for this MCP client.")] = None,
+    watch: WatchOption = False,
+    host: HostOption = None,
     way: Annotated[Way, typer.Option("--transport", help="With --for: how the client connects.")] = Way.CONNECT,
     url: Annotated[str | None, typer.Option("--url", help="With --for: gateway URL (default: from [http]).")] = None,
     operator: OperatorOption = None,
     home: HomeOption = None,
     as_json: JsonOption = False,
     allow_rules: Annotated[bool, typer.Option("--allow-rules", help="Let approval rules approve proposals.")] = False,
+    install: InstallOption = False,
+    install_in: InstallInOption = None,
 ) -> None:
     """Issue a token for an agent. Opens a new decision unless you pass --decision."""
     from server.admin.tokens import Wanted, allowed_by
@@ -138,7 +158,9 @@ def issue(
         **({"content_bytes_max": content_bytes} if content_bytes is not None else {}),
     }
     effects_s = None if effects is None else _lasting_s(effects)
-    shown = Shown(out=out, host=host, way=way, url=url, as_json=as_json)
+    shown = Shown(
+        out=out, host=host, way=way, url=url, as_json=as_json, target=install_target(host, install, install_in)
+    )
 
     async def work(at: Installation) -> None:
         asked = wanted
@@ -150,6 +172,17 @@ def issue(
     with_installation(home, work)
 
 
+def install_target(host: Host | None, install: bool, file: Path | None) -> Path | None:
+    """Return the client's file that --install or --install-in selects. Raises CommandFailed."""
+    from server.admin.client_files import file_of
+
+    if not install and file is None:
+        return None
+    if host is None:
+        raise CommandFailed("usage", "--install requires --for.", "Add it, for example --for claude-code.", Exit.USAGE)
+    return file or file_of(host)
+
+
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Shown:
     """Output options of `remit token issue`. With `host`, the token is always written to a file."""
@@ -159,6 +192,13 @@ class Shown:
     way: Way
     url: str | None
     as_json: bool
+    target: Path | None = None
+
+    @property
+    def _expiry_warning(self) -> str:
+        if self.way is not Way.HTTP or self.host is Host.CLAUDE_CODE:
+            return ""
+        return f"Over HTTP, {self.host} reads the token once and stops working when it expires, even with --watch."
 
     def checked(self, at: Installation, agent: str) -> Shown:
         """Validate the options and fill in defaults before a token is issued."""
@@ -169,6 +209,8 @@ class Shown:
         if self.host in HEADERLESS and self.way is Way.HTTP:
             fix = "Remove --transport. The client then runs `remit connect`, which sends the token."
             raise CommandFailed("usage", f"{self.host} cannot send an Authorization header.", fix, Exit.USAGE)
+        if self.target is not None and self._expiry_warning:
+            raise CommandFailed("usage", self._expiry_warning, "Remove --transport to use --install.", Exit.USAGE)
         out = self.out or (at.config.home / "tokens" / agent if self.host is not None else None)
         if out is None:
             return self
@@ -196,20 +238,24 @@ class Shown:
             output.show(data, document(data | told))
 
     def _show_configuration(self, at: Installation, host: Host, data: dict[str, Any]) -> None:
+        from server.admin.client_files import install
         from server.configuration.loader import own_command
 
         assert self.out is not None, "a client configuration needs a token file"
         reach = Reach(remit=own_command(), url=self.url or "", home=at.config.home, token_file=self.out)
         entry = configuration(host, self.way, reach)
+        done = None if self.target is None else install(host, entry, self.target)
+        data = data | ({"installed": done.file, "backup": done.backup} if done else {})
         output = Output(self.as_json)
         if self.as_json:
             output.show(data | {"host": host.value, "configuration": entry})
             return
-        print(json.dumps(entry, indent=2))
-        until = spelt(data["expires"] * 1_000)
-        output.note(
-            f"Add this to {FILES[host]}. The token in {self.out} expires at {until}; use --watch to keep renewing it."
-        )
+        print(done.summary() if done else rendered(host, entry))
+        add = "" if done else f"Add this to {FILES[host]}. "
+        renew = "; use --watch to keep renewing it."
+        if self._expiry_warning:
+            renew = f". {self._expiry_warning} Use `--transport connect` instead."
+        output.note(f"{add}The token in {self.out} expires at {spelt(data['expires'] * 1_000)}{renew}")
         for remark in self._remarks(at, host):
             output.note(remark)
 
@@ -224,8 +270,8 @@ class Shown:
             remarks.append(
                 f"Start the gateway if it is not running: remit serve --http --home {shlex.quote(str(at.config.home))}"
             )
-        if self.way is Way.HTTP and host is Host.CURSOR:
-            remarks.append(f"Set {TOKEN_VARIABLE} to the token in Cursor's environment.")
+        if self.way is Way.HTTP and host in VARIABLE_TOKEN:
+            remarks.append(f"Set {TOKEN_VARIABLE} to the token in the client's environment.")
         if self.way is Way.HTTP and host is Host.INSPECTOR:
             remarks.append("This configuration contains the token. Delete it after use.")
         return remarks
@@ -263,12 +309,12 @@ async def _issue(
         limits["ttl_s"] = at.config.settings.issuer.token_ttl_s
     if named is not None:
         decision = await issuing.believed(at, named)
-        _check_agent(decision, wanted.agent)
+        check_agent(decision, wanted.agent)
         judged = replace(wanted, risk=decision.risk_class)
         check_approvers(at, judged, (decision.who, who.by), limits["approvals"])
     else:
         check_approvers(at, wanted, (who.by,), limits["approvals"])
-    _warn_about_operators(at, wanted)
+    warn_about_operators(at, wanted)
     if named is None:
         opened = await decide(who, wanted, tokens=issuing.TOKENS_DEFAULT, uses=issuing.USES_DEFAULT, days=7)
         named = opened.decision_id
@@ -288,7 +334,9 @@ async def _issue(
         if not watch:
             return
         shown = replace(shown, host=None)
-        await asyncio.sleep(renewed_after_s(limits["ttl_s"]))
+        due_s = at.clock.boot_s() + renewed_after_s(limits["ttl_s"])
+        while (left_s := due_s - at.clock.boot_s()) > 0:  # noqa: ASYNC110 (one long timer would pause during sleep)
+            await asyncio.sleep(min(left_s, 1))
 
 
 def _lasting_s(text: str) -> int:
@@ -305,7 +353,7 @@ def renewed_after_s(ttl_s: int) -> float:
     return max(ttl_s / 2, ttl_s - RENEW_BEFORE_S)
 
 
-def _check_agent(decision: DecisionRecord, agent: str) -> None:
+def check_agent(decision: DecisionRecord, agent: str) -> None:
     """Check that the decision belongs to this agent, because its tokens always carry the decision's agent."""
     from server.admin.tokens import agent_subject
 
@@ -315,7 +363,7 @@ def _check_agent(decision: DecisionRecord, agent: str) -> None:
         raise CommandFailed("agent_differs", f"Decision {decision.dec} belongs to agent {bare}.", fix, Exit.AUTH)
 
 
-def _warn_about_operators(at: Installation, wanted: Wanted) -> None:
+def warn_about_operators(at: Installation, wanted: Wanted) -> None:
     """Warn if the agent shares an operator's name, because nobody may approve their own proposal."""
     named = {name for name in at.config.settings.operator if name.casefold() == wanted.agent.casefold()}
     if named and wanted.intents:

@@ -341,6 +341,27 @@ def operator_key_from_environment() -> Path | None:
     return _absolute(os.environ.get(OPERATOR_KEY_VARIABLE))
 
 
+def folder_from_environment(variable: str) -> Path | None:
+    """Return the folder that a variable such as XDG_CONFIG_HOME names."""
+    return _absolute(os.environ.get(variable))
+
+
+def service_environment(config: Config, *, credentials: bool) -> dict[str, str]:
+    """Return the environment of a child of `remit up`. Without `credentials`, those of external systems are removed."""
+    external = config.settings.model_dump(exclude={"database", "bus"})
+    removed = {OPERATOR_KEY_VARIABLE, "PYTHONPATH", *(() if credentials else _secret_variables(external))}
+    kept = {name: value for name, value in os.environ.items() if name not in removed}
+    return child_environment(kept | {LOG_LEVEL_VARIABLE: "debug" if config.log_level == "debug" else "info"})
+
+
+def _secret_variables(table: Mapping[str, Any]) -> Iterator[str]:
+    for key, value in table.items():
+        if isinstance(value, dict):
+            yield from _secret_variables(value)
+        elif key.endswith("_env") and isinstance(value, str):
+            yield value
+
+
 def own_command() -> tuple[str, ...]:
     """Return the command that runs this installation, independent of the working directory and PATH."""
     script = Path(sys.executable).with_name("remit")

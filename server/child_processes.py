@@ -1,0 +1,155 @@
+"""Starts the processes of `remit up`, relays their logs, restarts those that exit, and stops them."""
+
+from __future__ import annotations
+
+import asyncio
+import json
+import logging
+from collections.abc import Mapping, Sequence
+from contextlib import suppress
+from dataclasses import dataclass, field
+from typing import Final
+
+from remit._import_path import RUN_MODULE
+from server import sandbox_process
+from server.configuration.loader import Config, child_environment, service_environment
+from server.exits import CommandFailed
+
+RESTART_S_MAX: Final = 30.0
+STOP_S_MAX: Final = 30.0
+LINE_BYTES_MAX: Final = 1_048_576
+POLL_S: Final = 0.05
+_READY: Final = ("listening at", "worker is up")
+
+log = logging.getLogger("remit.up")
+
+
+@dataclass(slots=True)
+class Child:
+    """One supervised process. It exits when its stdin closes, and a Ctrl-C in the terminal does not reach it."""
+
+    name: str
+    command: Sequence[str]
+    environment: Mapping[str, str]
+    process: asyncio.subprocess.Process | None = None
+    ready: bool = False
+    last_error: str = ""
+
+
+@dataclass(slots=True)
+class Children:
+    """The processes of one home. With `verbose`, all their log records are shown, not only warnings and errors."""
+
+    config: Config
+    verbose: bool
+    _running: list[tuple[Child, asyncio.Task[None]]] = field(default_factory=list)
+    _startup_warnings: set[str] = field(default_factory=set)
+    _started: bool = False
+
+    async def start(self) -> dict[str, int]:
+        """Return the process IDs once all are ready. Raises CommandFailed if one exits first."""
+        config, settings = self.config, self.config.settings
+        if settings.sandbox.start and not sandbox_process.is_listening(config):
+            sandbox_process.port_file(config).unlink(missing_ok=True)
+            sandbox_process.port_file(config).parent.mkdir(mode=0o700, parents=True, exist_ok=True)
+            await self._start(Child("sandbox", [*sandbox_process.command(config), "--until-eof"], child_environment()))
+        commands = {"gateway": ["serve", "--http", "--no-worker"], "worker": ["worker"]}
+        commands |= {"console": ["console"]} if settings.console.enabled else {}
+        commands |= {"issuer": ["issuer"]} if settings.token_endpoint.enabled else {}
+        run, home = (*RUN_MODULE, "remit._supervised"), ("--home", str(config.home))
+        await self._start(
+            *(
+                Child(name, [*run, *words, *home], service_environment(config, credentials=name == "worker"))
+                for name, words in commands.items()
+            )
+        )
+        self._started = True
+        return {child.name: child.process.pid for child, _ in self._running if child.process}
+
+    async def stop(self) -> None:
+        """Stop the processes. The sandbox stops last, so that the worker can finish its requests."""
+        for _, task in self._running:
+            task.cancel()
+        await asyncio.gather(*(task for _, task in self._running), return_exceptions=True)
+        for last in (False, True):
+            await asyncio.gather(*(_end(child) for child, _ in self._running if (child.name == "sandbox") == last))
+
+    async def _start(self, *children: Child) -> None:
+        self._running += [
+            (child, asyncio.create_task(self._keep_running(child), name=child.name)) for child in children
+        ]
+        ports = sandbox_process.port_file(self.config)
+        while not all(ports.exists() if child.name == "sandbox" else child.ready for child in children):
+            await asyncio.sleep(POLL_S)
+            for _, task in self._running:
+                if task.done():
+                    task.result()
+
+    async def _keep_running(self, child: Child) -> None:
+        loop, delay_s = asyncio.get_running_loop(), 0.5
+        while True:
+            started_s = loop.time()
+            ending = await self._run(child)
+            if not self._started:
+                raise CommandFailed("start_failed", f"The {child.name} did not start: {child.last_error or ending}")
+            delay_s = 1.0 if loop.time() - started_s > RESTART_S_MAX else min(delay_s * 2, RESTART_S_MAX)
+            log.warning("The %s stopped: %s. Restarting it in %.0f s.", child.name, ending, delay_s)
+            await asyncio.sleep(delay_s)
+
+    async def _run(self, child: Child) -> str:
+        """Run the process until it exits, and say how it ended."""
+        child.ready, pipe = False, asyncio.subprocess.PIPE
+        try:
+            child.process = process = await asyncio.create_subprocess_exec(
+                *child.command,
+                stdin=pipe,
+                stdout=asyncio.subprocess.DEVNULL,
+                stderr=pipe,
+                env=child.environment,
+                start_new_session=True,
+                limit=LINE_BYTES_MAX,
+            )
+        except OSError as error:
+            return str(error)
+        while process.stderr is not None and not process.stderr.at_eof():
+            try:
+                async with asyncio.timeout(1):
+                    self._relay(child, (await process.stderr.readline()).decode(errors="replace").rstrip())
+            except (TimeoutError, ValueError):  # no line, or one over the limit
+                if process.returncode is not None:  # a child of its own keeps the pipe open
+                    break
+        status = await process.wait() if process.returncode is None else process.returncode
+        return f"it was killed by signal {-status}" if status < 0 else f"it exited with status {status}"
+
+    def _relay(self, child: Child, line: str) -> None:
+        try:
+            record = json.loads(line)
+            level = logging.getLevelNamesMapping()[record["level"].upper()]
+            message = f"{record['message']} {record.get('error', '')}".rstrip()
+        except (ValueError, KeyError, TypeError, AttributeError):
+            level, message = logging.WARNING, line.removeprefix("error: ")
+            child.last_error = message or child.last_error
+            if not line or (message != line and not self._started):  # `start` reports this error
+                return
+        if not child.ready and message.startswith(_READY):
+            child.ready = True
+            if self._started:
+                log.info("The %s is running again.", child.name)
+        elif not child.ready:  # every process runs the same checks at startup
+            if message in self._startup_warnings:
+                return
+            self._startup_warnings.add(message)
+        if self.verbose or level > logging.INFO:
+            log.log(level, "%s: %s", child.name, message)
+
+
+async def _end(child: Child) -> None:
+    if child.process is None or child.process.returncode is not None:
+        return
+    with suppress(ProcessLookupError):
+        child.process.terminate()
+        try:
+            async with asyncio.timeout(STOP_S_MAX):
+                await child.process.communicate()
+        except TimeoutError:
+            child.process.kill()

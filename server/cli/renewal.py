@@ -1,0 +1,150 @@
+"""Keeps an agent's token file valid for `remit up`, as long as the agent's decision is open.
+
+The decision's ID is stored next to the token. A decision that has ended is never replaced automatically, not even by a
+restart or after its rows were deleted from the database.
+"""
+
+from __future__ import annotations
+
+import logging
+from dataclasses import dataclass, replace
+from pathlib import Path
+from typing import Final
+
+from capabilities.details import grant_named
+from capabilities.errors import CapabilityError, IssueCode, IssueError
+from capabilities.issuer import DecisionRecord, TokenRequest
+from capabilities.keyfile import PRIVATE_MODE, replace_file
+from execution.store.errors import StoreError
+from server.admin import tokens
+from server.admin.signing import Acting
+from server.cli.decisions import check_approvers, decide
+from server.cli.errors import as_failure
+from server.cli.options import with_home
+from server.cli.token import check_agent, renewed_after_s
+from server.configuration.loader import ConfigError
+from server.exits import CommandFailed
+
+USES_PER_TOKEN: Final = 20
+OPEN_COMMANDS_MAX: Final = 20
+USES_PER_DAY: Final = 100
+RETRY_MS: Final = 30_000
+_ENDED: Final = {
+    IssueCode.DECISION_CLOSED: "was closed",
+    IssueCode.DECISION_EXPIRED: "has expired",
+    IssueCode.BUDGET_EXHAUSTED: "has no tokens or proposals left",
+    IssueCode.DECISION_NOT_FOUND: "is not in the journal",
+    IssueCode.DECISION_NOT_SIGNED: "has no valid signature",
+    IssueCode.REVOKED: "was revoked",
+}
+
+log = logging.getLogger("remit.up")
+
+
+@dataclass(slots=True, kw_only=True)
+class Renewal:
+    """Renews one agent's token. `home` is the user's --home, for advice. `problem` says why renewal has stopped."""
+
+    who: Acting
+    agent: str
+    ttl_s: int
+    allow_rules: bool = False
+    home: Path | None = None
+    decision: DecisionRecord | None = None
+    problem: str | None = None
+    _current: tuple[str, bytes] | None = None
+    _fresh_ms: range = range(0)
+    _backoff_ms: range = range(0)
+
+    @property
+    def file(self) -> Path:
+        """The token file."""
+        return self.who.at.config.home / "tokens" / self.agent
+
+    @property
+    def _decision_file(self) -> Path:
+        return self.file.with_name(f".{self.agent}.decision")
+
+    async def choose_decision(self, named: str | None, *, new: bool, days: float) -> None:
+        """Use the named decision from now on, or open one if the user asks or this agent never had one."""
+        at = self.who.at
+        wanted = tokens.Wanted(agent=self.agent, intents=tuple(map(grant_named, at.config.settings.grants())))
+        if named is not None:
+            decision = await tokens.believed(at, named)
+            check_agent(decision, self.agent)
+            intents = tuple(each.intent for each in decision.permissions)
+            check_approvers(at, replace(wanted, intents=intents, risk=decision.risk_class), (decision.who, self.who.by))
+        elif new or not self._decision_file.exists():
+            check_approvers(at, wanted, (self.who.by,))
+            budget = tokens.TOKENS_DEFAULT + int(days * 86_400 / renewed_after_s(self.ttl_s))
+            uses = int(max(days, 1) * USES_PER_DAY)
+            opened = await decide(
+                self.who, replace(wanted, evidence=("remit up",)), tokens=budget, uses=uses, days=days
+            )
+            named = opened.decision_id
+        else:
+            return
+        self.file.parent.mkdir(mode=0o700, exist_ok=True)
+        replace_file(self._decision_file, f"{named}\n".encode(), mode=PRIVATE_MODE)
+
+    async def check(self) -> None:
+        """Renew the token if it is due, and report each change of `problem` once.
+
+        Call this every few seconds. It compares the time of day, because timers stand still while a laptop sleeps.
+        """
+        before, decision_id = self.problem, ""
+        try:
+            decision_id = self._decision_file.read_text(encoding="ascii", errors="replace").strip()
+            await self._renew(decision_id)
+        except (CapabilityError, CommandFailed, ConfigError, StoreError, OSError) as error:
+            self.problem = with_home(self._explain(error, decision_id), self.home)
+        if self.problem is None and before is not None:
+            log.info("Agent %s has access again, under decision %s.", self.agent, decision_id)
+        elif self.problem != before:
+            log.warning("The token of agent %s is not being renewed. %s", self.agent, self.problem)
+
+    async def _renew(self, decision_id: str) -> None:
+        at = self.who.at
+        self.decision = decision = await tokens.believed(at, decision_id)
+        request, now_ms = self._request(decision), at.clock.now_ms()
+        await tokens.check_issuable(at, decision, request)  # a refused attempt would be journaled each time
+        current = (decision_id, self.file.read_bytes() if self.file.exists() else b"")
+        if current == self._current and now_ms in self._fresh_ms:
+            self.problem = None
+            return
+        if now_ms in self._backoff_ms:
+            return
+        self._backoff_ms = range(now_ms, now_ms + RETRY_MS)  # every attempt spends some of the decision's budget
+        token_id, resources = at.ids.new("tok"), [name for each in request.permissions for name in each.resources]
+        limits = {name: getattr(request, name) for name in ("ttl_s", "uses", "open_commands_max", "allow_rules")}
+        signed = {"decision": decision_id, "resources": sorted(resources), "watch": True, **limits}
+        async with self.who.attempt(self.agent, act_id=token_id, **signed) as by:
+            raw, _ = await tokens.issue(at, decision, request, token_id=token_id, by=by)
+        tokens.write_token(self.file, raw)
+        self._current, self.problem = (decision_id, f"{raw}\n".encode()), None
+        self._backoff_ms = range(0)
+        self._fresh_ms = range(now_ms, now_ms + int(renewed_after_s(self.ttl_s) * 1000))
+
+    def _request(self, decision: DecisionRecord) -> TokenRequest:
+        configured = self.who.at.config.settings.grants()
+        permissions = tuple(each for each in decision.permissions if each.intent in configured)
+        left = (decision.budget.uses - decision.spent.uses) // max(len(permissions), 1)
+        return TokenRequest(
+            client_id=f"mcp-host:{self.agent}",
+            permissions=permissions,
+            queries=tokens.queries_of(decision),
+            ttl_s=self.ttl_s,
+            uses=max(1, min(USES_PER_TOKEN, left)),
+            open_commands_max=OPEN_COMMANDS_MAX,
+            allow_rules=self.allow_rules,
+        )
+
+    def _explain(self, error: Exception, decision_id: str) -> str:
+        if isinstance(error, IssueError) and error.field in ("agent", "client"):
+            name = self.agent if error.field == "agent" else f"mcp-host:{self.agent}"
+            return f"The {error.field} is revoked. To restore its access, run `remit reinstate {error.field} {name}`."
+        if isinstance(error, IssueError) and error.code in _ENDED and error.field in (None, "decision"):
+            again = f"`remit up --agent {self.agent} --new-decision`"
+            return f"Decision {decision_id} {_ENDED[IssueCode(error.code)]}. To grant access again, run {again}."
+        failure = as_failure(error)
+        return f"{failure.message.rstrip('.')}. {failure.fix}"

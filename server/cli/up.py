@@ -1,0 +1,243 @@
+"""`remit up`: runs everything that one person needs, in one terminal.
+
+This process loads the issuer key and the operator's key. The gateway, worker and console are separate processes.
+"""
+
+from __future__ import annotations
+
+import asyncio
+import logging
+import sys
+from contextlib import suppress
+from dataclasses import dataclass
+from pathlib import Path
+from typing import TYPE_CHECKING, Annotated, Any, Final
+
+import typer
+
+from execution.text.invisible_chars import visible
+from execution.text.timestamps import spelt
+from remit import _platform
+from server.admin.client_config import FILES, Host, Reach, Way, configuration, rendered
+from server.cli.decisions import AgentOption, agent_named
+from server.cli.options import HomeOption, JsonOption, OperatorOption, acting, with_home, with_installation
+from server.cli.output import Output
+from server.cli.processes import listening
+from server.cli.token import (
+    DecisionOption,
+    HostOption,
+    InstallInOption,
+    InstallOption,
+    TtlOption,
+    install_target,
+    seconds,
+    warn_about_operators,
+)
+from server.configuration.roles import Verb
+from server.exits import CommandFailed, Exit
+
+if TYPE_CHECKING:
+    from server.child_processes import Children
+    from server.cli.renewal import Renewal
+    from server.configuration.loader import Config
+    from server.installation import Installation
+
+AGENT_DEFAULT: Final = "writer"
+CHECK_S: Final = 2.0
+LOCK_NAME: Final = "up.lock"
+
+log = logging.getLogger("remit.up")
+
+
+def register(app: typer.Typer) -> None:
+    app.command("up")(up)
+
+
+def up(
+    host: HostOption = None,
+    install: InstallOption = False,
+    install_in: InstallInOption = None,
+    agent: AgentOption = AGENT_DEFAULT,
+    decision: DecisionOption = None,
+    new_decision: Annotated[
+        bool, typer.Option("--new-decision", help="Grant the agent access again, to everything now configured.")
+    ] = False,
+    days: Annotated[float, typer.Option("--days", min=0.001, max=365, help="Days until a new decision expires.")] = 30,
+    ttl: TtlOption = None,
+    allow_rules: Annotated[bool, typer.Option("--allow-rules", help="Let approval rules approve proposals.")] = False,
+    verbose: Annotated[bool, typer.Option("--verbose", help="Show the full logs of all processes.")] = False,
+    operator: OperatorOption = None,
+    home: HomeOption = None,
+    as_json: JsonOption = False,
+) -> None:
+    """Run the gateway, worker, console and token renewal.
+
+    The first run opens a decision that lets the agent propose to everything that is configured. Its token is renewed
+    until that decision ends. While Remit is running, use --for, --decision or --new-decision from another terminal.
+    """
+    from server.admin.tokens import Wanted, issuer_of
+    from server.cli.renewal import Renewal
+    from server.doctor.files import refuse_open
+
+    if decision and new_decision:
+        raise CommandFailed("usage", "--decision and --new-decision cannot be combined.", "Remove one.", Exit.USAGE)
+    name, ttl_s, target = agent_named(agent), ttl and seconds(ttl), install_target(host, install, install_in)
+
+    async def work(at: Installation) -> None:
+        refuse_open(at.config)
+        issuer_of(at)
+        assert at.config.settings.issuer is not None, "issuer_of checks this"
+        who, lifetime_s = acting(at, operator, Verb.TOKEN_ISSUE), ttl_s or at.config.settings.issuer.token_ttl_s
+        renewal = Renewal(who=who, agent=name, ttl_s=lifetime_s, allow_rules=allow_rules, home=home)
+        session = Session(at, renewal, Output(as_json), host, target)
+        with (at.config.home / LOCK_NAME).open("a+", encoding="utf-8") as lock:
+            try:
+                _platform.lock_file(lock.fileno(), wait=False)
+            except BlockingIOError:
+                lock.seek(0)
+                if (running := lock.read() or name) != name or not (host or decision or new_decision):
+                    message = f"`remit up` is already running for agent {running}, at {session.url}."
+                    fix = "Run `remit login` to open its console, or stop it with Ctrl-C in its terminal."
+                    raise CommandFailed("already_running", message, fix) from None
+                await renewal.choose_decision(decision, new=new_decision, days=days)
+                data, lines = session.client() if host else ({}, [])
+                changed = ["The running `remit up` now uses the new decision."] if decision or new_decision else []
+                session.show({"already_running": True, **data}, [*changed, *lines])
+                return
+            lock.truncate(0)
+            print(name, end="", file=lock, flush=True)
+            _check_ports(at.config)
+            warn_about_operators(at, Wanted(agent=name))
+            await renewal.choose_decision(decision, new=new_decision, days=days)
+            await session.run(verbose)
+
+    with_installation(home, work)
+
+
+def _check_ports(config: Config) -> None:
+    """Report a busy port before anything starts. The ports are fixed, because clients and links contain them."""
+    for name in ("http", "console", "token_endpoint", "metrics"):
+        section, setting = getattr(config.settings, name), f"[{name}] port in {config.home / 'remit.toml'}"
+        if name == "http" or section.enabled:
+            if section.port == 0 and name != "metrics":
+                raise CommandFailed("usage", "`remit up` needs fixed ports.", f"Set {setting}.", Exit.USAGE)
+            listening(section.host, section.port, setting).close()
+
+
+@dataclass(frozen=True, slots=True)
+class Session:
+    """One run of `remit up`. `target` is the client's file for --install."""
+
+    at: Installation
+    renewal: Renewal
+    output: Output
+    host: Host | None
+    target: Path | None
+
+    @property
+    def url(self) -> str:
+        """The MCP endpoint. Raises CommandFailed."""
+        if (url := self.at.config.settings.http.url()) is None:
+            fix = "Set [http] public_url in remit.toml."
+            raise CommandFailed("no_address", "The gateway's public URL is not configured.", fix)
+        return url
+
+    async def run(self, verbose: bool) -> None:
+        """Serve until Ctrl-C or SIGTERM."""
+        from server.child_processes import Children
+
+        log.setLevel(logging.DEBUG)
+        children = Children(self.at.config, verbose)
+        serving = asyncio.create_task(self._serve(children), name="up")
+
+        def stop() -> None:
+            self.output.note("Stopping. Unfinished commands continue at the next start.")
+            serving.cancel()
+
+        _platform.on_termination(stop)
+        try:
+            with suppress(asyncio.CancelledError):
+                await serving
+        finally:
+            await children.stop()
+
+    async def _serve(self, children: Children) -> None:
+        from execution.store import registry
+        from execution.store.errors import StoreError
+
+        self.output.note("Starting Remit...")
+        processes = await children.start()
+        await self.renewal.check()
+        await self._announce(processes)
+        announced: set[str] = set()
+        while True:
+            with suppress(StoreError):  # the renewal reports an unavailable journal
+                pending = {each.root_id for each in await self.at.store.read(registry.pending_approvals)}
+                for command in sorted(pending - announced):
+                    link = self.at.config.settings.console.link("approvals", command)
+                    log.info("Waiting for your approval: %s", link or self._advice(f"`remit approve {command}`"))
+                announced = pending
+            await asyncio.sleep(min(CHECK_S, self.renewal.ttl_s / 4))
+            await self.renewal.check()
+
+    async def _announce(self, processes: dict[str, int]) -> None:
+        settings, renewal = self.at.config.settings, self.renewal
+        decision, console = None if renewal.problem else renewal.decision, settings.console.link()
+        rows = {"MCP endpoint": self.url, "Console": console or "disabled ([console] enabled in remit.toml)"}
+        rows |= {"Log in": await self._login()} if console else {}
+        rows |= {f"Site {name}": site.url for name, site in settings.site.items()}
+        rows["Agent"] = f"{renewal.agent} has no access. {renewal.problem}"
+        if decision is not None:
+            places = {resource.split("/")[1] for each in decision.permissions for resource in each.resources}
+            rows["Agent"] = f"{renewal.agent}, until {spelt(decision.valid_until_s * 1000)} ({decision.dec})"
+            if missing := sorted(set(settings.places()) - places):
+                rows["Not granted"] = self._advice(f"{', '.join(missing)}. Run `{self._up} --new-decision` to add.")
+        data, next_steps = self.client()
+        data |= {"url": self.url, "console_url": console, "agent": renewal.agent, "token_file": str(renewal.file)}
+        data |= {"decision_id": decision and decision.dec, "problem": renewal.problem, "processes": processes}
+        title = f"Remit is running{' with the sandbox' * settings.sandbox.start}. Press Ctrl-C to stop it."
+        self.show(data, [title, "", *(f"  {name:13} {value}" for name, value in rows.items()), "", *next_steps, ""])
+
+    async def _login(self) -> str:
+        """A login link is a credential, so it is shown only on a terminal, never in a log file."""
+        from server.console.login_link import LINK_S, login_link
+
+        if sys.stdout.isatty() and not self.output.as_json:
+            with suppress(CommandFailed):
+                link = await asyncio.to_thread(login_link, self.at.config, self.renewal.who.key)
+                note = f"Private; works once, for {LINK_S // 60} minutes. `remit login` prints another."
+                return f"{link}\n{'':16}{self._advice(note)}"
+        return self._advice("run `remit login`")
+
+    def client(self) -> tuple[dict[str, Any], list[str]]:
+        """Print or install the client's configuration. Return the JSON fields and the next steps."""
+        from server.admin.client_files import install
+        from server.configuration.loader import own_command
+
+        if self.host is None:
+            hosts = ", ".join(each for each in Host if each not in (Host.CLAUDE_DESKTOP, Host.INSPECTOR))
+            step = f"To connect an MCP client, run `{self._up} --for claude-desktop --install` in another terminal."
+            return {}, [self._advice(step), f"--for also accepts {hosts}."]
+        reach = Reach(remit=own_command(), url=self.url, home=self.at.config.home, token_file=self.renewal.file)
+        entry = configuration(self.host, Way.CONNECT, reach)
+        data: dict[str, Any] = {"host": self.host.value, "configuration": entry}
+        if self.target is None:
+            return data, [f"Add this to {FILES[self.host]}, or use --install:", rendered(self.host, entry)]
+        done = install(self.host, entry, self.target)
+        ask = "Publish a short article that says hello." if self.at.config.settings.site else "What can Remit do?"
+        return data | {"installed": done.file, "backup": done.backup}, [done.summary(), f'Then ask it: "{ask}"']
+
+    def show(self, data: dict[str, Any], lines: list[str]) -> None:
+        """Print without wrapping, so that links and commands can be copied."""
+        if self.output.as_json:
+            self.output.show(data)
+        else:
+            print(visible("\n".join(lines), keep="\n"))
+        sys.stdout.flush()
+
+    @property
+    def _up(self) -> str:
+        return "remit up" + f" --agent {self.renewal.agent}" * (self.renewal.agent != AGENT_DEFAULT)
+
+    def _advice(self, text: str) -> str:
+        return with_home(text, self.renewal.home)

@@ -1,0 +1,126 @@
+"""The dialogue of `remit init --wordpress`: finds the site, asks for an account and tests it."""
+
+from __future__ import annotations
+
+import asyncio
+import re
+import sys
+from contextlib import aclosing
+from pathlib import Path
+from typing import Final
+
+import typer
+
+from adapters.transport.network import Network, Proxy, tls_context
+from adapters.wordpress import WordPressSite
+from adapters.wordpress.detection import SiteNotFound, detect, locate, site_url
+from adapters.wordpress.diagnostics import LOGIN_ADVICE
+from execution.core.quiescence import Bounds
+from execution.ports import Severity, Symptom
+from execution.views.causes import explain
+from remit import _files
+from server.admin.init_home import WordPressAccount
+from server.cli.output import Output, on_terminal
+from server.configuration.loader import SECRET_BYTES_MAX
+from server.exits import CommandFailed, Exit
+
+TRIES_MAX: Final = 3
+_APPLICATION_PASSWORD: Final = re.compile(r"[A-Za-z0-9]{24}")
+_UNREACHABLE: Final = "The connection failed. Check the URL. If this network requires a proxy, add --proxy URL."
+_NOT_FOUND: Final = {
+    "connect_failed": _UNREACHABLE,
+    "connect_timeout": _UNREACHABLE,
+    "certificate_invalid": "The site's TLS certificate is not trusted. For a private authority, add --ca FILE.",
+    "http_404": "Check that this is the URL of a WordPress site, and that no plugin disables its REST API.",
+    "http_401": "The web server requires a login of its own. Exempt the REST API from that password protection.",
+    **dict.fromkeys(("proxy_unreachable", "proxy_refused", "proxy_login_refused"), "Check --proxy and its login."),
+}
+
+
+def network_of(proxy: str | None, ca: Path | None) -> Network:
+    """Validate --proxy and --ca. Raises CommandFailed."""
+    ca_file = str(ca.expanduser().absolute()) if ca else None
+    try:
+        tls_context(also=ca_file)
+        return Network(proxy=Proxy.parse(proxy) if proxy else None, ca_file=ca_file)
+    except OSError:
+        raise CommandFailed("usage", f"Cannot load certificates from {ca}.", "Use a PEM file.", Exit.USAGE) from None
+    except ValueError:
+        raise CommandFailed("usage", "The proxy URL is invalid.", "Use --proxy http://HOST:PORT.", Exit.USAGE) from None
+
+
+def tested_account(
+    pasted: str, name: str, user: str | None, password_file: Path | None, network: Network, output: Output
+) -> WordPressAccount:
+    """Return an account that can publish on the site. Raises CommandFailed."""
+    if not (user and password_file) and (output.as_json or not on_terminal()):
+        fix = "Add --user NAME and --password-file FILE, or --password-file - to read the password from stdin."
+        raise CommandFailed(
+            "usage", "The WordPress account is missing, and there is no terminal to ask.", fix, Exit.USAGE
+        )
+    url = _located(pasted, network)
+    create = f"Create an application password at {url}/wp-admin/authorize-application.php?app_name=Remit"
+    if password_file is None:
+        output.note(f"Found WordPress at {url}. Remit needs an account with the Editor or Administrator role.")
+        output.note(create)
+    for tries_left in reversed(range(1 if password_file else TRIES_MAX)):
+        login = (user or typer.prompt("WordPress user name")).strip()
+        password = _password(password_file)
+        found = asyncio.run(_probe(url, login, password, network))
+        problem = next((each for each in found if each.severity is Severity.PROBLEM), None)
+        if problem is None:
+            break
+        if not tries_left:
+            raise _failure(problem, login, password, create)
+        output.fail(_failure(problem, login, password, create))
+    for warning in (each for each in found if each.severity is Severity.WARNING):
+        output.note(f"Warning: {warning.detail}. {warning.fix}")
+    site = asyncio.run(detect(url, login, password, network))
+    return WordPressAccount(name=name, site=site, user=login, password=password, network=network)
+
+
+def _located(pasted: str, network: Network) -> str:
+    try:
+        return asyncio.run(locate(site_url(pasted), network))
+    except ValueError:
+        fix = "Use the site's address without a user name or password, for example https://blog.example.org."
+        raise CommandFailed("usage", "--wordpress is not a valid URL.", fix, Exit.USAGE) from None
+    except SiteNotFound as error:
+        if error.code == "other_host":
+            fix = f"If that is your site, run this command again with --wordpress {error.url}"
+            raise CommandFailed(error.code, f"The site redirects to another host, {error.url}.", fix) from None
+        fix = _NOT_FOUND.get(error.code) or explain(error.code).replace("url in remit.toml", "--wordpress")
+        if error.url.startswith("https:") and "http://" in pasted.lower():
+            fix += " Remit requires HTTPS, because every request contains the password."
+        raise CommandFailed(
+            error.code, f"No WordPress REST API responded at {error.url} ({error.code}).", fix
+        ) from None
+
+
+def _password(file: Path | None) -> str:
+    """Read the password, without the spaces, quotes and invisible characters that copying adds."""
+    if file is None:
+        text = str(typer.prompt("Application password (hidden)", hide_input=True))
+    elif str(file) == "-":
+        text = _files.decode(_files.read_stream(sys.stdin.buffer, "stdin", bytes_max=SECRET_BYTES_MAX), "stdin")
+    else:
+        text = _files.read_text(file.expanduser(), bytes_max=SECRET_BYTES_MAX)
+    bare = re.sub(r"\x1b\[20[01]~|[^A-Za-z0-9]", "", text)  # WordPress ignores these characters too
+    return bare if _APPLICATION_PASSWORD.fullmatch(bare) else _files.single_value(text, file or "The password")
+
+
+async def _probe(url: str, user: str, password: str, network: Network) -> tuple[Symptom, ...]:
+    async with aclosing(WordPressSite(url, user, password, Bounds(), network=network)) as site:
+        return await site.probe()
+
+
+def _failure(problem: Symptom, user: str, password: str, create: str) -> CommandFailed:
+    """Reword a finding of `remit doctor`, whose advice refers to a remit.toml that does not exist yet."""
+    if problem.code != "not_authorised":
+        cause = "" if problem.code.startswith("cannot_") else f": {problem.detail}"
+        fix = problem.fix.replace("url in remit.toml", "--wordpress")
+        return CommandFailed(problem.code, f'Remit cannot publish as "{user}"{cause}.', fix)
+    fix = problem.fix.replace(LOGIN_ADVICE, "Check the user name and the application password.")
+    if LOGIN_ADVICE in problem.fix and not _APPLICATION_PASSWORD.fullmatch(password):
+        fix = f"An application password has 24 letters and digits; your login password does not work. {create}"
+    return CommandFailed(problem.code, f'Cannot log in as "{user}": {problem.detail}.', fix, Exit.AUTH)

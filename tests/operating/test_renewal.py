@@ -1,0 +1,85 @@
+"""`remit up` renews a token only while its decision is open and its agent is not revoked."""
+
+import re
+import shlex
+import socket
+
+import pytest
+
+from server.app import opened
+from server.cli.options import acting
+from server.cli.renewal import Renewal
+from server.configuration.loader import load_config, service_environment
+from server.configuration.roles import Verb
+from tests.desk import Desk
+
+
+@pytest.fixture
+def desk(tmp_path):
+    desk = Desk(tmp_path / "home")
+    assert desk.remit("init", "--operator", "olivia").code == 0
+    return desk
+
+
+@pytest.fixture
+async def at(desk):
+    async with opened(load_config(desk.home)) as at:
+        yield at
+
+
+async def started(at, new=False):
+    renewal = Renewal(who=acting(at, None, Verb.TOKEN_ISSUE), agent="writer", ttl_s=900)
+    await renewal.choose_decision(None, new=new, days=1)
+    await renewal.check()
+    return renewal
+
+
+async def test_the_token_is_renewed_after_sleep_until_the_decision_expires(at, monkeypatch):
+    renewal, now_ms, seen = await started(at), at.clock.now_ms(), []
+    for hours in (0, 0.1, 8, 25):
+        monkeypatch.setattr(type(at.clock), "now_ms", lambda _, hours=hours: now_ms + int(hours * 3_600_000))
+        await renewal.check()
+        seen.append(renewal.file.read_text())
+    assert seen[0] == seen[1] != seen[2] == seen[3]
+    assert "expired" in (await started(at)).problem
+
+
+@pytest.mark.parametrize("ending", [("decision", "close"), ("revoke", "decision")])
+async def test_a_restart_does_not_replace_an_ended_decision(desk, at, ending):
+    renewal = await started(at)
+    assert (await desk.asks(*ending, renewal.decision.dec)).code == 0
+    renewal.file.unlink()
+    await renewal.check()
+    assert "--new-decision" in (await started(at)).problem
+    assert not renewal.file.exists()
+    await started(at, new=True)
+    await renewal.check()
+    assert (renewal.problem, renewal.file.exists()) == (None, True)
+
+
+@pytest.mark.parametrize("revoked", [("agent", "writer"), ("client", "mcp-host:writer")])
+async def test_a_new_decision_does_not_lift_a_revocation(desk, at, revoked):
+    (await started(at)).file.unlink()
+    assert (await desk.asks("revoke", *revoked)).code == 0
+    renewal = await started(at, new=True)
+    assert not renewal.file.exists()
+    assert (await desk.asks(*shlex.split(re.search("`remit (.*)`", renewal.problem)[1]))).code == 0
+    await renewal.check()
+    assert (await desk.asks("token", "inspect", str(renewal.file))).code == 0
+
+
+def test_a_busy_port_is_reported_before_a_decision_is_opened(desk):
+    with socket.create_server(("127.0.0.1", 0)) as other:
+        old, busy = load_config(desk.home).settings.http.port, other.getsockname()[1]
+        desk.settings.write_text(desk.settings.read_text().replace(f"port = {old}", f"port = {busy}"))
+        refused = desk.remit("up")
+    assert (refused.error, "[http] port" in refused.stderr) == ("address_in_use", True)
+    assert desk.remit("decision", "ls").document["decisions"] == []
+
+
+def test_only_the_worker_inherits_production_credentials(desk, monkeypatch):
+    text = desk.settings.read_text().replace('password_file = "secrets/blog.password"', 'password_env = "BLOG"')
+    desk.settings.write_text(text)
+    monkeypatch.setenv("BLOG", "secret")
+    config = load_config(desk.home)
+    assert ["BLOG" in service_environment(config, credentials=worker) for worker in (True, False)] == [True, False]
