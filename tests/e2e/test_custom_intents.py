@@ -121,6 +121,14 @@ async def test_a_refund_is_paid_once_with_the_current_secret(desk):
     assert [entry["key"] for entry in ledger(desk)] == ["first-secret", "second-secret"]
 
 
+async def test_an_agent_corrects_a_proposal_that_it_finds_by_key(desk):
+    async with serving(desk) as call:
+        await call("propose_refund", order_id="Ch_1", cents=5)
+        edit = (await call("query_command_status", object_id="Ch_1", for_edit=True))["edit"]
+        corrected = await call(edit["tool"], **edit["arguments"] | {"cents": 6})
+    assert corrected["object"]["version"] == 2
+
+
 async def test_arguments_and_scope_are_enforced(desk):
     allowed = {"order_id": "Ch_1", "cents": 5, "place": "eu"}
     async with serving(desk, "--intent", "credit", "--place", "eu", "--object", "Ch_1") as call:
@@ -138,7 +146,8 @@ async def test_arguments_and_scope_are_enforced(desk):
         assert (await call("propose_refund", **REFUND))["code"] == "intent_not_granted"
         assert (await call("propose_credit", **allowed, preview=True))["pivot"] == "PAY"
         listed = await call("query_command_status", detail="detailed")
-        assert listed == {"commands": [], "allowed": {"propose_credit.place": ["eu"]}}
+        assert (listed["commands"], listed["allowed"]) == ([], {"propose_credit.place": ["eu"]})
+        assert [each["tool"] for each in listed["limits"]] == ["propose_credit"]
         assert (await desk.asks("freeze", "on", "--scope", "site:eu", "--reason", "audit")).code == 0
         assert (await call("propose_credit", **allowed))["code"] == "frozen"
 

@@ -1,48 +1,45 @@
-"""Runs every `console` block of the README and then of the manual, in order, in an empty folder."""
+"""Runs every `console` block of the manual, beginning with Getting started, in an empty folder."""
 
 import contextlib
 import os
 import re
 import shlex
+import signal
 import subprocess
 import sys
-import tempfile
 from collections.abc import Iterator
 from pathlib import Path
 
 import pytest
 
-from tests.e2e.http_world import address_of, as_configured
+from tests.e2e.http_world import as_configured
 from tests.e2e.world import COMMAND_MAX_S, Home, environment
 from tests.pictures import png
 from tests.repo.test_commands import blocks
 from tests.repo.tree import documents
+from tests.services import wait_until
 
 
 def commands() -> list[str]:
-    shown = [block for document in documents() for language, block in blocks(document) if language == "console"]
+    pages = sorted(documents(), key=lambda name: name != "docs/getting-started.md")
+    shown = [block for document in pages for language, block in blocks(document) if language == "console"]
     return [line.split("#")[0].strip() for block in shown for line in block.splitlines()]
 
 
 @contextlib.contextmanager
-def started(command: str, folder: Path) -> Iterator[None]:
-    """What the README leaves running."""
-    words = shlex.split(command)
-    with tempfile.TemporaryFile() as log:
-        process = subprocess.Popen(
-            [sys.executable, "-m", "server", *words[1:]],
-            cwd=folder,
-            env=environment(),
-            stdin=subprocess.DEVNULL,
-            stdout=log,
-            stderr=log,
-        )
-        try:
-            address_of(process, log)
-            yield
-        finally:
-            process.terminate()
-            process.wait(timeout=COMMAND_MAX_S)
+def started(command: str, folder: Path) -> Iterator[str]:
+    """Run `remit up` until Ctrl-C, and yield the client configuration that it prints."""
+    out = folder / "up.out"
+    with out.open("w") as stdout:
+        words = [sys.executable, "-m", "server", *shlex.split(command)[1:]]
+        process = subprocess.Popen(words, cwd=folder, env=environment(), stdin=subprocess.DEVNULL, stdout=stdout)
+    try:
+        wait_until(lambda: "\n}" in out.read_text() or process.poll() is not None, timeout_s=3 * COMMAND_MAX_S)
+        assert "/login#" not in out.read_text()
+        yield re.search(r"(?ms)^\{.*^\}", out.read_text())[0]
+    finally:
+        process.send_signal(signal.SIGINT)
+        assert process.wait(timeout=2 * COMMAND_MAX_S) == 0
 
 
 def run(command: str, folder: Path, known: dict[str, str]) -> str:
@@ -70,8 +67,8 @@ async def test_every_command_of_the_readme_does_what_it_says(tmp_path: Path) -> 
     (tmp_path / "picture.png").write_bytes(png(1))
     with contextlib.ExitStack() as running:
         for command in commands():
-            if command.startswith(("remit serve", "remit console")):
-                running.enter_context(started(command, tmp_path))
+            if command.startswith("remit up "):
+                configuration = running.enter_context(started(command, tmp_path))
                 continue
             if "COMMAND" in command and "COMMAND" not in known:
                 [key] = os.listdir(home.path / "operators")
@@ -83,7 +80,6 @@ async def test_every_command_of_the_readme_does_what_it_says(tmp_path: Path) -> 
                     known["HASH"] = settled["approval"]["content_hash"]
             printed = run(command, tmp_path, known)
             assert printed.strip(), command
-            configuration = printed if "--for" in command else configuration
         async with as_configured(configuration) as writer:
             done = await writer.settled(known["COMMAND"])
     assert (done["state"], done["live"]) == ("SUCCESS", True)
