@@ -14,6 +14,7 @@ from typing import Final
 from execution.ports import Severity, Symptom
 from execution.store.errors import StoreError
 from server.app import looked_into
+from server.configuration.home_role import has_role
 from server.configuration.loader import Config, ConfigError, load_config
 from server.configuration.sandbox_timings import SANDBOX_VALUES, is_sandbox
 from server.doctor import (
@@ -114,6 +115,9 @@ async def _systems(
     from server.intents.ports import adapters_of
 
     lookups = systems.lookups_of(at.catalog)
+    if not has_role(at.config.home, "worker"):
+        skipped = Symptom(code="no_worker_here", detail="run `remit doctor` on a worker to check the external systems")
+        return (Checked("systems", skipped),), lookups, ()
     try:
         outside = adapters_of(at)
     except ConfigError as error:
