@@ -37,7 +37,7 @@ async def open_bus(at: Installation, *, consume: bool = True) -> AsyncIterator[B
     try:
         yield bus
     finally:
-        task.cancel()
+        bus.close()
         await asyncio.wait({task})
 
 

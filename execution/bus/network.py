@@ -68,6 +68,7 @@ class NetworkBus:
         self.connected = False
         self._connect = connect
         self._name = name
+        self._running = anyio.CancelScope()
         self._consume = consume
         self._head_start_s = head_start_s
         self._incoming = MemoryBus()
@@ -103,7 +104,15 @@ class NetworkBus:
         return due
 
     async def run(self) -> None:
-        """Stay connected until cancelled. A repeated error is logged once."""
+        """Stay connected until `close` is called. A repeated error is logged once."""
+        with self._running:
+            await self._reconnect()
+
+    def close(self) -> None:
+        """End `run`. A cancel scope cancels repeatedly, because both client libraries can swallow a cancellation."""
+        self._running.cancel()
+
+    async def _reconnect(self) -> None:
         delay_s, logged = RECONNECT_MIN_S, ""
         while True:
             began_s = time.monotonic()
@@ -121,11 +130,6 @@ class NetworkBus:
             delay_s = min(2 * delay_s, RECONNECT_MAX_S)
 
     async def _exchange(self) -> None:
-        # anyio keeps cancelling until a task ends. Both client libraries can survive a single cancellation.
-        async with anyio.create_task_group() as owner:
-            owner.start_soon(self._connect_and_exchange)
-
-    async def _connect_and_exchange(self) -> None:
         with anyio.fail_after(TIMEOUT_S) as connecting:
             async with self._connect() as channel, anyio.create_task_group() as tasks:
                 connecting.deadline = float("inf")

@@ -1,0 +1,223 @@
+"""The three command buses behave alike, and a failure of their server only delays work."""
+
+import asyncio
+import logging
+import uuid
+from contextlib import AsyncExitStack
+from types import SimpleNamespace
+
+import nats
+import psycopg
+import pytest
+
+from execution.bus import network
+from execution.core.command import Due
+from execution.store.engine import database_url
+from execution.store.postgresql import parameters
+from server.bus import bus_server, open_bus
+from server.configuration.loader import ConfigError, Secret
+from tests.conftest import unavailable
+from tests.services import free_port
+from tests.testbeds import nats_server
+from tests.testbeds.child import Child
+from tests.testbeds.pgbouncer import pgbouncer
+
+services = pytest.mark.services
+SERVERS = [pytest.param(name, marks=services) for name in ("postgresql", "nats")]
+on_servers = pytest.mark.parametrize("settings", SERVERS, indirect=True)
+on_all = pytest.mark.parametrize("settings", ["memory", *SERVERS], indirect=True)
+A, B = Due("cmd_a", "acme"), Due("cmd_b", "café")
+
+
+def installation(name="", url=None, journal=":memory:", sweep_s=600):
+    return SimpleNamespace(
+        config=SimpleNamespace(bus_url=lambda: url and Secret(url)),
+        store=SimpleNamespace(engine=SimpleNamespace(url=database_url(journal))),
+        identity=SimpleNamespace(installation=name),
+        engine=SimpleNamespace(sweep_s=sweep_s),
+    )
+
+
+@pytest.fixture
+def broker():
+    if nats_server.PROGRAM is None:
+        unavailable("nats-server is not installed; run `make services`")
+    with nats_server.private_nats() as server:
+        yield server
+
+
+@pytest.fixture
+def settings(request):
+    if request.param == "nats":
+        return {"url": request.getfixturevalue("broker").url}
+    return (
+        {} if request.param == "memory" else {"journal": request.getfixturevalue("postgres"), "name": uuid.uuid4().hex}
+    )
+
+
+@pytest.fixture
+async def join():
+    async with AsyncExitStack() as stack:
+
+        async def joined(settings, *, consume=True, connected=True):
+            bus = await stack.enter_async_context(open_bus(installation(**settings), consume=consume))
+            await until(lambda: not connected or getattr(bus, "connected", True))
+            return bus
+
+        yield joined
+
+
+async def until(condition):
+    async with asyncio.timeout(90):
+        while not condition():  # noqa: ASYNC110
+            await asyncio.sleep(0.01)
+
+
+async def take(bus, count=1):
+    async with asyncio.timeout(90):
+        return {await bus.next() for _ in range(count)}
+
+
+async def delivers_again(gateway, worker):
+    """Messages may be lost until both ends have reconnected."""
+    due = Due(uuid.uuid4().hex, "acme")
+
+    async def receive():
+        while await worker.next() != due:
+            pass
+
+    received = asyncio.create_task(receive())
+    await until(lambda: gateway.publish(due) or received.done())
+    await received
+
+
+@on_all
+async def test_a_burst_arrives_completely(settings, join):
+    worker = await join(settings)
+    gateway = await join(settings, consume=False) if settings else worker
+    burst = {B, *(Due(f"cmd_{number:026}", "acme") for number in range(300))}
+    for due in burst:
+        gateway.publish(due)
+    assert await take(worker, len(burst)) == burst
+
+
+@on_all
+async def test_duplicates_are_queued_once(settings, join):
+    worker = await join(settings)
+    for due in (A, A, A):
+        worker.enqueue(due)
+    assert await take(worker) == {A}
+    worker.publish(B)
+    assert await take(worker) == {B}
+
+
+@on_all
+async def test_installations_do_not_mix(settings, join):
+    ours, theirs = await join(settings), await join(settings | {"name": "another.*"})
+    theirs.publish(A)
+    ours.publish(B)
+    assert (await take(ours), await take(theirs)) == ({B}, {A})
+
+
+@on_servers
+async def test_malformed_messages_are_ignored(settings, join):
+    worker = await join(settings)
+    connect, _ = bus_server(installation(**settings), consume=False)
+    bad = [b"", b"text", b"{}", b'"ab"', b"[1, 2]", b'["a\\u0000", "t"]', b'["\\ud800", "t"]', b"[" * 5000]
+    async with connect() as channel:
+        await channel.send([*bad, b'["cmd_a", "acme"]'])
+    assert await take(worker) == {A}
+
+
+@on_servers
+async def test_a_busy_worker_leaves_work_to_an_idle_one(settings, join):
+    busy, idle = await join(settings), await join(settings)
+    busy.is_busy = lambda: True
+    waiting = asyncio.create_task(take(busy))
+    burst = {Due(f"cmd_{number}", "acme") for number in range(20)}
+    for due in burst:
+        busy.publish(due)
+    assert await take(idle, len(burst)) == burst
+    assert not waiting.done()
+    busy.is_busy = lambda: False
+    idle.publish(A)
+    assert await waiting <= {A, *burst}
+
+
+async def test_without_its_server_even_a_busy_worker_gets_its_own_messages(join, caplog):
+    worker = await join({"url": f"nats://127.0.0.1:{free_port()}", "sweep_s": 0.01}, connected=False)
+    worker.is_busy = lambda: True
+    await until(lambda: "unavailable" in caplog.text)
+    worker.publish(A)
+    assert await take(worker) == {A}
+
+
+@services
+async def test_nats_may_start_late_be_wiped_or_lose_the_stream(broker, join, caplog, monkeypatch):
+    monkeypatch.setattr(network, "IDLE_S", 0.5)
+    broker.kill()
+    settings = {"url": f"nats://127.0.0.1:{free_port()},{broker.url}"}
+    gateway, worker = await join(settings, consume=False, connected=False), await join(settings, connected=False)
+    await until(lambda: "unavailable" in caplog.text)
+    for _ in range(2):
+        broker.wipe()
+        broker.start()
+        await delivers_again(gateway, worker)
+    async with await nats.connect(broker.url, connect_timeout=60) as client:
+        (stream,) = await client.jetstream(timeout=60).streams_info()
+        await client.jetstream(timeout=60).delete_stream(stream.config.name)
+    await delivers_again(gateway, worker)
+
+
+@services
+async def test_listening_resumes_after_the_connections_are_terminated(postgres_url, join):
+    gateway, worker = await join({"url": postgres_url}, consume=False), await join({"url": postgres_url})
+    with psycopg.connect(**parameters(database_url(postgres_url))) as conn:
+        others = "pg_stat_activity WHERE datname = current_database() AND pid <> pg_backend_pid()"
+        assert conn.execute(f"SELECT pg_terminate_backend(pid, 60000) FROM {others}").rowcount >= 3
+    await delivers_again(gateway, worker)
+
+
+@services
+async def test_pgbouncer_is_detected_and_the_worker_polls(postgres_url, join, caplog):
+    with pgbouncer(postgres_url) as pooled:
+        worker = await join({"journal": pooled}, connected=False)
+        await until(lambda: "connection pooler" in caplog.text)
+        worker.publish(A)
+        assert await take(worker) == {A}
+
+
+@services
+@pytest.mark.usefixtures("broker")
+@pytest.mark.parametrize(("options", "login"), [(["--user", "u", "--pass"], "u:"), (["--auth"], "")])
+async def test_credentials_are_used_and_never_logged(options, login, join, caplog, tmp_path):
+    caplog.set_level(logging.DEBUG)
+    port, log = free_port(), tmp_path / "log"
+    server = Child(
+        [nats_server.PROGRAM, "-a", "127.0.0.1", "-p", port, "-js", "-sd", tmp_path, *options, "s3cret/@"], log
+    )
+    try:
+        await join({"url": f"nats://{login}s3cret%2F%40@127.0.0.1:{port}"})
+        await join({"url": f"nats://{login}s3cret-wrong@127.0.0.1:{port}"}, connected=False)
+        await join({"url": f"tls://{login}s3cret%2F%40@127.0.0.1:{port}"}, connected=False)
+        await until(lambda: "Authorization" in caplog.text and "does not require TLS" in caplog.text)
+    finally:
+        server.stop()
+    assert "s3cret" not in caplog.text
+
+
+@pytest.mark.parametrize(
+    "url",
+    [
+        "s3cret",
+        "redis://u:s3cret@h",
+        "nats://u:s3cret/x@h",
+        "nats://s3cret,x@h",
+        "nats://[",
+        "postgres://u:x@s3cret@h/d",
+    ],
+)
+def test_an_invalid_url_is_rejected_without_quoting_it(url):
+    with pytest.raises(ConfigError, match="REMIT_BUS_URL") as error:
+        bus_server(installation(url=url), consume=True)
+    assert "s3cret" not in str(error.value)
