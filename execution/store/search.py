@@ -38,9 +38,10 @@ _CANDIDATES: Final = select(*(C[name] for name in Candidate._fields)).where(ROOT
 
 def candidates(conn: Connection, tenant: str, state: str, principal: str, after: Cursor | None) -> Iterator[Candidate]:
     """Yield the roots that may match, newest first. One index narrows them, and the caller checks the rest."""
-    # Adding zero stops the planner from walking all roots by date to find the few unfinished ones.
+    # These no-op expressions stop the planner from walking all roots by date to find a rare state or agent.
+    command_id = C.command_id + "" if state or principal else C.command_id
     created = C.created_at_ms + 0 if state and state not in TERMINAL else C.created_at_ms
-    query = _CANDIDATES.where(*_narrowed(tenant, state, principal)).order_by(created.desc(), C.command_id.desc())
+    query = _CANDIDATES.where(*_narrowed(tenant, state, principal)).order_by(created.desc(), command_id.desc())
     size = BATCH_MIN
     while True:
         batch = query.limit(size)
