@@ -7,7 +7,7 @@ from __future__ import annotations
 
 import logging
 from collections.abc import AsyncIterator, Awaitable, Callable
-from contextlib import asynccontextmanager, nullcontext
+from contextlib import AsyncExitStack, asynccontextmanager, nullcontext
 from typing import Final
 
 from execution.settings import EngineSettings, Quotas
@@ -19,6 +19,7 @@ from execution.views.status import StatusReader
 from server.configuration.loader import CONFIG_NAME, Config, ConfigError
 from server.configuration.settings import Settings
 from server.configuration.windows import windows_of
+from server.database_clock import journal_clock
 from server.installation import Installation, paces
 from server.jobs.restore_check import RestoreCheck
 from server.journal import mark_postgresql, open_journal
@@ -65,9 +66,11 @@ async def _joined(config: Config, identify: Identify, skip_invalid_intents: bool
     from server.intents import sharing
     from server.intents.registry import catalog_of
 
-    clock, ids = SystemClock(), Ulids()
     store = await open_journal(config)
-    try:
+    async with AsyncExitStack() as cleanup:
+        cleanup.push_async_callback(store.close)
+        clock = await cleanup.enter_async_context(journal_clock(store))
+        ids = Ulids(clock)
         identity = await identify(config, store, clock, ids)
         if config.uses_postgresql:
             mark_postgresql(config.home)
@@ -84,8 +87,6 @@ async def _joined(config: Config, identify: Identify, skip_invalid_intents: bool
             engine=engine_settings(config.settings),
             identity=identity,
         )
-    finally:
-        await store.close()
 
 
 async def _identity(config: Config, store: Store, clock: SystemClock, ids: Ulids) -> Identity:

@@ -28,8 +28,11 @@ class SystemClock:
 class Ulids:
     """Prefixed lower-case ULIDs: 48 bits of time, 80 of the system's randomness (github.com/ulid/spec)."""
 
+    def __init__(self, clock: SystemClock | None = None) -> None:
+        self._clock = clock or SystemClock()
+
     def new(self, prefix: str) -> str:
-        number = (time.time_ns() // 1_000_000) << 80 | secrets.randbits(80)
+        number = self._clock.now_ms() << 80 | secrets.randbits(80)
         return f"{prefix}_{''.join(_ALPHABET[number >> shift & 31] for shift in range(125, -1, -5))}"
 
 

@@ -8,10 +8,10 @@ import pytest
 from hypothesis import HealthCheck, settings
 
 from tests.services import Mailbox, WordPress, missing_services, smtp_server, wordpress_for_run
-from tests.suites import is_slow
+from tests.suites import ALSO_ON_POSTGRESQL, is_slow
 from tests.testbeds.fault_proxy import FaultProxy, fault_proxy_before
 from tests.testbeds.github.emulator import Emulator, emulator, missing_emulator
-from tests.unit.execution.store.postgres import fresh_database, missing_programs, postgres_server
+from tests.unit.execution.store.postgres import drop_database, fresh_database, missing_programs, postgres_server
 
 # Properties are tried by number of examples, never against a clock: a busy machine changes nothing.
 settings.register_profile("steady", deadline=None, suppress_health_check=[HealthCheck.too_slow])
@@ -20,6 +20,19 @@ settings.load_profile("steady")
 for variable in ("REMIT_DATABASE_URL", "REMIT_DATABASE_URL_FILE"):
     os.environ.pop(variable, None)
 SHARED_SERVICES = ("wordpress", "github_emulator")
+
+
+def pytest_addoption(parser):
+    parser.addoption("--journal", choices=["postgresql"], help="run the selected tests with the journal in PostgreSQL")
+
+
+def pytest_generate_tests(metafunc):
+    on_postgresql = pytest.param("postgresql", marks=pytest.mark.services)
+    if metafunc.config.getoption("--journal"):
+        metafunc.parametrize("journal_database", [on_postgresql], indirect=True)
+    elif metafunc.definition.nodeid.startswith(ALSO_ON_POSTGRESQL):
+        on_sqlite = pytest.param("sqlite", id=pytest.HIDDEN_PARAM)
+        metafunc.parametrize("journal_database", [on_sqlite, on_postgresql], indirect=True)
 
 
 @pytest.hookimpl(tryfirst=True)
@@ -72,9 +85,28 @@ def postgres() -> Iterator[str]:
 
 
 @pytest.fixture
-def postgres_url(postgres: str) -> str:
+def postgres_url(postgres: str) -> Iterator[str]:
     """The URL of a new, empty PostgreSQL database."""
-    return fresh_database(postgres, f"t{uuid.uuid4().hex}")
+    name = f"t{uuid.uuid4().hex}"
+    yield fresh_database(postgres, name)
+    drop_database(postgres, name)
+
+
+@pytest.fixture(autouse=True)
+def journal_database(request):
+    """In a test's PostgreSQL variant, make every home and every `remit.db` refer to one new database."""
+    if getattr(request, "param", "sqlite") == "sqlite":
+        yield
+        return
+    from execution.store import engine, opening
+
+    url = request.getfixturevalue("postgres_url")
+    with pytest.MonkeyPatch.context() as patch:
+        patch.setenv("REMIT_DATABASE_URL", url)
+        patch.setattr(
+            opening, "database_url", lambda to: engine.database_url(url if str(to).endswith("/remit.db") else to)
+        )
+        yield
 
 
 @pytest.fixture

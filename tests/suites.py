@@ -34,6 +34,8 @@ REPRESENTATIVE = (
     "tests/crash/test_killed_between_send_and_answer.py",
     "tests/e2e/test_readme.py",
 )
+ALSO_ON_POSTGRESQL = ("tests/integration/test_quotas.py",)
+"""Tests that run on both databases. `pytest --journal=postgresql PATH` runs any other test on PostgreSQL."""
 
 
 def is_slow(item):

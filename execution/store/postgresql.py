@@ -33,7 +33,6 @@ READ_IDLE_TIMEOUT_MS: Final = 300_000
 LOCK_TIMEOUT_MS: Final = 8_000
 RESPONSE_TIMEOUT_S: Final = 30.0
 """A hung server or proxy still acknowledges TCP packets, so keepalives alone would not notice it."""
-READ_RESPONSE_TIMEOUT_S: Final = 60.0
 DEFAULTS: Final = {
     "application_name": "remit",
     "connect_timeout": "5",
@@ -63,17 +62,18 @@ _BEGIN_READING: Final = (
 def parse_url(text: str) -> URL:
     """Parse a URL in libpq's form. Raises StoreUnusable, whose message never quotes the URL."""
     rest = _FOR_OTHER_CLIENTS.sub("", text.strip().partition("://")[2]).rstrip("?&")
+    if not re.fullmatch(r"([^@/]*@)?[^@]*", rest):  # part of the password would be taken for the host, and be shown
+        raise StoreUnusable("the database URL is invalid", _URL_FORM)
     try:
         given = {name: str(value) for name, value in conninfo_to_dict(f"postgresql://{rest}").items()}
     except (psycopg.Error, ValueError) as error:
         unknown = re.search(r'invalid URI query parameter: "(\w+)"', str(error))
-        if unknown is not None and unknown[1] in rest.rpartition("@")[2]:
+        if unknown is not None:
             raise StoreUnusable(f'the database URL has an unknown parameter "{unknown[1]}"', "remove it") from None
         raise StoreUnusable("the database URL is invalid", _URL_FORM) from None
     if listed := re.findall(r"[?&]host=([\w.-]+):(\d+)(?=&|$)", rest):  # SQLAlchemy's form for several hosts
         given["host"], given["port"] = map(",".join, zip(*listed, strict=True))
-    # An unescaped @ or / moves part of the password into these fields, which error messages show.
-    if "@" in given.get("host", "") + given.get("dbname", "") or not re.fullmatch(r"[\d,]*", given.get("port", "")):
+    if not re.fullmatch(r"[\d,]*", given.get("port", "")):
         raise StoreUnusable("the database URL is invalid", _URL_FORM)
     if "," not in given.get("port", ","):
         given["port"] = ",".join(given["port"] for _ in given.get("host", "").split(","))
@@ -113,6 +113,11 @@ def without_timeouts(conn: Connection) -> None:
     _driver(conn).timeout_s = float("inf")
 
 
+def server_time_s(conn: Connection) -> float:
+    """Return the server's Unix time."""
+    return float(statements.fetch(conn, "SELECT extract(epoch FROM clock_timestamp())")[0][0])
+
+
 class _Connection(psycopg.Connection[Any]):
     timeout_s = RESPONSE_TIMEOUT_S
     begin_writing = ""
@@ -139,7 +144,7 @@ class _Connection(psycopg.Connection[Any]):
 
 class _AsyncConnection(psycopg.AsyncConnection[Any]):
     async def wait(self, gen: PQGen[T], *args: Any, **kwargs: Any) -> T:
-        return await super().wait(_bounded(self, gen, READ_RESPONSE_TIMEOUT_S), *args, **kwargs)
+        return await super().wait(_bounded(self, gen, RESPONSE_TIMEOUT_S), *args, **kwargs)
 
 
 def _bounded(conn: psycopg.BaseConnection[Any], exchange: PQGen[T], timeout_s: float) -> PQGen[T]:

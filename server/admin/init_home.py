@@ -34,6 +34,7 @@ from execution.store.opening import open_store
 from remit import _platform
 from server.configuration.loader import CONFIG_NAME, DATABASE_NAME, read_database_url
 from server.configuration.settings import DatabaseSection, has_password
+from server.database_clock import journal_clock
 from server.intents.sharing import ensure_key
 from server.jobs.checkpoints import make_key
 
@@ -252,8 +253,10 @@ def _create_journal(target: str | Path, installation: str, incarnation: str, now
     async def create() -> None:
         store = open_store(target)
         try:
+            async with journal_clock(store) as clock:
+                created_ms = now_ms if isinstance(target, Path) else clock.now_ms()
             found = await store.hot(meta.identity) or await meta.establish(
-                store, installation=installation, incarnation=incarnation, now_ms=now_ms
+                store, installation=installation, incarnation=incarnation, now_ms=created_ms
             )
             if found.installation != installation:
                 raise StoreUnusable(

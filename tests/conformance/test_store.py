@@ -100,6 +100,14 @@ async def test_a_saga_comes_back_as_it_was_committed(store: Store) -> None:
     assert await store.read(lambda conn: registry.load_saga(conn, "cmd_a")) == saga
 
 
+async def test_any_text_and_large_numbers_come_back_unchanged(store: Store) -> None:
+    odd = "a\0b \\u0000 \ufdd0n \ufdd0e %s ' \" \\ \U0001f600"
+    saga = await accept(store, "cmd_a", idempotency_key=odd, receipt=odd, object_version=2**63 - 1)
+    assert await stored(store, "cmd_a") == saga
+    assert await store.read(lambda conn: registry.find_by_key(conn, "acme", odd)) == saga.root
+    assert type(await store.read(lambda conn: conn.scalar(text("SELECT sum(created_at_ms) FROM commands")))) is int
+
+
 async def test_an_owner_that_lost_the_race_learns_it_and_writes_nothing(store: Store) -> None:
     saga = await accept(store, "cmd_a")
     unit, after = noted(saga)

@@ -29,10 +29,23 @@ def postgres_server() -> Iterator[str]:
     data = folder / "data"
     quiet: dict[str, Any] = {"check": True, "stdout": subprocess.DEVNULL, "user": user, "cwd": folder}
     pg_ctl = [str(_program("pg_ctl")), "-D", str(data)]
-    initdb = [str(_program("initdb")), "-D", str(data), "-U", "remit", "-A", "trust", "--no-sync"]
+    initdb = [
+        str(_program("initdb")),
+        "-D",
+        str(data),
+        "-U",
+        "remit",
+        "-A",
+        "trust",
+        "--no-sync",
+        "-E",
+        "UTF8",
+        "--no-locale",
+    ]
     options = f"-c listen_addresses='' -c unix_socket_directories='{folder}' -c fsync=off"
     try:
         subprocess.run(initdb, **quiet)
+        (data / "pg_hba.conf").write_text("local all remit trust\nlocal all all scram-sha-256\n")
         subprocess.run([*pg_ctl, "-w", "-o", options, "-l", str(folder / "log"), "start"], **quiet)
         try:
             yield f"postgresql://remit@/postgres?host={folder}"
@@ -55,3 +68,10 @@ def _program(name: str) -> str | None:
     """On the path, or where Debian keeps it."""
     kept = sorted(map(str, Path("/usr/lib/postgresql").glob(f"*/bin/{name}")), reverse=True)
     return shutil.which(name) or next(iter(kept), None)
+
+
+def drop_database(server: str, name: str) -> None:
+    admin = create_engine(server.replace("postgresql:", "postgresql+psycopg:"), isolation_level="AUTOCOMMIT")
+    with admin.connect() as conn:
+        conn.execute(text(f'DROP DATABASE IF EXISTS "{name}" WITH (FORCE)'))
+    admin.dispose()
