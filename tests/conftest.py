@@ -7,6 +7,7 @@ from collections.abc import Iterator
 import pytest
 from hypothesis import HealthCheck, settings
 
+from tests import ports
 from tests.services import Mailbox, WordPress, missing_services, smtp_server, wordpress_for_run
 from tests.suites import ALSO_ON_POSTGRESQL, is_slow
 from tests.testbeds.fault_proxy import FaultProxy, fault_proxy_before
@@ -19,6 +20,7 @@ settings.load_profile("steady")
 # A test must never reach the journal that the developer's shell points to.
 for variable in ("REMIT_DATABASE_URL", "REMIT_DATABASE_URL_FILE"):
     os.environ.pop(variable, None)
+ports.use_for_new_homes()
 SHARED_SERVICES = ("wordpress", "github_emulator")
 
 
