@@ -8,7 +8,7 @@ import shutil
 import subprocess
 import time
 from collections import Counter
-from collections.abc import Iterable, Iterator, Mapping, Sequence
+from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, field
 from importlib.metadata import version
 from pathlib import Path
@@ -143,12 +143,18 @@ def _examine_part(part: Part) -> Report:
 
 
 def examine_all(
-    seeds: int, first_seed: int = 0, jobs: int = 1, world: str = Kind.MIXED, intents: Sequence[type[IntentWorld]] = ()
+    seeds: int,
+    first_seed: int = 0,
+    jobs: int = 1,
+    world: str = Kind.MIXED,
+    intents: Sequence[type[IntentWorld]] = (),
+    progress: Callable[[int], None] = lambda done: None,
 ) -> Report:
-    """Run that many schedules and merge their reports."""
+    """Run that many schedules and merge their reports. `progress` is told how many have run."""
     report = Report()
     for found in examined(parts(seeds, first_seed, world, intents), jobs):
         report.add(found)
+        progress(report.schedules.total())
     return report
 
 

@@ -23,7 +23,7 @@ _IDS: Final = {
 def starting_with(conn: Connection, kind: str, prefix: str) -> list[str]:
     """Return the first few IDs of a kind (cmd, rev or dec) that continue with `prefix`."""
     column, first = _IDS[kind].selected_columns[0], f"{kind}_{prefix}"
-    wanted = _IDS[kind].where(column.between(first, first + "Z" * 26))
+    wanted = _IDS[kind].where(column.between(first, first + "z" * 26))
     return list(conn.execute(wanted.order_by(column).limit(MATCHES_MAX)).scalars())
 
 

@@ -230,6 +230,7 @@ class Filter:
     blocked: bool = False
     unfinished: bool = False
     since_ms: int | None = None
+    sites: tuple[str, ...] = ()
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -397,6 +398,8 @@ def _conditions(wanted: Filter) -> list[ColumnElement[bool]]:
     conditions: list[ColumnElement[bool]] = [column == value for column, value in exact.items() if value is not None]
     if wanted.states:
         conditions.append(C.state.in_(sorted(wanted.states)))
+    if wanted.sites:
+        conditions.append(C.site.in_(wanted.sites))
     if wanted.blocked:
         conditions.append(C.blockers != "")
     if wanted.unfinished:

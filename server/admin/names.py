@@ -16,7 +16,7 @@ from server.agent_api.request import target_of
 from server.exits import CommandFailed, Exit
 from server.installation import Installation
 
-_PREFIX: Final = re.compile("[0-9A-Z]{4,26}")
+_PREFIX: Final = re.compile("[0-9a-z]{4,26}")
 
 
 async def resolve(at: Installation, kind: str, typed: str, *, took_effect: bool = False) -> str:
@@ -31,7 +31,7 @@ async def resolve(at: Installation, kind: str, typed: str, *, took_effect: bool 
         for history in await at.store.read(lambda conn: names.histories(conn, at.tenant, workflows)):
             for root in _meant(history, took_effect=took_effect):
                 matches[root.command_id] = f"{root.command_id} ({root.site}/{root.object_id} v{root.object_version})"
-    prefix = typed.removeprefix(f"{kind}_").upper()
+    prefix = typed.removeprefix(f"{kind}_").lower()
     if not matches and _PREFIX.fullmatch(prefix):
         matches = {each: each for each in await at.store.read(lambda conn: names.starting_with(conn, kind, prefix))}
     if len(matches) > 1:

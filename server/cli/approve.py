@@ -190,7 +190,7 @@ def unapprove(
             else "The change had already started, so a review was opened. Run `remit review ls`"
         )
         data = {"command_id": command, "withdrawn": True, "asked_anew": anew}
-        Output(as_json).show(data, line(f"Withdrew the approval of {command}. {follows}."))
+        Output(as_json).show(data, line(f"Withdrew the approval of {command}. {with_home(follows, home)}."))
 
     with_installation(home, work)
 

@@ -9,7 +9,7 @@ import typer
 from rich.console import RenderableType
 
 from server.admin.lookup import find
-from server.cli.options import HomeOption, JsonOption, OperatorOption, acting, duration_s, with_installation
+from server.cli.options import HomeOption, JsonOption, OperatorOption, acting, advice, duration_s, with_installation
 from server.cli.output import Output, counted, fields, line, table
 from server.cli.progress import progress
 from server.configuration.roles import Verb
@@ -143,11 +143,11 @@ def _findings(report: AuditReport) -> list[RenderableType]:
     columns = ["finding", "code", "about", "step", "command", "review", "seen"]
     shown: list[RenderableType] = [table(columns, rows), told] if rows else [told]
     if any(finding.kind == "ORPHAN" for finding in report.findings):
-        advice = (
+        hint = (
             "An ORPHAN has a Remit marker but no command in this journal. Inspect it in its system. To record a "
             "decision, run `remit audit --open-reviews`, then `remit review ls --kind ORPHAN`."
         )
-        shown.append(line(advice))
+        shown.append(line(advice(hint)))
     return shown
 
 
@@ -161,7 +161,7 @@ def _rendered(report: Report) -> list[RenderableType]:
         symptom = checked.symptom
         told = f"{symptom.severity:8} {checked.subject}: {title_of(symptom.code)}"
         shown.append(line(told + (f": {symptom.detail}" if symptom.detail else ""), _STYLES[symptom.severity]))
-        shown += [line(f"         → {symptom.fix}")] if symptom.fix else []
+        shown += [line(f"         → {advice(symptom.fix)}")] if symptom.fix else []
     shown.append(line(f"{_FINE:8} {len(fine)} checks: {', '.join(dict.fromkeys(fine))}", _STYLES[_FINE]))
     asked = {c.subject: c.symptom.detail for c in reversed(report.checked) if c.symptom.severity == _FINE}
     bounds = [(b.name, asked.get(b.name), b.max_run_s, b.max_run_source, b.in_doubt) for b in report.bounds]

@@ -10,7 +10,16 @@ from rich.console import RenderableType
 
 from server.admin.lookup import find
 from server.cli.help_text import group
-from server.cli.options import HomeOption, JsonOption, OperatorOption, ReasonOption, acting, does, with_installation
+from server.cli.options import (
+    HomeOption,
+    JsonOption,
+    OperatorOption,
+    ReasonOption,
+    acting,
+    advice,
+    does,
+    with_installation,
+)
 from server.cli.output import Output, line, table
 from server.configuration.roles import Verb
 from server.exits import CommandFailed, Exit
@@ -50,7 +59,7 @@ def hold(
         await does(who, command, reason=reason)
         before = await said_before(who, hold_scope((await find(at, command)).command_id), reason)
         text = f"{command} is on hold. To continue, run `remit resume {command}`.{before}"
-        Output(as_json).show({"command_id": command, "held": True}, line(text))
+        Output(as_json).show({"command_id": command, "held": True}, line(advice(text)))
 
     with_installation(home, work, urgent=True)
 
@@ -88,7 +97,7 @@ def freeze_on(
             f"Writes are frozen for {in_words(named)}. To resume, run "
             f"`{ending(named)}`.{await said_before(who, named, reason)}"
         )
-        Output(as_json).show({"scope": named, "frozen": True, "fresh": fresh}, line(text))
+        Output(as_json).show({"scope": named, "frozen": True, "fresh": fresh}, line(advice(text)))
 
     with_installation(home, work, urgent=True)
 
@@ -111,7 +120,7 @@ def freeze_off(
         text = f"Lifted the freeze on {in_words(named)}." if lifted else f"Nothing was changed: {named} is not active."
         left = await frozen(at)
         data = {"scope": named, "frozen": False, "fresh": lifted, "still": [each.scope for each in left]}
-        Output(as_json).show(data, line(text), *standing(left))
+        Output(as_json).show(data, line(advice(text)), *standing(left))
 
     with_installation(home, work)
 
@@ -142,7 +151,7 @@ def standing(stops: Iterable[Restriction]) -> list[RenderableType]:
     """Format one line per freeze or hold."""
     from server.admin.freezes import told
 
-    return [line(told(each), "bold") for each in stops]
+    return [line(advice(told(each)), "bold") for each in stops]
 
 
 async def said_before(who: Acting, scope: str, reason: str) -> str:

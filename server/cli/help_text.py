@@ -115,6 +115,7 @@ move-to-postgresql postgresql://remit@db.example.com/remit
 confirm-move --reason "moved to the new server"
 version
 completion bash
+login
 intent new ticket --python --enable
 intent new branch --mcp "mcp-server-git --repository /srv/test" --tool git_create_branch
 intent check

@@ -20,6 +20,7 @@ SECTIONS: Final = {
         "serve": Entry("processes", "Run the MCP gateway and a worker."),
         "token": Entry("token", "Issue, inspect and revoke agent tokens."),
         "console": Entry("processes", "Run the web console for approvals and reviews."),
+        "login": Entry("processes", "Print a single-use link that logs you in to the console."),
         "completion": Entry("completion", "Print a shell completion script."),
     },
     "Inspect": {
@@ -72,7 +73,7 @@ SECTIONS: Final = {
         "move-to-postgresql": Entry("move", "Move the journal from SQLite to PostgreSQL."),
         "confirm-move": Entry("move", "Resume work after moving the home."),
         "export-home": Entry("export_home", "Copy the files that one role needs on another host."),
-        "version": Entry("setup", "Show the version and install path."),
+        "version": Entry("version", "Show the version and install path."),
     },
     "Extend": {
         "intent": Entry("intent", "Create, validate and test your own intents."),

@@ -11,10 +11,11 @@ from typing import TYPE_CHECKING, Any, Final
 from rich.console import RenderableType
 
 from execution.core.identity import ARTICLE
-from execution.store import pending
+from execution.core.states import TERMINAL, Blocker, State
+from execution.store import pending, registry
 from execution.text.timestamps import age, spelt
 from server.agent_api.results import moment
-from server.cli.options import with_home
+from server.cli.options import repeated, with_home
 from server.cli.output import line, table
 from server.exits import CommandFailed, Exit
 from server.jobs.digest import ALIKE_SHOWN, answered_by
@@ -30,17 +31,50 @@ COLUMNS: Final = ("command", "state", "about", "by")
 _ARTICLE_COLUMNS = ("site", "article", "status", "version", "since", "url", "in progress")
 
 
-async def listing(at: Installation, site: str | None, limit: int) -> tuple[dict[str, Any], RenderableType]:
+async def listing(
+    at: Installation, site: str | Sequence[str] | None, limit: int
+) -> tuple[dict[str, Any], RenderableType]:
     """Return the article list as JSON data and as a table."""
-    documents = [_document(found) for found in await at.status.articles(at.tenant, site, limit)]
-    known = sorted(at.config.settings.site)
-    if not documents and site is not None and site not in known:
-        raise CommandFailed("unknown_site", f'Unknown site "{site}".', f"Use one of: {', '.join(known)}.", Exit.USAGE)
+    found = [each for name in repeated(site) or [None] for each in await at.status.articles(at.tenant, name, limit)]
+    _check_sites(repeated(site), {*at.config.settings.site, *(each.site for each in found)})
+    documents = [_document(each) for each in found]
     rows = [
         (d["site"], d["article_id"], d["content"], d["version"], d["since"], d["url"], _coming(d["under_way"]))
         for d in documents
     ]
     return {"articles": documents}, table(_ARTICLE_COLUMNS, rows) if rows else line("No articles yet.")
+
+
+async def matching(
+    at: Installation, principal: str | None, sites: tuple[str, ...], states: Sequence[str], limit: int
+) -> list[CommandView]:
+    """Return the newest commands that are shown with one of `states`, or with any if there are none."""
+    shown = _states_named(states)
+    # An unfinished command is shown with a state derived from its steps, so those are filtered after loading.
+    stored = frozenset(state for state in State if (state in shown if state in TERMINAL else shown - TERMINAL))
+    wanted = registry.Filter(tenant=at.tenant, principal=principal, sites=sites, states=stored)
+    found: list[CommandView] = []
+    after = None
+    while len(found) < limit and (page := await at.status.listed(wanted, limit, after)):
+        found += [view for view in page if not shown or view.state in shown]
+        after = registry.Cursor(created_at_ms=page[-1].created_at_ms, command_id=page[-1].command_id)
+    _check_sites(sites, {*at.config.settings.places(), *(view.site for view in found)})
+    return found[:limit]
+
+
+def _states_named(names: Sequence[str]) -> set[str]:
+    known: set[str] = {*State, *Blocker}
+    named = {part.strip().upper().replace("-", "_") for name in names for part in name.split(",")}
+    if unknown := named - known - {"OPEN"}:
+        fix = f"Use open (any unfinished state) or one of: {', '.join(sorted(known)).lower()}."
+        raise CommandFailed("usage", f'Unknown state "{min(unknown).lower()}".', fix, Exit.USAGE)
+    return named | (known - TERMINAL if "OPEN" in named else set())
+
+
+def _check_sites(sites: Sequence[str], known: set[str]) -> None:
+    if unknown := set(sites) - known:
+        fix = f"Use one of: {', '.join(sorted(known))}."
+        raise CommandFailed("unknown_site", f'Unknown site "{min(unknown)}".', fix, Exit.USAGE)
 
 
 def _coming(under_way: list[dict[str, Any]]) -> str | None:
@@ -83,7 +117,7 @@ async def waiting(
     ]
     if not rows:
         return documents, []
-    told = table(("waiting", "for", "site", "by", "age", "next step"), rows)
+    told = table(("waiting", "for", "where", "by", "age", "next step"), rows)
     return documents, [told, line("")]
 
 
@@ -96,7 +130,7 @@ def rows_of(views: Sequence[CommandView]) -> Iterator[tuple[object, ...]]:
         listed[same] += 1
         more = alike[same] - ALIKE_SHOWN
         if same is None or more == 1 or listed[same] <= ALIKE_SHOWN:
-            about = f"{view.object_id} v{view.object_version} on {view.site}"
+            about = f"{view.object_label or view.object_id} v{view.object_version} on {view.site}"
             about += "" if view.object_kind == ARTICLE else f" ({view.object_kind})"
             about += " (withdrawal)" if view.takes_down else ""
             yield view.command_id, _state(view), about, view.proposed_by

@@ -9,6 +9,7 @@ from pathlib import Path
 from typing import TYPE_CHECKING, Annotated, Any, Final, TypeVar
 
 import typer
+from typer._click.globals import get_current_context
 
 if TYPE_CHECKING:
     from server.admin.signing import Acting
@@ -69,6 +70,12 @@ def with_home(advice: str, home: Path | None) -> str:
     if home is None:
         return advice
     return _TAKES_HOME.sub(lambda found: f"`{found[1]} --home {shlex.quote(str(home))}`", advice)
+
+
+def advice(text: str) -> str:
+    """Apply `with_home` for the command that is running."""
+    context = get_current_context(silent=True)
+    return with_home(text, context.params.get("home") if context else None)
 
 
 def repeated(given: str | Sequence[str] | None) -> tuple[str, ...]:

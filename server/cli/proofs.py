@@ -10,7 +10,7 @@ from typing import TYPE_CHECKING, Annotated, Literal
 import typer
 from rich.console import RenderableType
 
-from server.cli.options import HomeOption, JsonOption, with_installation
+from server.cli.options import HomeOption, JsonOption, advice, with_installation
 from server.cli.output import Output, counted, line, table
 from server.cli.progress import progress
 from server.exits import CommandFailed, Exit
@@ -119,7 +119,9 @@ def _rendered(chains: _Chains, said: Compared) -> Iterator[RenderableType]:
         yield line(told, "bold green")
     else:
         yield line(
-            "No checkpoint exists, so a truncated or restored journal cannot be detected. Run `remit checkpoint`."
+            advice(
+                "No checkpoint exists, so a truncated or restored journal cannot be detected. Run `remit checkpoint`."
+            )
         )
     for restart in said.restarts:
         yield line(
@@ -163,7 +165,8 @@ def simulate(
         raise CommandFailed(
             "unknown_world", f'Unknown fault profile "{world}".', f"Use one of: {', '.join(known)}.", Exit.USAGE
         )
-    report = examine_all(seeds, first_seed, jobs, world, WORLDS)
+    with progress("Simulating", hidden=as_json) as show:
+        report = examine_all(seeds, first_seed, jobs, world, WORLDS, lambda done: show(done, max(done, seeds)))
     Output(as_json).show(document(report, first_seed), *(line(text) for text in lines(report, first_seed)))
     raise typer.Exit(Exit.FAILED if report.failed else Exit.OK)
 

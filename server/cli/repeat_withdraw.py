@@ -13,6 +13,7 @@ from server.cli.options import (
     OperatorOption,
     ReasonOption,
     acting,
+    advice,
     with_home,
     with_installation,
 )
@@ -75,7 +76,7 @@ def repeat(
 async def _show(at: Installation, accepted: Accepted, text: str, *, as_json: bool, **of: str) -> None:
     known = await _asked_before(at, accepted) if accepted.deduplicated else ""
     data = {"command_id": accepted.command_id, **of, "deduplicated": accepted.deduplicated}
-    Output(as_json).show(data, line(known or text))
+    Output(as_json).show(data, line(advice(known or text)))
 
 
 async def _asked_before(at: Installation, accepted: Accepted) -> str:

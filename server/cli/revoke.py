@@ -15,6 +15,7 @@ from server.cli.options import (
     OperatorOption,
     ReasonOption,
     acting,
+    advice,
     does,
     duration_s,
     with_installation,
@@ -100,7 +101,7 @@ def revoke_any(
             "held": list(met.held),
         }
         before = await said_before(who, authority.revocation(scope), reason)
-        Output(as_json).show(data, line(f"{kind} {name} is revoked.{_told(met)}{before}"))
+        Output(as_json).show(data, line(f"{kind} {name} is revoked.{advice(_told(met, kind, name))}{before}"))
 
     with_installation(home, work, urgent=True)
 
@@ -177,11 +178,11 @@ def reinstate(
     with_installation(home, work)
 
 
-def _told(met: Revoked) -> str:
+def _told(met: Revoked, kind: RevocationKind, name: str) -> str:
     parts = [
         (met.stopped, "will be rolled back"),
         (met.past_pivot, "already published and will finish the steps that need no new authorization"),
-        (met.held, "will stay on hold until you run `remit reinstate`"),
+        (met.held, f"will stay on hold until you run `remit reinstate {kind} {name}`"),
     ]
     said = [f"{counted(len(ids), 'command')} {what}" for ids, what in parts if ids]
     return f" {'; '.join(said)}." if said else ""

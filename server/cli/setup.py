@@ -1,10 +1,9 @@
-"""`remit init`, `upgrade`, `migrate` and `version`: creates and upgrades a Remit home."""
+"""`remit init`, `upgrade` and `migrate`: creates and upgrades a Remit home."""
 
 from __future__ import annotations
 
 import asyncio
 import shlex
-from importlib import metadata
 from pathlib import Path
 from typing import TYPE_CHECKING, Annotated
 
@@ -12,6 +11,8 @@ import typer
 
 from server.cli.options import HomeOption, JsonOption
 from server.cli.output import Output, fields, line, table
+from server.cli.version import installed
+from server.cli.version import version as version
 from server.exits import CommandFailed, Exit
 
 if TYPE_CHECKING:
@@ -22,7 +23,6 @@ def register(app: typer.Typer) -> None:
     app.command("init")(init)
     app.command("upgrade")(upgrade)
     app.command("migrate")(migrate)
-    app.command("version")(version)
 
 
 def init(
@@ -185,15 +185,3 @@ def migrate(home: HomeOption = None, as_json: JsonOption = False) -> None:
         "The database is up to date." if before == after else f"Migrated the database from schema {before} to {after}."
     )
     Output(as_json).show({"before": before, "after": after}, line(text))
-
-
-def version(home: HomeOption = None, as_json: JsonOption = False) -> None:
-    """Show the version and install path."""
-    found = installed()
-    place = str(metadata.distribution("remit").locate_file(""))
-    Output(as_json).show({"version": found, "location": place}, line(f"remit {found} ({place})"))
-
-
-def installed() -> str:
-    """Return the installed version."""
-    return metadata.version("remit")

@@ -14,7 +14,7 @@ from server.cli.options import with_installation
 
 _KINDS: Final = {"command": "cmd", "review_id": "rev", "decision_id": "dec", "decision": "dec"}
 """The kind of ID that a parameter of each name holds."""
-_FULL_ID: Final = re.compile("[a-z]{3}_[0-9A-Z]{26}")
+_FULL_ID: Final = re.compile("[a-z]{3}_[0-9a-z]{26}")
 
 
 def accepting_short_names(name: str, run: Callable[..., Any]) -> Callable[..., Any]:

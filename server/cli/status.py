@@ -12,7 +12,7 @@ from rich.console import RenderableType
 
 from server.admin.lookup import find, saga_of
 from server.cli.freeze import standing
-from server.cli.options import HomeOption, JsonOption, with_home, with_installation
+from server.cli.options import HomeOption, JsonOption, repeated, with_home, with_installation
 from server.cli.output import Output, fields, line, table
 from server.exits import CommandFailed, Exit
 
@@ -118,14 +118,22 @@ def list_commands(
     articles: Annotated[
         bool, typer.Option("--articles", help="List articles and their status instead of commands.")
     ] = False,
-    site: Annotated[str | None, typer.Option("--site", help="With --articles: filter by site.")] = None,
+    site: Annotated[
+        list[str] | None, typer.Option("--site", "--place", help="Filter by site or place. Repeatable.")
+    ] = None,
     home: HomeOption = None,
     as_json: JsonOption = False,
+    state: Annotated[
+        list[str] | None,
+        typer.Option(
+            "--state", help="Filter commands by state, such as awaiting_approval, failed or open. Repeatable."
+        ),
+    ] = None,
 ) -> None:
     """List pending approvals, open reviews and recent commands."""
-    if (site is not None and not articles) or (agent is not None and articles):
+    if articles and (agent is not None or state):
         raise CommandFailed(
-            "usage", "--site requires --articles, and --agent cannot be combined with --articles.", "", Exit.USAGE
+            "usage", "--articles cannot be combined with --agent or --state.", "Remove one of them.", Exit.USAGE
         )
 
     async def work(at: Installation) -> None:
@@ -135,13 +143,17 @@ def list_commands(
             Output(as_json).show(*await listing(at, site, limit))
             return
         from server.admin.freezes import frozen
-        from server.cli.ls_view import COLUMNS, rows_of, waiting
+        from server.cli.ls_view import COLUMNS, matching, rows_of, waiting
 
         principal = None if agent is None else f"agent:{agent.removeprefix('agent:')}"
-        views = await at.status.recent(at.tenant, principal, limit)
-        questions, asked = await waiting(at, principal, home)
+        views = await matching(at, principal, repeated(site), repeated(state), limit)
+        questions, asked = ([], []) if site or state else await waiting(at, principal, home)
         stops = await frozen(at)
-        shown = table(COLUMNS, rows_of(views)) if views else line("No commands yet.")
+        shown = (
+            table(COLUMNS, matching, rows_of(views))
+            if views
+            else line("No commands match." if site or state else "No commands yet.")
+        )
         data = {
             "frozen": [each.scope for each in stops],
             "waiting": questions,
@@ -378,7 +390,7 @@ def _headline(view: CommandView) -> list[tuple[str, object]]:
     waiting = view.waiting_for
     return [
         ("command", view.command_id),
-        (view.object_kind, f"{view.object_id} v{view.object_version} on {view.site}"),
+        (view.object_kind, f"{view.object_label or view.object_id} v{view.object_version} on {view.site}"),
         ("state", f"{view.state} ({view.phase})" if view.phase else view.state),
         ("article status", view.content),
         ("this version", _public(view)),

@@ -316,7 +316,9 @@ async def _issue(
         check_approvers(at, wanted, (who.by,), limits["approvals"])
     warn_about_operators(at, wanted)
     if named is None:
-        opened = await decide(who, wanted, tokens=issuing.TOKENS_DEFAULT, uses=issuing.USES_DEFAULT, days=7)
+        opened = await decide(
+            who, wanted, tokens=issuing.TOKENS_DEFAULT, uses=max(issuing.USES_DEFAULT, limits["uses"]), days=7
+        )
         named = opened.decision_id
     while True:
         token_id = at.ids.new("tok")

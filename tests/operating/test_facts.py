@@ -69,7 +69,7 @@ async def test_articles_are_listed_with_what_has_become_of_them(world: World, of
     told = (await office.asks("ls", "--articles", as_json=False)).stdout
     assert "PUBLISHED" in told
     assert (await office.asks("ls", "--articles", "--site", "shop")).document["articles"] == []
-    assert (await office.asks("ls", "--site", "blog")).error == "usage"
+    assert (await office.asks("ls", "--articles", "--agent", "writer")).error == "usage"
 
 
 @pytest.mark.behaviour("article.duties")

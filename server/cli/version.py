@@ -1,0 +1,26 @@
+"""`remit version`, in a module of its own so that it starts quickly."""
+
+from __future__ import annotations
+
+from importlib import metadata
+
+import typer
+
+from server.cli.options import HomeOption, JsonOption
+from server.cli.output import Output, line
+
+
+def register(app: typer.Typer) -> None:
+    app.command("version")(version)
+
+
+def version(home: HomeOption = None, as_json: JsonOption = False) -> None:
+    """Show the version and install path."""
+    found = installed()
+    place = str(metadata.distribution("remit").locate_file(""))
+    Output(as_json).show({"version": found, "location": place}, line(f"remit {found} ({place})"))
+
+
+def installed() -> str:
+    """Return the installed version."""
+    return metadata.version("remit")

@@ -1,0 +1,94 @@
+"""The command line accepts what people type from habit."""
+
+import json
+import os
+import shlex
+import subprocess
+import sys
+from pathlib import Path
+
+import pytest
+
+from server.cli.main import run
+from tests.integration.world import proposal
+
+
+@pytest.mark.parametrize("words", [["--help"], ["--version"]])
+def test_help_and_version_import_no_large_library(words):
+    source = "import sys; from server.cli.main import run; assert run(sys.argv[1:]) == 0; print(*sys.modules)"
+    loaded = subprocess.check_output([sys.executable, "-c", source, *words], text=True).split()
+    assert not {"sqlalchemy", "pydantic", "cryptography", "asyncio", "httpx"} & set(loaded)
+
+
+@pytest.mark.parametrize("words", [[], ["ls"], ["token", "issue"]])
+def test_help_is_also_a_command(words, capsys):
+    assert run(["help", *words]) == 0
+    shown = capsys.readouterr().out
+    assert run([*words, "-h"]) == 0
+    assert capsys.readouterr().out == shown
+    assert shown.startswith(" ".join(["Usage: remit", *words]))
+
+
+def test_home_and_json_may_precede_the_command(desk, capsys):
+    for leading in (["--home", str(desk.home), "--json"], ["--json", f"--home={desk.home}"]):
+        assert run([*leading, "decision", "ls"]) == 0
+        assert json.loads(capsys.readouterr().out) == {"decisions": []}
+
+
+def test_bash_completes_commands_and_options():
+    script = 'eval "$(remit completion bash)" 2>/dev/null\n'
+    for typed in ("remit unap", "remit token issue --eff"):
+        script += f"COMP_WORDS=({typed}); COMP_CWORD={typed.count(' ')}; _remit_completion remit; echo $COMPREPLY\n"
+    path = f"{Path(sys.executable).parent}{os.pathsep}{os.defpath}"
+    assert subprocess.check_output(["bash", "-c", script], env={"PATH": path}).split() == [b"unapprove", b"--effects"]
+
+
+async def test_an_object_name_stands_for_its_unfinished_or_newest_command(world, office):
+    first = await world.published(proposal(article="hello"))
+    assert (await office.asks("status", "hello")).document["command_id"] == first
+    second = await world.until_approval(proposal(article="hello", version=2, content="Corrected."))
+    assert (await office.asks("approve", "blog/hello", "--show")).document["command_id"] == second
+    assert (await office.asks("status", "shop/hello")).error == "unknown_command"
+    assert (await office.asks("reject", "hello")).document["command_id"] == second
+    await world.settle(second)
+    assert (await office.asks("withdraw", "hello", "--reason", "outdated")).document["withdraws"] == first
+
+
+async def test_a_name_with_several_unfinished_commands_changes_nothing(world, office):
+    both = [await world.accepted(proposal(article="hello", version=version)) for version in (1, 2)]
+    refused = await office.asks("cancel", "hello")
+    assert refused.error == "ambiguous_name"
+    assert all(command_id in refused.stderr for command_id in both)
+    assert (await office.asks("acts")).document["acts"] == []
+
+
+def test_a_prefix_must_be_unique(desk):
+    first, second = (desk.remit("decision", "open", "--agent", name).document["decision_id"] for name in "ab")
+    shared = max(first[:length] for length in range(len(first)) if second.startswith(first[:length]))
+    assert desk.remit("decision", "close", shared).error == "ambiguous_name"
+    unique = second[: len(shared) + 1]
+    for typed in (unique, unique.removeprefix("dec_").upper()):
+        assert desk.remit("decision", "show", typed).document["decision_id"] == second
+
+
+async def test_repeated_sites_and_articles_all_count(office):
+    words = shlex.split("token issue --agent writer --site blog --site shop --article a --article b")
+    issued = (await office.asks(*words)).document
+    resources = (await office.asks("decision", "show", issued["decision_id"])).document["resources"]
+    assert resources[1:] == ["site/blog/a", "site/blog/b", "site/shop/a", "site/shop/b"]
+    assert "--site nowhere" in (await office.asks(*words[:4], "--site", "nowhere", *words[4:])).stderr
+
+
+async def test_ls_filters_by_the_state_it_shows(world, office):
+    done = await world.published(proposal(article="done"))
+    waiting = await world.until_approval(proposal(article="waiting", slug="waiting"))
+    queued = await world.accepted(proposal(article="queued", slug="queued"))
+
+    async def listed(options):
+        return [each["command_id"] for each in (await office.asks("ls", *options.split())).document["commands"]]
+
+    assert await listed("--state awaiting-approval --limit 1") == [waiting]
+    assert await listed("--state open --site blog --site shop") == [queued, waiting]
+    assert await listed("--state SUCCESS --state failed") == [done]
+    assert await listed("--site shop") == []
+    assert "awaiting_approval" in (await office.asks("ls", "--state", "pending")).stderr
