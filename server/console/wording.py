@@ -20,6 +20,8 @@ from execution.views.review_case import Case
 _HIDDEN: Final = re.compile(r"&lt;U\+([0-9A-F]{4,6})&gt;")
 _STEP: Final = re.compile(r"\b[A-Z]+(?:_[A-Z]+)+\b")
 _TIME: Final = re.compile(r"\b\d{4}-\d\d-\d\dT\d\d:\d\d:\d\d(?:Z|[+-]\d\d:\d\d\[[^\]]+\])")
+_CLI_HINT: Final = re.compile(r": `remit review ls`|; see `remit why \w+`")
+"""References to commands that show what the page already shows."""
 _MINUTE_S: Final = 60
 _UNITS: Final = ((86_400, "day"), (3_600, "hour"), (_MINUTE_S, "minute"))
 
@@ -174,7 +176,7 @@ def told(text: str, view: CommandView | None = None) -> Markup:
     named = _STEP.sub(lambda found: f"“{step(found[0])}”" if found[0] in steps else found[0], text)
     with suppress(ValueError):  # quoted text can look like a timestamp
         named = _TIME.sub(lambda found: clock(found[0]), named)
-    return shown(named.replace(": `remit review ls`", ""))
+    return shown(_CLI_HINT.sub("", named))
 
 
 def moment(at_ms: int | None) -> str:
