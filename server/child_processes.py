@@ -16,7 +16,7 @@ from server.configuration.loader import Config, child_environment, service_envir
 from server.exits import CommandFailed
 
 RESTART_S_MAX: Final = 30.0
-STOP_S_MAX: Final = 30.0
+STOP_MARGIN_S: Final = 15.0
 LINE_BYTES_MAX: Final = 1_048_576
 POLL_S: Final = 0.05
 _READY: Final = ("listening at", "worker is up")
@@ -71,8 +71,18 @@ class Children:
         for _, task in self._running:
             task.cancel()
         await asyncio.gather(*(task for _, task in self._running), return_exceptions=True)
+        limit_s = max(self.config.settings.engine.drain_s, self.config.settings.http.drain_s) + STOP_MARGIN_S
         for last in (False, True):
-            await asyncio.gather(*(_end(child) for child, _ in self._running if (child.name == "sandbox") == last))
+            await asyncio.gather(
+                *(_end(child, limit_s) for child, _ in self._running if (child.name == "sandbox") == last)
+            )
+
+    def kill(self) -> None:
+        """Stop at once. The next start reconciles any request that was in flight."""
+        for child, _ in self._running:
+            if child.process is not None and child.process.returncode is None:
+                with suppress(ProcessLookupError):
+                    child.process.kill()
 
     async def _start(self, *children: Child) -> None:
         self._running += [
@@ -143,13 +153,13 @@ class Children:
             log.log(level, "%s: %s", child.name, message)
 
 
-async def _end(child: Child) -> None:
+async def _end(child: Child, limit_s: float) -> None:
     if child.process is None or child.process.returncode is not None:
         return
     with suppress(ProcessLookupError):
         child.process.terminate()
         try:
-            async with asyncio.timeout(STOP_S_MAX):
+            async with asyncio.timeout(limit_s):
                 await child.process.communicate()
         except TimeoutError:
             child.process.kill()

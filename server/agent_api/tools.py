@@ -213,12 +213,11 @@ class Tools:
         return answer
 
     async def _finish(self, answer: CommandStatus, view: CommandView, call: Call, *, detailed: bool) -> CommandStatus:
-        """Add the console link and advice about the token, and limit the size."""
-        if url := self._discovery.console_url(view):
-            answer = answer.model_copy(
-                update={"console_url": url, "say_to_user": f"{answer.say_to_user} Console: {url}"}
-            )
-        return fit(await self._with_token_advice(answer, view, call), detailed=detailed)
+        """Add advice about the token and limit the size. The console link comes last, so that it is never cut."""
+        answer = fit(await self._with_token_advice(answer, view, call), detailed=detailed)
+        if (url := self._discovery.console_url(view)) is None:
+            return answer
+        return answer.model_copy(update={"console_url": url, "say_to_user": f"{answer.say_to_user} Console: {url}"})
 
     async def _with_token_advice(self, answer: CommandStatus, view: CommandView, call: Call) -> CommandStatus:
         """A correction counts as a use of the token, so say when the caller needs a new one first."""

@@ -151,8 +151,10 @@ class Session:
         serving = asyncio.create_task(self._serve(children), name="up")
 
         def stop() -> None:
-            self.output.note("Stopping. Unfinished commands continue at the next start.")
-            serving.cancel()
+            if serving.cancel():
+                self.output.note("Stopping (Ctrl-C again to force). Unfinished commands continue at the next start.")
+            else:
+                children.kill()
 
         _platform.on_termination(stop)
         try:

@@ -33,7 +33,7 @@ from tests.e2e.test_traces import collecting
 from tests.e2e.world import ARTICLE, Home
 
 END_MAX_S: Final = 20.0
-PUBLISHED: Final = "51b15e42e92802e848f2b947805d2e2a25abb0e134ffdf8503469b229bba5ebf"
+PUBLISHED: Final = "51e579e4d1481136397eb31a7858b0d71d1c943f2c905310f8475e629a4177ac"
 """SHA-256 of what `tools/list` says in a home as `init` makes it. Agents act on these words: they change on purpose."""
 FLOOD: Final = 150
 OWN_PLACES: Final = ("tokens", "operators", "keys", "secrets", "clients")
