@@ -5,15 +5,20 @@ from __future__ import annotations
 from collections import Counter
 from collections.abc import Iterator, Sequence
 from dataclasses import asdict
+from functools import partial
+from itertools import product
 from pathlib import Path
 from typing import TYPE_CHECKING, Any, Final
 
 from rich.console import RenderableType
 
 from execution.core.identity import ARTICLE
-from execution.core.states import TERMINAL, Blocker, State
-from execution.store import pending, registry
+from execution.core.states import Blocker, State
+from execution.store import pending
+from execution.store.search import OPEN
 from execution.text.timestamps import age, spelt
+from execution.views.search import Search, search
+from server.admin.lookup import find
 from server.agent_api.results import moment
 from server.cli.options import repeated, with_home
 from server.cli.output import line, table
@@ -49,17 +54,16 @@ async def matching(
     at: Installation, principal: str | None, sites: tuple[str, ...], states: Sequence[str], limit: int
 ) -> list[CommandView]:
     """Return the newest commands that are shown with one of `states`, or with any if there are none."""
-    shown = _states_named(states)
-    # An unfinished command is shown with a state derived from its steps, so those are filtered after loading.
-    stored = frozenset(state for state in State if (state in shown if state in TERMINAL else shown - TERMINAL))
-    wanted = registry.Filter(tenant=at.tenant, principal=principal, sites=sites, states=stored)
-    found: list[CommandView] = []
-    after = None
-    while len(found) < limit and (page := await at.status.listed(wanted, limit, after)):
-        found += [view for view in page if not shown or view.state in shown]
-        after = registry.Cursor(created_at_ms=page[-1].created_at_ms, command_id=page[-1].command_id)
-    _check_sites(sites, {*at.config.settings.places(), *(view.site for view in found)})
-    return found[:limit]
+    found: dict[str, CommandView] = {}
+    for state, site in product(_states_named(states) or [""], sites or [""]):
+        wanted = Search(tenant=at.tenant, state=state, site=site, principal=principal or "")
+        ids, after = await at.store.read(partial(search, wanted=wanted, limit=limit))
+        while after is not None and len(ids) < limit:
+            more, after = await at.store.read(partial(search, wanted=wanted, limit=limit - len(ids), after=after))
+            ids += more
+        found |= {each: await find(at, each) for each in ids}
+    _check_sites(sites, {*at.config.settings.places(), *(view.site for view in found.values())})
+    return sorted(found.values(), key=lambda view: (view.created_at_ms, view.command_id), reverse=True)[:limit]
 
 
 def _states_named(names: Sequence[str]) -> set[str]:
@@ -68,7 +72,7 @@ def _states_named(names: Sequence[str]) -> set[str]:
     if unknown := named - known - {"OPEN"}:
         fix = f"Use open (any unfinished state) or one of: {', '.join(sorted(known)).lower()}."
         raise CommandFailed("usage", f'Unknown state "{min(unknown).lower()}".', fix, Exit.USAGE)
-    return named | (known - TERMINAL if "OPEN" in named else set())
+    return {name if name in known else OPEN for name in named}
 
 
 def _check_sites(sites: Sequence[str], known: set[str]) -> None:

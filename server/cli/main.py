@@ -54,6 +54,11 @@ def run(arguments: Sequence[str]) -> int:
         )
     words = _normalized(list(arguments))
     try:
+        if words == ["version"]:  # parsing its options would import pydantic
+            from server.cli.version import version
+
+            version()
+            return Exit.OK
         result = _parser(())(args=words, prog_name="remit", standalone_mode=False)
     except typer.TyperException as error:
         return _misused(output, error)

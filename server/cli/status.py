@@ -150,7 +150,7 @@ def list_commands(
         questions, asked = ([], []) if site or state else await waiting(at, principal, home)
         stops = await frozen(at)
         shown = (
-            table(COLUMNS, matching, rows_of(views))
+            table(COLUMNS, rows_of(views))
             if views
             else line("No commands match." if site or state else "No commands yet.")
         )
