@@ -12,7 +12,7 @@ import json
 import os
 from collections.abc import Iterator
 from contextlib import contextmanager, suppress
-from dataclasses import asdict, dataclass, fields
+from dataclasses import asdict, dataclass
 from pathlib import Path
 from typing import Final
 
@@ -84,7 +84,7 @@ class HighWater:
             return None
         try:
             data = json.loads((self.home / FILE_NAME).read_bytes())
-            return Record(**{field.name: type(field.default)(data[field.name]) for field in fields(Record)})
+            return Record(**{name: type(default)(data[name]) for name, default in asdict(Record()).items()})
         except (OSError, ValueError, TypeError, KeyError):
             return None
 

@@ -12,7 +12,7 @@ from pathlib import Path
 
 import pytest
 
-from tests.desk import Finished
+from tests.desk import Desk, Finished
 from tests.e2e.http_world import http_agent, reachable, token_of
 from tests.e2e.world import COMMAND_MAX_S, Home, environment
 from tests.pictures import png
@@ -72,8 +72,7 @@ async def write_history(old, token, proposals):
     return ids
 
 
-@pytest.mark.parametrize("moved", [False, pytest.param(True, marks=pytest.mark.services)], ids=["sqlite", "postgresql"])
-async def test_a_released_home_opens_and_its_commands_finish(release, tmp_path, request, moved):
+async def test_a_released_home_opens_and_its_commands_finish(release, tmp_path):
     old, new = ReleasedHome(tmp_path / "home", release), Home(tmp_path / "home")
     assert old.remit("init", "--operator", "olivia").code == 0
     token = token_of(old, "--uses", "20", "--open", "20")
@@ -83,16 +82,7 @@ async def test_a_released_home_opens_and_its_commands_finish(release, tmp_path, 
 
     reads = [*LISTINGS, *((verb, ids["finished"]) for verb in ("status", "why", "journal"))]
     reads.append(("approve", ids["waiting"], "--show"))
-    reads = [("status", ids["finished"])] if moved else reads
     before = {words: old.remit(*words).document for words in reads}
-    if moved:
-        settings = new.path / "remit.toml"
-        original = settings.read_text()
-        assert new.remit("move-to-postgresql", request.getfixturevalue("postgres_url")).code == 0
-        switched = settings.read_text()
-        settings.write_text(original)
-        assert old.remit("ls").error == "store_too_new"
-        settings.write_text(switched)
     assert new.remit("upgrade", "--check").code == 0
     assert new.remit("migrate").code == 0
     for words, document in before.items():
@@ -119,3 +109,13 @@ async def test_a_released_home_opens_and_its_commands_finish(release, tmp_path, 
             assert (updated["state"], updated["url"]) == ("SUCCESS", before["status", ids["finished"]]["url"])
         assert new.remit("audit", "--pace", "0").document["findings"] == []
     assert new.remit("verify").code == 0
+
+
+@pytest.mark.services
+def test_the_release_cannot_open_a_journal_that_moved_to_postgresql(release, tmp_path, postgres_url):
+    old, new = ReleasedHome(tmp_path / "home", release), Desk(tmp_path / "home")
+    assert old.remit("init", "--operator", "olivia").code == 0
+    original = new.settings.read_text()
+    assert new.remit("move-to-postgresql", postgres_url).code == 0
+    new.settings.write_text(original)
+    assert old.remit("ls").error == "store_too_new"

@@ -176,6 +176,21 @@ async def test_a_new_worker_notices_a_promoted_lagging_standby(pg, hosts):
     assert hosts.sent() == (1, 1)
 
 
+async def test_archive_recovery_of_a_synchronous_cluster_is_a_restore(pg, hosts):
+    await hosts.install(url_of(pg))
+    standby = pg.standby(synchronous=True)
+    await hosts.start("a")
+    base_backup(pg)
+    pg.crash()
+    standby.crash()
+    (pg.spare.folder / "data/recovery.signal").touch(mode=0o644)
+    shutil.chown(pg.spare.folder / "data/recovery.signal", pg.spare.folder.owner())
+    (pg.spare.folder / "data/postgresql.auto.conf").write_text("restore_command = 'false'")
+    pg.spare.start()
+    pg.spare._wait_for("SELECT NOT pg_is_in_recovery()")
+    assert await (await hosts.start("empty-disk")).is_frozen()
+
+
 async def test_a_failover_among_mixed_standbys_needs_every_worker(pg, hosts, monkeypatch):
     await hosts.install(url_of(pg))
     other = pg.standby()
