@@ -14,10 +14,11 @@ from execution.admission.history import Standing, standing_of
 from execution.catalog import Catalog
 from execution.core.command import Command, Saga
 from execution.core.identity import ARTICLE, workflow_id
-from execution.core.states import TERMINAL, Blocker
+from execution.core.states import TERMINAL, ApprovalState, Blocker
 from execution.store import objects, registry
 from execution.store.connection import Connection
 from execution.views.articles import CACHE_UNKNOWN, gaps
+from execution.views.outages import waiting_for_system
 from execution.views.summary import fold
 
 
@@ -34,11 +35,13 @@ class Content(StrEnum):
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class UnderWay:
-    """An unfinished command on the article."""
+    """An unfinished command on the article. `waiting_for` names an unavailable system."""
 
     command_id: str
     version: int
     state: str
+    approved: bool = False
+    waiting_for: str | None = None
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -96,8 +99,15 @@ def _article(conn: Connection, catalog: Catalog, tenant: str, site: str, object_
 
 def _under_way(conn: Connection, catalog: Catalog, root: Command) -> UnderWay:
     saga = registry.load_saga(conn, root.command_id)
-    word = fold(saga, catalog.like(root.command_type, root.definition_version), None).word
-    return UnderWay(command_id=root.command_id, version=root.object_version, state=word)
+    definition = catalog.like(root.command_type, root.definition_version)
+    outage = waiting_for_system(saga, definition)
+    return UnderWay(
+        command_id=root.command_id,
+        version=root.object_version,
+        state=fold(saga, definition, None).word,
+        approved=any(each.state in (ApprovalState.APPROVED, ApprovalState.CONSUMED) for each in saga.approvals[-1:]),
+        waiting_for=outage.system if outage else None,
+    )
 
 
 def _standing(standing: Standing, saga: Saga) -> Content:

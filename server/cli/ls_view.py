@@ -44,8 +44,8 @@ async def listing(
     _check_sites(repeated(site), {*at.config.settings.site, *(each.site for each in found)})
     documents = [_document(each) for each in found]
     rows = [
-        (d["site"], d["article_id"], d["content"], d["version"], d["since"], d["url"], _coming(d["under_way"]))
-        for d in documents
+        (d["site"], d["article_id"], d["content"], d["version"], d["since"], d["url"], _coming(article))
+        for d, article in zip(documents, found, strict=True)
     ]
     return {"articles": documents}, table(_ARTICLE_COLUMNS, rows) if rows else line("No articles yet.")
 
@@ -81,8 +81,13 @@ def _check_sites(sites: Sequence[str], known: set[str]) -> None:
         raise CommandFailed("unknown_site", f'Unknown site "{min(unknown)}".', fix, Exit.USAGE)
 
 
-def _coming(under_way: list[dict[str, Any]]) -> str | None:
-    return ", ".join(f"v{each['version']} {each['state']} {each['command_id']}" for each in under_way) or None
+def _coming(article: Article) -> str | None:
+    described = (
+        f"v{each.version} {each.state} {each.command_id}"
+        + (f" ({'approved, ' * each.approved}waiting for {each.waiting_for})" if each.waiting_for else "")
+        for each in article.under_way
+    )
+    return ", ".join(described) or None
 
 
 def _document(article: Article) -> dict[str, Any]:

@@ -75,7 +75,7 @@ async def test_an_update_shows_its_changed_words_and_objects_of_every_kind_are_l
     assert listed(await olivia.get("/objects")) == [service, update]
 
 
-async def test_an_outage_is_shown_until_it_ends(world, olivia):
+async def test_an_outage_is_shown_until_it_ends(world, office, olivia):
     assert "wordpress/blog no recent writes" in text(await olivia.get("/systems"))
     command_id = await world.until_approval()
     await world.approve(command_id)
@@ -84,6 +84,7 @@ async def test_an_outage_is_shown_until_it_ends(world, olivia):
     assert "wordpress/blog is unavailable" in text(await olivia.get("/"))
     assert "1 step waiting" in text(await olivia.get("/systems"))
     assert re.search("approved, publication pending .* Waiting for wordpress/blog", text(await olivia.get("/objects")))
+    assert "approved, waiting for wordpress/blog" in (await office.asks("ls", "--articles", as_json=False)).stdout
     world.sandbox.faults.clear()
     world.clock.move_on(200)
     assert (await world.settle(command_id)).live
