@@ -156,6 +156,7 @@ class Installation:
             ids=self.ids,
             stop=stop,
             offers=offers_of(self.catalog, settings.grants()),
+            is_running=self.status.is_running,
             settings=settings,
         )
 

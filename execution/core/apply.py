@@ -11,6 +11,7 @@ from execution.core.decide import Decision, StepState
 from execution.core.definition import Action, ApprovalGate, CheckGate, OnRefused, P, SagaDefinition, Step
 from execution.core.duplicates import is_beside
 from execution.core.events import Fact, canonical
+from execution.core.frozen import evolved
 from execution.core.next_action import DecisionContext, open_review
 from execution.core.outage import attempts_lost_to_outage, outage_s
 from execution.core.outcomes import (
@@ -50,8 +51,10 @@ def step_of(definition: SagaDefinition[Any], saga: Saga, row: Command) -> Step[A
 
 def gate_of(definition: SagaDefinition[P], name: str) -> ApprovalGate[P] | None:
     """The approval of that name, or that guards the step of that name."""
-    gates = (part for part in definition.parts if isinstance(part, ApprovalGate))
-    return next((gate for gate in gates if name in (gate.name, gate.guards, *gate.covers)), None)
+    for part in definition.parts:
+        if isinstance(part, ApprovalGate) and name in (part.name, part.guards, *part.covers):
+            return part
+    return None
 
 
 def action_of(definition: SagaDefinition[Any], saga: Saga, row: Command) -> Action[Any]:
@@ -82,8 +85,10 @@ def landed_receipt(saga: Saga, row: Command) -> Receipt | None:
     """Return the step's receipt, from its row or from an attempt that a late result settled."""
     if row.receipt:
         return receipt_of(row.receipt)
-    landed = [a.receipt for a in saga.attempts_of(row.command_id) if a.settlement is Settlement.LANDED and a.receipt]
-    return receipt_of(landed[0]) if landed else None
+    for attempt in saga.attempts:
+        if attempt.command_id == row.command_id and attempt.settlement is Settlement.LANDED and attempt.receipt:
+            return receipt_of(attempt.receipt)
+    return None
 
 
 def standing(
@@ -173,7 +178,8 @@ def settle_answer(draft: UnitOfWork, attempt: Attempt, answer: Answer, *, late: 
         case Landed(receipt=receipt):
             text = receipt_json(receipt)
             landed = Settlement.OPEN if late and is_beside(draft.row(command_id), receipt) else Settlement.LANDED
-            draft.put_attempt(replace(attempt, settlement=landed, settled_at_ms=now, receipt=canonical(text)))
+            settled = {"settlement": landed, "settled_at_ms": now, "receipt": canonical(text)}
+            draft.put_attempt(evolved(attempt, settled))
             draft.note(command_id, Fact.LATE_ANSWER if late else Fact.RECEIPT_RECORDED, body | {"receipt": text})
         case Unsent(code=code):
             draft.put_attempt(replace(attempt, settlement=Settlement.UNSENT, settled_at_ms=now, code=code))

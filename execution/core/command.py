@@ -2,9 +2,6 @@
 
 A `Saga` is loaded and committed as one aggregate. Every commit raises the root's `version`, so a concurrent write makes
 the commit fail and the owner reload. Times are Unix milliseconds on the store's clock.
-
-Rows do not use slots: they are copied at every step, and copying a dictionary takes a tenth of the time of a
-constructor call.
 """
 
 from __future__ import annotations
@@ -12,12 +9,14 @@ from __future__ import annotations
 import hashlib
 import json
 from collections.abc import Iterable, Mapping
-from dataclasses import dataclass, field, fields, replace
+from dataclasses import dataclass, field, replace
 from functools import lru_cache
 from itertools import takewhile, zip_longest
-from typing import Any, Final, NamedTuple, TypeAlias
+from typing import Any, NamedTuple, TypeAlias
 
 from execution.core.events import canonical
+from execution.core.frozen import evolved as evolved
+from execution.core.frozen import fast_init
 from execution.core.outcomes import Receipt
 from execution.core.states import (
     TERMINAL,
@@ -34,6 +33,7 @@ from execution.core.states import (
 )
 
 
+@fast_init
 @dataclass(frozen=True, kw_only=True)
 class Command:
     """A registry row: a saga's root, a step, a gate or a compensation.
@@ -130,22 +130,9 @@ class Command:
 
     @property
     def blocked_by(self) -> frozenset[Blocker]:
+        if not self.blockers:
+            return frozenset()
         return frozenset(Blocker(name) for name in self.blockers.split(",") if name)
-
-
-_COLUMNS: Final = frozenset(column.name for column in fields(Command))
-
-
-def evolved(row: Command, changes: Mapping[str, Any]) -> Command:
-    """The row with those columns changed: `dataclasses.replace` without running the constructor, on the hot path.
-
-    Raises TypeError for a column that a command does not have.
-    """
-    if not _COLUMNS.issuperset(changes):
-        raise TypeError(f"not columns of a command: {sorted(set(changes) - _COLUMNS)}")
-    new = object.__new__(Command)
-    vars(new).update(vars(row), **changes)
-    return new
 
 
 def blockers_text(blockers: Iterable[Blocker]) -> str:
@@ -153,6 +140,7 @@ def blockers_text(blockers: Iterable[Blocker]) -> str:
     return ",".join(sorted(blocker.value for blocker in set(blockers)))
 
 
+@fast_init
 @dataclass(frozen=True, kw_only=True)
 class Attempt:
     """One attempt at a step, committed before any byte is sent.
@@ -260,7 +248,8 @@ def _undoes(row: Command) -> bool:
     return row.kind is Kind.COMPENSATION
 
 
-@dataclass(frozen=True, slots=True, kw_only=True)
+@fast_init
+@dataclass(frozen=True, kw_only=True)
 class Saga:
     """The aggregate: `root` plus `members` in position order, attempts and approvals in creation order."""
 
@@ -368,7 +357,8 @@ class Due(NamedTuple):
     tenant: str
 
 
-@dataclass(frozen=True, slots=True, kw_only=True)
+@fast_init
+@dataclass(frozen=True, kw_only=True)
 class Context:
     """Everything that a forward, observe, verify or check function may read: frozen parameters and earlier receipts.
 

@@ -16,6 +16,7 @@ from typing import Any, assert_never
 
 from execution.core.definition import OnRefused
 from execution.core.duplicates import counted
+from execution.core.frozen import fast_init
 from execution.core.outage import backoff_s, is_misconfigured, is_outage
 from execution.core.outcomes import (
     Absent,
@@ -36,7 +37,8 @@ from execution.core.states import EffectClass, Repeat, ReviewKind
 from execution.core.transitions import Trigger as T
 
 
-@dataclass(frozen=True, slots=True, kw_only=True)
+@fast_init
+@dataclass(frozen=True, kw_only=True)
 class StepState:
     """What the decisions need to know about a step.
 
@@ -86,7 +88,8 @@ class StepState:
         return refused.failure is FailureClass.TRANSIENT or (self.window_open and is_misconfigured(refused.code))
 
 
-@dataclass(frozen=True, slots=True, kw_only=True)
+@fast_init
+@dataclass(frozen=True, kw_only=True)
 class Decision:
     """What to commit next.
 

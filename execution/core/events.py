@@ -13,6 +13,7 @@ from dataclasses import dataclass
 from enum import StrEnum
 from typing import Any, Final
 
+from execution.core.frozen import fast_init
 from execution.core.transitions import Trigger
 
 GENESIS: Final = "0" * 64
@@ -70,7 +71,8 @@ _ENCODER: Final = json.JSONEncoder(
 )
 
 
-@dataclass(frozen=True, slots=True, kw_only=True)
+@fast_init
+@dataclass(frozen=True, kw_only=True)
 class Event:
     """One link of a command's chain. `at_ms`: the store's clock in Unix milliseconds; `body`: canonical JSON text."""
 
@@ -91,7 +93,13 @@ def canonical(value: Any) -> str:
 
 def chain_hash(prev_hash: str, command_id: str, seq: int, type_: str, actor: str, at_ms: int, body: str) -> str:
     """The hash of one event over its stored fields (hex SHA-256)."""
-    return hashlib.sha256(length_prefixed(prev_hash, command_id, str(seq), type_, actor, str(at_ms), body)).hexdigest()
+    number, at = str(seq), str(at_ms)
+    text = (  # `length_prefixed`, written out because it runs for every event
+        f"{len(prev_hash)}:{prev_hash}{len(command_id)}:{command_id}{len(number)}:{number}{len(type_)}:{type_}"
+        f"{len(actor)}:{actor}{len(at)}:{at}{len(body)}:{body}"
+    )
+    data = text.encode() if text.isascii() else length_prefixed(prev_hash, command_id, number, type_, actor, at, body)
+    return hashlib.sha256(data).hexdigest()
 
 
 def length_prefixed(*parts: str) -> bytes:
@@ -107,7 +115,7 @@ def link(
 ) -> Event:
     """The next event of a chain."""
     text = canonical(body) if body else NOTHING_SAID
-    digest = chain_hash(prev_hash, command_id, seq, type_.value, actor, at_ms, text)
+    digest = chain_hash(prev_hash, command_id, seq, type_._value_, actor, at_ms, text)
     return Event(
         command_id=command_id,
         seq=seq,

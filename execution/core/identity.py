@@ -16,6 +16,7 @@ from typing import Any, Final
 
 from execution.core import kinds
 from execution.core.events import canonical, length_prefixed
+from execution.core.frozen import fast_init
 
 FINGERPRINT_ALGORITHM: Final = "f1"
 """Prefix of every fingerprint; a new way of computing them gets a new prefix, so that old ones stay comparable."""
@@ -32,7 +33,8 @@ def _base32(digest: bytes, chars: int) -> str:
     return base64.b32encode(kept).decode().lower()[:chars]
 
 
-@dataclass(frozen=True, slots=True, kw_only=True)
+@fast_init
+@dataclass(frozen=True, kw_only=True)
 class BusinessKey:
     """Identifies a business effect. `generation` is empty, or the `#…` suffix of a deliberate repeat."""
 

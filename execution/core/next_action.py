@@ -8,6 +8,7 @@ from typing import Any, Final
 
 from execution.core.command import Command, Review, Saga
 from execution.core.events import Fact, canonical
+from execution.core.frozen import fast_init
 from execution.core.outcomes import NO_BASE
 from execution.core.states import Blocker, EffectClass, ReviewKind, State, Verdict
 from execution.core.transitions import Trigger
@@ -74,7 +75,8 @@ def no_evidence(command_id: str) -> Mapping[str, str]:
     return {}
 
 
-@dataclass(frozen=True, slots=True, kw_only=True)
+@fast_init
+@dataclass(frozen=True, kw_only=True)
 class DecisionContext:
     """The time, throttle state and settings that the pure core needs.
 
@@ -262,7 +264,7 @@ VERDICTS: Final[dict[ReviewKind, tuple[str, ...]]] = {
 
 
 def forward_rows(saga: Saga) -> tuple[Command, ...]:
-    return tuple(row for row in saga.members if row.compensates is None)
+    return tuple([row for row in saga.members if row.compensates is None])
 
 
 def to_compensate(saga: Saga) -> tuple[Command, ...]:

@@ -118,7 +118,7 @@ def _advance_saga(draft: UnitOfWork, definition: SagaDefinition[Any], at: Decisi
 
 def _forward(draft: UnitOfWork, definition: SagaDefinition[Any], at: DecisionContext) -> Next:
     due: list[int | None] = []
-    for row in forward_rows(draft.saga):
+    for row in forward_rows(draft.saga) if draft.saga.reviews else ():
         if answered_late(draft.saga, row):
             close_reviews(draft, row.command_id, "answered_late")
             draft.move(row.command_id, Trigger.ANSWERED_LATE, next_check_at_ms=at.now_ms)

@@ -24,6 +24,8 @@ PIVOT_RECHECK_LAST_MS: Final = 3_600_000
 def watch(draft: UnitOfWork, at: DecisionContext) -> Next:
     """Recheck an ended saga and free its locks once all attempts are settled. Unknown quiescence opens a review."""
     for row in draft.saga.members:
+        if not draft.saga.open_attempts(row.command_id):
+            continue
         if _stands_under_its_key(draft.saga, row) and not at.shared(row.command_id):
             settle_quiet(draft, row.command_id)
     doubtful = [row for row in draft.saga.members if draft.saga.open_attempts(row.command_id)]

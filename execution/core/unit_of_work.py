@@ -11,12 +11,14 @@ from dataclasses import dataclass
 from operator import attrgetter
 from typing import Any, Generic, TypeVar
 
-from execution.core.command import Approval, Attempt, Command, Review, Saga, blockers_text, evolved
+from execution.core.command import Approval, Attempt, Command, Review, Saga, blockers_text
 from execution.core.events import GENESIS, Event, EventType, Fact, link
+from execution.core.frozen import evolved, fast_init
 from execution.core.states import TERMINAL, Blocker, Phase, State
 from execution.core.transitions import Trigger, move
 
 T = TypeVar("T")
+_ATTEMPT_ID, _APPROVAL_ID, _REVIEW_ID = map(attrgetter, ("attempt_id", "approval_id", "review_id"))
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -38,7 +40,8 @@ class Authorization:
     in_window: bool = False
 
 
-@dataclass(frozen=True, slots=True, kw_only=True)
+@fast_init
+@dataclass(frozen=True, kw_only=True)
 class Fence:
     """The conditions checked, along with row versions, in the transaction that writes an attempt.
 
@@ -70,7 +73,8 @@ class Fence:
     """What the approval must match instead of `request_digest`, if it binds the plan (`ApprovalGate.covers`)."""
 
 
-@dataclass(frozen=True, slots=True, kw_only=True)
+@fast_init
+@dataclass(frozen=True, kw_only=True)
 class Unit:
     """Everything that one transaction writes, all or none.
 
@@ -104,19 +108,18 @@ class UnitOfWork:
 
     def __init__(self, saga: Saga, *, actor: str, now_ms: int, opening: bool = False) -> None:
         self._before = {row.command_id: row for row in (saga.root, *saga.members)}
-        self._rows = dict(self._before)
+        self._rows = self._before.copy()  # the root, then the members in order
         self._changes: dict[str, dict[str, Any]] = {}
         self._touched: dict[str, set[str]] = {}
         self._chains: dict[str, tuple[int, str]] = {}
-        self._order = [row.command_id for row in saga.members]
         self._root_id = saga.root.command_id
         self._actor = actor
         self.now_ms = now_ms
         self._events: list[Event] = []
-        self._new: list[str] = [row.command_id for row in (saga.root, *saga.members)] if opening else []
-        self._attempts = _Beside(saga.attempts, attrgetter("attempt_id"))
-        self._approvals = _Beside(saga.approvals, attrgetter("approval_id"))
-        self._reviews = _Beside(saga.reviews, attrgetter("review_id"))
+        self._new: list[str] = list(self._rows) if opening else []
+        self._attempts = _Beside(saga.attempts, _ATTEMPT_ID)
+        self._approvals = _Beside(saga.approvals, _APPROVAL_ID)
+        self._reviews = _Beside(saga.reviews, _REVIEW_ID)
         self._outbox: list[str] = []
         self._locks_take: tuple[str, ...] = ()
         self._locks_free = False
@@ -129,10 +132,10 @@ class UnitOfWork:
         if self._saga is None:
             for command_id in tuple(self._changes):
                 self.row(command_id)
-            rows = self._rows
+            rows = tuple(self._rows.values())
             self._saga = Saga(
-                root=rows[self._root_id],
-                members=tuple([rows[command_id] for command_id in self._order]),
+                root=rows[0],
+                members=rows[1:],
                 attempts=self._attempts.now,
                 approvals=self._approvals.now,
                 reviews=self._reviews.now,
@@ -151,8 +154,8 @@ class UnitOfWork:
 
     def row(self, command_id: str) -> Command:
         """Return a row with the pending changes applied."""
-        changes = self._changes.pop(command_id, None)
-        if changes is not None:
+        if command_id in self._changes:
+            changes = self._changes.pop(command_id)
             self._touched.setdefault(command_id, set()).update(changes)
             self._rows[command_id] = evolved(self._rows[command_id], changes)
         return self._rows[command_id]
@@ -160,13 +163,15 @@ class UnitOfWork:
     def add_command(self, row: Command) -> None:
         """Add a member row, such as a compensation."""
         self._rows[row.command_id] = row
-        self._order.append(row.command_id)
         self._new.append(row.command_id)
         self._saga = None
 
     def set(self, command_id: str, **columns: Any) -> None:
         """Change columns of a row without an event (times, leases, counters)."""
-        self._changes.setdefault(command_id, {}).update(columns)
+        if command_id in self._changes:
+            self._changes[command_id].update(columns)
+        else:
+            self._changes[command_id] = columns
         self._saga = None
 
     def note(self, command_id: str, type_: EventType, body: dict[str, Any] | None = None) -> None:
@@ -261,7 +266,7 @@ class UnitOfWork:
             self.set(command_id, chain_seq=seq, chain_head=head)
         cas, changed = [], []
         changing = {self._root_id, *self._changes, *self._touched}.difference(self._new)
-        for command_id in [name for name in (self._root_id, *self._order) if name in changing]:
+        for command_id in filter(changing.__contains__, self._before):
             expected = self._before[command_id].version
             self.set(command_id, version=expected + 1)
             cas.append((self.row(command_id), expected))
@@ -273,7 +278,7 @@ class UnitOfWork:
             root_id=self._root_id,
             cas=tuple(cas),
             changed=tuple(changed),
-            new_commands=tuple(self.row(command_id) for command_id in self._new),
+            new_commands=tuple(map(self.row, self._new)),
             events=tuple(self._events),
             new_attempts=new_attempts,
             attempts=attempts,
@@ -306,7 +311,7 @@ class _Beside(Generic[T]):
     def put(self, row: T) -> None:
         """Insert or replace a row."""
         self._put[self._id(row)] = row
-        self.now = tuple(({self._id(known): known for known in self.now} | {self._id(row): row}).values())
+        self.now = tuple(({self._id(known): known for known in self._before} | self._put).values())
 
     def split(self) -> tuple[tuple[T, ...], tuple[T, ...]]:
         """Return the inserted rows and the updated rows."""

@@ -129,6 +129,8 @@ class Windows:
 
     def closed(self, at_ms: int) -> Closed | None:
         """Return the current freeze and its end, or None if no window is active."""
+        if not self.every:
+            return None
         until, zone = _instant(at_ms), None
         for _ in range(HOPS_MAX):
             spans = [(one.after(until), one.zone) for one in self.every]

@@ -317,7 +317,8 @@ def _write_ahead(
     _check_time(drive, draft, attempt, word)
     now_ms = max(draft.now_ms, attempt.fenced_at_ms)  # a clock set back must not revive an expired grant
     draft.fence = fence_for(draft.saga, row, drive.definition, attempt, now_ms, policy_hash, spacing_s, word)
-    draft.fence = replace(draft.fence, remembered=drive.env.restraints.among(draft.fence.scopes))
+    if remembered := drive.env.restraints.among(draft.fence.scopes):
+        draft.fence = replace(draft.fence, remembered=remembered)
     least = drive.env.catalog.least(draft.root)
     check_approval(draft.saga, drive.definition, row, draft.fence, drive.env.approvers, least, by_rule)
     check_removal(drive, draft, row)

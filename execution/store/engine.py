@@ -5,6 +5,8 @@ On SQLite:
 * Write transactions begin IMMEDIATE, because a deferred one fails at once if another writer got there first.
 * `busy_timeout` is set before `journal_mode`, because switching to WAL may have to wait.
 * `synchronous` is FULL, because NORMAL loses acknowledged commits in a power cut.
+* `temp_store` is MEMORY, because savepoints would otherwise copy every changed page to a temporary file, which crash
+  recovery never reads.
 * Another application's database is rejected before the switch to WAL, which would modify it.
 """
 
@@ -159,8 +161,8 @@ def _writer_pragmas(dbapi: sqlite3.Connection, _: Any) -> None:
     if tables and not tables >= OURS:
         raise StoreUnusable("the database contains another application's tables", ANOTHER)
     _switch_to_wal(dbapi)
-    for pragma in ("PRAGMA synchronous=FULL", "PRAGMA foreign_keys=ON", "PRAGMA trusted_schema=OFF"):
-        dbapi.execute(pragma).close()
+    for setting in ("synchronous=FULL", "foreign_keys=ON", "trusted_schema=OFF", "temp_store=MEMORY"):
+        dbapi.execute(f"PRAGMA {setting}").close()
 
 
 def _switch_to_wal(dbapi: sqlite3.Connection) -> None:

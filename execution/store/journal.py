@@ -11,11 +11,12 @@ import json
 from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import dataclass
 from enum import StrEnum
+from functools import lru_cache
 from hashlib import sha256
 from itertools import groupby
 from typing import Any, Final
 
-from sqlalchemy import Connection, LargeBinary, Row, bindparam, case, cast, func, or_, select, text
+from sqlalchemy import Connection, LargeBinary, Row, bindparam, case, cast, false, func, or_, select, text
 
 from execution.core.events import GENESIS, Event, EventType, Fact, chain_hash
 from execution.core.states import State
@@ -95,8 +96,14 @@ def chain_of(conn: Connection, command_id: str) -> tuple[Event, ...]:
 
 def of_types(conn: Connection, command_id: str, types: Sequence[EventType]) -> tuple[Event, ...]:
     """A command's events of these types, in order."""
-    wanted = _events().where(E.command_id == command_id, E.type.in_([t.value for t in types])).order_by(E.seq)
-    return tuple(load_event(row) for row in conn.execute(wanted))
+    return tuple(map(load_event, _of_types(len(types)).rows(conn, command_id, *(each.value for each in types))))
+
+
+@lru_cache(maxsize=16)
+def _of_types(count: int) -> Query:
+    names = [f"type_{number}" for number in range(count)]
+    of_a_type = or_(false(), *(E.type == bindparam(name) for name in names))
+    return Query(_events().where(E.command_id == bindparam("command_"), of_a_type).order_by(E.seq), "command_", *names)
 
 
 def saga_chain(conn: Connection, root_id: str) -> tuple[Event, ...]:

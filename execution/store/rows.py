@@ -107,7 +107,7 @@ class Mapped(Generic[T]):
         except KeyError:
             raise damaged(f"a row of {self.table.name}", f"{name} has an invalid value") from None
         loaded = object.__new__(self._cls)  # every column was checked when the mapping was made
-        vars(loaded).update(values)
+        object.__setattr__(loaded, "__dict__", values)
         return loaded
 
 

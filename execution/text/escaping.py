@@ -18,7 +18,8 @@ _EMBEDDABLE: Final = re.compile(r"((?:^[^\S\n]*+|<p(?: [^>]*+)?>\s*+)https?:)/(?
 
 def escape_text(text: str) -> str:
     """Escape a title, excerpt or other prose. The site may curl quotes, but `--option` keeps its hyphens."""
-    return _OPTION.sub("-&#045;", _escape_markup(text))
+    escaped = _escape_markup(text)
+    return _OPTION.sub("-&#045;", escaped) if "--" in escaped else escaped
 
 
 def escape_code(text: str) -> str:
@@ -38,7 +39,7 @@ def escape_attribute(value: str) -> str:
 
 def prevent_embeds(html: str) -> str:
     """Stop WordPress from replacing a URL that starts a line or paragraph, which it does even in code."""
-    return _EMBEDDABLE.sub(r"\1&#047;", html)
+    return _EMBEDDABLE.sub(r"\1&#047;", html) if "://" in html else html
 
 
 def _escape_markup(text: str) -> str:

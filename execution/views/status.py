@@ -70,6 +70,13 @@ class StatusReader:
         """The command's saga (a step's id answers with its saga); None when there is none."""
         return await self._store.read(lambda conn: self._view(conn, command_id))
 
+    async def is_running(self, root_id: str) -> bool:
+        """Whether a worker holds the command and nothing blocks it. This reads one row, unlike `view`."""
+        root = await self._store.read(lambda conn: registry.find(conn, root_id))
+        if root is None or root.state is not State.RUNNING or root.lease_owner is None:
+            return False
+        return not root.blockers and not root.human_review_required
+
     async def by_key(self, tenant: str, idempotency_key: str) -> CommandView | None:
         """The newest generation of that key."""
 

@@ -107,8 +107,10 @@ class Tools:
         stop: asyncio.Event | None = None,
         offers: Sequence[Offer] = (),
         settings: Settings | None = None,
+        is_running: Callable[[str], Awaitable[bool]] | None = None,
     ) -> None:
         self.gateway = gateway
+        self._is_running = is_running
         self.deduplicated = 0
         self._previewer = previewer
         self._clock = clock
@@ -244,11 +246,14 @@ class Tools:
     async def _wait(self, view: CommandView, wait_s: int) -> CommandView:
         """Poll until the command ends, needs a person, or `wait_s` has passed."""
         deadline_s, pause_s = self._clock.awake_s() + wait_s, POLL_FIRST_S
+        running = False  # while a worker runs the command, the full status is built only when the wait ends
         while not settled(view) and (left_s := deadline_s - self._clock.awake_s()) > 0 and not self._stop.is_set():
             await self._pause(min(pause_s, left_s))
             pause_s = min(pause_s * 1.5, POLL_MAX_S)
-            view = await self.gateway.refreshed(view)
-        return view
+            running = self._is_running is not None and await self._is_running(view.command_id)
+            if not running:
+                view = await self.gateway.refreshed(view)
+        return await self.gateway.refreshed(view) if running else view
 
     async def _pause(self, seconds: float) -> None:
         try:

@@ -14,6 +14,7 @@ from enum import StrEnum
 from typing import Any, Final
 
 from execution.core.command import Context
+from execution.core.frozen import fast_init
 from execution.core.identity import BusinessKey, marker
 from execution.core.outcomes import REPLACES_VERSION, FailureClass, Unprepared
 from execution.ports import Article, Artifacts, Ports
@@ -45,7 +46,8 @@ class Mode(StrEnum):
     RECREATE = "recreate"
 
 
-@dataclass(frozen=True, slots=True, kw_only=True)
+@fast_init
+@dataclass(frozen=True, kw_only=True)
 class PublishParams:
     """The parameters of one publication.
 
@@ -137,7 +139,7 @@ class PublishParams:
     def of(cls, params: Mapping[str, Any]) -> PublishParams:
         """The typed view of stored parameters."""
         values = frozen_fields(cls, params)
-        frozen = {name: tuple(value) for name, value in values.items() if name in _TUPLES}
+        frozen = {name: tuple(values[name]) for name in _TUPLES if name in values}
         return cls(**{**values, **frozen, "mode": Mode(values["mode"])})
 
 
