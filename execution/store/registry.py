@@ -21,6 +21,8 @@ from execution.store.statements import Query
 T = TypeVar("T")
 C: Final = schema.COMMANDS.c
 ROOTS: Final = C.parent_id.is_(None)
+UNFINISHED: Final = C.state.in_(sorted(frozenset(State) - TERMINAL))
+"""Lists the states, because NOT IN cannot use an index."""
 PAGE_MAX: Final = 500
 GENERATIONS_MAX: Final = 1_000
 """How often one business effect may be repeated deliberately."""
@@ -165,7 +167,7 @@ def standing_still(
     """
     unwinding = C.state.in_((State.COMPENSATING.value, State.NEEDS_REVIEW.value))
     late = or_(C.next_check_at_ms.is_(None), C.next_check_at_ms < due_before_ms)
-    unfinished = and_(ROOTS, C.tenant == tenant, C.state.in_(sorted(frozenset(State) - TERMINAL)), C.command_id > after)
+    unfinished = and_(ROOTS, C.tenant == tenant, UNFINISHED, C.command_id > after)
     found = select(C.command_id).where(unfinished, or_(unwinding, late, ~_defined(definitions)))
     return tuple(conn.execute(found.order_by(C.command_id).limit(limit)).scalars())
 
@@ -230,7 +232,6 @@ class Filter:
     blocked: bool = False
     unfinished: bool = False
     since_ms: int | None = None
-    sites: tuple[str, ...] = ()
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -247,10 +248,12 @@ def page(
     """Roots, newest first, and where the next page begins (None: this was the last)."""
     limit = min(limit, PAGE_MAX)
     statement = select(schema.COMMANDS).where(ROOTS, *_conditions(wanted))
+    # Adding zero stops the planner from walking all roots by date when another index finds the few that match.
+    created = C.created_at_ms + 0 if wanted.unfinished or wanted.workflow_id else C.created_at_ms
     if after is not None:
-        older = and_(C.created_at_ms == after.created_at_ms, C.command_id < after.command_id)
-        statement = statement.where(or_(C.created_at_ms < after.created_at_ms, older))
-    statement = statement.order_by(C.created_at_ms.desc(), C.command_id.desc()).limit(limit + 1)
+        older = and_(created == after.created_at_ms, C.command_id < after.command_id)
+        statement = statement.where(or_(created < after.created_at_ms, older))
+    statement = statement.order_by(created.desc(), C.command_id.desc()).limit(limit + 1)
     found = tuple(COMMAND.load(row) for row in conn.execute(statement))
     if len(found) <= limit:
         return found, None
@@ -297,11 +300,9 @@ def pending_approvals(conn: Connection, limit: int = PAGE_MAX) -> tuple[Approval
 
 def roots_in_doubt(conn: Connection, tenant: str, limit: int = PAGE_MAX) -> tuple[str, ...]:
     """Return the roots that have a step with an unknown outcome, oldest first."""
-    doubtful = select(_STEPS.c.root_id).where(_STEPS.c.state.in_(sorted(IN_DOUBT)))
-    unfinished = and_(C.tenant == tenant, ROOTS, C.state.not_in(sorted(TERMINAL)), C.command_id.in_(doubtful))
-    return tuple(
-        row[0] for row in conn.execute(select(C.command_id).where(unfinished).order_by(C.command_id).limit(limit))
-    )
+    doubtful = select(func.count()).where(_STEPS.c.root_id == C.command_id, _STEPS.c.state.in_(sorted(IN_DOUBT)))
+    roots = select(C.command_id).where(C.tenant == tenant, ROOTS, UNFINISHED, doubtful.scalar_subquery() > 0)
+    return tuple(sorted(conn.scalars(roots))[:limit])
 
 
 def find_review(conn: Connection, review_id: str) -> Review | None:
@@ -389,8 +390,9 @@ def _conditions(wanted: Filter) -> list[ColumnElement[bool]]:
     exact = {
         C.tenant: wanted.tenant,
         C.workflow_id: wanted.workflow_id,
-        C.decision_id: wanted.decision_id,
-        C.principal: wanted.principal,
+        # Unfinished roots are found by their state. These two indexes would read the whole history of an agent.
+        C.decision_id + "" if wanted.unfinished else C.decision_id: wanted.decision_id,
+        C.principal + "" if wanted.unfinished else C.principal: wanted.principal,
         C.command_type: wanted.command_type,
         C.object_id: wanted.object_id,
         C.site: wanted.site,
@@ -398,12 +400,10 @@ def _conditions(wanted: Filter) -> list[ColumnElement[bool]]:
     conditions: list[ColumnElement[bool]] = [column == value for column, value in exact.items() if value is not None]
     if wanted.states:
         conditions.append(C.state.in_(sorted(wanted.states)))
-    if wanted.sites:
-        conditions.append(C.site.in_(wanted.sites))
     if wanted.blocked:
         conditions.append(C.blockers != "")
     if wanted.unfinished:
-        conditions.append(C.state.not_in(sorted(TERMINAL)))
+        conditions.append(UNFINISHED)
     if wanted.since_ms is not None:
         conditions.append(C.created_at_ms >= wanted.since_ms)
     return conditions

@@ -530,7 +530,7 @@ async def _live(at: Installation, saga: Saga, subject: Mapping[str, Any]) -> Liv
     root, rebased = saga.root, _rebased_on(saga)
     if root.object_kind != ARTICLE or subject.get("target", {}).get("mode") == "recreate":
         return None
-    wanted = Filter(tenant=root.tenant, site=root.site, object_id=root.object_id)
+    wanted = Filter(tenant=root.tenant, workflow_id=root.workflow_id)
     views = [view for view in await at.status.listed(wanted, 100) if view.live and view.command_id != root.command_id]
     newest = max(views, key=lambda view: view.object_version, default=None)
     known = await at.status.saga(newest.command_id) if newest is not None else None
