@@ -8,7 +8,7 @@ import sys
 import tempfile
 from pathlib import Path
 
-from tests.benchmarks import overhead, publication, rendering, serving, throughput
+from tests.benchmarks import large_registry, overhead, publication, rendering, scaling, serving, throughput
 from tests.benchmarks.baselines import Unavailable
 from tests.benchmarks.measure import fsync_ms
 
@@ -16,6 +16,9 @@ SECTIONS = {
     "publication": publication.report,
     "sqlite": throughput.on_sqlite,
     "postgresql": throughput.on_postgresql,
+    "workers": scaling.report,
+    "registry": large_registry.views,
+    "memory": large_registry.memory,
     "overhead": overhead.report,
     "gateway": serving.report,
     "rendering": lambda _: rendering.report(),
