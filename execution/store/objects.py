@@ -6,7 +6,6 @@ from dataclasses import dataclass
 
 from sqlalchemy import Connection, select
 
-from execution.store import schema
 from execution.store.registry import ROOTS, C
 
 
@@ -21,13 +20,16 @@ class Object:
 
 def newest(conn: Connection, tenant: str, kind: str, *, site: str | None = None, limit: int) -> tuple[Object, ...]:
     """Return the most recently active objects of this kind, newest first."""
-    other = schema.COMMANDS.alias("other").c
-    same = (other.parent_id.is_(None), other.tenant == C.tenant, other.workflow_id == C.workflow_id)
-    # Adding zero makes the subquery use the workflow index.
-    latest = select(other.command_id).where(*same).order_by((other.created_at_ms + 0).desc(), other.command_id).limit(1)
-    wanted = select(C.site, C.object_id, C.created_at_ms.label("newest_ms"))
-    wanted = wanted.where(ROOTS, C.tenant == tenant, C.object_kind == kind, C.command_id.in_(latest))
+    wanted = select(C.site, C.object_id, C.created_at_ms).where(ROOTS, C.tenant == tenant, C.object_kind == kind)
     if site is not None:
         wanted = wanted.where(C.site == site)
-    ordered = wanted.order_by(C.created_at_ms.desc(), C.site, C.object_id).limit(limit)
-    return tuple(Object(**row._mapping) for row in conn.execute(ordered))
+    wanted, size = wanted.order_by(C.created_at_ms.desc(), C.site, C.object_id), limit
+    found: dict[tuple[str, str], Object] = {}
+    while len(found) < limit:  # GROUP BY would read the whole history
+        size *= 4
+        rows = conn.execute(wanted.limit(size)).all()
+        for place, object_id, created_ms in rows:
+            found.setdefault((place, object_id), Object(site=place, object_id=object_id, newest_ms=created_ms))
+        if len(rows) < size:
+            break
+    return tuple(found.values())[:limit]

@@ -27,6 +27,8 @@ C: Final = schema.COMMANDS.c
 D: Final = schema.DECISIONS.c
 R: Final = schema.REVIEWS.c
 _PENDING: Final = A.state == ApprovalState.PENDING.value
+_TENANT: Final = (C.tenant + "").label("tenant")
+"""An expression has no index, so a join starts from the few open items instead of the tenant's whole history."""
 _ONE_YES: Final = '"approvals":1,'
 """Matches subjects that need one approver. A title cannot forge it, because its quotes are escaped."""
 _ASKED: Final = union_all(
@@ -39,7 +41,7 @@ _ASKED: Final = union_all(
     select(R.kind, R.root_id, R.opened_at_ms, literal(False)).where(R.closed_at_ms.is_(None), R.verdict.is_(None)),
 ).subquery("asked")
 _EVERY: Final = union_all(
-    select(schema.REVIEWS, C.tenant, C.command_type.label("step"), C.site, C.object_id, C.object_version).join(
+    select(schema.REVIEWS, _TENANT, C.command_type.label("step"), C.site, C.object_id, C.object_version).join(
         schema.COMMANDS, C.command_id == R.command_id
     ),
     orphans.AS_QUESTIONS,
@@ -219,7 +221,7 @@ def alike(conn: Connection, tenant: str, *, after_ms: int, until_ms: int) -> tup
         )
         .join_from(_ASKED, schema.COMMANDS, C.command_id == q.root_id)
         .outerjoin(schema.DECISIONS, D.decision_id == C.decision_id)
-        .where(C.tenant == tenant, or_(q.asked != APPROVAL, C.ending.is_(None)))
+        .where(tenant == _TENANT, or_(q.asked != APPROVAL, C.ending.is_(None)))
         .group_by(*same, D.risk_class)
         .order_by(func.min(q.at_ms), func.min(q.root_id))
         .limit(ALIKE_MAX)
@@ -257,7 +259,7 @@ def awaiting(conn: Connection, tenant: str, chosen: Chosen, limit: int) -> tuple
     own += [C.site.in_(chosen.sites)] if chosen.sites else []
     wanted = select(C.command_id).join(schema.APPROVALS, A.root_id == C.command_id)
     wanted = wanted.outerjoin(schema.DECISIONS, D.decision_id == C.decision_id)
-    wanted = wanted.where(C.tenant == tenant, _PENDING, C.ending.is_(None), *own)
+    wanted = wanted.where(tenant == _TENANT, _PENDING, C.ending.is_(None), *own)
     if chosen.requested_after_ms is not None:
         wanted = wanted.where(A.requested_at_ms > chosen.requested_after_ms)
     routine = case((D.risk_class == RiskClass.LOW.value, 0), else_=1)

@@ -55,7 +55,7 @@ def _home(path, url=None):
 
 
 def home_with_history(path, rows, url=None):
-    """Return a home with that many rows of finished commands and a few pending approvals, and one ID of each."""
+    """Return a home with that many finished rows, a review and some approvals; then a finished and a waiting ID."""
     home = _home(path, url)
 
     async def publish():
@@ -65,6 +65,8 @@ def home_with_history(path, rows, url=None):
                 assert (await client.settled(each))["state"] == "AWAITING_APPROVAL"
             home.approve(ids[0])
             assert (await client.settled(ids[0]))["state"] == "SUCCESS"
+            broken = await client.propose(content="![Beans](beans.png)")
+            assert (await client.settled(broken["command_id"]))["state"] == "NEEDS_REVIEW"
             return ids
 
     done, waiting = asyncio.run(publish())

@@ -35,8 +35,8 @@ def copy_saga(journal, root_id, rows=None, *, copies=None, first=1):
 
 def _copied(column, name, number):
     digits = sa.cast(number + 10_000_000, sa.Text)
-    if column.name in ("command_id", "root_id", "parent_id", "approval_id", "owner"):
+    if column.name in ("command_id", "root_id", "parent_id", "approval_id", "workflow_id", "owner"):
         return sa.func.replace(column, "_", "_" + digits)
-    if column.name in ("object_id", "workflow_id", "idempotency_key", "target_resource", "resource", "params"):
+    if column.name in ("object_id", "idempotency_key", "target_resource", "resource", "params"):
         return sa.func.replace(column, name, name + digits)
     return column - number * 1000 if column.name == "created_at_ms" else column
