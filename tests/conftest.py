@@ -3,6 +3,7 @@
 import os
 import uuid
 from collections.abc import Iterator
+from contextlib import nullcontext
 
 import pytest
 from hypothesis import HealthCheck, settings
@@ -12,6 +13,7 @@ from tests.services import Mailbox, WordPress, missing_services, smtp_server, wo
 from tests.suites import ALSO_ON_POSTGRESQL, is_slow
 from tests.testbeds.fault_proxy import FaultProxy, fault_proxy_before
 from tests.testbeds.github.emulator import Emulator, emulator, missing_emulator
+from tests.testbeds.pgbouncer import pgbouncer
 from tests.unit.execution.store.postgres import drop_database, fresh_database, missing_programs, postgres_server
 
 # Properties are tried by number of examples, never against a clock: a busy machine changes nothing.
@@ -25,11 +27,13 @@ SHARED_SERVICES = ("wordpress", "github_emulator")
 
 
 def pytest_addoption(parser):
-    parser.addoption("--journal", choices=["postgresql"], help="run the selected tests with the journal in PostgreSQL")
+    parser.addoption(
+        "--journal", choices=["postgresql", "pgbouncer"], help="run the selected tests with the journal in PostgreSQL"
+    )
 
 
 def pytest_generate_tests(metafunc):
-    on_postgresql = pytest.param("postgresql", marks=pytest.mark.services)
+    on_postgresql = pytest.param(metafunc.config.getoption("--journal") or "postgresql", marks=pytest.mark.services)
     if metafunc.config.getoption("--journal"):
         metafunc.parametrize("journal_database", [on_postgresql], indirect=True)
     elif metafunc.definition.nodeid.startswith(ALSO_ON_POSTGRESQL):
@@ -102,8 +106,8 @@ def journal_database(request):
         return
     from execution.store import engine, opening
 
-    url = request.getfixturevalue("postgres_url")
-    with pytest.MonkeyPatch.context() as patch:
+    route = pgbouncer if request.param == "pgbouncer" else nullcontext
+    with route(request.getfixturevalue("postgres_url")) as url, pytest.MonkeyPatch.context() as patch:
         patch.setenv("REMIT_DATABASE_URL", url)
         patch.setattr(
             opening, "database_url", lambda to: engine.database_url(url if str(to).endswith("/remit.db") else to)

@@ -27,6 +27,7 @@ from execution.engine.rule_approval import request_approval
 from execution.policy.approvers import invalid, needed, taken_back
 from execution.store import artifacts
 from execution.store.errors import FenceRefused, Refusal
+from execution.store.locking import ADMISSION
 
 _LOG: Final = logging.getLogger("remit.approvers")
 FINDINGS_MAX: Final = 50
@@ -150,7 +151,7 @@ async def _asked(drive: LeasedSaga, command_id: str) -> Next:
     # Attached texts go to the content store, where they can be erased. The subject names them by hash only.
     put = partial(artifacts.put, media_type="text/html", now_ms=drive.env.clock.now_ms(), bytes_max=TEXT_BYTES_MAX)
     for attached in subject.pop("attached", ()):
-        await drive.env.store.transact(partial(put, content=attached.encode()))
+        await drive.env.store.transact(partial(put, content=attached.encode()), locks=ADMISSION)
     request = _new_request(drive, command_id, subject, digest)
     if gate.covers:
         return await request_approval(drive, request, _record_request)

@@ -22,7 +22,7 @@ from sqlalchemy.exc import DBAPIError, IntegrityError
 from execution.core.unit_of_work import Unit
 from execution.store import history, locking
 from execution.store.connection import PREAMBLE, READING
-from execution.store.driver_errors import LOCK_TIMEOUT, can_retry, damaged, failure, sqlstate, unanswered
+from execution.store.driver_errors import IDLE_TIMEOUT, LOCK_TIMEOUT, can_retry, damaged, failure, sqlstate, unanswered
 from execution.store.errors import Duplicate, Stale, StoreError
 from execution.store.statements import control
 from execution.store.units import apply_unit, apply_wave, waves
@@ -175,6 +175,8 @@ class Writer:
         with Caught() as lost:
             transaction.commit()
         if lost.error is not None:
+            if sqlstate(lost.error) == IDLE_TIMEOUT:  # the server rolled back before it read the commit
+                raise lost.error
             self.discard()
             _fail(jobs, unanswered(lost.error))
         elif self._boundary is not None:

@@ -35,8 +35,9 @@ _POSTGRESQL: Final[tuple[tuple[str, type[StoreUnusable | StoreUnavailable], str,
     (r"^(?![0-9A-Z]{5}$)|^08|^57P", StoreUnavailable, "cannot be reached", _REACH),
 )
 """Patterns for a SQLSTATE, or for the message of a connection error, which has none."""
+IDLE_TIMEOUT: Final = "25P03"
 LOCK_TIMEOUT: Final = "55P03"
-_RETRIED: Final = ("40001", "40P01", LOCK_TIMEOUT, "25P03", "25006", "08", "57P")
+_RETRIED: Final = ("40001", "40P01", LOCK_TIMEOUT, IDLE_TIMEOUT, "25006", "08", "57P")
 """Serialization failure, deadlock, lock timeout, idle timeout, demoted primary, lost connection and shutdown."""
 
 

@@ -24,7 +24,7 @@ Locks = Collection[str] | None
 """The names of the locks that a job needs, or None if it must run alone."""
 
 ADMISSION: Final = ("admission",)
-"""Held to accept a proposal or to take a resource lock. It covers quotas, token uses and idempotency keys."""
+"""Held to accept a proposal or to take a resource lock. It covers quotas, token uses, keys and content."""
 STALLED_S: Final = 5
 _JOURNAL: Final = 0x52454D4A
 _NAMED: Final = 0x52454D4E

@@ -58,6 +58,9 @@ def mark_sent(conn: Connection, outbox_ids: Collection[int], now_ms: int) -> int
 
     Another relay may have sent them too; the bus allows duplicates.
     """
+    if conn.dialect.name == "postgresql":  # one round trip
+        unsent_rows = update(schema.OUTBOX).where(_T.outbox_id.in_(outbox_ids), _T.sent_at_ms.is_(None))
+        return conn.execute(unsent_rows.values(sent_at_ms=now_ms)).rowcount
     return _SAID.write(conn, *((now_ms, outbox_id) for outbox_id in sorted(outbox_ids)))
 
 

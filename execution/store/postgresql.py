@@ -10,13 +10,15 @@ from __future__ import annotations
 import json
 import re
 import time
+from collections.abc import Sequence
 from typing import Any, Final, TypeVar
 
 import psycopg
 from psycopg import generators, pq
 from psycopg.abc import Buffer, PQGen
-from psycopg.adapt import AdaptersMap, Dumper, Loader
+from psycopg.adapt import AdaptersMap, Dumper, Loader, PyFormat, Transformer
 from psycopg.conninfo import conninfo_to_dict
+from psycopg.pq.abc import PGresult
 from sqlalchemy import URL, Column, Connection, Engine, String, create_engine, event
 from sqlalchemy.dialects.postgresql.base import PGDDLCompiler
 from sqlalchemy.ext.asyncio import AsyncEngine, create_async_engine
@@ -33,6 +35,7 @@ READ_IDLE_TIMEOUT_MS: Final = 300_000
 LOCK_TIMEOUT_MS: Final = 8_000
 RESPONSE_TIMEOUT_S: Final = 30.0
 """A hung server or proxy still acknowledges TCP packets, so keepalives alone would not notice it."""
+PREPARED_MAX: Final = 500
 DEFAULTS: Final = {
     "application_name": "remit",
     "connect_timeout": "5",
@@ -89,7 +92,7 @@ def parameters(url: URL) -> dict[str, Any]:
 def writer_engine(url: URL, pool_size: int) -> Engine:
     """Create the engine of the writer thread."""
     engine = create_engine(url, creator=lambda: _connect(url), pool_size=pool_size, **_ENGINE)
-    engine.dialect.ddl_compiler = _CodePointOrder
+    engine.dialect.ddl_compiler = _JournalDDL
     event.listen(engine, "begin", _begin)
     return engine
 
@@ -120,21 +123,46 @@ def server_time_s(conn: Connection) -> float:
 
 class _Connection(psycopg.Connection[Any]):
     timeout_s = RESPONSE_TIMEOUT_S
-    begin_writing = ""
+    begin_writing: str
+    is_direct: bool
+    """Whether there is no pooler, so that prepared statements stay on the server."""
+    names: dict[tuple[str, object], bytes]
+    codec: Transformer
 
     def wait(self, gen: PQGen[T], *args: Any, **kwargs: Any) -> T:
         return super().wait(_bounded(self, gen, self.timeout_s), *args, **kwargs)
 
+    def run(self, statement: str, values: Sequence[Any]) -> tuple[list[Any], int]:
+        """Execute one statement, and return its rows and row count. This avoids the cost of a cursor."""
+        codec, pgconn = self.codec, self.pgconn
+        dumped = codec.dump_sequence(values, [PyFormat.AUTO] * len(values))
+        name = self.names.get((statement, codec.types))
+        if name is None and self.is_direct and len(self.names) < PREPARED_MAX:
+            name = b"remit_%d" % len(self.names)
+            pgconn.send_prepare(name, _numbered(statement, len(values)), codec.types)
+            self._result()
+            self.names[statement, codec.types] = name
+        if name is None:
+            pgconn.send_query_params(_numbered(statement, len(values)), dumped, codec.types, codec.formats)
+        else:
+            pgconn.send_query_prepared(name, dumped, codec.formats)
+        result = self._result()
+        if not result.ntuples:
+            return [], result.command_tuples or 0
+        codec.set_pgresult(result)
+        return codec.load_rows(0, result.ntuples, tuple), result.ntuples
+
     def run_script(self, script: str) -> None:
-        """Execute SQL without a cursor, which would drop all prepared statements whenever it sees a rollback."""
+        """Execute several statements in one round trip."""
         self.pgconn.send_query(script.encode())
-        for result in self.wait(generators.execute(self.pgconn)):
+        self._result()
+
+    def _result(self) -> PGresult:
+        results = self.wait(generators.execute(self.pgconn))
+        for result in results:
             if result.status == pq.ExecStatus.FATAL_ERROR:
                 raise psycopg.errors.error_from_result(result)
-
-    def rollback(self) -> None:
-        if not self.closed and self.pgconn.transaction_status != pq.TransactionStatus.IDLE:
-            self.run_script("ROLLBACK")
+        return results[-1]
 
     def commit(self) -> None:
         if self.pgconn.transaction_status == pq.TransactionStatus.INERROR:  # the server would roll back silently
@@ -145,6 +173,10 @@ class _Connection(psycopg.Connection[Any]):
 class _AsyncConnection(psycopg.AsyncConnection[Any]):
     async def wait(self, gen: PQGen[T], *args: Any, **kwargs: Any) -> T:
         return await super().wait(_bounded(self, gen, RESPONSE_TIMEOUT_S), *args, **kwargs)
+
+
+def _numbered(statement: str, count: int) -> bytes:
+    return (statement % tuple(f"${number + 1}" for number in range(count))).encode()
 
 
 def _bounded(conn: psycopg.BaseConnection[Any], exchange: PQGen[T], timeout_s: float) -> PQGen[T]:
@@ -176,8 +208,8 @@ def _connect(url: URL) -> _Connection:
     except BaseException:
         conn.close()
         raise
-    if pid == conn.info.backend_pid:  # a pooler reports a process ID of its own, and may lose prepared statements
-        conn.prepare_threshold, conn.prepared_max = 2, 500
+    conn.is_direct = pid == conn.info.backend_pid  # a pooler reports a process ID of its own
+    conn.names, conn.codec = {}, Transformer(conn)
     conn.begin_writing = (
         f"BEGIN ISOLATION LEVEL READ COMMITTED; {_BY_INDEX}"
         f" SET LOCAL synchronous_commit = {'remote_apply' if durability == 'remote_apply' else 'on'};"
@@ -200,10 +232,14 @@ def _begin(conn: Connection) -> None:
     statements.control(conn, _BEGIN_READING if reading else driver.begin_writing + conn.info.pop(PREAMBLE, ""))
 
 
-class _CodePointOrder(PGDDLCompiler):
-    """Gives text columns the C collation, so that their order and indexes do not depend on the server's locale."""
+class _JournalDDL(PGDDLCompiler):
+    def visit_create_index(self, create: Any, **kwargs: Any) -> str:
+        """Index external IDs in a radix tree. A B-tree would reject a receipt whose ID is longer than 2.7 kB."""
+        plain: str = super().visit_create_index(create, **kwargs)  # type: ignore[no-untyped-call]
+        return plain.replace("(target_system, external_resource_id)", "USING spgist (external_resource_id)")
 
     def get_column_specification(self, column: Column[Any], **kwargs: Any) -> str:
+        """Give text columns the C collation, so that their order and indexes do not depend on the server's locale."""
         plain: str = super().get_column_specification(column, **kwargs)  # type: ignore[no-untyped-call]
         return f'{plain} COLLATE "C"' if isinstance(column.type, String) else plain
 
@@ -220,7 +256,7 @@ class _TextDumper(Dumper):
 
 class _RowsDumper(Dumper):
     def dump(self, obj: bulk.Rows) -> bytes:
-        text = json.dumps(obj.values, ensure_ascii=False)
+        text = json.dumps(obj.values, ensure_ascii=False, check_circular=False, separators=(",", ":"))
         if "\\u0000" in text or "\ufdd0" in text:
             rows = [[escape(value) if isinstance(value, str) else value for value in row] for row in obj.values]
             text = json.dumps(rows, ensure_ascii=False)

@@ -105,7 +105,7 @@ class Statements:
         self.saga_approvals = self._of_root(rows.APPROVAL, "requested_at_ms", "approval_id")
         self.saga_reviews = self._of_root(rows.REVIEW, "opened_at_ms", "review_id")
         self.command_by_key, self.workflow_roots = self._lookups(command.table)
-        self.lock_owners = self._in(locks.resource, locks.tenant, locks.resource, locks.owner)
+        self.lock_owners = self._in(locks.resource, locks.tenant, locks.resource, locks.owner, within=locks.tenant)
 
     def _lookups(self, table: Table) -> tuple[str, str]:
         """Compile admission's queries: the command with a key, and the sagas on an object."""
@@ -191,11 +191,15 @@ class Statements:
         wanted = select(table).where(table.c.root_id == bindparam("root")).order_by(*(table.c[name] for name in order))
         return self._text(wanted, ("root",))
 
-    def _in(self, key: ColumnElement[Any], *columns: ColumnElement[Any]) -> dict[int, str]:
+    def _in(
+        self, key: ColumnElement[Any], *columns: ColumnElement[Any], within: ColumnElement[Any] | None = None
+    ) -> dict[int, str]:
         statements = {}
         for size in IN_SIZES:
             names = tuple(f"v{index}" for index in range(size))
             where = key.in_([bindparam(name) for name in names])
+            if within is not None:
+                where, names = where & (within == bindparam("within")), (*names, "within")
             statements[size] = self._text(select(*columns).where(where), names)
         return statements
 
@@ -245,6 +249,8 @@ def many(conn: Connection, statement: str, values: Sequence[rows.Values]) -> int
     """Execute for every tuple of values; the number of rows changed in all."""
     if not values:
         return 0
+    if conn.dialect.name != "sqlite" and len(values) == 1:
+        return one(conn, statement, values[0])
     cursor = conn.connection.cursor()
     try:
         cursor.executemany(statement, values)
@@ -277,6 +283,8 @@ def control(conn: Connection, script: str) -> None:
 
 def one(conn: Connection, statement: str, values: rows.Values = ()) -> int:
     """Execute once; the number of rows changed."""
+    if hasattr(driver := conn.connection.dbapi_connection, "run"):
+        return _run(conn, driver, statement, values)[1]
     cursor = conn.connection.cursor()
     try:
         cursor.execute(statement, values)
@@ -289,6 +297,8 @@ def one(conn: Connection, statement: str, values: rows.Values = ()) -> int:
 
 def fetch(conn: Connection, statement: str, values: Sequence[Any] = ()) -> Sequence[Any]:
     """All rows of a query, as plain tuples."""
+    if hasattr(driver := conn.connection.dbapi_connection, "run"):
+        return _run(conn, driver, statement, values)[0]
     cursor = conn.connection.cursor()
     try:
         cursor.execute(statement, values)
@@ -297,6 +307,15 @@ def fetch(conn: Connection, statement: str, values: Sequence[Any] = ()) -> Seque
         raise _wrapped(conn, statement, error) from error
     finally:
         cursor.close()
+
+
+def _run(conn: Connection, driver: Any, statement: str, values: Sequence[Any]) -> tuple[list[Any], int]:
+    """Execute on a connection from `execution.store.postgresql`."""
+    try:
+        outcome: tuple[list[Any], int] = driver.run(statement, values)
+    except _driver_error(conn) as error:
+        raise _wrapped(conn, statement, error) from error
+    return outcome
 
 
 def _driver_error(conn: Connection) -> type[Exception]:
@@ -308,13 +327,13 @@ def _wrapped(conn: Connection, statement: str, error: Exception) -> BaseExceptio
     return wrapped
 
 
-def fetch_in(conn: Connection, statements: dict[int, str], wanted: Sequence[str]) -> Iterator[Any]:
+def fetch_in(conn: Connection, statements: dict[int, str], wanted: Sequence[str], *within: str) -> Iterator[Any]:
     """The rows whose key is one of `wanted`."""
     most = IN_SIZES[-1]
     for start in range(0, len(wanted), most):
         chunk = wanted[start : start + most]
         size = next(size for size in IN_SIZES if size >= len(chunk))
-        padded = (*chunk, *((chunk[-1],) * (size - len(chunk))))
+        padded = (*chunk, *((chunk[-1],) * (size - len(chunk))), *within)
         yield from fetch(conn, statements[size], padded)
 
 

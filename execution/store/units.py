@@ -176,8 +176,11 @@ def _take_locks(
     takers = [i for i, unit in enumerate(wave) if unit.locks_take and refusals[i] is None]
     if not takers:
         return []
-    wanted = list({resource for i in takers for resource in wave[i].locks_take})
-    owners = {(tenant, resource): owner for tenant, resource, owner in fetch_in(conn, sql.lock_owners, wanted)}
+    wanted: dict[str, list[str]] = {}
+    for i in takers:
+        wanted.setdefault(_tenant(conn, wave[i]), []).extend(wave[i].locks_take)
+    found = chain.from_iterable(fetch_in(conn, sql.lock_owners, wanted[tenant], tenant) for tenant in wanted)
+    owners = {(tenant, resource): owner for tenant, resource, owner in found}
     stored = set(owners)
     for i in takers:
         unit = wave[i]

@@ -84,7 +84,7 @@ class StoreRecords:
                 token_replays.note(conn, came_back)
 
         try:
-            await self._store.transact(write)
+            await self._store.transact(write, locks=("refusals",))
         except StoreError as error:
             log.warning("could not record a refusal (%s): %s", row.code, error.code)
 

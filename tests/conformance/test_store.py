@@ -19,7 +19,7 @@ from execution.core.command import Approval, Due, Review, Saga
 from execution.core.events import canonical
 from execution.core.identity import generation_suffix
 from execution.core.orphan import facts_of
-from execution.core.states import ApprovalState, ReviewKind, Settlement, State, Verdict
+from execution.core.states import ApprovalState, EffectClass, ReviewKind, Settlement, State, Verdict
 from execution.core.unit_of_work import Authorization, Draft, Unit
 from execution.engine.throttle import Closed
 from execution.store import (
@@ -102,7 +102,15 @@ async def test_a_saga_comes_back_as_it_was_committed(store: Store) -> None:
 
 async def test_any_text_and_large_numbers_come_back_unchanged(store: Store) -> None:
     odd = "a\0b \\u0000 \ufdd0n \ufdd0e %s ' \" \\ \U0001f600"
-    saga = await accept(store, "cmd_a", idempotency_key=odd, receipt=odd, object_version=2**63 - 1)
+    saga = await accept(
+        store,
+        "cmd_a",
+        idempotency_key=odd,
+        receipt=odd,
+        effect_class=EffectClass.IRREVERSIBLE,
+        external_resource_id=os.urandom(8000).hex(),
+        object_version=2**63 - 1,
+    )
     assert await stored(store, "cmd_a") == saga
     assert await store.read(lambda conn: registry.find_by_key(conn, "acme", odd)) == saga.root
     assert type(await store.read(lambda conn: conn.scalar(text("SELECT sum(created_at_ms) FROM commands")))) is int
