@@ -129,6 +129,7 @@ def standing(
         window_open=window_open,
         outage_s=waited_s,
         refusal=None if action.observe is None else _refusal(saga, row),
+        found_absent=row.error_code == "absent",
     )
 
 

@@ -76,6 +76,8 @@ class StepState:
     outage_s: float = 0.0
     refusal: Refused | None = None
     unverified: bool = False
+    found_absent: bool = False
+    """Whether reconciliation has just shown that the latest attempt had no effect."""
     lag_in_s: float = 0.0
     """Seconds until the declared lookup lag of the open attempts has passed."""
 
@@ -151,7 +153,8 @@ def before_fence(at: StepState, answer: Unsent | Refused, jitter: float) -> Deci
         unknown = _doubt(answer.code, at.looks_policy.delay_s(at.attempts, jitter))
         return _waiting(at, unknown, jitter) if at.waits_for(answer.code) else unknown
     if isinstance(answer, Refused) and not at.is_transient(answer):
-        if at.unproven:
+        unconfirmed = at.refusal is not None and at.refusal.failure is FailureClass.TRANSIENT and not at.found_absent
+        if at.unproven or unconfirmed:
             return _doubt(answer.code)
         if answer.failure is FailureClass.CONFLICT:
             return _conflict(T.FOUND_FOREIGN, answer.code, ())

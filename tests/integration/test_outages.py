@@ -7,6 +7,7 @@ from datetime import UTC, datetime, timedelta
 import pytest
 
 from adapters.sandbox.faults import FaultKind
+from execution.core.outcomes import FailureClass, Refused
 from execution.core.states import State, Verdict
 from execution.engine.after_restore import doubt_everything
 from execution.engine.orchestrator import run_saga
@@ -268,3 +269,25 @@ async def test_a_lookup_that_began_before_quiescence_does_not_prove_absence(worl
     await world.settle(command_id)
     assert "FOUND_ABSENT" not in await world.facts(command_id)
     assert ((await world.step(command_id, DRAFT)).state, statuses(world)) == (State.SUCCESS, ["draft"])
+
+
+@pytest.mark.parametrize(
+    ("fault", "expected"),
+    [
+        (FaultKind.STATUS_AFTER, ("SUCCESS", None, ["publish"])),
+        (FaultKind.STATUS_BEFORE, ("COMPENSATED", "unknown_tag", ["trash"])),
+    ],
+)
+async def test_a_retry_that_cannot_be_prepared_reads_the_earlier_write_back(world, monkeypatch, fault, expected):
+    async def prepare(self, forward, context):
+        forwards.append(forward)
+        if forward is forwards[0] and PUBLISH in world.passage.sent:
+            return Refused(failure=FailureClass.PERMANENT, code="unknown_tag")
+        return await original(self, forward, context)
+
+    command_id, original, forwards = await world.until_approval(), Performer.prepare, []
+    await world.approve(command_id)
+    monkeypatch.setattr(Performer, "prepare", prepare)
+    world.arm(POSTS, fault, status=429)
+    view = await world.settle(command_id)
+    assert (view.state, view.error_code, statuses(world)) == expected
