@@ -136,6 +136,11 @@ def would(saga: Saga, review: Review, verdict: Verdict, *, has_lookup: bool = Tr
     match verdict:
         case Verdict.PRESENT:
             return _present(row, has_lookup=has_lookup)
+        case Verdict.ABSENT if row.receipt:
+            return (
+                f"The target system acknowledged {row.command_type}, so it is never sent again. Refused while the "
+                "change is missing: choose present once it is visible, or abandon."
+            )
         case Verdict.ABSENT if not has_lookup:
             return (
                 f"Mark {row.command_type} as not done and send it again. Remit cannot check this system and relies "

@@ -156,6 +156,8 @@ def _refusal_in_review(
             return None
         case Verdict.ABSENT | Verdict.CONTINUE | Verdict.ABANDON if in_doubt:
             return _refusal_in_doubt(draft, review, sighting, quiet, observable=observable)
+        case Verdict.ABSENT if isinstance(sighting, Absent) and landed_receipt(draft.saga, row) is not None:
+            return "receipt_on_record"  # an acknowledged write is never sent again
         case Verdict.CONTINUE | Verdict.ABANDON if not observable and landed_receipt(draft.saga, row) is not None:
             return "seen_there"
         case Verdict.CONTINUE | Verdict.ABANDON if isinstance(sighting, Present) and row.kind is Kind.STEP:

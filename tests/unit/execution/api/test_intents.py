@@ -366,3 +366,11 @@ async def test_an_echoed_secret_is_not_stored(shop, lost):
         assert "key-1" not in repr(await h.saga(out.command_id)).lower()
     assert (out.state, out.error, shop.effects) == ("COMPENSATED", "code_redacted", ["hold", "undo_hold"])
     assert out.results["hold"] == remit.Result("7", data={"cents": 5})
+
+
+async def test_absent_is_refused_for_a_write_that_the_system_acknowledged(shop):
+    async with Harness(intent(HOLD, replace(PAY, action=lambda ctx: {"id": "dropped"})), client=shop) as h:
+        command = (await h.run()).command_id
+        await h.rule(command, "absent")
+        assert [review.reason for review in (await h.saga(command)).reviews] == ["refused: receipt_on_record"]
+        assert ((await h.rule(command, "abandon")).state, shop.effects) == ("COMPENSATED", ["hold", "undo_hold"])
