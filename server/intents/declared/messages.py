@@ -9,6 +9,7 @@ MESSAGES: Final = {
     "connect_oauth_failed": "The OAuth server did not issue an access token.",
     "error_in_response": "The response's body reports an error.",
     "expression_failed": f"An expression in the intent's file got a value of the wrong type. {_SEE_LOG}",
+    "lookup_field_missing": f"The lookup's `match` reads a field that the response names differently. {_SEE_LOG}",
     "lookup_incomplete": "The lookup could not reach the last page. Correct its paging in the intent's file.",
     "lookup_items_not_a_list": "The lookup's `items` is not a list. If the system omits empty lists, append || `[]`.",
     "lookup_needs_items": (

@@ -15,6 +15,7 @@ from execution.core.quiescence import SEND_BUDGET_S, Bounds
 from execution.core.request import Prepared
 from execution.core.retry import RetryPolicy
 from server.intents.declared.expressions import BadValue, Scope, as_text, evaluate, holds, reads, render, roots
+from server.intents.declared.field_names import check_field_names
 from server.intents.declared.models import arguments_scope, settings_scope
 from server.intents.declared.outcomes import is_found, judge, result_of
 from server.intents.declared.paging import candidates
@@ -121,12 +122,15 @@ class Operation:
         id_field = owner.recoverable_fields.get("id") if created is not None else None
         examined, matches = [], []
         key = ctx.key_of(self.step.name) if inherited else ctx.key
-        async for item in candidates(source, connection, {**scope, "key": key}):
+        items = [item async for item in candidates(source, connection, {**scope, "key": key})]
+        for item in items:
             matched = source.match is None or holds(source.match, item)
             if matched or not source.items or (id_field and evaluate(id_field, item) == created):
                 examined.append(item)
                 if holds(lookup.match, {**item, "key": ctx.key}) if inherited and lookup.match else matched:
                     matches.append(item)
+        if lookup.match and not matches:
+            check_field_names(lookup.match, [{**item, "key": ctx.key} for item in examined] if inherited else items)
         return examined, matches
 
     def _scope(self, ctx: DeclaredContext) -> Scope:

@@ -351,3 +351,26 @@ async def test_access_tokens_and_encoded_secrets_in_a_response_are_not_stored(ap
     async with Harness(intent, intent.settings(url=api.url, api_key=Secret("päss word/1"))) as h:
         out = await h.run(ref="a")
     assert (out.state, dict(out.results["make"].data)) == ("SUCCESS", {"id": "1", "note": "kept"})
+
+
+@pytest.mark.parametrize(
+    "match", ["item.reference == key", "contains(item.meta.ref, key)", "item.ref == key && item.staus == 'new'"]
+)
+async def test_a_wrong_field_name_in_match_does_not_prove_absence(api, match):
+    rows = api.collection("/things")
+    lookup = f'lookup = {{ request = "GET /things", items = "body.data", match = "{match}" }}'
+    step = POST + 'json = { ref = "${key}", status = "new" }\n' + lookup
+    async with one_step(api, step, system="max_run_s = 0") as h:
+        h.lose_response("make")
+        out = await h.run(ref="a")
+    assert (len(rows), out.reviews, out.error) == (1, ("OUTCOME_UNKNOWN",), "lookup_field_missing")
+
+
+@pytest.mark.parametrize("match", ["item.ref == key", "item.name == args.ref && item.ref"])
+async def test_a_field_that_only_the_write_adds_is_not_taken_for_a_misspelling(api, match):
+    rows = api.collection("/things")
+    rows.append({"id": 1, "name": "a", "href": "/things/1"})
+    lookup = f'lookup = {{ request = "GET /things", items = "body.data", match = "{match}" }}'
+    async with one_step(api, POST + 'json = { ref = "${key}", name = "a" }\n' + lookup, system="max_run_s = 0") as h:
+        h.lose_request("make")
+        assert ((await h.run(ref="a")).state, len(rows)) == ("SUCCESS", 2)

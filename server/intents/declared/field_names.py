@@ -1,0 +1,55 @@
+"""Detects a wrong field name in a lookup's `match`, which would otherwise make an existing effect look absent.
+
+A missing field alone proves nothing, because often only the write adds it. It counts as wrong if no item has it and an
+item would match with a value that it holds elsewhere: under a similar name, or in any text that contains the key.
+"""
+
+from __future__ import annotations
+
+import logging
+from collections.abc import Iterator
+from difflib import get_close_matches
+from typing import Any, Final
+
+from execution.core.outcomes import FailureClass, Unprepared
+from server.intents.declared.expressions import BadValue, Expression, Reference, Scope, holds, strings
+
+SIMILARITY_MIN: Final = 0.75
+_LOG: Final = logging.getLogger("remit.intents")
+
+
+def check_field_names(match: str, items: list[Scope]) -> None:
+    """Raise Unprepared if a wrong field name explains why none of the items matched."""
+    for path in Expression(match).references():
+        if path[0] not in ("item", "body") or not all(_lacks(item, path) for item in items):
+            continue
+        for item in items:
+            values = [*_similar(item, path), *(text for _, text in strings(item[path[0]]) if item["key"] in text)]
+            # A condition that any value meets, such as `item.deleted_at`, says nothing about the name.
+            if any(_matches(match, item, path, value) for value in values) and not _matches(match, item, path, "\0"):
+                _LOG.warning('lookup_field_missing: the response has no %s, which "%s" reads', ".".join(path), match)
+                raise Unprepared(FailureClass.TRANSIENT, "lookup_field_missing")
+
+
+def _lacks(table: Any, path: Reference) -> bool:
+    return bool(path) and isinstance(table, dict) and (path[0] not in table or _lacks(table[path[0]], path[1:]))
+
+
+def _similar(table: Any, path: Reference) -> Iterator[Any]:
+    if not path:
+        yield table
+    elif isinstance(table, dict):
+        names = {name.lower(): name for name in table}
+        for name in get_close_matches(path[0].lower(), names, n=1, cutoff=SIMILARITY_MIN):
+            yield from _similar(table[names[name]], path[1:])
+
+
+def _matches(match: str, item: Scope, path: Reference, value: object) -> bool:
+    try:
+        return holds(match, _with(item, path, value))
+    except BadValue:
+        return False
+
+
+def _with(table: Any, path: Reference, value: object) -> Any:
+    return {**table, path[0]: _with(table.get(path[0], {}), path[1:], value)} if path else value
