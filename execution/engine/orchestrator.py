@@ -35,6 +35,7 @@ from execution.core.unit_of_work import UnitOfWork
 from execution.engine.attempts import execute
 from execution.engine.gates import ask_approval, check_gate
 from execution.engine.leased_saga import LeasedSaga, LeaseLost, WorkerContext, set_lease
+from execution.engine.obsolete_reviews import closing_obsolete_reviews
 from execution.engine.quarantine import NeedsIsolation, count_crash, is_suspect, refuse_ruling
 from execution.engine.reauthorization import (
     SignedAuthorizations,
@@ -82,6 +83,8 @@ async def run_saga(
         return None
     if drive.saga.root.is_terminal and following.until_ms is None:
         env.doubts.forget(drive.saga)
+    for draft in await closing_obsolete_reviews(env, drive.saga):
+        await _commit_unless_stale(env, draft)
     return following.until_ms
 
 

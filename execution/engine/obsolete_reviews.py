@@ -1,0 +1,45 @@
+"""Closes the DRIFT reviews of earlier commands once a later command has overwritten the object that had drifted."""
+
+from __future__ import annotations
+
+from execution.core.command import Command, Review, Saga
+from execution.core.next_action import close_reviews
+from execution.core.states import EffectClass, ReviewKind, State
+from execution.core.unit_of_work import UnitOfWork
+from execution.engine.leased_saga import WorkerContext
+from execution.store import registry
+from execution.store.connection import Connection
+
+
+async def closing_obsolete_reviews(env: WorkerContext, saga: Saga) -> list[UnitOfWork]:
+    """Return the changes to the sagas that precede this one. If one is not committed, its review just stays open."""
+    root = saga.root
+    if root.state is not State.SUCCESS or (root.object_version <= 1 and not root.generation):
+        return []
+
+    def in_review(conn: Connection) -> list[Saga]:
+        ended = (each for each in registry.workflow_roots(conn, root.tenant, root.workflow_id) if each.is_terminal)
+        return [registry.load_saga(conn, each.command_id) for each in ended if each.human_review_required]
+
+    drafts = []
+    for earlier in await env.store.hot(in_review):
+        waiting = [review for review in earlier.reviews if review.closed_at_ms is None]
+        needed = {r.command_id for r in waiting if not _is_obsolete(r, earlier.member(r.command_id), saga)}
+        if obsolete := {review.command_id for review in waiting} - needed:
+            drafts.append(UnitOfWork(earlier, actor=env.owner, now_ms=env.clock.now_ms()))
+            for command_id in sorted(obsolete):
+                close_reviews(drafts[-1], command_id, "superseded")
+    return drafts
+
+
+def _is_obsolete(review: Review, drifted: Command, later: Saga) -> bool:
+    if review.kind is not ReviewKind.DRIFT or review.verdict is not None or review.root_id == later.root.command_id:
+        return False
+    return any((row.verified_at_ms or 0) >= review.opened_at_ms and _replaces(row, drifted) for row in later.members)
+
+
+def _replaces(row: Command, drifted: Command) -> bool:
+    """A later version of a deleted object has a new external ID."""
+    if row.effect_class is drifted.effect_class is EffectClass.PIVOT and row.object_version > drifted.object_version:
+        return True
+    return (row.target_system, row.external_resource_id) == (drifted.target_system, drifted.external_resource_id)
