@@ -233,6 +233,7 @@ def _watching(at: Installation, ports: Ports, pace: Throttle) -> dict[str, Duty]
     everybody = replace(people, names=tuple(dict.fromkeys((*people.names, *auditors.names))))
     watching: dict[str, Duty] = {
         "attention": partial(tell_from_time_to_time, at, people),
+        "alert retries": people.retry_unsent,
         "left": partial(tell_of_left, at, everybody),
     }
     days = at.config.settings.retention.older_than_days

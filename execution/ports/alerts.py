@@ -1,7 +1,7 @@
 """The port for alerting operators.
 
-An alert is not a business effect and is not retried. If one is lost, `remit review ls` and `remit audit` still show its
-cause.
+An alert is not a business effect and is not journaled. If one is lost, `remit review ls` and `remit audit` still show
+its cause.
 """
 
 from __future__ import annotations

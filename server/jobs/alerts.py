@@ -1,17 +1,18 @@
 """Delivers operator alerts to the log and to the configured notification lists.
 
-Each list gets one attempt. A failure is logged and not retried, because an alert only repeats what the CLI and the
-console show.
+An alert that a list did not accept is retried in the background, so that it delays no other alert. Retries are kept in
+memory only, because an alert repeats what the CLI and the console show.
 """
 
 from __future__ import annotations
 
+import asyncio
 import logging
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 from typing import Final
 
 from adapters.transport.unjournaled import send_unjournaled
-from execution.core.outcomes import Landed, Unprepared, needed
+from execution.core.outcomes import Answer, FailureClass, Landed, Refused, Unprepared, Unsent, needed
 from execution.core.request import Prepared
 from execution.ports import Clock, Event, Ids, Message, Ports
 from execution.ports.alerts import Alert
@@ -19,6 +20,8 @@ from server.configuration.loader import Config
 
 DEADLINE_S: Final = 20.0
 LINES_MAX: Final = 100
+RETRY_DELAYS_S: Final = (10, 20, 30, *(60,) * 4, *(300,) * 11, *(900,) * 20)
+"""Six hours in total."""
 log = logging.getLogger("remit.alert")
 
 
@@ -31,36 +34,61 @@ class Alerts:
     config: Config
     names: tuple[str, ...]
     clock: Clock | None = None
+    unsent: asyncio.Queue[tuple[str, Alert, str]] = field(default_factory=asyncio.Queue)
+    """List name, alert and message ID, for `retry_unsent`. Copies made with `replace` share the queue."""
 
     async def alert(self, alert: Alert) -> None:
         log.warning("%s: %s", alert.kind, alert.summary, extra={"lines": " | ".join(alert.lines[:LINES_MAX])})
         for name in self.names:
-            if code := await self.send(name, alert):
-                log.warning("the alert to list %s failed: %s. Run `remit notify test %s`", name, code, name)
+            delivery = name, alert, self.ids.new("alert")
+            if not await self._deliver(*delivery):
+                self.unsent.put_nowait(delivery)
+
+    async def retry_unsent(self) -> None:
+        """Run until cancelled."""
+        async with asyncio.TaskGroup() as retries:
+            while True:
+                retries.create_task(self._retry(*await self.unsent.get()))
 
     async def send(self, name: str, alert: Alert) -> str | None:
         """Send the alert to one list. Returns None if it was accepted for all recipients, otherwise an error code."""
-        try:
-            result = await send_unjournaled(self._request(name, alert), DEADLINE_S)
-        except Unprepared as error:
-            return error.code
-        if not isinstance(result, Landed):
-            return result.code
-        return "recipients_refused" if result.receipt.data.get("refused") else None
+        return _error_code(await self._attempt(name, alert, self.ids.new("alert")))
 
-    def _request(self, name: str, alert: Alert) -> Prepared:
+    async def _retry(self, name: str, alert: Alert, alert_id: str) -> None:
+        for delay_s in RETRY_DELAYS_S:
+            await asyncio.sleep(delay_s)
+            if await self._deliver(name, alert, alert_id):
+                break
+        self.unsent.task_done()
+
+    async def _deliver(self, name: str, alert: Alert, alert_id: str) -> bool:
+        """Send once and log a failure. Return False if the alert should be sent again."""
+        result = await self._attempt(name, alert, alert_id)
+        if code := _error_code(result):
+            log.warning("the alert to list %s failed: %s. Run `remit notify test %s`", name, code, name)
+        transient = isinstance(result, Refused) and result.failure is FailureClass.TRANSIENT
+        # 502 and 503 do not prove that nothing arrived, but a repeated alert does less harm than a lost one.
+        return not (isinstance(result, Unsent) or transient or code in ("http_502", "http_503"))
+
+    async def _attempt(self, name: str, alert: Alert, alert_id: str) -> Answer:
+        try:
+            return await send_unjournaled(self._request(name, alert, alert_id), DEADLINE_S)
+        except Unprepared as error:
+            return Refused(failure=error.failure, code=error.code)
+
+    def _request(self, name: str, alert: Alert, alert_id: str) -> Prepared:
         if (receiver := self.ports.webhooks.get(name)) is not None:
             data = {"summary": alert.summary, "lines": "\n".join(alert.lines[:LINES_MAX])}
             kind, links = f"remit.{alert.kind}", self._links(alert)
-            return receiver.send(Event(event_id=self.ids.new("alert"), kind=kind, data=data, links=links))
+            return receiver.send(Event(event_id=alert_id, kind=kind, data=data, links=links))
         recipients = needed(self.ports.recipients.get(name), "unknown_list")
-        return needed(self.ports.mail, "mail_not_configured").send(self._mail(alert, recipients))
+        return needed(self.ports.mail, "mail_not_configured").send(self._mail(alert, alert_id, recipients))
 
     def _links(self, alert: Alert) -> tuple[tuple[str, str], ...]:
         console, pages = self.config.settings.console, (*alert.pages, ("Open the console",))
         return tuple((label, url) for label, *path in pages if (url := console.link(*path)))
 
-    def _mail(self, alert: Alert, recipients: tuple[str, ...]) -> Message:
+    def _mail(self, alert: Alert, alert_id: str, recipients: tuple[str, ...]) -> Message:
         section = self.config.settings.mail
         domain = (section.sender if section else "").rpartition("@")[2]
         more = len(alert.lines) - LINES_MAX
@@ -68,9 +96,15 @@ class Alerts:
         lines += [f"\n{label}:\n{url}" for label, url in self._links(alert)]
         home = f"Tenant {self.config.settings.gateway.tenant}, home {self.config.home}."
         return Message(
-            message_id=f"<remit.{self.ids.new('alert')}@{domain}>",
+            message_id=f"<remit.{alert_id}@{domain}>",
             recipients=recipients,
             subject=f"Remit: {alert.summary}",
             text="\n".join([alert.summary, "", *lines, "", home, "Run `remit ls` to list recent commands.", ""]),
             date_ms=self.clock.now_ms() if self.clock else None,
         )
+
+
+def _error_code(result: Answer) -> str | None:
+    if not isinstance(result, Landed):
+        return result.code
+    return "recipients_refused" if result.receipt.data.get("refused") else None

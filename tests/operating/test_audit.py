@@ -465,3 +465,42 @@ def test_an_audit_that_tells_an_unknown_list_is_refused(desk: Desk) -> None:
     refused = desk.remit("ls")
     assert (refused.code, refused.error) == (1, "config_invalid")
     assert "audit.notify" in refused.document["error"]["message"]
+
+
+@pytest.mark.parametrize("deleted", [False, True])
+async def test_a_drift_review_closes_once_a_later_version_is_published(world, office, deleted):
+    first = await (vanished(world) if deleted else world.published())
+    if not deleted:
+        await world.edit(int((await world.step(first, "PUBLISH_WORDPRESS_POST")).external_resource_id), content="x")
+    await office.asks(*AUDIT, "--open-reviews")
+    second = await world.accepted(proposal(version=2, content="# Second"))
+    for _ in range(6):
+        if (view := await world.settle(second)).state == "SUCCESS":
+            break
+        assert [review.kind for review in (await world.view(first)).reviews] == ["DRIFT"]
+        await (world.rule(second, Verdict(view.reviews[0].verdicts[0])) if view.reviews else world.approve(second))
+    earlier = await world.view(first)
+    assert (view.live, earlier.live, earlier.done, earlier.reviews) == (True, False, True, ())
+    assert findings(await office.asks(*AUDIT)) == []
+    assert (await office.asks("verify")).code == 0
+
+
+@pytest.mark.parametrize(
+    ("match", "kind", "status", "delivered"),
+    [
+        ("SMTP MAIL", FaultKind.STATUS_BEFORE, 451, 1),
+        ("SMTP MAIL", FaultKind.STATUS_BEFORE, 550, 0),
+        ("SMTP DATA", FaultKind.DROP_AFTER, 250, 1),
+    ],
+)
+async def test_only_an_alert_that_was_not_sent_is_retried(world, office, monkeypatch, match, kind, status, delivered):
+    monkeypatch.setattr("server.jobs.alerts.RETRY_DELAYS_S", (0,) * 5)
+    world.arm(match, kind, status=status, left=3)
+    async with opened_beside(world, office, "") as (at, ports):
+        alerts = Alerts(ports=ports, ids=at.ids, config=at.config, names=("team",))
+        retrying = asyncio.create_task(alerts.retry_unsent())
+        await alerts.alert(Alert(kind="questions.open", summary="1 approval waiting"))
+        await asyncio.wait_for(alerts.unsent.join(), 120)
+        retrying.cancel()
+        await asyncio.wait({retrying})
+    assert len(world.reality().messages) == delivered
