@@ -28,11 +28,14 @@ from execution.core.outcomes import (
 )
 from execution.core.request import Prepared
 from execution.ports import Ports, Probed, Severity, Symptom
+from execution.store.errors import StoreUnavailable
 
 T = TypeVar("T")
 _LOG: Final = logging.getLogger("remit.performer")
 GRACE_S: Final = 1.0
 """How much longer than its own deadline an exchange may take before it is cut off here."""
+_BEFORE_THE_FENCE: Final = ("prepare", "check", "subject")
+"""If these cannot read content from the journal, the step is not at fault. It resumes when the journal is back."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -48,14 +51,16 @@ async def _guarded(what: str, work: Awaitable[T], deadline_s: float) -> T | _Rai
         return error
     except TimeoutError:
         return _Raised(code="deadline")
-    except Exception as error:  # noqa: BLE001  # the one place where anything an adapter raises becomes an answer
+    except Exception as error:  # the one place where anything an adapter raises becomes an answer
+        if isinstance(error, StoreUnavailable) and what in _BEFORE_THE_FENCE:
+            raise
         _LOG.warning("adapter_raised", extra={"what": what, "error": type(error).__name__})
         return _Raised(code="adapter_error")
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Performer:
-    """Runs a definition's functions against the ports, and never propagates their exceptions."""
+    """Runs a definition's functions against the ports. The only exception that it propagates is StoreUnavailable."""
 
     ports: Ports
     observe_deadline_s: float
