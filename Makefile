@@ -17,15 +17,19 @@ JOBS ?= 4
 TESTS ?=
 BENCH ?=
 SEEDS ?= 100000
+CHAOS_S ?= 600
 FUZZ_S ?= 360
 
-.PHONY: help demo test test-slow test-all check docs bench soak services lock audit sbom wheel clean
+.PHONY: help demo cluster-demo test test-slow test-all check docs bench soak chaos services lock audit sbom wheel clean
 
 help: ## list the targets
 	@sed -n 's/^\([a-z-]*\):.*## /\1\t/p' Makefile | expand -t 12
 
 demo: $(VENV)/.run ## install Remit and publish an article in the sandbox
 	$(BIN)/remit demo
+
+cluster-demo: $(VENV)/.dev ## run two gateways and two workers on PostgreSQL, and kill one of each
+	$(BIN)/python -u -m tests.cluster.demo
 
 test: $(VENV)/.dev ## run the fast test suite
 	$(BIN)/python -m pytest -n $(JOBS) -m "not slow" $(TESTS)
@@ -53,6 +57,9 @@ soak: $(VENV)/.dev ## run the long simulation, mutation, crash and fuzz tests
 	$(BIN)/python -m tests.soak --seeds $(SEEDS)
 	$(BIN)/python -m tests.fuzz --seconds $(FUZZ_S)
 	$(BIN)/python -m tests.matrix
+
+chaos: $(VENV)/.dev ## break a cluster for CHAOS_S seconds and count the effects (needs `make services`)
+	$(BIN)/python -m tests.cluster.chaos --seconds $(CHAOS_S)
 
 services: ## install the system services that the test beds start (root, Debian)
 	tests/testbeds/services_install.sh
