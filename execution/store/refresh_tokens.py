@@ -2,10 +2,15 @@
 
 from __future__ import annotations
 
-from sqlalchemy import Connection, update
+from typing import Final
+
+from sqlalchemy import Connection, select, update
 
 from execution.store.additions import REFRESH_TOKENS
 from execution.store.statements import insert_new
+
+CLIENT_PREFIX: Final = "connector:"
+_DISCONNECTED: Final = "disconnected"
 
 
 def rotate(conn: Connection, decision_id: str, *, old_sha256: str | None, new_sha256: str) -> bool:
@@ -14,3 +19,13 @@ def rotate(conn: Connection, decision_id: str, *, old_sha256: str | None, new_sh
         return insert_new(conn, REFRESH_TOKENS, {"decision_id": decision_id, "sha256": new_sha256})
     current = (REFRESH_TOKENS.c.decision_id == decision_id, REFRESH_TOKENS.c.sha256 == old_sha256)
     return conn.execute(update(REFRESH_TOKENS).where(*current).values(sha256=new_sha256)).rowcount == 1
+
+
+def disconnect(conn: Connection, decision_id: str) -> None:
+    """Invalidate the connector's tokens. Unlike a revocation, this does not affect its accepted commands."""
+    conn.execute(update(REFRESH_TOKENS).where(REFRESH_TOKENS.c.decision_id == decision_id).values(sha256=_DISCONNECTED))
+
+
+def is_disconnected(conn: Connection, decision_id: str) -> bool:
+    current = select(REFRESH_TOKENS.c.sha256).where(REFRESH_TOKENS.c.decision_id == decision_id)
+    return conn.execute(current).scalar() == _DISCONNECTED

@@ -14,6 +14,7 @@ from pydantic import AnyUrl, BaseModel, Field, TypeAdapter, ValidationError
 
 from capabilities import base64url
 from capabilities.issuer import DecisionRecord
+from execution.store.refresh_tokens import CLIENT_PREFIX
 from server.configuration.listeners import LOOPBACK, ConnectorsSection
 
 CLIENT_ID_CHARS_MAX: Final = 1_024
@@ -103,7 +104,7 @@ def origin_of(uri: AnyUrl) -> str:
 
 def principal_of(client_id: str) -> str:
     """Return the client's name in tokens and in the journal."""
-    return f"connector:{sha256(client_id)[:32]}"
+    return CLIENT_PREFIX + sha256(client_id)[:32]
 
 
 def sha256(text: str) -> str:

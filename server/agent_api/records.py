@@ -5,14 +5,14 @@ from __future__ import annotations
 import logging
 from collections.abc import Iterable, Sequence
 
-from capabilities.revocation import RevocationScope
+from capabilities.revocation import RevocationKind, RevocationScope
 from capabilities.token import SKEW_S, Claims
 from execution.admin.operations import Operations
 from execution.admission.history import history_of
 from execution.admission.precedence import next_version
 from execution.core.command import Command
 from execution.ports import Clock
-from execution.store import artifacts, authority, refusals, registry, token_replays
+from execution.store import artifacts, authority, refresh_tokens, refusals, registry, token_replays
 from execution.store.connection import Connection
 from execution.store.errors import StoreError
 from execution.store.incarnation import clock_high_ms, ended_before_ms
@@ -29,15 +29,22 @@ log = logging.getLogger("remit.gateway")
 def why_not(conn: Connection, scopes: Iterable[RevocationScope], *, issued_s: int, expires_s: int) -> str | None:
     """Return the reason why a correctly signed token is invalid, or None.
 
-    revoked: a revocation covers it.
+    revoked: a revocation covers it, or its connector has disconnected.
     issued_before_restore: it may have been used or revoked in history that the restore lost.
     clock_skew: the journal has seen a time after its expiry, so the clock must have been set back.
     """
-    if authority.in_force(conn, tuple(sorted(map(authority.revocation, scopes)))):
+    scopes = tuple(scopes)
+    if authority.in_force(conn, tuple(sorted(map(authority.revocation, scopes)))) or _is_disconnected(conn, scopes):
         return "revoked"
     if issued_s < ended_before_ms(conn) // 1000:
         return "issued_before_restore"
     return "clock_skew" if expires_s + SKEW_S <= clock_high_ms(conn) // 1000 else None
+
+
+def _is_disconnected(conn: Connection, scopes: Iterable[RevocationScope]) -> bool:
+    named = {scope.kind: scope.value for scope in scopes}
+    is_connector = named.get(RevocationKind.CLIENT, "").startswith(refresh_tokens.CLIENT_PREFIX)
+    return is_connector and refresh_tokens.is_disconnected(conn, named.get(RevocationKind.DECISION, ""))
 
 
 class StoreRecords:

@@ -16,6 +16,7 @@ from starlette.responses import Response
 from capabilities import base64url
 from capabilities.details import DETAILS_MAX, RESOURCES_MAX, grant_named
 from capabilities.identifiers import is_segment
+from capabilities.issuer import RiskClass
 from capabilities.keys import ACT_DOMAIN
 from capabilities.token import LIFETIME_S_MAX
 from execution.core.events import canonical
@@ -25,11 +26,12 @@ from execution.store.acts import Act
 from server.admin import connectors, tokens
 from server.admin.connectors import Consent, ConsentRequest
 from server.admin.signing import OPERATOR, asked, believe, keep
+from server.configuration.policy import least_of
 from server.configuration.roles import Verb
 from server.console.rendering import Visit, rendered
 from server.exits import CommandFailed, Exit
 from server.machine import new_secret
-from server.operators import check_role
+from server.operators import check_others_approve, check_role
 
 DRAFTS_MAX: Final = 100
 DAYS_MAX: Final = 365
@@ -155,8 +157,20 @@ def _decision(visit: Visit, agent: str, grants: list[tuple[str, str]], form: Map
     decision = tokens.decided(at, wanted, by=OPERATOR + visit.operator, tokens=budget, uses=uses, days=days)
     resources = json.loads(decision.resources)
     for intent, place in grants:
+        _check_approvers(visit, agent, intent, place)
         resources += tokens.patterns(at, replace(wanted, intents=(grant_named(intent),), site=place))
     return replace(decision, intents=canonical(list(intents)), resources=canonical(resources))
+
+
+def _check_approvers(visit: Visit, agent: str, intent: str, place: str) -> None:
+    """At high risk, the operator who signs the decision cannot approve its proposals."""
+    settings = visit.at.config.settings
+    if (least := least_of(settings, place, intent)).risk is RiskClass.HIGH:
+        try:
+            check_others_approve(settings, (agent, OPERATOR + visit.operator), least.approvals)
+        except CommandFailed as error:
+            message = f'"{place}" is high-risk, so you cannot approve these proposals, and too few others can.'
+            raise CommandFailed(error.code, message, "Deselect it, or have another operator sign.", Exit.AUTH) from None
 
 
 def _number(form: Mapping[str, str], name: str, least: int, most: int) -> int:

@@ -32,6 +32,7 @@ from capabilities.issuer import DecisionRecord, TokenRequest
 from capabilities.keyfile import read_private_file
 from capabilities.revocation import RevocationKind, RevocationScope, token_scope
 from execution.store import authority, refresh_tokens
+from execution.store.connection import Connection
 from server.admin import connectors, tokens
 from server.admin.connectors import ConsentRequest, Registration, principal_of, sha256
 from server.agent_api.records import why_not
@@ -189,7 +190,15 @@ class Provider(OAuthAuthorizationServerProvider[AuthorizationCode, Refresh, Acce
         return await self._exchange(refresh_token)
 
     async def revoke_token(self, token: AccessToken | Refresh) -> None:
-        await self._disconnect(token.subject or "", "the connector revoked its token")
+        """End the client's access and refresh. Its accepted commands continue."""
+        decision_id, now_ms = token.subject or "", self._at.clock.now_ms()
+
+        def disconnect(conn: Connection) -> None:
+            authority.close_decision(conn, decision_id, by="issuer", now_ms=now_ms)
+            refresh_tokens.disconnect(conn, decision_id)
+
+        await self._at.store.transact(disconnect)
+        log.info("decision %s is closed: the connector disconnected", decision_id)
 
     async def _exchange(self, grant: AuthorizationCode | Refresh) -> OAuthToken:
         """Spend a code or refresh token. A second use means that it may be stolen, and ends the connection."""
@@ -204,7 +213,7 @@ class Provider(OAuthAuthorizationServerProvider[AuthorizationCode, Refresh, Acce
             request = self._request(grant.client_id, decision)
             raw, claims = await tokens.issue(at, decision, request, token_id=token_id, by=decision.who, once=rotate)
         except tokens.AskedTwice:
-            await self._disconnect(decision_id, "an authorization code or refresh token was used twice")
+            await self._revoke_decision(decision_id, "an authorization code or refresh token was used twice")
             raise TokenError("invalid_grant", "already_used") from None
         except IssueError as error:
             raise TokenError("invalid_grant", error.code) from None
@@ -233,8 +242,8 @@ class Provider(OAuthAuthorizationServerProvider[AuthorizationCode, Refresh, Acce
             open_commands_max=section.open,
         )
 
-    async def _disconnect(self, decision_id: str, reason: str) -> None:
-        """Revoke and close the decision. If an operator already closed it, its accepted commands continue."""
+    async def _revoke_decision(self, decision_id: str, reason: str) -> None:
+        """Revoke and close the decision. If it is already closed, its accepted commands continue."""
         at = self._at
         scope = RevocationScope(tenant=at.tenant, kind=RevocationKind.DECISION, value=decision_id)
         decision = await at.store.read(lambda conn: authority.find_decision(conn, decision_id))

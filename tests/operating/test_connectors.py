@@ -15,9 +15,11 @@ from sqlalchemy import text as sql
 
 from capabilities import base64url
 from capabilities.keys import generate_operator_key, load_operator_key
+from execution.store import authority, registry
 from server.admin.connectors import CODE_TTL_S, sha256
 from server.admin.init_home import create_home
 from server.agent_api.errors import GatewayRefused
+from server.agent_api.tools import Call
 from server.app import SystemClock, Ulids, opened
 from server.configuration.loader import load_config
 from server.configuration.settings import DatabaseSection
@@ -288,3 +290,26 @@ async def test_connectors_are_off_by_default_and_client_credentials_work_beside_
     async with issuer(desk) as on:
         assert "client_id" in await on.register()
         assert await test_issuing.Program(desk, key, decision, on.http).asks() == (200, None)
+
+
+@pytest.mark.parametrize("closed", [False, True])
+async def test_a_disconnect_ends_access_and_leaves_accepted_commands_alone(flow, closed):
+    tokens, tools = await flow.exchange(await flow.code()), flow.at.tools()
+    held = await tools.gateway.authenticate(tokens["access_token"])
+    article = {"article_id": "a", "version": 1, "site": "blog", "title": "T", "content": "C", "wait_seconds": 0}
+    accepted = await tools.call(Call(name="propose_publish", arguments=article, caller=lambda: held, envelope={}))
+    if closed:
+        await flow.desk.asks("decision", "close", held.claims.dec)
+    await flow.http.post("/revoke", data={"client_id": flow.client_id, "token": tokens["refresh_token"]})
+    await flow.assert_cut_off(tokens)
+    root = await flow.at.store.read(lambda conn: registry.find(conn, accepted.result.command_id))
+    assert (root.state, root.ending, await flow.at.store.read(authority.restrictions)) == ("QUEUED", None, ())
+
+
+async def test_consent_for_a_high_risk_site_needs_another_approver(flow):
+    other = f'\n[operator.pat]\nkey = "{flow.desk.staffed("pat")}"\nroles = ["issue"]\n'
+    flow.desk.rewrite("\n[issuer]", other + "[issuer]")
+    flow.desk.rewrite("\n[site.blog]\n", '\n[site.blog]\nrisk = "high"\n')
+    assert (await flow.submit(await flow.consent_path(), **CHOICES))["error"] == "nobody_else_approves"
+    flow.desk.rewrite('roles = ["issue"]', 'roles = ["issue", "approve"]')
+    assert await flow.code()
