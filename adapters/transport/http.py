@@ -24,7 +24,6 @@ import contextlib
 import hashlib
 import socket
 import ssl
-import time
 from collections.abc import Callable, Mapping
 from typing import Final
 
@@ -143,7 +142,7 @@ class HttpSystem:
                     return await connection.exchange(request, self._body_bytes_max)
                 finally:
                     if connection.reusable and pool is self._idle:
-                        pool.append((connection, time.monotonic() + KEEP_ALIVE_S))
+                        pool.append((connection, asyncio.get_running_loop().time() + KEEP_ALIVE_S))
                     else:
                         await connection.release()
         except TimeoutError:
@@ -152,7 +151,7 @@ class HttpSystem:
             return NoReply(code=self._connect_error(error), sent=False)
 
     async def _read_connection(self) -> HttpConnection:
-        while self._idle and self._idle[0][1] < time.monotonic():
+        while self._idle and self._idle[0][1] < asyncio.get_running_loop().time():
             await self._idle.pop(0)[0].release()
         while self._idle:
             connection, _ = self._idle.pop()

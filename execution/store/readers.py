@@ -6,7 +6,6 @@ The whole function runs on the thread. An asynchronous driver would switch threa
 from __future__ import annotations
 
 import asyncio
-import time
 from collections.abc import Callable
 from concurrent.futures import ThreadPoolExecutor
 from typing import Final, TypeVar
@@ -35,8 +34,10 @@ class Readers:
         """Return the function's result. Once started, it runs to completion even if the caller is cancelled."""
         if self._closed:
             raise StoreClosed("the store is closed")
+        loop = asyncio.get_running_loop()
+        start_by_s = loop.time() + QUEUED_MAX_S
         try:
-            return await asyncio.wrap_future(self._threads.submit(self._run, work, time.monotonic()))
+            return await loop.run_in_executor(self._threads, self._run, work, lambda: loop.time() > start_by_s)
         except DBAPIError as error:
             raise failure(error) from error
         except UnicodeDecodeError as error:
@@ -50,8 +51,8 @@ class Readers:
             self._idle.pop().close()
         self.engine.dispose()
 
-    def _run(self, work: Callable[[Connection], T], queued_at_s: float) -> T:
-        if time.monotonic() - queued_at_s > QUEUED_MAX_S:
+    def _run(self, work: Callable[[Connection], T], is_overdue: Callable[[], bool]) -> T:
+        if is_overdue():
             raise StoreUnavailable("all connections for reading the journal are busy")
         conn = self._begin()
         try:

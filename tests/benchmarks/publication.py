@@ -105,13 +105,13 @@ def article(number):
 
 
 @contextlib.contextmanager
-def publisher(source, path, program=("-m", "server")):
+def publisher(source, path):
     """Start `remit serve` from the tree `source` in a new home, and warm it up."""
     home = Home(path)
     with _command_line(source, path) as remit:
         remit("init", "--operator", "olivia")
         remit("token", "issue", "--agent", "writer", "--uses", "1000", "--out", home.token)
-        command = [sys.executable, "-P", *program, "serve", "--home", path, "--token-file", home.token]
+        command = [sys.executable, "-P", "-m", "server", "serve", "--home", path, "--token-file", home.token]
         with served(home, command=command, PYTHONPATH=str(source)) as server:
             server.handshake()
             started = Publisher(home, server, remit)

@@ -23,7 +23,6 @@ STARTS: Final = 3
 
 
 def report(folder: Path) -> None:
-    """Print it."""
     accepted, asked = asyncio.run(_acceptances(folder / "acceptance.db"))
     print(
         f"acceptance   p50 {_ms(accepted, 0.5):6.1f} ms   p99 {_ms(accepted, 0.99):6.1f} ms   (one at a time, on disk)"
@@ -34,17 +33,17 @@ def report(folder: Path) -> None:
     home.issue()
     starts = sorted(_start(home) for _ in range(STARTS))
     seconds, megabytes = starts[STARTS // 2]
-    print(f"gateway      answers {seconds:.1f} s after its start, holds {megabytes:.0f} MB when idle")
+    print(f"gateway      responds {seconds:.1f} s after its start, uses {megabytes:.0f} MB when idle")
 
 
 def _tokens() -> None:
-    """What it costs to believe a token, and to refuse the dearest of those that somebody forged."""
-    believed = min(_verified_s(token()) for _ in range(50))
+    """Print the time to verify a valid token and to refuse forged ones."""
+    valid = min(_verified_s(token()) for _ in range(50))
     forged = {case.name: min(_verified_s(case.raw) for _ in range(5)) for case in corpus()}
-    dearest = max(forged, key=lambda name: forged[name])
+    slowest = max(forged, key=lambda name: forged[name])
     print(
-        f"tokens       believed in {believed * 1000:.2f} ms; {len(forged)} forged ones refused in "
-        f"{_ms(list(forged.values()), 0.5):.2f} ms, the dearest in {forged[dearest] * 1000:.2f} ms ({dearest})"
+        f"tokens       verified in {valid * 1000:.2f} ms; {len(forged)} forged ones refused in "
+        f"{_ms(list(forged.values()), 0.5):.2f} ms, the slowest in {forged[slowest] * 1000:.2f} ms ({slowest})"
     )
 
 
