@@ -45,7 +45,8 @@ def as_failure(error: BaseException) -> CommandFailed:
         case OSError():
             message = f"{error.filename or 'system'}: {error.strerror or 'failed'}"
             return CommandFailed("os_error", message, _OS_FIXES.get(error.errno or 0, ""))
-    raise error
+        case _:
+            raise error
 
 
 def _from_capability(error: CapabilityError) -> CommandFailed:

@@ -15,7 +15,7 @@ import typer
 
 from server.cli.options import HomeOption, JsonOption, OperatorOption
 from server.cli.output import Output
-from server.cli.setup import installed
+from server.cli.version import installed
 from server.exits import CommandFailed, Exit
 
 if TYPE_CHECKING:
