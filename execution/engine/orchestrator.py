@@ -10,6 +10,7 @@ from __future__ import annotations
 
 import json
 from collections.abc import Callable, Collection, Iterator
+from contextlib import suppress
 from typing import Final, assert_never
 
 from execution.core.apply import landed_receipt
@@ -34,7 +35,7 @@ from execution.core.transitions import Trigger
 from execution.core.unit_of_work import UnitOfWork
 from execution.engine.attempts import execute
 from execution.engine.gates import ask_approval, check_gate
-from execution.engine.leased_saga import LeasedSaga, LeaseLost, WorkerContext, set_lease
+from execution.engine.leased_saga import COMMIT_TRIES, LeasedSaga, LeaseLost, WorkerContext, set_lease
 from execution.engine.obsolete_reviews import closing_obsolete_reviews
 from execution.engine.quarantine import NeedsIsolation, count_crash, is_suspect, refuse_ruling
 from execution.engine.reauthorization import (
@@ -73,7 +74,7 @@ async def run_saga(
     drive, following = claimed
     try:
         while not isinstance(following, Wait):
-            if draining() and not isinstance(following, VerifyReceipt):
+            if draining():
                 await drive.commit(requeue, fold=False)
                 await release_lease(env, root_id, clean=True)
                 return None
@@ -90,13 +91,17 @@ async def run_saga(
 
 async def release_lease(env: WorkerContext, root_id: str, *, clean: bool) -> None:
     """Let another worker claim the saga now. Unless `clean`, it is taken over as if the lease had expired."""
-    saga = await env.store.hot(lambda conn: load_if(conn, root_id, lambda root: root.lease_owner == env.owner))
-    if saga is not None:
+    for _ in range(COMMIT_TRIES):
+        saga = await env.store.hot(lambda conn: load_if(conn, root_id, lambda root: root.lease_owner == env.owner))
+        if saga is None:
+            return
         draft = UnitOfWork(saga, actor=env.owner, now_ms=env.clock.now_ms())
         owner, until_ms = (None, None) if clean else (env.owner, draft.now_ms)
         draft.set(root_id, lease_owner=owner, lease_until_ms=until_ms, next_check_at_ms=draft.now_ms)
         draft.announce()
-        await _commit_unless_stale(env, draft)
+        with suppress(Stale):
+            await env.store.commit(draft.unit())
+            return
 
 
 async def _dispatch(drive: LeasedSaga, following: Next) -> Next:

@@ -5,12 +5,15 @@ import shutil
 import signal
 import threading
 from contextlib import ExitStack
+from unittest.mock import patch
 
 import pytest
 
 from execution.core.events import Fact
 from execution.store import intent_files
 from execution.store.intent_files import IntentFile
+from execution.store.rate_limits import Rate
+from server.agent_api.tools import Call
 from server.app import opened
 from server.cli.main import main
 from server.configuration.loader import load_config
@@ -38,6 +41,7 @@ def desk(tmp_path, shop, postgres_url):
         + f'[database]\nurl = "{postgres_url}"\n'
         + "[engine]\nlease_s = 3600\ndrain_s = 600\n"  # no test can pass by waiting for a lease to expire
         + f'[intent.refund]\nfile = "refund.toml"\nurl = "{shop.url}"\napi_key_file = "secrets/shop"\n'
+        + "per_minute = 6000\n"
     )
     (made.home / "refund.toml").write_text(REFUND)
     (made.home / "secrets/shop").touch(mode=0o600)
@@ -57,13 +61,18 @@ def host(desk, name, *files, declaration=REFUND):
     return Home(home)
 
 
+def run_worker(home):
+    with patch("execution.engine.worker.RELEASE_S", 50):  # for an overloaded machine
+        main(["worker", "--home", str(home)])
+
+
 @pytest.fixture
 def start_worker(desk):
     with ExitStack() as stack:
 
         def start(name, declaration=REFUND):
             home = host(desk, name, "secrets/shop", sharing.KEY_FILE, declaration=declaration)
-            worker = Forked(main, ["worker", "--home", str(home.path)], log=home.path / "log")
+            worker = Forked(run_worker, home.path, log=home.path / "log")
             stack.callback(worker.end)
             return worker
 
@@ -138,6 +147,17 @@ async def test_a_draining_gateway_is_not_ready_but_still_serves(desk):
         async with http_agent(gateway.mcp, (desk.home / "tokens/writer").read_text().strip()) as client:
             assert answer(await client.call("propose_refund", order_id="Ab.1", amount=5))["state"] == "QUEUED"
         gateway.process.kill()
+
+
+async def test_status_calls_are_counted_for_all_gateways(desk, monkeypatch):
+    monkeypatch.setattr("server.rate_limit.WINDOW_S", 1e9)
+    monkeypatch.setattr("execution.store.rate_limits.WAIT_MAX_S", 120)
+    await issue(desk, "--intent", "refund")
+    async with opened(load_config(desk.home, token_file=desk.home / "tokens/writer")) as at:
+        call = Call(name="query_command_status", arguments={}, caller=at.token_file(), envelope={})
+        await at.rates().take(f"token:{call.caller().claims.jti}", Rate(interval_s=1e6, burst=2))  # leaves one call
+        assert not (await at.tools().call(call)).refused
+        assert (await at.tools().call(call)).result.code == "rate_limited"
 
 
 async def test_only_authentic_declarations_are_taken_from_the_database(desk):
