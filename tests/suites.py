@@ -34,7 +34,19 @@ REPRESENTATIVE = (
     "tests/crash/test_killed_between_send_and_answer.py",
     "tests/e2e/test_readme.py",
 )
-ALSO_ON_POSTGRESQL = ("tests/integration/test_quotas.py",)
+ALSO_ON_POSTGRESQL = (
+    "tests/integration/test_orders.py::test_a_declined_payment",
+    "tests/integration/test_quotas.py",
+    "tests/integration/test_revoking.py",
+    "tests/integration/test_rulings.py::test_a_lost_mail_ruled",
+    "tests/operating/test_console.py::test_a_question_is_answered",
+    "tests/operating/test_console.py::test_every_act",
+    "tests/operating/test_console.py::test_what_is_approved",
+    "tests/operating/test_console_pages.py::test_paging",
+    "tests/operating/test_console_pages.py::test_search",
+    "tests/operating/test_floods.py::test_people_get_one_message",
+    "tests/operating/test_verbs.py::test_a_command_whose_grant_lapsed",
+)
 """Tests that run on both databases. `pytest --journal=postgresql PATH` runs any other test on PostgreSQL."""
 
 

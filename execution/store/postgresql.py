@@ -127,7 +127,7 @@ class _Connection(psycopg.Connection[Any]):
     is_direct: bool
     """Whether there is no pooler, so that prepared statements stay on the server."""
     names: dict[tuple[str, object], bytes]
-    codec: Transformer
+    codec: psycopg.abc.Transformer
 
     def wait(self, gen: PQGen[T], *args: Any, **kwargs: Any) -> T:
         return super().wait(_bounded(self, gen, self.timeout_s), *args, **kwargs)
@@ -158,7 +158,7 @@ class _Connection(psycopg.Connection[Any]):
         self._result()
 
     def _result(self) -> PGresult:
-        results = self.wait(generators.execute(self.pgconn))
+        results: list[PGresult] = self.wait(generators.execute(self.pgconn))
         for result in results:
             if result.status == pq.ExecStatus.FATAL_ERROR:
                 raise psycopg.errors.error_from_result(result)
@@ -233,9 +233,9 @@ def _begin(conn: Connection) -> None:
 
 
 class _JournalDDL(PGDDLCompiler):
-    def visit_create_index(self, create: Any, **kwargs: Any) -> str:
+    def visit_create_index(self, create: Any, *args: Any, **kwargs: Any) -> str:
         """Index external IDs in a radix tree. A B-tree would reject a receipt whose ID is longer than 2.7 kB."""
-        plain: str = super().visit_create_index(create, **kwargs)  # type: ignore[no-untyped-call]
+        plain: str = super().visit_create_index(create, *args, **kwargs)  # type: ignore[no-untyped-call]
         return plain.replace("(target_system, external_resource_id)", "USING spgist (external_resource_id)")
 
     def get_column_specification(self, column: Column[Any], **kwargs: Any) -> str:

@@ -197,7 +197,7 @@ class Statements:
         statements = {}
         for size in IN_SIZES:
             names = tuple(f"v{index}" for index in range(size))
-            where = key.in_([bindparam(name) for name in names])
+            where: ColumnElement[bool] = key.in_([bindparam(name) for name in names])
             if within is not None:
                 where, names = where & (within == bindparam("within")), (*names, "within")
             statements[size] = self._text(select(*columns).where(where), names)

@@ -2,6 +2,7 @@
 
 import asyncio
 import contextlib
+import os
 import shutil
 import signal
 import time
@@ -296,6 +297,8 @@ async def test_invalid_rules_are_refused_with_the_cause(shop):
 
 @pytest.mark.slow
 async def test_racing_workers_and_a_kill_spend_exactly_the_budget(shop):
+    if url := os.environ.get("REMIT_DATABASE_URL"):  # the child processes do not inherit it
+        shop.configure(f'[database]\nurl = "{url}"\n')
     shop.configure("[engine]\nsweep_s = 0.05\nlease_s = 3\nrenew_s = 1\n")
     await shop.remit(SMALL)
     home, killed = Home(shop.desk.home), await shop.propose("killed", 30, fault="kill")
