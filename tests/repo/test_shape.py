@@ -16,6 +16,7 @@ BROAD: Final = frozenset({"Exception", "BaseException"})
 # The only places that may catch everything, one handler each.
 BROAD_HANDLERS: Final = {
     "execution/api/user_code.py": "an intent's own code can raise anything, also in a thread",
+    "execution/bus/network.py": "no error of a bus client may stop the process, which polls the journal instead",
     "execution/engine/performer.py": "an attempt turns into an event: whatever it raised, its outcome is unknown",
     "server/intents/loading.py": "importing an intent runs its code; a failure becomes a configuration error",
     "server/intents/declared/mcp_client.py": "the MCP SDK passes on whatever its transports raise",
