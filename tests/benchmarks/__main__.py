@@ -8,7 +8,7 @@ import sys
 import tempfile
 from pathlib import Path
 
-from tests.benchmarks import large_registry, overhead, publication, rendering, scaling, serving, throughput
+from tests.benchmarks import large_registry, overhead, publication, rendering, scaling, serving, startup, throughput
 from tests.benchmarks.baselines import Unavailable
 from tests.benchmarks.measure import fsync_ms
 
@@ -21,6 +21,7 @@ SECTIONS = {
     "memory": large_registry.memory,
     "overhead": overhead.report,
     "gateway": serving.report,
+    "startup": startup.report,
     "rendering": lambda _: rendering.report(),
 }
 
