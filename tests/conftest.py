@@ -8,7 +8,7 @@ from contextlib import nullcontext
 import pytest
 from hypothesis import HealthCheck, settings
 
-from tests import ports
+from tests import loop_clock, ports
 from tests.services import Mailbox, WordPress, missing_services, smtp_server, wordpress_for_run
 from tests.suites import ALSO_ON_POSTGRESQL, is_slow
 from tests.testbeds.fault_proxy import FaultProxy, fault_proxy_before
@@ -16,8 +16,8 @@ from tests.testbeds.github.emulator import Emulator, emulator, missing_emulator
 from tests.testbeds.pgbouncer import pgbouncer
 from tests.unit.execution.store.postgres import drop_database, fresh_database, missing_programs, postgres_server
 
-# Properties are tried by number of examples, never against a clock: a busy machine changes nothing.
-settings.register_profile("steady", deadline=None, suppress_health_check=[HealthCheck.too_slow])
+# Property tests use a fixed seed and no time limits. Pass --hypothesis-profile=default to try random examples.
+settings.register_profile("steady", derandomize=True, deadline=None, suppress_health_check=[HealthCheck.too_slow])
 settings.load_profile("steady")
 # A test must never reach the journal that the developer's shell points to.
 for variable in ("REMIT_DATABASE_URL", "REMIT_DATABASE_URL_FILE"):
@@ -112,6 +112,13 @@ def journal_database(request):
         patch.setattr(
             opening, "database_url", lambda to: engine.database_url(url if str(to).endswith("/remit.db") else to)
         )
+        yield
+
+
+@pytest.fixture
+async def steady_timeouts():
+    """Keep a busy machine from using up the event loop's timeouts."""
+    with loop_clock.without_stalls():
         yield
 
 

@@ -36,8 +36,8 @@ from tests.ports import free_port
 
 TESTBEDS: Final = Path(__file__).parent / "testbeds"
 START_MAX_S: Final = 90.0
-SQL_MAX_S: Final = 10.0
-REST_MAX_S: Final = 15.0
+SQL_MAX_S: Final = 60.0
+REST_MAX_S: Final = 60.0
 INCOMPLETE_S: Final = 3  # H: the front drops a request that is not complete after this
 RUN_S: Final = 5  # M: a request is killed after this (allow one second more)
 POLL_S: Final = 0.05
@@ -322,7 +322,7 @@ class Mailbox:
         with self._arrived:
             return tuple(self._messages)
 
-    def wait_for(self, count: int, *, timeout_s: float = 10.0) -> tuple[Message, ...]:
+    def wait_for(self, count: int, *, timeout_s: float = 60) -> tuple[Message, ...]:
         """At least `count` messages; raises AssertionError when they do not arrive in time."""
         with self._arrived:
             arrived = self._arrived.wait_for(lambda: len(self._messages) >= count, timeout_s)

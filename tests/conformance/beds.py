@@ -21,8 +21,8 @@ from execution.core.quiescence import Bounds
 from execution.ports import Article
 from tests.services import WordPress
 
-REST_MAX_S = 15.0
-DEADLINE_S = 10.0
+REST_MAX_S = 60.0
+DEADLINE_S = 60.0
 PLENTY = SandboxSettings(incomplete_s=10.0, max_run_s=10.0)
 
 

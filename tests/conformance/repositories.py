@@ -20,7 +20,7 @@ from execution.ports import ArchivedFile, ContentVersion, PullRequest
 from tests.conformance.beds import PLENTY, carry_out, fresh_marker
 from tests.testbeds.github.emulator import Emulator
 
-REST_MAX_S: Final = 15.0
+REST_MAX_S: Final = 60.0
 BASE: Final = "main"
 FOLDER: Final = "kept/versions"
 

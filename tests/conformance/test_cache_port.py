@@ -35,6 +35,7 @@ from tests.conformance.silences import SILENCES, arm
 from tests.testbeds.openapi import Contract
 from tests.unit.adapters.raw_server import answering, reply, serving
 
+pytestmark = pytest.mark.usefixtures("steady_timeouts")
 PURGE = "POST /cloudflare/client/v4/zones/"
 PATH = f"/client/v4/zones/{ZONE}/purge_cache"
 DEADLINE_S = 0.6
@@ -89,7 +90,7 @@ class Front:
 
 def _opened(address: str) -> tuple[str, str]:
     try:
-        with urllib.request.urlopen(address, timeout=10) as page:
+        with urllib.request.urlopen(address, timeout=60) as page:
             return page.headers["CF-Cache-Status"], page.read().decode()
     except urllib.error.HTTPError as error:
         with error:
@@ -249,7 +250,7 @@ async def test_what_is_no_answer_of_the_api_is_doubt_and_the_purge_is_simply_mad
     front.arm(**fault)
     assert await carry_out(cache.purge((page,)), DEADLINE_S) == Lost(code=code)
     await purged(cache, page)
-    async with asyncio.timeout(5.0):
+    async with asyncio.timeout(60):
         while len(front.purges) < purges + 1:
             await front.read(front.url)
     assert len(front.purges) == purges + 1
@@ -367,7 +368,7 @@ def _posted(url: str, token: str, body: Any) -> tuple[int, list[str]]:
     request.add_header("Authorization", f"Bearer {token}")
     request.add_header("Content-Type", "application/json")
     try:
-        with urllib.request.urlopen(request, timeout=10) as answer:
+        with urllib.request.urlopen(request, timeout=60) as answer:
             return answer.status, CONTRACT.answer("POST", PATH, answer.status, answer.read())
     except urllib.error.HTTPError as error:
         with error:

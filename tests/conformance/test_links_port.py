@@ -9,6 +9,8 @@ import pytest
 from adapters.links import ASKED_MAX, PublicLinks
 from tests.unit.adapters.raw_server import RawServer, answering, reply, serving
 
+pytestmark = pytest.mark.usefixtures("steady_timeouts")
+
 
 async def behaving(server: RawServer, reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
     """Answers `/HEAD-STATUS/GET-STATUS`; the body of a GET is longer than anybody wants to read."""

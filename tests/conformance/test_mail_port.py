@@ -18,6 +18,7 @@ from tests.conformance.beds import PLENTY, carry_out
 from tests.conformance.silences import arm
 from tests.services import Mailbox, free_port
 
+pytestmark = pytest.mark.usefixtures("steady_timeouts")
 SENDER = "remit@example.test"
 DEADLINE_S = 0.6
 

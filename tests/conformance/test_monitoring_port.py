@@ -33,6 +33,7 @@ from tests.conformance.beds import carry_out
 from tests.conformance.silences import SILENCES, arm
 from tests.services import free_port
 
+pytestmark = pytest.mark.usefixtures("steady_timeouts")
 CHECK = Check(
     key="remit-abcdefghijklmnopqrstuvwx",
     name="How to brew „coffee“",
@@ -228,7 +229,7 @@ async def test_several_checks_with_our_key_are_counted(sandbox: Sandbox, service
 def _post(url: str, fields: dict[str, str]) -> None:
     request = urllib.request.Request(url + PATH, data=json.dumps(fields).encode(), method="POST")
     request.add_header("X-Api-Key", API_KEY)
-    with urllib.request.urlopen(request, timeout=10) as answer:
+    with urllib.request.urlopen(request, timeout=60) as answer:
         assert answer.status == 201
 
 

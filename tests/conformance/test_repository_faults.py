@@ -29,6 +29,7 @@ from tests.conformance.beds import carry_out
 from tests.conformance.repositories import archived, asking_for, fresh_version, standing_in
 from tests.conformance.silences import SILENCES, arm
 
+pytestmark = pytest.mark.usefixtures("steady_timeouts")
 GIT = "/github/repos/remit/archive/git"
 TREES, COMMITS, REFS = (f"POST {GIT}/{what}" for what in ("trees", "commits", "refs"))
 HTML = "<html>Unicorn!</html>"

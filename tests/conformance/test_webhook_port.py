@@ -25,6 +25,7 @@ from tests.conformance.silences import SILENCES, arm
 from tests.services import free_port
 from tests.unit.adapters.raw_server import answering, reply, self_signed, serving
 
+pytestmark = pytest.mark.usefixtures("steady_timeouts")
 EVENT = Event(
     event_id="msg_abcdefghijklmnopqrstuvwx",
     kind="article.published",
@@ -138,7 +139,7 @@ async def test_a_request_that_lands_late_is_doubt_and_lands(sandbox: Sandbox) ->
     arm(sandbox, HOOK, kind="late_commit", seconds=0.5)
     assert await carry_out(hook(sandbox).send(EVENT), 0.2) == Lost(code="no_answer_in_time")
     assert taken(sandbox) == []
-    async with asyncio.timeout(5.0):
+    async with asyncio.timeout(60):
         while not taken(sandbox):
             await carry_out(endpoint(f"{sandbox.url}/elsewhere").send(EVENT))
     assert len(taken(sandbox)) == 1

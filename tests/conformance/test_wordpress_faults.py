@@ -17,6 +17,7 @@ from execution.core.outcomes import Absent, CannotTell, FailureClass, Landed, Lo
 from tests.conformance.beds import carry_out, fresh_article, fresh_marker
 from tests.conformance.silences import SILENCES, arm
 
+pytestmark = pytest.mark.usefixtures("steady_timeouts")
 CREATE = "POST /wp-json/wp/v2/posts"
 HTML = "<html>maintenance</html>"
 DEADLINE_S = 0.6
@@ -103,7 +104,7 @@ async def test_a_late_commit_lands_after_the_client_has_gone(sandbox: Sandbox, s
         code="no_answer_in_time"
     )
     assert await site.observe_draft(marker=marker, article=article, known_id=None) == Absent()
-    async with asyncio.timeout(2.0):
+    async with asyncio.timeout(60):
         while not isinstance(await site.observe_draft(marker=marker, article=article, known_id=None), Present):
             pass
     assert len(posts(sandbox)) == 1
@@ -119,9 +120,9 @@ async def test_a_request_beyond_its_maximum_run_time_is_killed_and_never_lands(
 
 
 async def test_an_incomplete_request_is_dropped_after_the_declared_time(sandbox: Sandbox) -> None:
+    began = time.monotonic()
     reader, writer = await asyncio.open_connection("127.0.0.1", sandbox.http_port)
     writer.write(f"{CREATE} HTTP/1.1\r\nHost: x\r\nContent-Length: 100\r\n\r\nhalf".encode())
-    began = time.monotonic()
     with contextlib.suppress(ConnectionResetError):
         assert await asyncio.wait_for(reader.read(), 5.0) == b""
     assert time.monotonic() - began >= SETTINGS.incomplete_s * 0.9

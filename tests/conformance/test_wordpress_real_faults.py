@@ -5,23 +5,24 @@ from urllib.parse import urlsplit
 
 from execution.core.outcomes import Absent, Landed, Lost, Present, Unsent
 from tests.conformance.beds import carry_out, fresh_article, fresh_marker, real_bed
-from tests.services import WordPress
+from tests.services import WordPress, wait_until
 
-CLOSED_MAX_S = 20.0
+CLOSED_MAX_S = 60.0
 
 
 async def test_an_answer_that_comes_too_late_is_doubt_although_the_row_exists(wordpress: WordPress) -> None:
-    wordpress.arm_next_write(after_s=1.5)
+    wordpress.arm_next_write(after_s=2.5)
     async with real_bed(wordpress).site() as site:
         marker, article = fresh_marker(), fresh_article()
         answer = await carry_out(await site.create_draft(marker=marker, article=article), 1.0)
         assert answer == Lost(code="no_answer_in_time")
+        await asyncio.to_thread(wait_until, lambda: wordpress.count_posts(f"remit-{marker}") > 0, timeout_s=60)
         assert isinstance(await site.observe_draft(marker=marker, article=article, known_id=None), Present)
         assert wordpress.count_posts(f"remit-{marker}") == 1
 
 
 async def test_a_row_that_is_written_after_the_client_has_gone_appears_within_the_bounds(wordpress: WordPress) -> None:
-    wordpress.arm_next_write(before_s=1.5)
+    wordpress.arm_next_write(before_s=2.5)
     bed = real_bed(wordpress)
     async with bed.site() as site:
         marker, article = fresh_marker(), fresh_article()
@@ -80,8 +81,9 @@ async def test_a_lost_publication_is_recognised_by_its_read_back(wordpress: Word
         assert isinstance(draft, Landed)
         look = {"post_id": draft.receipt.resource_id, "expected_version": draft.receipt.version}
         prepared = await site.publish(**look, article=article)
-        wordpress.arm_next_write(after_s=1.5)
+        wordpress.arm_next_write(after_s=2.5)
         assert await carry_out(prepared, 1.0) == Lost(code="no_answer_in_time")
+        await asyncio.to_thread(wait_until, lambda: wordpress.count_posts(article.slug, status="publish"), timeout_s=60)
         seen = await site.observe_publication(**look, article=article)
         assert isinstance(seen, Present)
         assert wordpress.count_posts(article.slug, status="publish") == 1

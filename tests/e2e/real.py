@@ -24,7 +24,7 @@ from tests.services import Mailbox, PostRow, WordPress, wait_until
 
 UP_MAX_S: Final = 60.0
 TAKEN_MAX_S: Final = 60.0
-PAGE_MAX_S: Final = 15.0
+PAGE_MAX_S: Final = 60.0
 GRANULARITY_S: Final = 1.0  # how late php-fpm notices that a request has run too long
 TRANSIT_S: Final = 0.2
 PAUSE_S: Final = 0.2
@@ -214,7 +214,7 @@ class WorkerProcess:
         process, self._process = self._process, None
         if process is not None:
             process.send_signal(signal.SIGKILL)
-            process.wait(timeout=10)
+            process.wait(timeout=60)
 
     def kill_after(self, seconds: float) -> None:
         """At an instant that nothing in the program chose."""

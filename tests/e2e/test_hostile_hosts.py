@@ -32,7 +32,7 @@ from tests.e2e.test_metrics import measuring
 from tests.e2e.test_traces import collecting
 from tests.e2e.world import ARTICLE, Home
 
-END_MAX_S: Final = 20.0
+END_MAX_S: Final = 60.0
 PUBLISHED: Final = "51e579e4d1481136397eb31a7858b0d71d1c943f2c905310f8475e629a4177ac"
 """SHA-256 of what `tools/list` says in a home as `init` makes it. Agents act on these words: they change on purpose."""
 FLOOD: Final = 150

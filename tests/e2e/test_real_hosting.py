@@ -68,7 +68,7 @@ async def published(home, writer, name, **arguments):
 
 
 def download(url):
-    with urllib.request.urlopen(url, timeout=15) as response:
+    with urllib.request.urlopen(url, timeout=60) as response:
         return response.read()
 
 

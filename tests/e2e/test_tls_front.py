@@ -75,7 +75,7 @@ def running_nginx(nginx: str, folder: Path, server: str, port: int) -> Iterator[
     try:
         deadline_s = time.monotonic() + COMMAND_MAX_S
         while time.monotonic() < deadline_s:
-            with contextlib.suppress(ConnectionError), socket.create_connection(("127.0.0.1", port), timeout=5):
+            with contextlib.suppress(ConnectionError), socket.create_connection(("127.0.0.1", port), timeout=60):
                 break
         yield port
     finally:

@@ -53,7 +53,7 @@ async def test_a_late_answer_of_a_worker_that_lost_its_lease_is_filed_and_used(w
         view = await world.settle(command_id, second)
     assert (view.state, view.live) == ("SUCCESS", True)
     assert world.passage.sent == [CREATE, STAGE, PUBLISH, RECORD]
-    assert "sent" not in view.say_to_user
+    assert "sent" not in view.say_to_user.replace(view.command_id, "")
 
 
 @pytest.mark.behaviour("incident.7")
@@ -123,7 +123,10 @@ async def test_a_held_lease_is_respected_and_a_lapsed_one_taken_over(world: Worl
     async with world.another() as second:
 
         async def not_yet() -> None:
-            assert await drive_saga(second.worker.env, command_id) is None
+            until_ms = (await world.saga(command_id)).root.lease_until_ms
+            with pytest.MonkeyPatch.context() as patch:
+                patch.setattr(world.clock, "now_ms", lambda: until_ms - 1)
+                assert await drive_saga(second.worker.env, command_id) is None
             assert (await world.saga(command_id)).root.lease_owner == "worker-1"
 
         world.passage.before_fence[CREATE] = not_yet

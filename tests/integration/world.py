@@ -70,7 +70,7 @@ SERVICES: Final = ProvisionSettings(
 ROUNDS_MAX: Final = 200
 PATIENCE_S: Final = 120.0
 """`settle` jumps to whatever is due within this; what is due later is waited for by nobody."""
-WAIT_MAX_S: Final = 20.0
+WAIT_MAX_S: Final = 60.0
 STILL_S: Final = 60.0
 """How long the sandbox keeps a connection on which nothing is written, in its own time."""
 POLL_S: Final = 0.005

@@ -48,8 +48,8 @@ async def test_what_a_person_rejects_is_undone_in_reverse_and_read_back(tmp_path
 
 
 async def test_what_nobody_approves_in_time_is_undone(tmp_path: Path) -> None:
-    async with at_the_gate(tmp_path / "home", approval_ttl_s=2.0) as (scene, command_id):
-        view, saga = await scene.until(command_id, is_quiet, approving_it=False)
+    async with staged(tmp_path / "home", approval_ttl_s=2.0) as scene, scene.working():
+        view, saga = await scene.until(await scene.propose(), is_quiet, approving_it=False)
         assert view.ending == "approval_expired"
         assert await wrong(scene, (view, saga), unwound) == []
 
@@ -118,7 +118,7 @@ async def test_a_step_given_up_after_the_pivot_is_named_as_a_gap(tmp_path: Path)
 
 def rename_table(scene: Scene, old: str, new: str) -> None:
     """The customer's administrator moves the table away, or back."""
-    connection = sqlite3.connect(scene.home / "sandbox" / "publications.db", timeout=10.0)
+    connection = sqlite3.connect(scene.home / "sandbox" / "publications.db", timeout=60)
     with connection:
         connection.execute(f"ALTER TABLE {old} RENAME TO {new}")
     connection.close()

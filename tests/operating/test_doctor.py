@@ -35,7 +35,7 @@ from tests.desk import OPERATOR, Desk, Finished
 from tests.e2e.world import environment
 from tests.integration.world import PROPOSER, MovableClock, World, proposal
 
-START_MAX_S = 10.0
+START_MAX_S = 60.0
 WRITTEN_BYTES = 4 * 1024 * 1024
 
 

@@ -9,6 +9,7 @@ import sqlite3
 import subprocess
 import sys
 import time
+from contextlib import asynccontextmanager
 from typing import Any
 
 import pytest
@@ -16,14 +17,41 @@ import pytest
 from execution.store.journal import last_position
 from execution.views.event_tail import Follower
 from server.cli.watch import EVENTS_SHOWN
+from server.machine import SystemClock
 from tests.desk import Desk, Finished
 from tests.e2e.world import environment
-from tests.integration.world import World, proposal
+from tests.integration.world import World, eventually, proposal
 
 
 def documents(done: Finished) -> list[dict[str, Any]]:
     """Every line is a document of its own."""
     return [json.loads(line) for line in done.stdout.splitlines()]
+
+
+@asynccontextmanager
+async def watched(office, *words, **options):
+    """Run `remit watch` around the block. Its timeout ends once it has read everything that the block wrote."""
+    take, awake_s, idle_polls = Follower.take, SystemClock.awake_s, []
+
+    async def counted(self):
+        entries = await take(self)
+        idle_polls.append(not entries)
+        return entries
+
+    async def caught_up():
+        return sum(idle_polls) >= 3 or watching.done()
+
+    with pytest.MonkeyPatch.context() as patch:
+        patch.setattr(Follower, "take", counted)
+        watching = asyncio.create_task(office.asks("watch", *words, "--timeout", "4m", **options))
+        try:
+            await eventually(caught_up, "watch starts")
+            yield watching
+            idle_polls.clear()
+            await eventually(caught_up, "watch reads the new events")
+        finally:
+            patch.setattr(SystemClock, "awake_s", lambda self: awake_s(self) + 240)
+            await watching
 
 
 @pytest.mark.behaviour("watch.follows")
@@ -54,9 +82,9 @@ async def test_the_exit_code_says_how_it_ended(world: World, office: Desk) -> No
 
 async def test_forever_goes_on_until_the_time_is_over(world: World, office: Desk) -> None:
     command_id = await world.until_approval()
-    watching = asyncio.create_task(office.asks("watch", command_id, "--forever", "--timeout", "3s", as_json=False))
-    await world.approve(command_id)
-    await world.settle(command_id)
+    async with watched(office, command_id, "--forever", as_json=False) as watching:
+        await world.approve(command_id)
+        await world.settle(command_id)
     done = await watching
     assert done.code == 0
     assert done.stdout.splitlines()[-1].startswith("SUCCESS: ")
@@ -85,10 +113,10 @@ async def test_people_are_told_what_was_decided_sent_and_seen_and_programs_every
 async def test_everything_is_followed_from_now_on(world: World, office: Desk) -> None:
     before = await world.accepted(proposal(article="first", slug="first"))
     position = await world.store.read(last_position)
-    watching = asyncio.create_task(office.asks("watch", "--all", "--timeout", "4s"))
-    others = [await world.accepted(proposal(article=name, slug=name)) for name in ("second", "third")]
-    for command_id in others:
-        await world.settle(command_id)
+    async with watched(office, "--all") as watching:
+        others = [await world.accepted(proposal(article=name, slug=name)) for name in ("second", "third")]
+        for command_id in others:
+            await world.settle(command_id)
     events = documents(await watching)
     assert {event["command_id"] for event in events} >= set(others)
     assert all(event["position"] > position or event["command_id"] != before for event in events)

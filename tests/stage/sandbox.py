@@ -201,7 +201,7 @@ class SandboxProcess:
 
     def age_copy(self, address: str, by_s: float) -> None:
         """Open a page as a reader does, and make the copy that the front keeps of it older than it is."""
-        with urllib.request.urlopen(address, timeout=10) as page:
+        with urllib.request.urlopen(address, timeout=60) as page:
             assert page.status == 200
         self._change("UPDATE cached_page SET at = at - ? WHERE url = ?", (by_s, address))
 
@@ -210,7 +210,7 @@ class SandboxProcess:
         self._change("DELETE FROM cached_page WHERE url = ?", (address,))
 
     def _change(self, statement: str, values: tuple[Any, ...]) -> None:
-        connection = sqlite3.connect(self._folder / "state.db", timeout=10.0, isolation_level=None)
+        connection = sqlite3.connect(self._folder / "state.db", timeout=60, isolation_level=None)
         assert connection.execute(statement, values).rowcount == 1
         connection.close()
 
@@ -220,7 +220,7 @@ class SandboxProcess:
     def _ask(self, method: str, path: str, body: Any = None) -> Any:
         data = None if body is None else json.dumps(body).encode()
         request = urllib.request.Request(self.url + path, data=data, method=method)
-        with urllib.request.urlopen(request, timeout=10) as answer:
+        with urllib.request.urlopen(request, timeout=60) as answer:
             return json.loads(answer.read())
 
 
@@ -232,7 +232,7 @@ def publication_rows(path: Path) -> tuple[Row, ...]:
     """The customer's table, read by somebody else than the adapter."""
     if not path.exists():
         return ()
-    connection = sqlite3.connect(path, timeout=10.0)
+    connection = sqlite3.connect(path, timeout=60)
     try:
         found = connection.execute("SELECT key, version, status, post_id, revision FROM remit_publications").fetchall()
     except sqlite3.OperationalError:

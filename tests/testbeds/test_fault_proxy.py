@@ -15,7 +15,7 @@ POSTS = "/wp-json/wp/v2/posts"
 CREATE = f"POST {POSTS}"
 
 
-def create(proxy: FaultProxy, site: WordPress, slug: str, *, timeout_s: float = 10.0) -> tuple[int, bytes]:
+def create(proxy: FaultProxy, site: WordPress, slug: str, *, timeout_s: float = 60) -> tuple[int, bytes]:
     client = http.client.HTTPConnection(urlsplit(proxy.url).netloc, timeout=timeout_s)
     try:
         headers = {"Authorization": site.users["editor"].authorization, "Content-Type": "application/json"}
@@ -65,7 +65,7 @@ def test_a_delayed_request_lands_after_its_client_has_left(wordpress: WordPress,
     with pytest.raises(socket.timeout):
         create(wordpress_proxy, wordpress, "proxy-late", timeout_s=0.3)
     assert wordpress.count_posts("proxy-late") == 0
-    wait_until(lambda: wordpress.count_posts("proxy-late") == 1, timeout_s=15.0)
+    wait_until(lambda: wordpress.count_posts("proxy-late") == 1, timeout_s=60)
 
 
 def test_a_delayed_answer_comes_in_the_end(wordpress: WordPress, wordpress_proxy: FaultProxy) -> None:

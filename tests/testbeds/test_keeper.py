@@ -15,7 +15,7 @@ with wordpress_for_run(sys.argv[1]) as site:
     print(site.directory, flush=True)
     sys.stdin.read()
 """
-STOP_MAX_S = 20.0
+STOP_MAX_S = 60.0
 
 
 def user_of(run_id: str) -> subprocess.Popen[str]:

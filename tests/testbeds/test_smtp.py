@@ -16,7 +16,7 @@ def letter(recipient: str) -> EmailMessage:
 
 
 def test_a_message_sent_over_the_socket_is_in_the_mailbox(smtp: Mailbox) -> None:
-    with smtplib.SMTP(smtp.host, smtp.port, timeout=5) as client:
+    with smtplib.SMTP(smtp.host, smtp.port, timeout=60) as client:
         client.send_message(letter("a@example.test"))
     (message,) = smtp.wait_for(1)
     assert message["Subject"] == "published"
@@ -24,6 +24,6 @@ def test_a_message_sent_over_the_socket_is_in_the_mailbox(smtp: Mailbox) -> None
 
 def test_a_refused_recipient_gets_no_message(smtp: Mailbox) -> None:
     smtp.refused.add("gone@example.test")
-    with smtplib.SMTP(smtp.host, smtp.port, timeout=5) as client, pytest.raises(smtplib.SMTPRecipientsRefused):
+    with smtplib.SMTP(smtp.host, smtp.port, timeout=60) as client, pytest.raises(smtplib.SMTPRecipientsRefused):
         client.send_message(letter("gone@example.test"))
     assert smtp.messages == ()

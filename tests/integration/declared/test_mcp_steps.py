@@ -67,7 +67,7 @@ async def test_a_server_that_exits_after_the_write_is_restarted_for_the_lookup(n
     assert notes.read_text().split()[1:] == ["exit", "s3cret", "None"]
 
 
-async def test_errors_and_timeouts_are_unknown_unless_declared(upstream, notes):
+async def test_errors_and_timeouts_are_unknown_unless_declared(steady_timeouts, upstream, notes):
     async with harness(upstream[1]) as h:
         accepted = await h.run(text="fine")
         assert (accepted.state, accepted.verified) == ("SUCCESS", False)

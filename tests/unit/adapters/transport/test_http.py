@@ -14,6 +14,7 @@ from execution.core.outcomes import Answer, FailureClass, Landed, Lost, Receipt,
 from execution.core.quiescence import Bounds
 from tests.unit.adapters.raw_server import Behaviour, RawServer, answering, reply, reset, self_signed, serving
 
+pytestmark = pytest.mark.usefixtures("steady_timeouts")
 LANDED = Landed(receipt=Receipt(resource_id="1"))
 DEADLINE_S = 5.0
 

@@ -12,6 +12,7 @@ from execution.core.quiescence import Bounds
 from execution.core.request import asks_to_write, tells_writing
 from tests.unit.adapters.raw_server import Behaviour, RawServer, answering, reply, reset, serving
 
+pytestmark = pytest.mark.usefixtures("steady_timeouts")
 DEADLINE_S = 5.0
 WITHIN_S = 10.0
 TREE, COMMIT = reply(201, b'{"sha":"t"}'), reply(201, b'{"sha":"c"}')

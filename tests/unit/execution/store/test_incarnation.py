@@ -141,7 +141,7 @@ async def test_a_process_that_dies_between_the_side_file_and_its_commit_is_no_re
         asyncio.ensure_future(accept(store, "cmd_a")),
         asyncio.ensure_future(meta.tick(store, now_ms=NOW + 2, vouched_ms=NOW + 2)),
     ]
-    async with asyncio.timeout(10):
+    async with asyncio.timeout(60):
         await died.wait()
     for waiting in batch:
         waiting.cancel()

@@ -27,7 +27,7 @@ async def test_what_breaks_off_is_told_and_begins_again_and_ends_with_its_proces
 
     with caplog.at_level(logging.ERROR):
         keeping = asyncio.create_task(kept_up("attention", alert, again_s=0.0))
-        async with asyncio.timeout(5.0):
+        async with asyncio.timeout(60):
             await again.wait()
     keeping.cancel()
     await asyncio.wait({keeping})

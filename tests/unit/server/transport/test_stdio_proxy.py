@@ -3,7 +3,6 @@
 import asyncio
 import json
 import os
-import socket
 from collections.abc import AsyncIterator, Callable
 from contextlib import asynccontextmanager
 from pathlib import Path
@@ -16,6 +15,7 @@ from server.agent_api.errors import refusal
 from server.transport import stdio_proxy
 from server.transport.mcp_server import error_body, server_of
 from server.transport.stdio_proxy import remote
+from tests.ports import free_port
 from tests.unit.adapters.raw_server import Behaviour, RawServer, answering, reply, reset, self_signed, serving
 
 ARGUMENTS = {"article_id": "a", "version": 1, "site": "blog", "title": "T", "content": "C", "wait_seconds": 0}
@@ -138,8 +138,7 @@ async def test_why_the_tools_cannot_be_asked_for_is_said_with_what_to_do(
 
 
 async def test_what_could_not_be_sent_is_not_in_doubt(token_file: Path) -> None:
-    with socket.create_server(("127.0.0.1", 0)) as closed:
-        port = closed.getsockname()[1]
+    port = free_port()
     async with connected(f"http://127.0.0.1:{port}/mcp", token_file) as client:
         assert (await told(client))["code"] == "gateway_unreachable"
 
