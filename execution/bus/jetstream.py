@@ -60,7 +60,8 @@ class JetStreamChannel:
 @asynccontextmanager
 async def connect(urls: Sequence[str], name: str) -> AsyncIterator[JetStreamChannel]:
     """Connect to one of a cluster's servers, and create the stream `name` and its consumer if they are missing."""
-    client, servers = (_TlsClient if urls[0].startswith("tls:") else Client)(), [urlsplit(url) for url in urls]
+    servers = [urlsplit(url) for url in urls]
+    client = _TlsClient() if any(server.scheme == "tls" for server in servers) else Client()
     user, password = (part and unquote(part) for part in (servers[0].username, servers[0].password))
     errors: deque[Exception] = deque(maxlen=len(servers))
 

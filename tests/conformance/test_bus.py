@@ -199,8 +199,9 @@ async def test_credentials_are_used_and_never_logged(options, login, join, caplo
     try:
         await join({"url": f"nats://{login}s3cret%2F%40@127.0.0.1:{port}"})
         await join({"url": f"nats://{login}s3cret-wrong@127.0.0.1:{port}"}, connected=False)
-        await join({"url": f"tls://{login}s3cret%2F%40@127.0.0.1:{port}"}, connected=False)
-        await until(lambda: "Authorization" in caplog.text and "does not require TLS" in caplog.text)
+        for scheme in ("tls", "TLS"):
+            await join({"url": f"{scheme}://{login}s3cret%2F%40@127.0.0.1:{port}"}, connected=False)
+        await until(lambda: "Authorization" in caplog.text and caplog.text.count("does not require TLS") >= 2)
     finally:
         server.stop()
     assert "s3cret" not in caplog.text
