@@ -13,6 +13,7 @@ from capabilities.keyfile import PRIVATE_MODE, replace_file
 from server.admin.tokens import connector_secret_file
 from server.configuration.home_role import MANIFEST_NAME
 from server.configuration.loader import CONFIG_NAME, POSTGRESQL_MARKER, Config
+from server.configuration.settings import has_password
 from server.exits import CommandFailed
 from server.intents.declared.loader import HISTORY_FOLDER
 from server.intents.registry import catalog_of
@@ -37,6 +38,9 @@ def export_home(config: Config, role: str, target: Path) -> Export:
     if not config.uses_postgresql:
         fix = "Move the journal to PostgreSQL first: see `remit move-to-postgresql --help`."
         raise CommandFailed("postgresql_required", "Separate homes cannot share a SQLite journal.", fix)
+    if role != "worker" and (section := next(_sections_with_credentials(config), None)):
+        problem = f"The url of [{section}] in {CONFIG_NAME} contains a credential, which the {role} must not receive."
+        raise CommandFailed("secret_in_config", problem, "Save it in a file with mode 0600 and set url_file instead.")
     catalog_of(config)  # rejects invalid intents, and adds the current declarations to their history
     owner = {"installation": config.settings.installation.id, "role": role}
     previous = _previous_export(target, owner)
@@ -109,12 +113,23 @@ def _write(target: Path, name: str, content: bytes) -> None:
     replace_file(target / name, content, mode=PRIVATE_MODE)
 
 
+def _sections_with_credentials(config: Config) -> Iterator[str]:
+    """Find credentials in remit.toml itself, which every role gets. A Slack or Teams URL is one."""
+    yield from (f"notify.{name}" for name, to in config.settings.notify.items() if to.url and to.format != "standard")
+    yield from (name for name, url in _database_urls(config).items() if has_password(url))
+
+
+def _database_urls(config: Config) -> dict[str, str]:
+    settings = config.settings
+    services = ((f"service.{name}", section) for name, section in settings.service.items())
+    sections = (("publications", settings.publications), ("monitoring", settings.monitoring), *services)
+    return {name: section.url for name, section in sections if section and section.url}
+
+
 def _local_systems(config: Config) -> Iterator[str]:
     """Warn about systems of which each worker would get its own copy."""
-    settings = config.settings
-    if settings.sandbox.start:
+    if config.settings.sandbox.start:
         yield "Each worker host would start its own sandbox. Configure real systems and set [sandbox] start = false."
-    services = ((f"service.{name}", section) for name, section in settings.service.items())
-    for name, section in (("publications", settings.publications), ("monitoring", settings.monitoring), *services):
-        if section and (section.url or "").startswith("sqlite"):
+    for name, url in _database_urls(config).items():
+        if url.startswith("sqlite"):
             yield f"[{name}] is a SQLite file, which other hosts cannot reach. Use a database server."

@@ -73,6 +73,21 @@ def test_an_export_overwrites_nothing_else(admin, tmp_path):
     assert files(tmp_path) == before
 
 
+@pytest.mark.parametrize(
+    "sections",
+    [
+        {"notify": {"chat": {"format": "slack", "url": "https://127.0.0.1/services/s3cret"}}},
+        {"publications": {"url": "postgresql://127.0.0.1/shop?password=s3cret"}},
+    ],
+)
+def test_a_credential_in_the_configuration_is_not_exported_to_a_gateway(admin, tmp_path, sections):
+    configure(admin.home, **sections)
+    refused = admin.remit("export-home", "gateway", str(tmp_path / "gateway"))
+    assert (refused.error, "s3cret" in refused.stderr) == ("secret_in_config", False)
+    assert not (tmp_path / "gateway").exists()
+    assert admin.remit("export-home", "worker", str(tmp_path / "worker")).code == 0
+
+
 def test_a_sqlite_home_is_not_exported(tmp_path):
     desk = Desk(tmp_path / "admin")
     desk.remit("init")
