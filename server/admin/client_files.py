@@ -30,7 +30,8 @@ BYTES_MAX: Final = 256 * 1024 * 1024
 _BOM: Final = "\ufeff"
 _STRING: Final = r'"(?:[^"\\]++|\\.)*+"'
 _CONNECTION_KEYS: Final = frozenset(
-    {"type", "command", "args", "url", "httpUrl", "headers", "headersHelper", "bearer_token_env_var"}
+    {"type", "command", "args", "url", "httpUrl", "headers", "headersHelper"}
+    | {"bearer_token_env_var", "http_headers", "env_http_headers"}  # Codex
 )
 """The keys of an existing entry that are replaced. The user's other settings, such as timeouts, stay."""
 

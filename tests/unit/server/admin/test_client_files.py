@@ -68,7 +68,11 @@ def test_an_old_entry_is_updated_through_a_link_and_backups_are_kept(tmp_path):
     link.symlink_to(real)
     for host, parse, saved in (
         (Host.CURSOR, json.loads, '{"mcpServers": {"remit": {"url": "old", "env": {"A": "b"}}}}'),
-        (Host.CODEX, tomllib.loads, '[mcp_servers.remit]\nurl = "old"\n[mcp_servers.remit.env]\nA = "b"\n'),
+        (
+            Host.CODEX,
+            tomllib.loads,
+            '[mcp_servers.remit]\nurl = "old"\nhttp_headers = {}\n[mcp_servers.remit.env]\nA = "b"\n',
+        ),
     ):
         real.write_text(saved)
         real.chmod(0o640)
