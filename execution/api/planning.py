@@ -51,6 +51,11 @@ def object_id(*parts: str) -> str:
     return f"{readable or 'key'}--{_sha256(parts)[:24]}"
 
 
+def object_ids(name: str) -> set[str]:
+    """Return the IDs that a name may stand for. It is an ID, a key, or the parts of a key joined with slashes."""
+    return {name, object_id(name), object_id(*name.split("/"))}
+
+
 def proposal(intent: Intent, place: str, args: BaseModel) -> Proposal:
     """Build the proposal. Defaults are left out, so that adding an optional argument keeps old fingerprints."""
     fields = intent.arguments.model_fields

@@ -46,7 +46,7 @@ def search(
     """Return the IDs of matching commands, newest first, and where to continue if older ones remain."""
     named = exact(conn, wanted.tenant, wanted.text, wanted.workflows, limit)
     first = [row.command_id for row in named if _has_columns(row, wanted) and _has_status(conn, row, wanted)]
-    found, words, loaded = [] if after else list(first), _folded(wanted.text).split(), 0
+    found, words, loaded = [] if after else list(first), search_words(wanted.text), 0
     for scanned, row in enumerate(candidates(conn, wanted.tenant, wanted.state, wanted.principal, after)):
         if scanned and (len(found) >= limit or scanned >= SCANNED_MAX or loaded >= max(limit, LOADED_MAX)):
             return found, after
@@ -66,10 +66,20 @@ def _has_columns(row: Candidate, wanted: Search) -> bool:
 def _has_words(row: Candidate, words: list[str]) -> bool:
     if not words:
         return True
-    plan = json.loads(row.params or "{}").get("plan", {})
-    text = _folded(f"{plan.get('title', '')} {plan.get('key_label') or row.object_id} {plan.get('slug', '')}")
+    text = searchable_text(row.object_id, row.params)
     # A short word would occur in random IDs by chance.
     return all(word in text or (len(word) >= 6 and word in row.command_id.lower()) for word in words)
+
+
+def search_words(text: str) -> list[str]:
+    """Split a query into the words to look for in `searchable_text`."""
+    return _folded(text).split()
+
+
+def searchable_text(object_id: str, params: str) -> str:
+    """Return a command's title, object name and slug, in a form that ignores case and Unicode composition."""
+    plan = json.loads(params or "{}").get("plan", {})
+    return _folded(f"{plan.get('title', '')} {plan.get('key_label') or object_id} {plan.get('slug', '')}")
 
 
 def _folded(text: str) -> str:

@@ -4,14 +4,16 @@ from __future__ import annotations
 
 import re
 from collections.abc import Sequence
+from functools import partial
 from typing import Final
 
 from capabilities.details import grant_named
-from execution.api.planning import object_id
+from execution.admission.history import history_of
+from execution.api.planning import object_ids
 from execution.core.command import Command
 from execution.core.identity import workflow_id
-from execution.core.states import State
-from execution.store import names
+from execution.store import names, registry
+from execution.store.connection import Connection
 from server.agent_api.request import target_of
 from server.exits import CommandFailed, Exit
 from server.installation import Installation
@@ -23,24 +25,24 @@ async def resolve(at: Installation, kind: str, typed: str, *, took_effect: bool 
     """Return the ID that `typed` stands for, or `typed` if nothing matches. Raises CommandFailed if several match.
 
     An object's name, optionally as PLACE/NAME, stands for its unfinished command, or else its newest. With
-    `took_effect`, the newest successful command comes first.
+    `took_effect`, the last command that took effect comes first. Agents choose names, so a name never hides an ID.
     """
     matches: dict[str, str] = {}
     if kind == "cmd":
-        workflows = _workflows(at, typed)
-        for history in await at.store.read(lambda conn: names.histories(conn, at.tenant, workflows)):
-            for root in _meant(history, took_effect=took_effect):
-                matches[root.command_id] = f"{root.command_id} ({root.site}/{root.object_id} v{root.object_version})"
+        find = partial(_commands, tenant=at.tenant, workflows=workflows_named(at, typed), took_effect=took_effect)
+        for root in await at.store.read(find):
+            matches[root.command_id] = f"{root.command_id} ({root.site}/{root.object_id} v{root.object_version})"
     prefix = typed.removeprefix(f"{kind}_").lower()
-    if not matches and _PREFIX.fullmatch(prefix):
-        matches = {each: each for each in await at.store.read(lambda conn: names.starting_with(conn, kind, prefix))}
+    if _PREFIX.fullmatch(prefix):
+        for each in await at.store.read(lambda conn: names.starting_with(conn, kind, prefix)):
+            matches.setdefault(each, each)
     if len(matches) > 1:
-        fix = f"Use the full ID, such as {', '.join(list(matches.values())[: names.MATCHES_MAX])}."
+        fix = f"Use a full ID: {', '.join(list(matches.values())[: names.MATCHES_MAX])}."
         raise CommandFailed("ambiguous_name", f'"{typed}" has more than one match.', fix, Exit.USAGE)
     return next(iter(matches), typed)
 
 
-def _workflows(at: Installation, typed: str) -> list[str]:
+def workflows_named(at: Installation, typed: str) -> list[str]:
     """Return the workflow ID that an object of this name would have at each configured place."""
     return sorted(
         {
@@ -48,11 +50,19 @@ def _workflows(at: Installation, typed: str) -> list[str]:
             for grant, places in at.config.settings.grants().items()
             for place in places
             for name in (typed, typed.removeprefix(f"{place}/"))
-            for spelling in (name, object_id(name))
+            for spelling in object_ids(name)
         }
     )
 
 
-def _meant(history: Sequence[Command], *, took_effect: bool) -> Sequence[Command]:
-    succeeded = [root for root in history if took_effect and root.state is State.SUCCESS]
-    return succeeded[:1] or [root for root in history if not root.is_terminal] or history[:1]
+def _commands(conn: Connection, tenant: str, workflows: Sequence[str], *, took_effect: bool) -> list[Command]:
+    found: list[Command] = []
+    for workflow in workflows:
+        roots = registry.workflow_roots(conn, tenant, workflow)
+        landed = history_of(conn, tenant, workflow).previous.command_id if took_effect else None
+        found += (
+            [root for root in roots if root.command_id == landed]
+            or [root for root in roots if not root.is_terminal]
+            or sorted(roots, key=lambda root: (root.created_at_ms, root.command_id))[-1:]
+        )
+    return found

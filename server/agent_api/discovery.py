@@ -16,12 +16,13 @@ from capabilities.details import AuthorizationDetail, Intent
 from capabilities.resources import QueryScope
 from capabilities.scope import query_scopes
 from capabilities.token import Capability
-from execution.api.planning import object_id
+from execution.api.planning import object_ids
 from execution.core.command import Command
 from execution.core.identity import ARTICLE, workflow_id
 from execution.core.states import ApprovalState
 from execution.proposal import CommandView
 from execution.store.registry import PAGE_MAX, Cursor, Filter
+from execution.views.search import search_words, searchable_text
 from server.agent_api.arguments import QueryCommandStatus
 from server.agent_api.errors import GatewayRefused, refusal
 from server.agent_api.gateway import Gateway, Versions, granted_objects, visible, with_choices
@@ -130,7 +131,7 @@ class Discovery:
             for place in self.gateway.places.get(intent, ()):
                 granted = set(granted_objects(capability, target, place))
                 places += [place] if granted else []
-                for name in {given, object_id(given)} if query.site in (None, place) else ():
+                for name in object_ids(given) if query.site in (None, place) else ():
                     versions = await self.gateway.records.versions(
                         tenant, workflow_id(tenant, target.kind, place, name)
                     )
@@ -192,6 +193,5 @@ def _matches(root: Command, search: str | None, agent: str) -> bool:
         search = unquote(search.partition("#")[0].partition("?")[0].rstrip("/").rpartition("/")[2]).removesuffix(
             ".html"
         )
-    plan = json.loads(root.params or "{}").get("plan", {}) if root.principal == agent else {}
-    text = " ".join((root.object_id, *(str(plan.get(name, "")) for name in ("title", "slug", "key_label"))))
-    return all(word in text.casefold() for word in search.casefold().split())
+    text = searchable_text(root.object_id, root.params if root.principal == agent else "")
+    return all(word in text or word in root.object_id for word in search_words(search))

@@ -12,9 +12,7 @@ from typing import Any, Final
 
 from starlette.responses import RedirectResponse, Response
 
-from execution.api.planning import object_id
 from execution.core.command import Review
-from execution.core.identity import workflow_id
 from execution.core.orphan import BY_HAND, OPTIONS
 from execution.store import authority, orphans, workers
 from execution.store.acts import recent
@@ -30,6 +28,7 @@ from server.admin.diff import read_text
 from server.admin.event_text import told
 from server.admin.freezes import in_words, stopping
 from server.admin.lookup import find, question_of
+from server.admin.names import workflows_named
 from server.admin.signing import as_document as act_document
 from server.configuration.roles import ROLES, Role, Verb
 from server.console import signing
@@ -93,7 +92,6 @@ async def _results(visit: Visit, *, latest_only: bool) -> dict[str, Any]:
     configured = {"article": settings.site, "service": settings.service, **settings.intent}
     kinds, sites = [kind for kind, section in configured.items() if section], settings.places()
     key, agent = chosen["q"] or chosen["article"], chosen["agent"]
-    ids = {key, object_id(key), object_id(*key.split("/"))} if key else ()
     wanted = Search(
         tenant=at.tenant,
         text=chosen["q"],
@@ -102,7 +100,7 @@ async def _results(visit: Visit, *, latest_only: bool) -> dict[str, Any]:
         principal=f"agent:{agent}" if agent and not agent.startswith(("agent:", "operator:")) else agent,
         object_kind=chosen["kind"],
         object_id=chosen["article"],
-        workflows=frozenset(workflow_id(at.tenant, kind, site, one) for kind in kinds for site in sites for one in ids),
+        workflows=frozenset(workflows_named(at, key) if key else ()),
         latest_only=latest_only,
     )
     found, older = await at.store.read(lambda conn: search(conn, wanted, LISTED_MAX, _cursor(query.get("after", ""))))

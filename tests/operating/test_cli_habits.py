@@ -9,6 +9,7 @@ from pathlib import Path
 
 import pytest
 
+from execution.api.planning import object_id
 from server.cli.main import run
 from tests.integration.world import proposal
 
@@ -60,6 +61,28 @@ async def test_a_name_with_several_unfinished_commands_changes_nothing(world, of
     assert refused.error == "ambiguous_name"
     assert all(command_id in refused.stderr for command_id in both)
     assert (await office.asks("acts")).document["acts"] == []
+
+
+async def test_an_article_named_like_an_id_does_not_hide_that_command(world, office):
+    prefix = (await world.accepted(proposal(article="hello")))[:-1]
+    await world.accepted(proposal(article=prefix, slug="other"))
+    assert (await office.asks("cancel", prefix)).error == "ambiguous_name"
+
+
+async def test_withdrawing_a_name_twice_refers_to_the_publication(world, office):
+    published = await world.published(proposal(article="hello"))
+    withdrawal = (await office.asks("withdraw", "hello")).document["command_id"]
+    await world.settle(withdrawal)
+    await world.approve(withdrawal)
+    await world.settle(withdrawal)
+    assert (await office.asks("status", "hello")).document["state"] == "SUCCESS"
+    again = (await office.asks("withdraw", "hello")).document
+    assert (again["withdraws"], again["command_id"]) == (published, withdrawal)
+
+
+async def test_a_key_of_several_parts_is_found_by_its_label(world, office):
+    command = await world.accepted(proposal(article=object_id("EU", "17"), slug="eu"))
+    assert (await office.asks("status", "EU/17")).document["command_id"] == command
 
 
 def test_a_prefix_must_be_unique(desk):
