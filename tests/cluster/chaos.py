@@ -5,6 +5,7 @@ Each round applies every fault once. Remit runs with the settings that `remit in
 
 import argparse
 import itertools
+import logging
 import os
 import shutil
 import signal
@@ -152,6 +153,7 @@ def main():
     options = parser.parse_args()
     if missing := missing_packages():
         sys.exit(f"Some test servers are missing. Run: sudo apt-get install {' '.join(missing)}")
+    logging.disable(logging.WARNING)  # the operator in this process sees every outage too
     folder = Path(tempfile.mkdtemp(prefix="remit-chaos-"))
     if not run(folder, seconds=options.seconds, every_s=options.every):
         sys.exit(f"Some effects were duplicated or lost. The logs are in {folder}.")

@@ -27,6 +27,12 @@ WITHOUT_LOOKUP = {"SEND_NOTIFICATION": "e-mails", "SEND_WEBHOOK": "webhooks"}
 WRITES = {"wordpress": ["CREATE_WORDPRESS_DRAFT", "PUBLISH_WORDPRESS_POST"], "mail": ["SEND_NOTIFICATION"]}
 TRANSIENT = {"busy", "unavailable"}
 PENDING = "SELECT root_id FROM approvals WHERE state = 'PENDING'"
+BACKLOG_MAX = 8
+"""The agent pauses at this many commands in progress, so that the load adapts to a slow machine."""
+BACKLOG = (
+    "SELECT count(*) FROM commands WHERE parent_id IS NULL AND state <> 'SUCCESS'"
+    " AND command_id NOT IN (SELECT root_id FROM reviews WHERE closed_at_ms IS NULL)"
+)
 
 
 def article_id(number):
@@ -78,7 +84,7 @@ class Workload:
     def __init__(self, cluster, urls, every_s):
         self.cluster, self._urls, self._every_s = cluster, urls, every_s
         self.token = cluster.token()
-        self.acknowledged, self.rulings = {}, {}
+        self.acknowledged, self.rulings, self._backlog = {}, {}, 0
         self._enough, self._closed = threading.Event(), threading.Event()
         # Slow responses give a fault time to strike between a write and the record of its result.
         cluster.sandbox.arm(match="POST /wp-json/wp/v2/posts", kind="delay", seconds=1, times=0)
@@ -92,7 +98,9 @@ class Workload:
             first, second = self._propose(self._urls, number), self._propose(self._urls[::-1], number)
             assert first == second, f"{article_id(number)} became two commands"
             self.acknowledged[article_id(number)] = first
-            if self._enough.wait(self._every_s):
+            while not self._enough.wait(self._every_s) and self._backlog >= BACKLOG_MAX:
+                pass
+            if self._enough.is_set():
                 return
 
     def _propose(self, urls, number):
@@ -105,6 +113,7 @@ class Workload:
         async with opened(load_config(self.cluster.home)) as at:
             while not await asyncio.to_thread(self._closed.wait, PAUSE_S):
                 with suppress(StoreError, CommandFailed):  # whatever is still pending is tried again
+                    self._backlog = await at.store.read(lambda conn: conn.exec_driver_sql(BACKLOG).scalar())
                     for (command,) in await at.store.read(lambda conn: conn.exec_driver_sql(PENDING).all()):
                         shown = await approvals.pending(at, command)
                         signature = approvals.signed(shown, key)
