@@ -9,8 +9,8 @@ from __future__ import annotations
 
 import json
 import re
-import time
 from collections.abc import Sequence
+from contextlib import ExitStack
 from typing import Any, Final, TypeVar
 
 import psycopg
@@ -35,6 +35,8 @@ READ_IDLE_TIMEOUT_MS: Final = 300_000
 LOCK_TIMEOUT_MS: Final = 8_000
 RESPONSE_TIMEOUT_S: Final = 30.0
 """A hung server or proxy still acknowledges TCP packets, so keepalives alone would not notice it."""
+_POLL_S: Final = 0.1
+"""How often psycopg wakes up while it waits for the server."""
 PREPARED_MAX: Final = 500
 DEFAULTS: Final = {
     "application_name": "remit",
@@ -65,7 +67,8 @@ _BEGIN_READING: Final = (
 def parse_url(text: str) -> URL:
     """Parse a URL in libpq's form. Raises StoreUnusable, whose message never quotes the URL."""
     rest = _FOR_OTHER_CLIENTS.sub("", text.strip().partition("://")[2]).rstrip("?&")
-    if not re.fullmatch(r"([^@/]*@)?[^@]*", rest):  # part of the password would be taken for the host, and be shown
+    # After a stray @ or /, part of the password would be taken for the host or user, which messages show.
+    if not re.fullmatch(r"([^@/]*@)?[^@]*", rest) or re.search(r"password=.*@", rest):
         raise StoreUnusable("the database URL is invalid", _URL_FORM)
     try:
         given = {name: str(value) for name, value in conninfo_to_dict(f"postgresql://{rest}").items()}
@@ -182,12 +185,11 @@ def _numbered(statement: str, count: int) -> bytes:
 def _bounded(conn: psycopg.BaseConnection[Any], exchange: PQGen[T], timeout_s: float) -> PQGen[T]:
     """Run one exchange with the server, and close the connection if the server stays silent for `timeout_s`."""
     try:
-        waiting, heard_at = next(exchange), time.monotonic()
+        waiting, silent_s = next(exchange), 0.0
         while True:
             ready = yield waiting
-            if ready:
-                heard_at = time.monotonic()
-            elif time.monotonic() - heard_at > timeout_s:
+            silent_s = 0.0 if ready else silent_s + _POLL_S
+            if silent_s > timeout_s:
                 conn.pgconn.finish()
                 raise psycopg.errors.ConnectionTimeout(f"no response within {timeout_s:g} seconds")
             waiting = exchange.send(ready)
@@ -198,16 +200,15 @@ def _bounded(conn: psycopg.BaseConnection[Any], exchange: PQGen[T], timeout_s: f
 
 def _connect(url: URL) -> _Connection:
     conn = _Connection.connect(**_DRIVER, **parameters(url))
-    try:
+    with ExitStack() as on_error:
+        on_error.callback(conn.close)
         ((pid, durability),) = conn.execute("SELECT pg_backend_pid(), current_setting('synchronous_commit')")
         if (encoding := conn.info.parameter_status("server_encoding")) not in ("UTF8", "SQL_ASCII"):
             raise StoreUnusable(
                 f"the database has encoding {encoding}, which cannot store all text",
                 "create one with `createdb --encoding=UTF8 --locale=C --template=template0 remit`",
             )
-    except BaseException:
-        conn.close()
-        raise
+        on_error.pop_all()
     conn.is_direct = pid == conn.info.backend_pid  # a pooler reports a process ID of its own
     conn.names, conn.codec = {}, Transformer(conn)
     conn.begin_writing = (
@@ -235,12 +236,12 @@ def _begin(conn: Connection) -> None:
 class _JournalDDL(PGDDLCompiler):
     def visit_create_index(self, create: Any, *args: Any, **kwargs: Any) -> str:
         """Index external IDs in a radix tree. A B-tree would reject a receipt whose ID is longer than 2.7 kB."""
-        plain: str = super().visit_create_index(create, *args, **kwargs)  # type: ignore[no-untyped-call]
+        plain: str = super().visit_create_index(create, *args, **kwargs)  # type: ignore[no-untyped-call]  # untyped in SQLAlchemy
         return plain.replace("(target_system, external_resource_id)", "USING spgist (external_resource_id)")
 
     def get_column_specification(self, column: Column[Any], **kwargs: Any) -> str:
         """Give text columns the C collation, so that their order and indexes do not depend on the server's locale."""
-        plain: str = super().get_column_specification(column, **kwargs)  # type: ignore[no-untyped-call]
+        plain: str = super().get_column_specification(column, **kwargs)  # type: ignore[no-untyped-call]  # untyped in SQLAlchemy
         return f'{plain} COLLATE "C"' if isinstance(column.type, String) else plain
 
 

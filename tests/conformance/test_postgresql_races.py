@@ -113,16 +113,16 @@ def revoke(conn):
     authority.restrict(conn, "revoked:agent:agent:w", reason="test", by="olivia", now_ms=NOW)
 
 
-async def check_shared_tokens(stores):
+async def race_for_tokens(stores):
     def propose(number):
         token = replace(proposer((number + number // 4) % 4), max_uses=10)
         return intake(stores[number % 4]).propose(proposal(number), token)
 
-    assert codes(await together(*map(propose, range(64)))) == {"accepted": 40, "token_exhausted": 24}
+    return codes(await together(*map(propose, range(64))))
 
 
 async def test_tokens_shared_in_different_orders_are_counted_exactly(stores):
-    await check_shared_tokens(stores)
+    assert await race_for_tokens(stores) == {"accepted": 40, "token_exhausted": 24}
 
 
 @pytest.mark.parametrize(
@@ -284,7 +284,7 @@ async def test_server_defaults_weaken_nothing_and_no_setting_leaks_through_pgbou
     admin.execute(f"ALTER DATABASE {admin.info.dbname} SET default_transaction_isolation = 'repeatable read'")
     with pgbouncer(postgres_url) as pooled:
         async with stores_on(pooled, 4) as stores:
-            await check_shared_tokens(stores)
+            assert await race_for_tokens(stores) == {"accepted": 40, "token_exhausted": 24}
             settings = "SELECT current_setting('synchronous_commit'), current_setting('transaction_isolation')"
             assert await stores[0].transact(lambda conn: fetch(conn, settings)) == [("on", "read committed")]
         with psycopg.connect(pooled) as neighbour:

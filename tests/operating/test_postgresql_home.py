@@ -70,6 +70,7 @@ def test_connection_errors_name_the_cause_and_leave_no_home(new, owner_url, monk
         owner_url.replace(f"@/{name}", "@/missing"): "does not exist",
         owner_url.replace(f"@/{name}", "@/postgres"): "denied access",
         owner_url + "&port=1": "cannot be reached",
+        "postgresql://127.0.0.1?password=hunter2@127.0.0.1:1": "percent-encode",
         owner_url + "&colour=red": "colour",
         **{owner_url.replace("%40", bad): "percent-encode" for bad in "@/% "},
         owner_url.replace("postgres:", "mysql:"): "postgresql://",
