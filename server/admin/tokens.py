@@ -280,6 +280,22 @@ def _default_effects_until_s(at: Installation, request: TokenRequest, now_ms: in
     return min(until_ms // 1000, now_ms // 1000 + EFFECT_S_MAX)
 
 
+def renewal_request(
+    settings: Settings, decision: DecisionRecord, client_id: str, *, ttl_s: int, uses: int, open_commands_max: int
+) -> TokenRequest:
+    """Request what the decision still allows. The gateway would reject a token that names a removed intent."""
+    permissions = tuple(each for each in decision.permissions if each.intent in settings.grants())
+    uses_left = (decision.budget.uses - decision.spent.uses) // max(len(permissions), 1)
+    return TokenRequest(
+        client_id=client_id,
+        permissions=permissions,
+        queries=queries_of(decision),
+        ttl_s=ttl_s,
+        uses=max(1, min(uses, uses_left)),
+        open_commands_max=open_commands_max,
+    )
+
+
 def queries_of(record: DecisionRecord) -> tuple[QueryScope, ...]:
     """Return the commands a token may query: all if the decision allows that, otherwise the agent's own."""
     return (QueryScope(),) if QueryScope() in record.queries else (QueryScope(agent=record.agent),)

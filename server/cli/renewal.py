@@ -126,18 +126,11 @@ class Renewal:
         self._fresh_ms = range(now_ms, now_ms + int(renewed_after_s(self.ttl_s) * 1000))
 
     def _request(self, decision: DecisionRecord) -> TokenRequest:
-        configured = self.who.at.config.settings.grants()
-        permissions = tuple(each for each in decision.permissions if each.intent in configured)
-        left = (decision.budget.uses - decision.spent.uses) // max(len(permissions), 1)
-        return TokenRequest(
-            client_id=f"mcp-host:{self.agent}",
-            permissions=permissions,
-            queries=tokens.queries_of(decision),
-            ttl_s=self.ttl_s,
-            uses=max(1, min(USES_PER_TOKEN, left)),
-            open_commands_max=OPEN_COMMANDS_MAX,
-            allow_rules=self.allow_rules,
+        settings, client = self.who.at.config.settings, f"mcp-host:{self.agent}"
+        request = tokens.renewal_request(
+            settings, decision, client, ttl_s=self.ttl_s, uses=USES_PER_TOKEN, open_commands_max=OPEN_COMMANDS_MAX
         )
+        return replace(request, allow_rules=self.allow_rules)
 
     def _explain(self, error: Exception, decision_id: str) -> str:
         if isinstance(error, IssueError) and error.field in ("agent", "client"):

@@ -231,16 +231,9 @@ class Provider(OAuthAuthorizationServerProvider[AuthorizationCode, Refresh, Acce
 
     def _request(self, client_id: str, decision: DecisionRecord) -> TokenRequest:
         section, issuer = self._settings.connectors, self._settings.issuer
-        uses_left = (decision.budget.uses - decision.spent.uses) // len(decision.permissions)
         assert issuer is not None, "the endpoint checks for an issuer key"
-        return TokenRequest(
-            client_id=principal_of(client_id),
-            permissions=decision.permissions,
-            queries=tokens.queries_of(decision),
-            ttl_s=issuer.token_ttl_s,
-            uses=max(1, min(section.uses, uses_left)),
-            open_commands_max=section.open,
-        )
+        limits = {"ttl_s": issuer.token_ttl_s, "uses": section.uses, "open_commands_max": section.open}
+        return tokens.renewal_request(self._settings, decision, principal_of(client_id), **limits)
 
     async def _revoke_decision(self, decision_id: str, reason: str) -> None:
         """Revoke and close the decision. If it is already closed, its accepted commands continue."""

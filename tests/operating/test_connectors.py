@@ -73,8 +73,8 @@ class Flow:
     async def submit(self, path, **fields):
         return (await self.operator.submit(await self.operator.get(path), path, **fields)).json()
 
-    async def code(self):
-        prepared = await self.submit(await self.consent_path(), **CHOICES)
+    async def code(self, **choices):
+        prepared = await self.submit(await self.consent_path(), **CHOICES | choices)
         params = httpx.URL((await self.submit(prepared["go"]))["go"]).params
         assert (params["state"], params["iss"]) == (STATE, ORIGIN)
         return params["code"]
@@ -145,6 +145,17 @@ async def test_tokens_have_the_signed_scope_and_survive_restarts_and_key_rotatio
     stored = b"".join(path.read_bytes() for path in flow.desk.home.rglob("*") if path.is_file()) + caplog.text.encode()
     for secret in (code, first["refresh_token"], second["refresh_token"]):
         assert secret[-24:].encode() not in stored
+
+
+async def test_a_connector_keeps_working_after_one_of_its_intents_is_removed(flow):
+    original = flow.desk.settings.read_text()
+    assert (await flow.desk.asks("intent", "new", "ticket", "--url", "http://127.0.0.1", "--enable")).code == 0
+    tokens = await flow.exchange(await flow.code(**{"ticket/test": "on"}))
+    async with issuer(flow.desk) as restarted:
+        assert len((await restarted.claims(tokens)).details) == 3
+    flow.desk.settings.write_text(original)
+    publish, _ = (await flow.claims(await flow.refresh(tokens))).details
+    assert publish.resources == ("site/blog/*",)
 
 
 async def test_a_wrong_token_request_is_refused_without_spending_the_grant(flow):
