@@ -66,7 +66,7 @@ _TELLING: Final = frozenset(
     }
 )
 """Approval subject fields that hold no content: hashes, locations and times."""
-_PASSWORD_IN_URL: Final = re.compile(r"(://[^/@:\s]*:)[^/@\s]*(@)")
+_PASSWORD_IN_URL: Final = re.compile(r'(://[^/@:\s]*:)[^/@\s]*(?=@)|([?&]\w*password=)(?:[^&\s"\\]|\\.)*')
 
 
 class BundleExists(Exception):
@@ -152,7 +152,7 @@ def cleaner(config: Config) -> Callable[[str], str]:
     def clean(text: str) -> str:
         for form in forms:
             text = text.replace(form, HIDDEN)
-        return redact(_PASSWORD_IN_URL.sub(rf"\1{HIDDEN}\2", text))
+        return redact(_PASSWORD_IN_URL.sub(rf"\1\2{HIDDEN}", text))
 
     return clean
 
