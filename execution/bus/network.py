@@ -9,9 +9,7 @@ from __future__ import annotations
 import asyncio
 import json
 import logging
-import random
-import time
-from collections.abc import Callable, Sequence
+from collections.abc import Awaitable, Callable, Sequence
 from contextlib import AbstractAsyncContextManager
 from typing import Final, Protocol
 
@@ -86,7 +84,7 @@ class NetworkBus:
     def enqueue(self, due: Due) -> None:
         """Wake the worker in this process."""
         if self._consume and len(self._arrived_s) < WAITING_MAX and due.root_id not in self._arrived_s:
-            self._arrived_s[due.root_id] = time.monotonic()
+            self._arrived_s[due.root_id] = anyio.current_time()
             self._incoming.publish(due)
             self._wanted.clear()
 
@@ -99,7 +97,7 @@ class NetworkBus:
         finally:
             self._wanted.clear()
         until_s = self._arrived_s.pop(due.root_id) + self._head_start_s
-        while time.monotonic() < until_s and self.is_busy():  # noqa: ASYNC110 (load has no event)
+        while anyio.current_time() < until_s and self.is_busy():  # noqa: ASYNC110 (load has no event)
             await asyncio.sleep(BUSY_POLL_S)
         return due
 
@@ -115,17 +113,13 @@ class NetworkBus:
     async def _reconnect(self) -> None:
         delay_s, logged = RECONNECT_MIN_S, ""
         while True:
-            began_s = time.monotonic()
-            try:
-                await self._exchange()
-            except Exception as error:  # noqa: BLE001 (no failure of the bus may stop the process)
-                if self.connected and time.monotonic() - began_s > RECONNECT_MAX_S:
-                    delay_s = RECONNECT_MIN_S
-                if self.connected or cause(error) != logged:
-                    logged = cause(error)
-                    log.warning("%s is unavailable (%s); workers poll the journal instead", self._name, logged)
-            finally:
-                self.connected = False
+            began_s = anyio.current_time()
+            cause = await failure_of(self._exchange())
+            if self.connected and anyio.current_time() - began_s > RECONNECT_MAX_S:
+                delay_s = RECONNECT_MIN_S
+            if self.connected or cause != logged:
+                log.warning("%s is unavailable (%s); workers poll the journal instead", self._name, cause)
+            self.connected, logged = False, cause
             await asyncio.sleep(delay_s)
             delay_s = min(2 * delay_s, RECONNECT_MAX_S)
 
@@ -154,9 +148,9 @@ class NetworkBus:
                     await asyncio.sleep(BUSY_POLL_S)
                     continue
             with anyio.fail_after(TIMEOUT_S):
-                messages = list(await channel.receive(IDLE_S))
-            random.shuffle(messages)  # workers that receive the same batch start on different sagas
-            for due in filter(None, map(_decode, messages)):
+                messages = await channel.receive(IDLE_S)
+            # Hashes differ between processes, so workers that receive the same batch start on different sagas.
+            for due in filter(None, map(_decode, sorted(messages, key=hash))):
                 self.enqueue(due)
 
 
@@ -172,8 +166,13 @@ def _decode(message: bytes) -> Due | None:
     return None
 
 
-def cause(error: BaseException) -> str:
-    """Describe a connection error in one line."""
-    while isinstance(error, BaseExceptionGroup):
-        error = error.exceptions[0]
-    return str(error).partition("\n")[0] or type(error).__name__
+async def failure_of(work: Awaitable[None]) -> str:
+    """Await work on a channel. Return its error in one line, or an empty string."""
+    try:
+        await work
+    except Exception as error:  # noqa: BLE001 (no failure of the bus may stop the process)
+        cause: BaseException = error
+        while isinstance(cause, BaseExceptionGroup):
+            cause = cause.exceptions[0]
+        return str(cause).partition("\n")[0] or type(cause).__name__
+    return ""

@@ -221,7 +221,7 @@ def alike(conn: Connection, tenant: str, *, after_ms: int, until_ms: int) -> tup
         )
         .join_from(_ASKED, schema.COMMANDS, C.command_id == q.root_id)
         .outerjoin(schema.DECISIONS, D.decision_id == C.decision_id)
-        .where(tenant == _TENANT, or_(q.asked != APPROVAL, C.ending.is_(None)))
+        .where(_TENANT.in_([tenant]), or_(q.asked != APPROVAL, C.ending.is_(None)))
         .group_by(*same, D.risk_class)
         .order_by(func.min(q.at_ms), func.min(q.root_id))
         .limit(ALIKE_MAX)
@@ -259,7 +259,7 @@ def awaiting(conn: Connection, tenant: str, chosen: Chosen, limit: int) -> tuple
     own += [C.site.in_(chosen.sites)] if chosen.sites else []
     wanted = select(C.command_id).join(schema.APPROVALS, A.root_id == C.command_id)
     wanted = wanted.outerjoin(schema.DECISIONS, D.decision_id == C.decision_id)
-    wanted = wanted.where(tenant == _TENANT, _PENDING, C.ending.is_(None), *own)
+    wanted = wanted.where(_TENANT.in_([tenant]), _PENDING, C.ending.is_(None), *own)
     if chosen.requested_after_ms is not None:
         wanted = wanted.where(A.requested_at_ms > chosen.requested_after_ms)
     routine = case((D.risk_class == RiskClass.LOW.value, 0), else_=1)

@@ -6,7 +6,7 @@ from collections.abc import Iterator, Sequence
 
 import anyio
 
-from execution.bus.network import TIMEOUT_S, cause
+from execution.bus.network import TIMEOUT_S, failure_of
 from execution.ports import Severity, Symptom
 from execution.store import workers
 from server.bus import bus_server
@@ -41,10 +41,13 @@ async def _bus(at: Installation, *, offline: bool) -> list[Symptom]:
     if server is None or offline:
         return []
     connect, name = server
-    try:
+
+    async def connect_once() -> None:
         with anyio.fail_after(TIMEOUT_S):
             async with connect():
-                return [Symptom(code="bus_connected", detail=name)]
-    except Exception as error:  # noqa: BLE001 (each client library has its own errors)
+                pass
+
+    if cause := await failure_of(connect_once()):
         fix = "Check REMIT_BUS_URL or [bus] in remit.toml. Until then, workers poll the journal for new commands."
-        return [Symptom(code="bus_unavailable", severity=Severity.WARNING, detail=f"{name}: {cause(error)}", fix=fix)]
+        return [Symptom(code="bus_unavailable", severity=Severity.WARNING, detail=f"{name}: {cause}", fix=fix)]
+    return [Symptom(code="bus_connected", detail=name)]

@@ -58,7 +58,7 @@ async def _per_second(home, count):
     async with opened(load_config(home)) as at, open_bus(at, consume=False) as bus, asyncio.timeout(300):
 
         async def until(condition):
-            while not await at.store.read(condition):  # noqa: ASYNC110
+            while not await at.store.read(condition):  # noqa: ASYNC110 (no event exists)
                 await asyncio.sleep(0.05)
 
         def all_up(conn):

@@ -81,7 +81,7 @@ def start_worker(desk):
 
 async def listed(desk, condition):
     async with asyncio.timeout(120):
-        while not condition(workers := (await desk.asks("workers")).document["workers"]):  # noqa: ASYNC110
+        while not condition(workers := (await desk.asks("workers")).document["workers"]):  # noqa: ASYNC110 (no event exists)
             await asyncio.sleep(0.2)
     return workers
 
