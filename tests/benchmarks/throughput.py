@@ -16,8 +16,8 @@ from tests.testbeds.postgres_cluster import private_postgres, program
 
 CONCURRENCY = 32
 ROUNDS = 3
-SAGAS = 640
-PEER_SAGAS = 320
+SAGAS = 480
+PEER_SAGAS = 256
 PEERS = {"DBOS": "dbos", "DBOS (WAL)": "dbos-wal", "CTRLRun": "ctrlrun"}
 SYNCHRONOUS = dict(enumerate(("OFF", "NORMAL", "FULL", "EXTRA")))
 
