@@ -24,6 +24,8 @@ from tests.testbeds.postgres_cluster import failover_url, private_postgres, prog
 WORKERS = ("worker-1", "worker-2", "worker-3", "worker-4")
 GATEWAYS = ("gateway-1", "gateway-2")
 FAKETIME = next(Path("/usr/lib").glob("*/faketime/libfaketimeMT.so.1"), None)
+# With libfaketime's "monotonic fix", threads spin while they wait for the GIL and use eight times the CPU.
+WRONG_CLOCK = {"LD_PRELOAD": FAKETIME, "FAKETIME_DONT_FAKE_MONOTONIC": 1, "FAKETIME_FORCE_MONOTONIC_FIX": 0}
 PROXY = "global\n maxconn 200\n nbthread 1\ndefaults\n timeout connect 1m\n timeout client 1h\n timeout server 1h\n"
 
 
@@ -100,7 +102,7 @@ class Chaos:
         cluster.kill(killed)
         cluster.kill(gateway)
         self.say(f"{gateway}: kill -9, restarted")
-        cluster.variables[killed] |= {"LD_PRELOAD": FAKETIME, "FAKETIME": offset, "FAKETIME_DONT_FAKE_MONOTONIC": 1}
+        cluster.variables[killed] |= WRONG_CLOCK | {"FAKETIME": offset}
         cluster.start(killed, gateway)
         assert "libfaketime" in Path(f"/proc/{cluster.processes[killed].pid}/maps").read_text()
         for file in Path("/dev/shm").glob(f"*faketime_*_{cluster.processes[killed].pid}"):
