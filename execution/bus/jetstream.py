@@ -93,7 +93,7 @@ async def connect(urls: Sequence[str], name: str) -> AsyncIterator[JetStreamChan
     except ServiceUnavailableError:
         raise ConnectionError("JetStream is not available; start nats-server with --jetstream") from None
     finally:
-        with anyio.move_on_after(CLOSE_S, shield=True), suppress(Exception):
+        with anyio.move_on_after(CLOSE_S, shield=True), suppress(OSError):
             await client.close()
 
 

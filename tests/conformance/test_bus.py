@@ -69,7 +69,7 @@ async def join():
 
 async def until(condition):
     async with asyncio.timeout(90):
-        while not condition():  # noqa: ASYNC110
+        while not condition():  # noqa: ASYNC110 (no event exists)
             await asyncio.sleep(0.01)
 
 
@@ -165,6 +165,7 @@ async def test_nats_may_start_late_be_wiped_or_lose_the_stream(broker, join, cap
         await delivers_again(gateway, worker)
     async with await nats.connect(broker.url, connect_timeout=60) as client:
         (stream,) = await client.jetstream(timeout=60).streams_info()
+        assert stream.config.retention == "workqueue"
         await client.jetstream(timeout=60).delete_stream(stream.config.name)
     await delivers_again(gateway, worker)
 
