@@ -58,7 +58,7 @@ def test_what_operators_did_is_told_and_what_nobody_signed_shows(desk: Desk) -> 
 def test_who_freezes_what_is_frozen_hears_whose_reason_stands(desk: Desk) -> None:
     assert desk.remit("freeze", "on", "--all", "--reason", "smoke").code == 0
     again = desk.remit("freeze", "on", "--all", "--reason", "fire", as_json=False)
-    assert "`remit freeze off`. This was already set at " in again.stdout
+    assert f"`remit freeze off --home {desk.home}`. This was already set at " in again.stdout
     assert f"by operator:{OPERATOR}: smoke." in again.stdout
     assert "fire" in desk.remit("acts", as_json=False).stdout
 
@@ -70,14 +70,17 @@ async def test_what_is_frozen_is_said_wherever_it_holds_something_up(world: Worl
     for asked in (("ls",), ("why", command_id), ("status", command_id), ("approve", command_id, "--show")):
         told = (await office.asks(*asked, as_json=False)).stdout
         assert "Everything is frozen since" in told, asked
-        assert "run `remit freeze off --scope site:blog`" in told, asked
+        assert f"run `remit freeze off --scope site:blog --home {office.home}`" in told, asked
         assert ("site:shop" in told) == (asked == ("ls",)), "only what stops it"
     assert "a freeze is stopping writes" in (await office.asks("doctor", "--offline", as_json=False)).stdout
     still = await office.asks("freeze", "off", as_json=False)
     assert still.stdout.startswith("Lifted the freeze on everything.\nSite blog is frozen since")
     assert (await office.asks("freeze", "off")).document["still"] == ["freeze:site:blog", "freeze:site:shop"]
     assert (await office.asks("hold", command_id)).code == 0
-    assert f"`remit resume {command_id}`" in (await office.asks("why", command_id, as_json=False)).stdout
+    assert (
+        f"`remit resume {command_id} --home {office.home}`"
+        in (await office.asks("why", command_id, as_json=False)).stdout
+    )
 
 
 def test_a_decision_names_its_evidence_and_a_token_its_limits(desk: Desk) -> None:
