@@ -38,7 +38,8 @@ _FIXES: Final[Mapping[str, str]] = MappingProxyType(
         "credential_in_arguments": "The arguments contain a token, which is now treated as leaked. Remove it and "
         "retry. If your token is then refused, ask an operator for a new one. Never put tokens in arguments.",
         "intent_not_granted": "The token does not allow this tool. " + _NOT_GRANTED,
-        "resource_not_granted": "The token does not cover this target. " + _NOT_GRANTED,
+        "resource_not_granted": "The token does not cover this target. If you mistyped or guessed its name, correct "
+        "it. Otherwise ask the user for a token that covers it; do not look for a workaround.",
         "query_not_granted": "The token does not allow status queries. " + _NOT_GRANTED,
         "repeat_not_granted": "The token does not allow `repeat_of`. Propose the next version instead, or ask the "
         "user for a token issued with `remit token issue --repeat`.",

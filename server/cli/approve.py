@@ -78,6 +78,8 @@ def approve(
     as_json: JsonOption = False,
 ) -> None:
     """Show a proposal and approve it."""
+    if command is None and not (many or decision or agent or site):
+        raise CommandFailed("usage", "Specify what to approve.", "Run `remit ls` to see what is waiting.", Exit.USAGE)
     if many == (command is not None) or (not many and (decision or agent or site or len(hashes or ()) > 1)):
         fix = "The options --decision, --agent, --site and a repeated --hash require --many."
         raise CommandFailed("usage", "Specify either one command ID or --many.", fix, Exit.USAGE)

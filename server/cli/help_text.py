@@ -129,8 +129,18 @@ prove
 _NEVER_CUT: Final = 1_000
 
 
+_ALIASES: Final = {"list": ("ls",), "view": ("show", "status"), "show": ("status",), "logs": ("journal",)}
+
+
 class Verbs(TyperGroup):
-    """A command group whose help does not truncate the command summaries."""
+    """A command group that accepts aliases, and whose help does not truncate the command summaries."""
+
+    def canonical(self, typed: str) -> str:
+        """Return the command of this group that `typed` stands for, or `typed` if there is none."""
+        return next((name for name in (typed, *_ALIASES.get(typed, ())) if name in self.commands), typed)
+
+    def resolve_command(self, ctx: Context, args: list[str]) -> tuple[str | None, Command | None, list[str]]:
+        return super().resolve_command(ctx, [self.canonical(args[0]), *args[1:]])
 
     def format_commands(self, ctx: Context, formatter: HelpFormatter) -> None:
         """List the commands in sections by task."""

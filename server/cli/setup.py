@@ -77,6 +77,8 @@ def init(
         )
     except HomeExists:
         fix = "Nothing was changed. Choose another directory with --home."
+        if (folder / "remit.toml").exists():
+            fix = "Nothing was changed. Start this home with `remit up`, or create another with --home DIR."
         raise CommandFailed("home_exists", f"{folder} already exists and is not empty.", fix) from None
     except HomeUnusable as error:
         fix = (

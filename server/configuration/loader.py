@@ -10,6 +10,7 @@ import difflib
 import json
 import os
 import re
+import shlex
 import sys
 import tomllib
 from collections.abc import Callable, Iterator, Mapping
@@ -419,7 +420,10 @@ def _read(file: Path) -> str:
     try:
         return _files.read_text(file, bytes_max=CONFIG_BYTES_MAX)
     except FileNotFoundError:
-        fix = f"Run `remit init --home {file.parent}`, or choose another home with --home or {HOME_VARIABLE}."
+        fix = (
+            f"If you already have a home, pass --home DIR or set {HOME_VARIABLE}. To create one, run "
+            f"`remit init --home {shlex.quote(str(file.parent))}`, adding --wordpress URL for your own site."
+        )
         raise ConfigError(str(file), "the file does not exist", fix) from None
     except _files.FileError as error:
         raise ConfigError(str(file), f"the file {error.problem}", error.fix) from None

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import shlex
 from collections.abc import Iterator
 from pathlib import Path
 from typing import Final
@@ -38,7 +39,8 @@ def _place(database: Path, file: Path) -> Iterator[Symptom]:
             code="checkpoints_rewritable",
             severity=Severity.WARNING,
             detail=f"{file.name} is stored with the journal, so both could be altered together",
-            fix=f"Put [checkpoints] file on another machine, or run `{_platform.append_only_command()} {file}`.",
+            fix="Put [checkpoints] file on another machine, or run "
+            f"`{_platform.append_only_command()} {shlex.quote(str(file))}` as root.",
         )
 
 

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import shlex
 from collections.abc import Iterator
 from pathlib import Path
 from typing import Final
@@ -93,7 +94,7 @@ def _in_set(key: SigningKey, keys: KeySet) -> bool:
 def _tokens(config: Config, keys: KeySet, clock: Clock) -> Iterator[Symptom]:
     gateway, now_s = config.settings.gateway, clock.now_ms() // 1000
     verifier = Verifier(keys=keys, issuer=gateway.issuer, audience=gateway.audience, tenant=gateway.tenant)
-    lying = sorted((config.home / "tokens").glob("*"))[:TOKENS_LOOKED_AT_MAX]
+    lying = sorted((config.home / "tokens").glob("[!.]*"))[:TOKENS_LOOKED_AT_MAX]
     named = config.token_file
     if named is not None and named not in lying:
         lying.append(named)
@@ -108,7 +109,10 @@ def _token(verifier: Verifier, path: Path, now_s: int, *, served: bool) -> Sympt
         capability = verifier.verify(read_token_file(path), now_s)
     except CredentialError as error:
         expired = error.code is CredentialCode.EXPIRED
-        fix = f"Run `remit token issue --agent NAME --out {path}`. Add --watch to renew it automatically."
+        issue = f"remit token issue --agent NAME --out {shlex.quote(str(path))}"
+        fix = f"Run `{issue}`. Add --watch to renew it automatically."
+        if path.with_name(f".{path.name}.decision").exists():
+            fix = f"Run `remit up --agent {path.name}`, which renews this token."
         code = "token_expired" if expired else "token_refused"
         return Symptom(code=code, severity=severity, detail=f"{path.name}: {error.code}", fix=fix)
     except KeyFileError as error:

@@ -11,7 +11,7 @@ from typing import Final
 from remit import _platform
 
 PROCESSES: Final = _platform.PROCESSES
-_OURS: Final = frozenset({"remit", "server"})
+_OURS: Final = frozenset({"remit", "remit._supervised", "server"})
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)

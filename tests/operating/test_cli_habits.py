@@ -115,3 +115,24 @@ async def test_ls_filters_by_the_state_it_shows(world, office):
     assert await listed("--state SUCCESS --state failed") == [done]
     assert await listed("--site shop") == []
     assert "awaiting_approval" in (await office.asks("ls", "--state", "pending")).stderr
+
+
+@pytest.mark.parametrize(
+    ("typed", "meant"),
+    [("list", "ls"), ("view", "status"), ("review list", "review ls"), ("review view", "review show")],
+)
+def test_aliases_resolve_within_their_group(typed, meant, capsys):
+    assert run([*typed.split(), "-h"]) == 0
+    assert capsys.readouterr().out.startswith(f"Usage: remit {meant} ")
+
+
+def test_the_advice_for_a_missing_home_works_when_its_path_has_a_space(tmp_path, capsys):
+    home = ["--home", str(tmp_path / "My Blog")]
+
+    def suggested(*words):
+        assert run([*words, *home]) != 0
+        return shlex.split(capsys.readouterr().err.split("`")[-2])[1:]
+
+    assert run(suggested("ls")) == 0
+    assert suggested("init") == ["up", *home]
+    assert suggested("approve") == ["ls", *home]

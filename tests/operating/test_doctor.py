@@ -461,3 +461,19 @@ async def test_a_token_that_the_issuer_never_noted_is_an_alarm(world: World, off
     assert (report.code, alarm["severity"]) == (1, "problem")
     assert "1 accepted tokens are not in the issuer's log: tok_of_a_thief" in alarm["detail"]
     assert "revoke key" in alarm["fix"]
+
+
+def test_the_processes_and_files_of_remit_up_are_recognized(desk: Desk) -> None:
+    tokens = desk.home / "tokens"
+    tokens.mkdir(mode=0o700, exist_ok=True)
+    for name in ("author", ".author.decision"):
+        (tokens / name).touch(mode=0o600)
+        (tokens / name).write_text("invalid")
+    hold = "import sys; held = open(sys.argv[2]); print(flush=True); sys.stdin.read()"
+    words = [sys.executable, "-c", hold, "remit._supervised", str(desk.home / "remit.db")]
+    with subprocess.Popen(words, stdin=subprocess.PIPE, stdout=subprocess.PIPE) as process:
+        process.stdout.readline()
+        report = desk.remit("doctor", "--offline")
+    assert str(process.pid) in found(report)["database_in_use"]["detail"]
+    assert "remit up --agent author" in found(report)["token_refused"]["fix"]
+    assert ".author.decision" not in str(report.document)
