@@ -120,9 +120,19 @@ _ASKS_ABOUT: Final[Mapping[tuple[ReviewKind, str], str]] = MappingProxyType(
 """More specific text for some combinations of kind and cause."""
 
 
+def only_page_differs(facts: Mapping[str, object]) -> bool:
+    """Whether a review's facts show that the stored post is right and only its public page is not."""
+    return facts.get("difference") == ["public_page"]
+
+
 def asks(saga: Saga, review: Review) -> str:
     """Describe what happened and what the operator must decide."""
     facts = json.loads(review.facts)
+    if review.kind is ReviewKind.DRIFT and only_page_differs(facts):
+        return (
+            "The article is stored as approved, but its public page does not show it correctly. Check the site's "
+            "theme, plugins and cache."
+        )
     cause, source = str(facts.get("code")), str(facts.get("source", "Someone")).removeprefix(PERSON)
     words = _ASKS_ABOUT.get((review.kind, cause)) or _ASKS[review.kind]
     return words.format(source=source, child=facts.get("saga"), step=saga.member(review.command_id).command_type)

@@ -14,6 +14,7 @@ from dataclasses import dataclass
 from itertools import takewhile
 from typing import Any, Final
 
+from execution.core.verdicts import only_page_differs
 from execution.store import artifacts
 from execution.store.writer import Store
 from execution.text.invisible_chars import visible
@@ -123,10 +124,15 @@ class Compared:
     ours: Sequence[str]
 
 
+def edited_fields(facts: Mapping[str, Any]) -> Sequence[Mapping[str, str]]:
+    """Return the fields to compare. If only the public page differs, the only edit is Remit's own."""
+    return () if only_page_differs(facts) else facts.get("three_way") or ()
+
+
 async def read_compared(store: Store, facts: Mapping[str, Any], *, whole: bool) -> tuple[Compared, ...]:
     """The texts that a review names, read and compared."""
     found = []
-    for each in facts.get("three_way") or ():
+    for each in edited_fields(facts):
         baseline, live, ours = [await read_text(store, each.get(side)) for side in ("baseline", "live", "ours")]
         found.append(
             Compared(

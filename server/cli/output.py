@@ -74,7 +74,8 @@ class Output:
 
 def _print(console: Console, shown: Iterable[RenderableType]) -> None:
     for part in shown:
-        console.print(part)
+        # A newline inside a suggested command would break it when pasted, so the terminal wraps those lines.
+        console.print(part, soft_wrap=isinstance(part, Text) and "`remit " in part.plain)
 
 
 def _sentence(text: str) -> str:

@@ -24,7 +24,7 @@ from execution.views.search import Search, search
 from server.admin import approvals
 from server.admin.apply_act import freezable
 from server.admin.approval_rules import list_rules
-from server.admin.diff import read_text
+from server.admin.diff import edited_fields, read_text
 from server.admin.event_text import told
 from server.admin.freezes import in_words, stopping
 from server.admin.lookup import find, question_of
@@ -193,7 +193,7 @@ async def review(visit: Visit) -> Response:
     case = await open_case(at.store, at.catalog, at.clock, question.review)
     view = await find(at, case.saga.root.command_id)
     compared = []
-    for each in case.facts.get("three_way") or ():
+    for each in edited_fields(case.facts):
         baseline, *sides = [await read_text(at.store, each.get(side)) for side in ("baseline", "live", "ours")]
         compare = partial(word_diff, baseline, html=each["field"] == "content")
         compared.append((each["field"], *[await asyncio.to_thread(compare, side) for side in sides]))

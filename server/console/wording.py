@@ -13,6 +13,7 @@ from typing import Final
 from markupsafe import Markup, escape
 
 from execution.core.states import Because
+from execution.core.verdicts import only_page_differs
 from execution.proposal import CommandView
 from execution.text.invisible_chars import visible
 from execution.views.review_case import Case
@@ -137,7 +138,9 @@ def review_summary(case: Case) -> tuple[str, str]:
     """Return one sentence on what happened, and the recommended action."""
     review = case.review
     happened, _, action = case.asks.partition(". ")
-    if case.row.compensates is None:  # the verdicts mean something else for a compensation
+    if only_page_differs(case.facts):
+        action += " Then choose Continue."
+    elif case.row.compensates is None:  # the verdicts mean something else for a compensation
         offered = {(str(review.kind), verdict) for verdict in review.verdicts.split(",")}
         action = next((advice for key, advice in _RECOMMENDED.items() if key in offered), action)
     return f"{happened}.", action.replace("then acknowledge", "then choose Continue to acknowledge")

@@ -11,6 +11,7 @@ from execution.audit import Auditor, Wanted
 from execution.core.states import Verdict
 from execution.engine.observer import Looker
 from execution.sagas.publishing.plan import SiteRules
+from server.admin.diff import edited_fields
 from tests.e2e.real import fresh_name, page
 from tests.integration.world import INSTALLATION, PROPOSER, proposal
 from tests.pictures import png
@@ -162,6 +163,9 @@ async def test_a_loss_that_the_approver_did_not_see_is_drift(blog):
     with blog.plugin("add_filter('the_content', fn($html) => strip_tags($html, '<p>'));"):
         assert await blog.audit(first) == [("DRIFT", "public_page")]
         assert "video.example" in (await blog.approved(second, "differs"))["data"]["page_detail"]
+    facts = json.loads((await blog.world.review(second)).facts)
+    assert facts["three_way"]
+    assert not edited_fields(facts), "Remit's own update is not an outside edit"
 
 
 @pytest.mark.parametrize(

@@ -11,6 +11,7 @@ import pytest
 
 from execution.api.planning import object_id
 from server.cli.main import run
+from server.cli.output import Output, line
 from tests.integration.world import proposal
 
 
@@ -136,3 +137,11 @@ def test_the_advice_for_a_missing_home_works_when_its_path_has_a_space(tmp_path,
     assert run(suggested("ls")) == 0
     assert suggested("init") == ["up", *home]
     assert suggested("approve") == ["ls", *home]
+
+
+def test_a_narrow_terminal_does_not_split_a_suggested_command(capsys, monkeypatch):
+    advice = "The withdrawal needs approval. Run `remit approve hello-world --home /srv/remit`."
+    monkeypatch.setenv("COLUMNS", "50")
+    monkeypatch.setattr(sys.stdout, "isatty", lambda: True)
+    Output(as_json=False).show({}, line(advice))
+    assert advice in capsys.readouterr().out
