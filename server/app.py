@@ -120,7 +120,7 @@ async def _identity(config: Config, store: Store, clock: SystemClock, ids: Ulids
         log.warning(
             "this journal is a copy or was restored: writes are frozen, older tokens are refused, and %d unfinished "
             "commands have unknown outcomes. If Remit did not run after the copy was made, run `remit confirm-move`. "
-            "Otherwise rule on `remit review ls`, then run `remit freeze off`",
+            "Otherwise run `remit checkpoint --restart`, rule on `remit review ls`, then run `remit freeze off`",
             await distrust(store, clock, ids, incarnation),
         )
     await _erase_again(config, store, clock)

@@ -207,6 +207,7 @@ async def _work(at: Installation, stop: asyncio.Event, formatter: JsonFormatter,
         try:
             log.info("worker is up")
             await worker.run(stop, grace_s=grace_s, drain=True)
+            log.info("worker has stopped")
         finally:
             for task in beside:
                 task.cancel()

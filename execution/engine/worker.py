@@ -158,11 +158,15 @@ class Worker:
                 await asyncio.wait_for(asyncio.gather(*released, return_exceptions=True), RELEASE_S)
 
     async def _every(self, seconds: float, work: Callable[[], Awaitable[None]]) -> None:
+        reported = ""
         while True:
             try:
                 await work()
+                reported = ""
             except StoreError as error:
-                _LOG.warning("store_unavailable", extra={"code": error.code})
+                if error.code != reported:
+                    _LOG.warning("store_unavailable", extra={"code": error.code})
+                reported = error.code
             await asyncio.sleep(seconds)
 
     async def _consume(self) -> None:

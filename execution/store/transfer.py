@@ -157,7 +157,7 @@ def _lock_out_others(conn: Connection, path: Path) -> None:
     except sqlite3.OperationalError as error:
         if error.sqlite_errorcode & 0xFF != sqlite3.SQLITE_BUSY:
             raise judged(error, str(path)) from error
-        fix = "stop every Remit process of this home (`remit doctor` lists them), then run this command again"
+        fix = "stop `remit up` and every other Remit process of this home, then run this command again"
         raise StoreUnavailable(f"another process has {path} open", fix) from None
 
 

@@ -261,7 +261,7 @@ def _create_journal(target: str | Path, installation: str, incarnation: str, now
             if found.installation != installation:
                 raise StoreUnusable(
                     f"{display_name(target)} already holds the journal of installation {found.installation}",
-                    "to add a machine, copy that installation's home to it; otherwise use an empty database",
+                    "to add a machine to it, see `remit export-home --help`; otherwise use an empty database",
                 )
         finally:
             await store.close()

@@ -89,5 +89,8 @@ def _is_for_a_copy(act: acts.Act) -> bool:
 
 
 def _history_lost(evidence: str) -> CommandFailed:
-    fix = "Copy the latest journal again. If it is gone, rule on `remit review ls`, then run `remit freeze off`."
+    fix = (
+        "Copy the latest journal again. If it is gone, run `remit checkpoint --restart`, rule on `remit review ls`, "
+        "then run `remit freeze off`."
+    )
     return CommandFailed("history_lost", f"This journal is not the latest copy: {evidence}.", fix)

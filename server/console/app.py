@@ -96,9 +96,8 @@ def console_app(at: Installation) -> ASGIApp:
                 await (elsewhere or router)(scope, receive, _hardened(send))
             except StoreError as error:
                 log.error("cannot use the journal: %s", error.code)
-                raise HttpRefused(
-                    503, Refusal(code="unavailable", fix="Remit is unavailable. Run `remit doctor`.")
-                ) from None
+                fix = "Remit cannot use its database. Try again shortly, or run `remit doctor`."
+                raise HttpRefused(503, Refusal(code="unavailable", fix=fix)) from None
 
         await bounded(work(), scope, receive, _hardened(send), _as_problem)
 

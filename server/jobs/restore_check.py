@@ -60,6 +60,8 @@ class RestoreCheck:
             await asyncio.sleep(CHECK_S)
             try:
                 await self.run()
+                if reported:  # a warning, so that it appears wherever the outage did
+                    log.warning("the journal is available again")
                 reported = ""
             except StoreError as error:
                 if error.what != reported:
@@ -74,7 +76,7 @@ class RestoreCheck:
             log.warning(
                 "this journal is a copy or was restored (%s): writes are frozen, older tokens are refused, and %d "
                 "unfinished commands have unknown outcomes. If no commit was lost, run `remit confirm-move`. "
-                "Otherwise rule on `remit review ls`, then run `remit freeze off`",
+                "Otherwise run `remit checkpoint --restart`, rule on `remit review ls`, then run `remit freeze off`",
                 reason,
                 count,
             )
