@@ -248,7 +248,7 @@ async def check_not_taken_back(drive: LeasedSaga, command_id: str) -> None:
     if yes is None or row.compensates is not None or gate_of(drive.definition, row.command_type) is None:
         return
     counts = invalid(yes, drive.saga, drive.env.approvers) is None
-    if counts and await drive.env.store.hot(partial(taken_back, approval=yes)):
+    if counts and await drive.env.store.read_for_fence(partial(taken_back, approval=yes)):
         _LOG.warning("the approval %s of %s is not valid: taken_back", yes.approval_id, yes.root_id)
         raise FenceRefused(Refusal.APPROVAL_INVALID, ("taken_back",))
 

@@ -193,12 +193,15 @@ class LeasedSaga:
 
     async def _renew(self) -> None:
         """Renew the lease until cancelled, or until it is lost or released."""
-        try:
-            while self.saga.root.lease_owner == self.env.owner:
+        while self.saga.root.lease_owner == self.env.owner:
+            delay_s = self.env.settings.renew_s
+            try:
                 await self.commit(lambda draft: None, fold=False)
-                await asyncio.sleep(self.env.settings.renew_s)
-        except (LeaseLost, StoreError):
-            return
+            except LeaseLost:
+                return
+            except StoreError:  # the database may be back before the lease expires
+                delay_s /= 10
+            await asyncio.sleep(delay_s)
 
     @asynccontextmanager
     async def turn(self, command_id: str, *, urgent: bool = True) -> AsyncIterator[None]:

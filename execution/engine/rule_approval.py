@@ -149,7 +149,8 @@ async def verify_rule_approval(drive: LeasedSaga) -> tuple[str | None, Guard | N
     env, approval = drive.env, next(iter(drive.saga.approvals), None)
     if approval is None or rule_name(approval) is None or not as_shown(approval):
         return None, None
-    stored = await env.store.hot(partial(acts.find, act_id=rule_usage.rule_id_of(approval.approval_id) or ""))
+    rule_id = rule_usage.rule_id_of(approval.approval_id) or ""
+    stored = await env.store.read_for_fence(partial(acts.find, act_id=rule_id))
     for rule in rules_of(stored):
         signed = rule.is_signed(env.approvers, env.installation)
         if signed and rule.mismatch(drive.saga, json.loads(approval.subject), env.approvers) is None:

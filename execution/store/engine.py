@@ -36,7 +36,7 @@ FULL_SYNC: Final = "PRAGMA fullfsync=ON"
 """Makes macOS flush the drive's cache. Every connection needs it, because any of them may run a WAL checkpoint."""
 READERS_MAX: Final = 4
 WRITERS_MAX: Final = 3
-"""Pool size: the writer thread's write and read connections, plus one spare."""
+"""Pool size: one connection for writes, one for hot reads and one spare."""
 SWITCHES_MAX: Final = 100
 """How often a first start that races with others tries to switch to WAL."""
 FILE_MODE: Final = 0o600

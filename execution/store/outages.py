@@ -10,7 +10,7 @@ from execution.store import schema
 
 
 class WaitingSteps(NamedTuple):
-    """Steps of one type on one site. `example` is the command id of one of them."""
+    """Steps with the same type, site and error. `example` is the command id of one of them."""
 
     example: str
     since_ms: int
@@ -24,6 +24,6 @@ def waiting(conn: Connection, due_before_ms: int) -> tuple[WaitingSteps, ...]:
     groups = (
         select(func.min(step.command_id), func.min(step.not_before_ms), func.count())
         .where(step.root_id.in_(due), step.parent_id.is_not(None), step.not_before_ms.is_not(None))
-        .group_by(step.command_type, step.site)
+        .group_by(step.command_type, step.site, step.error_code)
     )
     return tuple(WaitingSteps(*row) for row in conn.execute(groups))

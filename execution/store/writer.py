@@ -1,8 +1,8 @@
 """`Store`, the asynchronous interface to the journal.
 
-`commit` writes a unit of work, and `transact` runs a function in the writer's transaction. `hot` reads on the writer's
-thread, for the orchestrator. `read` uses a separate connection, for status and tools. Each read sees one snapshot. The
-store uses no clock, IDs or randomness of its own.
+`commit` writes a unit of work, and `transact` runs a function in the writer's transaction. `hot` reads in batches, for
+the orchestrator. `read` uses separate connections, for status and tools. Each read sees one snapshot. Times, IDs and
+random values come from the caller.
 """
 
 from __future__ import annotations
@@ -16,7 +16,7 @@ from sqlalchemy.ext.asyncio import AsyncEngine
 
 from execution.core.unit_of_work import Unit
 from execution.store.batch import Job
-from execution.store.executors import Executor
+from execution.store.executors import Executor, ThreadExecutor
 from execution.store.readers import Readers
 
 T = TypeVar("T")
@@ -27,9 +27,12 @@ class Store:
 
     def __init__(self, engine: Engine, *, executor: Executor, reader: Readers | AsyncEngine | None = None) -> None:
         self.engine = engine
-        self._executor = executor
+        self._executor = self._hot = executor
         self._reader = Readers(reader.url) if isinstance(reader, AsyncEngine) else reader
         executor.open(engine)
+        if engine.dialect.name == "postgresql":  # every query costs a round trip, which must not delay a fence
+            self._hot = ThreadExecutor("remit-hot-reader")
+            self._hot.open(engine)
 
     def commit(self, unit: Unit) -> Awaitable[None]:
         """Write the unit; returns when it is on disk.
@@ -45,21 +48,27 @@ class Store:
         because it blocks other jobs. It may be run again after a deadlock or a lost connection.
 
         By default it runs alone, across all processes. With `locks`, on PostgreSQL, it runs beside units and beside
-        functions that name other locks.
+        functions that name other locks, and later jobs may overtake it.
         """
         return self._submit(work, reading=False, locks=locks)
 
     def hot(self, work: Callable[[Connection], T]) -> Awaitable[T]:
-        """Read on the writer's thread: sees every commit that was acknowledged before."""
+        """Read after every commit that has been acknowledged. On SQLite this uses the writer's thread."""
         return self._submit(work, reading=True)
 
     async def read(self, work: Callable[[Connection], T]) -> T:
         """Read in one snapshot on a reader thread, concurrently with the writer."""
         return await (self.hot(work) if self._reader is None else self._reader.read(work))
 
+    def read_for_fence(self, work: Callable[[Connection], T]) -> Awaitable[T]:
+        """Like `hot`, but on PostgreSQL it does not queue behind a backlog of sagas being loaded."""
+        return self.hot(work) if self._hot is self._executor else self.read(work)
+
     async def close(self) -> None:
         """Finish the submitted jobs, then close the database."""
         await self._executor.close()
+        if self._hot is not self._executor:
+            await self._hot.close()
         if self._reader is not None:
             await self._reader.close()
         self.engine.dispose()
@@ -68,5 +77,5 @@ class Store:
         self, work: Unit | Callable[[Connection], Any], *, reading: bool, locks: Collection[str] | None = None
     ) -> asyncio.Future[Any]:
         future: asyncio.Future[Any] = asyncio.get_running_loop().create_future()
-        self._executor.submit(Job(work, future, reading=reading, locks=locks))
+        (self._hot if reading else self._executor).submit(Job(work, future, reading=reading, locks=locks))
         return future

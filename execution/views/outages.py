@@ -14,6 +14,7 @@ from execution.text.timestamps import spelt
 
 TELL_USER_AFTER_S: Final = 300.0
 _AUTOMATIC: Final = "Remit retries automatically."
+_SLOW_JOURNAL: Final = "journal_slow"
 
 
 def waiting_for_system(saga: Saga, definition: SagaDefinition[Any] | None) -> WaitingFor | None:
@@ -21,18 +22,18 @@ def waiting_for_system(saga: Saga, definition: SagaDefinition[Any] | None) -> Wa
     row = next((row for row in saga.members if row.outage_since_ms is not None), None)
     if row is None or row.outage_since_ms is None:
         return None
-    system, root = system_of(saga, definition, row), saga.root
+    (system, code), root = cause_of(saga, definition, row), saga.root
     # While a worker holds the lease, the root's time is the end of that lease.
     wakes_ms = None if root.lease_owner else root.next_check_at_ms
     next_try_ms = max(filter(None, (row.next_retry_at_ms, row.next_check_at_ms, wakes_ms)), default=None)
     next_try = f"next try at {spelt(next_try_ms)}" if next_try_ms else "trying now"
     return WaitingFor(
-        what=f"{system} ({condition(row.error_code)} since {spelt(row.outage_since_ms)}; {next_try})",
+        what=f"{system} ({condition(code)} since {spelt(row.outage_since_ms)}; {next_try})",
         who=NOBODY,
         since_ms=row.outage_since_ms,
         system=system,
         next_try_ms=next_try_ms,
-        advice=advice(row.error_code),
+        advice=advice(code),
     )
 
 
@@ -47,6 +48,16 @@ def with_outage_advice(view: CommandView) -> CommandView:
     return replace(view, next_action="tell_user" if tell else view.next_action, next_poll_after_s=poll_s)
 
 
+def cause_of(saga: Saga, definition: SagaDefinition[Any] | None, row: Command) -> tuple[str, str | None]:
+    """Return the system that a waiting step waits for, which may be the journal, and the error code."""
+    attempts = saga.attempts_of(row.command_id)
+    last = next((attempt.code for attempt in reversed(attempts) if attempt.code), None)
+    # A slow system can use up the send budget too, but only a slow fence leaves an attempt uncounted.
+    if last == "send_budget" and row.error_code in (None, last) and len(attempts) > row.attempt_count:
+        return "journal", _SLOW_JOURNAL
+    return system_of(saga, definition, row), row.error_code
+
+
 def system_of(saga: Saga, definition: SagaDefinition[Any] | None, row: Command) -> str:
     """Return the name of the system that the step or gate uses, such as `wordpress/blog`."""
     # A custom check does not name its system, so its intent and place stand for it.
@@ -58,6 +69,8 @@ def system_of(saga: Saga, definition: SagaDefinition[Any] | None, row: Command) 
 
 def condition(code: str | None) -> str:
     """Return what is wrong with the system, as it follows "is"."""
+    if code == _SLOW_JOURNAL:
+        return "too slow"
     if code in CREDENTIALS_REJECTED:
         return "rejecting Remit's credentials"
     if code and is_misconfigured(code):
@@ -67,6 +80,8 @@ def condition(code: str | None) -> str:
 
 def advice(code: str | None) -> str:
     """Return what, if anything, an operator has to do."""
+    if code == _SLOW_JOURNAL:
+        return f"{_AUTOMATIC} If this continues, an operator should check the load on Remit's database and workers."
     if code in CREDENTIALS_REJECTED:
         return "Remit continues once an operator corrects the secret file."
     if code and is_misconfigured(code):

@@ -17,7 +17,7 @@ from execution.store.connection import Connection
 from execution.store.writer import Store
 from execution.text.timestamps import spelt
 from execution.views.causes import explain
-from execution.views.outages import advice, condition, system_of
+from execution.views.outages import advice, cause_of, condition
 from server.jobs import schedule
 
 ALERT_AFTER_MS: Final = 60_000
@@ -51,9 +51,9 @@ def current_outages(catalog: Catalog, now_ms: int, conn: Connection) -> list[Out
         if row is None:
             continue
         saga = registry.load_saga(conn, row.root_id)
-        system = system_of(saga, catalog.find(saga.root.command_type, saga.root.definition_version), row)
+        system, code = cause_of(saga, catalog.find(saga.root.command_type, saga.root.definition_version), row)
         outage = found.setdefault(system, Outage(system=system, since_ms=group.since_ms, example=row.root_id))
-        outage.code = outage.code or row.error_code
+        outage.code = outage.code or code
         outage.steps += group.steps
     return list(found.values())
 
