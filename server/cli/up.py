@@ -44,6 +44,7 @@ if TYPE_CHECKING:
 
 AGENT_DEFAULT: Final = "writer"
 CHECK_S: Final = 2.0
+REVIEWS_MAX: Final = 50
 LOCK_NAME: Final = "up.lock"
 
 log = logging.getLogger("remit.up")
@@ -164,7 +165,6 @@ class Session:
             await children.stop()
 
     async def _serve(self, children: Children) -> None:
-        from execution.store import registry
         from execution.store.errors import StoreError
 
         self.output.note("Starting Remit...")
@@ -174,13 +174,27 @@ class Session:
         announced: set[str] = set()
         while True:
             with suppress(StoreError):  # the renewal reports an unavailable journal
-                pending = {each.root_id for each in await self.at.store.read(registry.pending_approvals)}
-                for command in sorted(pending - announced):
-                    link = self.at.config.settings.console.link("approvals", command)
-                    log.info("Waiting for your approval: %s", link or self._advice(f"`remit approve {command}`"))
-                announced = pending
+                notices = await self._waiting()
+                for notice in sorted(notices - announced):
+                    log.info("%s", notice)
+                announced = notices
             await asyncio.sleep(min(CHECK_S, self.renewal.ttl_s / 4))
             await self.renewal.check()
+
+    async def _waiting(self) -> set[str]:
+        """Return a line for each approval and review that waits for the operator."""
+        from execution.store import pending, registry
+
+        link, notices = self.at.config.settings.console.link, set()
+        for approval in await self.at.store.read(registry.pending_approvals):
+            way = link("approvals", approval.root_id) or self._advice(f"`remit approve {approval.root_id}`")
+            notices.add(f"Waiting for your approval: {way}")
+        wanted = pending.Filter(tenant=self.at.tenant)
+        reviews = await self.at.store.read(lambda conn: pending.open_questions(conn, wanted, REVIEWS_MAX))
+        for review_id in (each.review.review_id for each in reviews.questions):
+            way = link("reviews", review_id) or self._advice(f"`remit review show {review_id}`")
+            notices.add(f"Waiting for your review: {way}")
+        return notices
 
     async def _announce(self, processes: dict[str, int]) -> None:
         settings, renewal = self.at.config.settings, self.renewal

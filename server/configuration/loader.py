@@ -118,7 +118,9 @@ class Config:
         if self.database_override is not None:
             return read_database_url(self.database_override, self.home)
         section = self.settings.database
-        return section and read_database_url(section, self.home, f"{self.home / CONFIG_NAME}, [database]")
+        if section is None:
+            return None
+        return read_database_url(section, self.home, f"{self.home / CONFIG_NAME}, [database]")
 
     def bus_url(self) -> Secret | None:
         """Return the URL of the bus, if one is set. Raises ConfigError."""
