@@ -38,6 +38,7 @@ from server.transport.forms import BadForm, form_of
 from server.transport.http_guard import Guard, HttpRefused, bounded, document, security_of
 
 COOKIE: Final = "__Host-remit"
+LOCAL_COOKIE: Final = "remit-local"
 FORM_BYTES_MAX: Final = 16_384
 FIELDS_MAX: Final = 128
 PASSIVE: Final = "again"
@@ -144,8 +145,8 @@ class Door:
                 log.info("%s was refused: %s", visit.session.operator, error.code)
                 return _problem(409, error.code, f"{error.message} {signing.advice(error)}".strip())
             answered = document(200, {"go": go})
-            if name := self._sessions.renew(request.cookies[COOKIE]):
-                _remember(answered, name)
+            if name := self._sessions.renew(request.cookies[_cookie(request)]):
+                _remember(request, answered, name)
             return answered
 
         return answer
@@ -168,9 +169,9 @@ class Door:
             code, said = _NO_OPERATOR if fresh else _OVER
             anew = self._challenges.new()
             return document(403, {"error": code, "say": said, "challenge": anew, "sign": login_message(anew)})
-        self._sessions.end(request.cookies.get(COOKIE, ""))
+        self._sessions.end(request.cookies.get(_cookie(request), ""))
         answered = document(200, {"go": _inside(form.get("to", "/"))})
-        _remember(answered, self._sessions.begin(operator, settings.operator[operator].key))
+        _remember(request, answered, self._sessions.begin(operator, settings.operator[operator].key))
         log.info("%s logged in", operator)
         return answered
 
@@ -194,9 +195,9 @@ class Door:
     async def logout(self, request: Request) -> Response:
         """End the session. The page's script then deletes the key."""
         _from_our_page(self._at, request)
-        self._sessions.end(request.cookies.get(COOKIE, ""))
+        self._sessions.end(request.cookies.get(_cookie(request), ""))
         answered = document(200, {"go": "/login"})
-        answered.delete_cookie(COOKIE, secure=True, httponly=True, samesite="strict")
+        answered.delete_cookie(_cookie(request), secure=_cookie(request) == COOKIE, httponly=True, samesite="strict")
         return answered
 
     async def session(self, request: Request) -> Response:
@@ -206,7 +207,7 @@ class Door:
 
     def _visit(self, request: Request, *, active: bool) -> Visit | None:
         at = self._now()
-        session = self._sessions.find(request.cookies.get(COOKIE, ""), at.config.settings, active=active)
+        session = self._sessions.find(request.cookies.get(_cookie(request), ""), at.config.settings, active=active)
         if session is None:
             return None
         return Visit(at=at, session=session, request=request, left_s=self._sessions.left_s(session), active=active)
@@ -260,8 +261,17 @@ async def _form(request: Request) -> dict[str, str]:
         raise HttpRefused(error.status, Refusal(code=error.code, fix="")) from None
 
 
-def _remember(answer: Response, name: str) -> None:
-    answer.set_cookie(COOKIE, name, path="/", secure=True, httponly=True, samesite="strict")
+def _cookie(request: Request) -> str:
+    """Return the session cookie's name. Safari keeps no Secure cookie over HTTP, not even on this machine."""
+    browser = request.headers.get("user-agent", "")
+    is_safari = "Safari/" in browser and "Chrome/" not in browser
+    return LOCAL_COOKIE if is_safari and request.url.hostname == CONSOLE_NAME else COOKIE
+
+
+def _remember(request: Request, answer: Response, name: str) -> None:
+    answer.set_cookie(
+        _cookie(request), name, path="/", secure=_cookie(request) == COOKIE, httponly=True, samesite="strict"
+    )
 
 
 def _refused(code: str) -> HttpRefused:

@@ -285,3 +285,12 @@ async def test_behind_a_front_the_console_has_the_fronts_name(desk: Desk, key: O
         assert (await visitor.get("/")).status_code == 200
         here = await visitor.post("/logout", {"csrf": "x"}, Origin="http://console.example")
         assert here.json()["error"] == "origin_not_allowed"
+
+
+async def test_safari_gets_a_cookie_that_it_keeps_on_the_local_name(console):
+    visitor = Visitor(console)
+    visitor._http.headers["User-Agent"] = "Mozilla/5.0 (Macintosh) AppleWebKit/605.1.15 Version/26.0 Safari/605.1.15"
+    cookie, *attributes = (await visitor.logs_in()).headers["set-cookie"].split("; ")
+    assert {each.lower() for each in attributes} == {"path=/", "httponly", "samesite=strict"}
+    assert (await visitor.get("/", Cookie=cookie)).status_code == 200
+    assert (await visitor.get("/", Cookie=cookie, User_Agent="Chrome/140 Safari/537")).status_code == 303

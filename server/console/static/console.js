@@ -81,7 +81,7 @@ async function logIn(keyBytes) {
   if (result.error === "challenge_over") result = await send(loginForm, key);
   if (!result.go) throw new Error(result.say);
   if (!(await secondsLeft())) {
-    throw new Error("The browser did not keep the session. Allow cookies. Safari also needs the console on HTTPS.");
+    throw new Error("The browser did not keep the session. Allow cookies for this site.");
   }
   await inStore((keys) => keys.put(key, "operator"));
   location.replace(result.go);
