@@ -157,8 +157,8 @@ async def test_the_application_is_locked_until_the_entitlement_commits(services,
 async def test_without_the_right_to_lock_doctor_warns_and_the_application_is_reread(services, pg):
     role = f"r{uuid.uuid4().hex}"
     grants = f"GRANT SELECT ON remit_applications TO {role}; GRANT ALL ON remit_entitlements, remit_service_records"
-    sql(pg, f"CREATE ROLE {role} LOGIN; {grants} TO {role}")
-    async with aclosing(SqlServices(pg.replace("remit@", f"{role}@"))) as limited:
+    sql(pg, f"CREATE ROLE {role} LOGIN PASSWORD 'secret'; {grants} TO {role}")
+    async with aclosing(SqlServices(pg.replace("remit@", f"{role}:secret@"))) as limited:
         assert [s.code for s in await limited.probe() if s.severity is not Severity.FINE] == ["application_not_locked"]
         assert isinstance(await carry_out(limited.record(SERVICE)), Landed)
         before(limited, "INSERT", lambda: sql(pg, UNPAY))

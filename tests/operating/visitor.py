@@ -66,7 +66,9 @@ class Visitor:
         """app: None for a console that listens on this machine; only browsers know what `remit.localhost` is."""
         transport = None if app is None else httpx.ASGITransport(app=app)
         here = address.replace("remit.localhost", "127.0.0.1")
-        self._http = httpx.AsyncClient(transport=transport, base_url=here, headers={"Host": urlsplit(address).netloc})
+        self._http = httpx.AsyncClient(
+            transport=transport, base_url=here, timeout=60, headers={"Host": urlsplit(address).netloc}
+        )
         self.app = app
         self.address = address
         self.cookie = ""
