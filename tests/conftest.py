@@ -1,5 +1,6 @@
 """Fixtures that start real services, and the tie between tests and the manifest of required behaviours."""
 
+import gc
 import os
 import uuid
 from collections.abc import Iterator
@@ -24,6 +25,11 @@ for variable in ("REMIT_DATABASE_URL", "REMIT_DATABASE_URL_FILE"):
     os.environ.pop(variable, None)
 ports.use_for_new_homes()
 SHARED_SERVICES = ("wordpress", "github_emulator")
+
+
+def pytest_collection_finish():
+    """Keep the collected tests out of garbage collections, which would otherwise pause running tests to scan them."""
+    gc.freeze()
 
 
 def pytest_addoption(parser):

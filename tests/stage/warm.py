@@ -1,5 +1,7 @@
 """What the fork server imports once, so that no child has to."""
 
+import gc
+
 import adapters.sandbox.__main__
 import server.app
 import server.cli.main
@@ -16,5 +18,6 @@ import tests.stage.scene
 
 server.cli.main.app  # noqa: B018 - imports every command
 tests.ports.use_for_new_homes()
+gc.freeze()  # a collection in a child would copy every page it shares with this process
 
 __all__ = ["adapters", "server", "tests"]
