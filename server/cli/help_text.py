@@ -145,10 +145,9 @@ class Verbs(TyperGroup):
     def format_commands(self, ctx: Context, formatter: HelpFormatter) -> None:
         """List the commands in sections by task."""
         sections = WANTED if ctx.parent is None else {"Commands": tuple(self.commands)}
-        width = max(map(len, self.commands))
         for wanted, names in sections.items():
             with formatter.section(wanted):
-                said = [(f"{name:{width}}", self.commands[name].get_short_help_str(_NEVER_CUT)) for name in names]
+                said = [(name, self.commands[name].get_short_help_str(_NEVER_CUT)) for name in names]
                 formatter.write_dl(said)
 
 

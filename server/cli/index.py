@@ -68,11 +68,13 @@ SECTIONS: Final = {
         "archive": Entry("archive", "Archive or restore old commands."),
         "clock": Entry("doctor", "Compare the system time with the journal's latest time."),
         "artifact": Entry("artifact", "Store, read or erase article text and images."),
+        "export-home": Entry("export_home", "Copy the files that one role needs on another host."),
+    },
+    "Upgrade and move": {
         "upgrade": Entry("setup", "Check whether it is safe to upgrade to this release."),
         "migrate": Entry("setup", "Migrate the database to this release's schema."),
         "move-to-postgresql": Entry("move", "Move the journal from SQLite to PostgreSQL."),
         "confirm-move": Entry("move", "Resume work after moving the home."),
-        "export-home": Entry("export_home", "Copy the files that one role needs on another host."),
         "version": Entry("version", "Show the version and install path."),
     },
     "Extend": {

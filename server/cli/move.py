@@ -51,7 +51,7 @@ def move_to_postgresql(
     home: HomeOption = None,
     as_json: JsonOption = False,
 ) -> None:
-    """Move the journal from SQLite to PostgreSQL, with its unfinished commands.
+    """Move the journal from SQLite to PostgreSQL. Unfinished commands continue there.
 
     Stop Remit first. The copy is verified before the SQLite file is retired. If the move is interrupted, run it again.
     """
