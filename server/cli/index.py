@@ -74,7 +74,7 @@ SECTIONS: Final = {
         "upgrade": Entry("setup", "Check whether it is safe to upgrade to this release."),
         "migrate": Entry("setup", "Migrate the database to this release's schema."),
         "move-to-postgresql": Entry("move", "Move the journal from SQLite to PostgreSQL."),
-        "confirm-move": Entry("move", "Resume work after moving the home."),
+        "confirm-move": Entry("move", "Resume work after moving the home or its database."),
         "version": Entry("version", "Show the version and install path."),
     },
     "Extend": {
