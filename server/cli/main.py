@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import gc
 import re
 import sys
 from collections.abc import Collection, Sequence
@@ -29,12 +30,15 @@ _ABOUT: Final = (
     "them out and records each step."
 )
 _MODULES: Final = tuple(dict.fromkeys(entry.module for entry in COMMANDS.values()))
+GC_THRESHOLDS: Final = (10_000, 5, 5)
+"""Most objects are freed when their commit ends. Python's default of 700 scans them several times before that."""
 UNREADABLE: Final = re.compile("[\ud800-\udfff]")
 """Surrogates, which Python substitutes for undecodable bytes in arguments."""
 
 
 def main(arguments: Sequence[str] | None = None) -> None:
     """The console script."""
+    gc.set_threshold(*GC_THRESHOLDS)
     code = run(sys.argv[1:] if arguments is None else list(arguments))
     try:
         sys.stdout.flush()

@@ -4,9 +4,11 @@ PYTHONPATH selects the version of Remit, including its `tests.benchmarks.engine`
 """
 
 import asyncio
+import gc
 import json
 import sys
 
+import server.cli.main as cli
 from tests.benchmarks import engine
 from tests.benchmarks.measure import STEPS, WARM_UP_SAGAS
 
@@ -30,4 +32,5 @@ async def main(database, count, concurrency):
     print(json.dumps({"per_second": measured.per_second, "cpu_ms": measured.cpu_ms, "durability": settings}))
 
 
+gc.set_threshold(*getattr(cli, "GC_THRESHOLDS", gc.get_threshold()))  # as in this version's own processes
 asyncio.run(main(sys.argv[1], int(sys.argv[2]), int(sys.argv[3])))
