@@ -127,8 +127,8 @@ def _readable(config: Config) -> Symptom:
         code="credentials_readable",
         severity=Severity.NOTE if config.settings.sandbox.start else Severity.WARNING,
         detail=f"{_listed(readable, config)}: an agent with a shell under this user could use them",
-        fix="If your agent can run commands or read files here, run Remit as another user. In production, run the "
-        "gateway and the worker as different users who cannot read the issuer and operator keys.",
+        fix="If your agent can run commands or read files here, run Remit as another user. In production, run "
+        "`remit serve --no-worker` and `remit worker` as different users who cannot read the issuer and operator keys.",
     )
 
 
