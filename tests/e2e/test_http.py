@@ -148,7 +148,7 @@ def test_each_request_on_a_kept_connection_is_its_own_callers(shared: Home, gate
 @pytest.mark.behaviour("incident.77")
 @pytest.mark.behaviour("http.acknowledged")
 async def test_a_proposal_over_http_is_acknowledged_within_two_seconds_while_every_backend_hangs(home: Home) -> None:
-    token = token_of(home, "--uses", "10", "--open", "10")
+    token = token_of(home, "--uses", "2", "--open", "2")
     with reachable(home) as at:
         async with http_agent(at.mcp, token) as writer:
             await writer.settled((await writer.propose())["command_id"])
@@ -157,7 +157,9 @@ async def test_a_proposal_over_http_is_acknowledged_within_two_seconds_while_eve
             database = sqlite3.connect(home.path / "sandbox" / "publications.db", isolation_level=None)
             with contextlib.closing(database):
                 database.execute("BEGIN EXCLUSIVE")
-                accepted = await writer.propose_within(2.0, notify=["team"])
+                started = time.monotonic()
+                accepted = await writer.propose(article_id="article-0029", notify=["team"], wait_seconds=0)
+                assert time.monotonic() - started < 2.0
                 assert (accepted["done"], accepted["live"]) == (False, False)
             home.sandbox.clear()
 

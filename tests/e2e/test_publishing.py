@@ -1,6 +1,7 @@
 """An agent proposes, a person approves, Remit publishes: through real processes, counted in the sandbox."""
 
 import asyncio
+import time
 from pathlib import Path
 from typing import Any
 
@@ -207,12 +208,14 @@ async def test_a_preview_accepts_nothing(home: Home) -> None:
 
 
 async def test_a_proposal_is_acknowledged_within_two_seconds_while_the_site_hangs(home: Home) -> None:
-    home.issue("--uses", "10", "--open", "10")
+    home.issue("--uses", "2", "--open", "2")
     async with agent(home) as writer:
         await writer.settled((await writer.propose())["command_id"])
         for method in ("GET", "POST"):
             home.sandbox.arm(match=method, kind="hang", times=0)
-        accepted = await writer.propose_within(2.0)
+        started = time.monotonic()
+        accepted = await writer.propose(article_id="article-0029", wait_seconds=0)
+        assert time.monotonic() - started < 2.0
         assert (accepted["done"], accepted["live"]) == (False, False)
         home.sandbox.clear()
 

@@ -145,15 +145,6 @@ class Agent:
         assert isinstance(result.structured_content, dict)
         return result.structured_content
 
-    async def propose_within(self, limit_s, **changes):
-        """Propose new articles until one is acknowledged in time. A busy machine can delay any single call."""
-        for number in range(8):
-            started = time.monotonic()
-            accepted = await self.propose(article_id=f"timed-{number}", wait_seconds=0, **changes)
-            if time.monotonic() - started < limit_s:
-                return accepted
-        raise AssertionError(f"no proposal was acknowledged within {limit_s} s")
-
     async def settled(self, command_id: str) -> dict[str, Any]:
         """The status once waiting is of no more use; every round waits inside the server."""
         for _ in range(ROUNDS_MAX):
