@@ -16,6 +16,7 @@ from execution.core.definition import SagaDefinition, UnsafeDefinition
 from execution.core.kinds import kind_of
 from execution.policy.risk import NOTHING, Least
 from execution.ports import Ports
+from execution.ports._reads import ReadOperation
 from execution.proposal import Proposal
 from execution.store.connection import Connection
 
@@ -109,6 +110,7 @@ class Intent:
     revised_by: the argument that a proposer increases to make a correction. Empty if another system sets versions.
     grant: the intent's name in tokens.
     ports: builds its clients without I/O. Workers put the result in `Ports.intents` and await its `aclose` at exit.
+    reads: the read operations that workers run for agents.
     """
 
     name: str
@@ -128,6 +130,7 @@ class Intent:
     tool: Tool | None = None
     ports: Callable[[], Any] | None = None
     wording: Wording | None = None
+    reads: tuple[ReadOperation, ...] = ()
 
 
 class Catalog:
@@ -135,6 +138,7 @@ class Catalog:
 
     def __init__(self, intents: Iterable[Intent]) -> None:
         self.intents = {intent.name: intent for intent in intents}
+        self.reads = {(intent.grant, read.name): read for intent in self.intents.values() for read in intent.reads}
         every = [made for intent in self.intents.values() for made in (*intent.older, intent.definition)]
         self._definitions = {(definition.name, definition.version): definition for definition in every}
         if len(self._definitions) < len(every):

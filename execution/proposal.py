@@ -31,6 +31,7 @@ class Proposal:
         `preview` and `repeat_of` are excluded.
     content: the bytes, if sent inline. Otherwise `payload_ref` refers to stored bytes.
     stored: the other artifacts that it refers to, filled in by admission.
+    base: the result of the read that the argument `base_version` names, filled in by admission.
     generation: the generation of the effect that it targets, if that was a deliberate repeat.
     reason: an operator's reason, recorded in the journal.
     """
@@ -44,6 +45,7 @@ class Proposal:
     content_media_type: str = "text/markdown"
     payload_ref: str | None = None
     stored: Mapping[str, Stored] = field(default_factory=dict)
+    base: Mapping[str, Any] | None = None
     repeat_of: str | None = None
     generation: str = ""
     reason: str = ""
@@ -59,6 +61,7 @@ class Proposer:
     chain: the identities that the agent acts for. With `four_eyes`, none of them may approve.
     operator: `operator:NAME` if a person proposes without a token. `principal` still owns the proposal.
     key_set: the digest of the public keys that verified the token.
+    reads: the resources that the token may read.
     """
 
     principal: str
@@ -78,6 +81,7 @@ class Proposer:
     operator: str = ""
     four_eyes: bool = True
     key_set: str = ""
+    reads: tuple[str, ...] = ()
 
     @property
     def actor(self) -> str:

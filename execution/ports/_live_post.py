@@ -1,0 +1,60 @@
+"""A post as a read found it on the site. An edit starts from one."""
+
+from __future__ import annotations
+
+import hashlib
+import json
+from collections.abc import Mapping
+from dataclasses import asdict, dataclass, field, fields
+from typing import Any, Self
+
+from execution.ports._reads import BASE_PREFIX, BASE_VERSION
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class LivePost:
+    """The stored fields of a post. Title, content and excerpt are raw, byte for byte.
+
+    version, raw_hash: as in the adapter's receipts. protected: the post has a password, which is never stored.
+    categories, tags: names, in the order of their IDs. meta: only the custom fields that the operator allows.
+    """
+
+    post_id: str
+    post_type: str
+    status: str
+    slug: str
+    url: str
+    title: str
+    content: str
+    excerpt: str
+    version: str
+    raw_hash: str
+    protected: bool = False
+    date_gmt: str = ""
+    modified_gmt: str = ""
+    category_ids: tuple[int, ...] = ()
+    categories: tuple[str, ...] = ()
+    tag_ids: tuple[int, ...] = ()
+    tags: tuple[str, ...] = ()
+    featured_media: int = 0
+    author: int = 0
+    parent: int = 0
+    comment_status: str = ""
+    meta_description: str = ""
+    meta: Mapping[str, Any] = field(default_factory=dict)
+
+    @property
+    def base_version(self) -> str:
+        """The name of this state of the post. Reading an unchanged post again gives the same name."""
+        digest = hashlib.sha256(json.dumps(asdict(self), sort_keys=True).encode()).hexdigest()
+        return f"{BASE_PREFIX}{self.post_id}-{digest[:16]}"
+
+    def to_json(self) -> dict[str, Any]:
+        """Return the result of the read."""
+        return asdict(self) | {BASE_VERSION: self.base_version}
+
+    @classmethod
+    def from_json(cls, stored: Mapping[str, Any]) -> Self:
+        """Read back `to_json`."""
+        known = {each.name: stored[each.name] for each in fields(cls) if each.name in stored}
+        return cls(**known | {name: tuple(value) for name, value in known.items() if isinstance(value, list)})
