@@ -119,7 +119,7 @@ def snapshot_engine(url: URL) -> Engine:
 
 
 def reader_engine(url: URL) -> AsyncEngine:
-    """Create an asynchronous engine, for reading a journal without opening a store."""
+    """Create an asynchronous engine whose connections cannot write."""
     if url.get_backend_name() != "sqlite":
         from execution.store import postgresql
 

@@ -1,6 +1,6 @@
-"""Runs read-only functions on a few threads, each function in one snapshot.
+"""Runs read-only functions beside the writer, each function in one snapshot.
 
-The whole function runs on the thread. An asynchronous driver would switch threads several times for every query.
+SQLite is read through aiosqlite. PostgreSQL is read on threads, whose connections keep their prepared statements.
 """
 
 from __future__ import annotations
@@ -14,7 +14,7 @@ from sqlalchemy import URL, Connection
 from sqlalchemy.exc import DBAPIError
 
 from execution.store.driver_errors import damaged, failure
-from execution.store.engine import READERS_MAX, snapshot_engine
+from execution.store.engine import READERS_MAX, read_snapshot, reader_engine, snapshot_engine
 from execution.store.errors import StoreClosed, StoreUnavailable
 
 T = TypeVar("T")
@@ -22,38 +22,82 @@ QUEUED_MAX_S: Final = 30.0
 
 
 class Readers:
-    """Reader threads and their connections, both created on demand."""
+    """A bounded set of read connections, created on demand."""
 
     def __init__(self, url: URL) -> None:
-        self.engine = snapshot_engine(url)
-        self._threads = ThreadPoolExecutor(READERS_MAX, "remit-reader")
-        self._idle: list[Connection] = []
+        self._pool = _AsyncPool(url) if url.get_backend_name() == "sqlite" else _ThreadPool(url)
+        self.engine = self._pool.engine
+        self._slots = asyncio.Semaphore(READERS_MAX)
+        self._running: set[asyncio.Task[object]] = set()
         self._closed = False
 
     async def read(self, work: Callable[[Connection], T]) -> T:
         """Return the function's result. Once started, it runs to completion even if the caller is cancelled."""
         if self._closed:
             raise StoreClosed("the store is closed")
-        loop = asyncio.get_running_loop()
-        start_by_s = loop.time() + QUEUED_MAX_S
+        result: asyncio.Future[T]
+        task = asyncio.create_task(self._read(work, lambda: result.cancelled()), name="journal read")
+        self._running.add(task)
+        task.add_done_callback(self._finished)
+        result = asyncio.shield(task)
+        return await result
+
+    async def close(self) -> None:
+        """Finish the submitted reads, then close the connections."""
+        self._closed = True
+        if self._running:
+            await asyncio.wait(self._running)
+        await self._pool.close()
+
+    async def _read(self, work: Callable[[Connection], T], is_abandoned: Callable[[], bool]) -> T:
+        now_s = asyncio.get_running_loop().time
+        start_by_s = now_s() + QUEUED_MAX_S
         try:
-            return await loop.run_in_executor(self._threads, self._run, work, lambda: loop.time() > start_by_s)
+            async with self._slots:
+                if is_abandoned():
+                    raise asyncio.CancelledError
+                if now_s() > start_by_s:
+                    raise StoreUnavailable("all connections for reading the journal are busy")
+                return await self._pool.read(work)
         except DBAPIError as error:
             raise failure(error) from error
         except UnicodeDecodeError as error:
             raise damaged("the database", "it contains invalid UTF-8") from error
 
+    def _finished(self, task: asyncio.Task[object]) -> None:
+        self._running.discard(task)
+        if not task.cancelled():
+            task.exception()  # a caller that was cancelled does not retrieve it
+
+
+class _AsyncPool:
+    def __init__(self, url: URL) -> None:
+        self._engine = reader_engine(url)
+        self.engine = self._engine.sync_engine
+
+    async def read(self, work: Callable[[Connection], T]) -> T:
+        return await read_snapshot(self._engine, work)
+
     async def close(self) -> None:
-        """Finish the submitted reads, then close the connections."""
-        self._closed = True
+        await self._engine.dispose()
+
+
+class _ThreadPool:
+    def __init__(self, url: URL) -> None:
+        self.engine = snapshot_engine(url)
+        self._threads = ThreadPoolExecutor(READERS_MAX, "remit-reader")
+        self._idle: list[Connection] = []
+
+    async def read(self, work: Callable[[Connection], T]) -> T:
+        return await asyncio.get_running_loop().run_in_executor(self._threads, self._run, work)
+
+    async def close(self) -> None:
         await asyncio.to_thread(self._threads.shutdown)
         while self._idle:
             self._idle.pop().close()
         self.engine.dispose()
 
-    def _run(self, work: Callable[[Connection], T], is_overdue: Callable[[], bool]) -> T:
-        if is_overdue():
-            raise StoreUnavailable("all connections for reading the journal are busy")
+    def _run(self, work: Callable[[Connection], T]) -> T:
         conn = self._begin()
         try:
             result = work(conn)

@@ -57,7 +57,7 @@ class Store:
         return self._submit(work, reading=True)
 
     async def read(self, work: Callable[[Connection], T]) -> T:
-        """Read in one snapshot on a reader thread, concurrently with the writer."""
+        """Read in one snapshot on a separate connection, concurrently with the writer."""
         return await (self.hot(work) if self._reader is None else self._reader.read(work))
 
     def read_for_fence(self, work: Callable[[Connection], T]) -> Awaitable[T]:
