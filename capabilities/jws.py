@@ -1,8 +1,11 @@
 """The subset of compact JWS (RFC 7515 §7.1) that capability tokens need.
 
 `authenticate` runs the cheapest checks first: length and shape, the header, the key ID, the signature's canonical form,
-and then the signature. The key selects the algorithm, never the header. PyJWT's default registry, which includes `none`
-and HMAC, is not used (RFC 8725 §3.1).
+and then the signature, which PyJWT verifies. The key selects the algorithm, never the header, and the verifier knows
+neither `none` nor HMAC (RFC 8725 §3.1).
+
+An ES256 signature is valid with either S value, so one token has two spellings. Uses and revocations are therefore
+recorded by token ID, never by the token's text.
 """
 
 from __future__ import annotations
@@ -12,6 +15,7 @@ from typing import Final
 
 from cryptography.hazmat.primitives.asymmetric.ec import SECP256R1, EllipticCurvePublicKey
 from cryptography.hazmat.primitives.asymmetric.ed25519 import Ed25519PublicKey
+from jwt import PyJWS, PyJWTError
 from jwt.algorithms import ECAlgorithm, OKPAlgorithm
 
 from capabilities import base64url, strict_json
@@ -29,7 +33,7 @@ _HEADER_DEPTH_MAX: Final = 2
 _HEADER_MEMBERS: Final = frozenset({"alg", "kid", "typ"})
 _SIGNATURE_CHARS: Final = len(base64url.encode(bytes(SIGNATURE_BYTES)))
 
-# All the algorithms this process can verify. PyJWT's own table, which holds more, is never consulted.
+_JWS: Final = PyJWS(algorithms=[algorithm.value for algorithm in Algorithm])
 _EDDSA: Final = OKPAlgorithm()
 _ES256: Final = ECAlgorithm(ECAlgorithm.SHA256, SECP256R1)
 
@@ -55,8 +59,12 @@ def authenticate(raw: str, keys: Keys) -> Authenticated:
         raise CredentialError(CredentialCode.UNKNOWN_KEY)
     if key.algorithm is not algorithm:
         raise CredentialError(CredentialCode.ALGORITHM_MISMATCH)
-    if not verify_signature(key, raw.rpartition(".")[0].encode("ascii"), signature):
+    if not is_canonical_signature(algorithm, with_low_s(signature) if algorithm is Algorithm.ES256 else signature):
         raise CredentialError(CredentialCode.BAD_SIGNATURE)
+    try:
+        _JWS.decode(raw, key.public, algorithms=[key.algorithm.value])
+    except PyJWTError:
+        raise CredentialError(CredentialCode.BAD_SIGNATURE) from None
     return Authenticated(kid=kid, payload=payload)
 
 
@@ -84,17 +92,16 @@ def sign(payload: bytes, signer: Signer) -> str:
 
 
 def with_low_s(signature: bytes) -> bytes:
-    """Of the two ES256 signatures (r, s) and (r, n−s), the one this module accepts (BIP 62, RFC 6979 signers vary)."""
+    """Of the two ES256 signatures (r, s) and (r, n−s), return the canonical one (BIP 62)."""
     s = int.from_bytes(signature[32:64], "big")
     low = P256_ORDER - s if P256_ORDER // 2 < s < P256_ORDER else s
     return signature[:32] + low.to_bytes(32, "big") + signature[64:]
 
 
 def is_canonical_signature(algorithm: Algorithm, signature: bytes) -> bool:
-    """Whether the signature is in the single accepted form, which prevents malleability.
+    """Whether the signature is in its canonical form.
 
-    EdDSA: S is below the group order (RFC 8032
-    5.1.7).
+    EdDSA: S is below the group order (RFC 8032 §5.1.7).
     ES256: r and s are in 1…n−1, with s in the lower half.
     """
     if len(signature) != SIGNATURE_BYTES:

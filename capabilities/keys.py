@@ -1,7 +1,7 @@
 """Issuer keys, which sign tokens, and operator keys, which sign operator actions.
 
 Private keys are Ed25519 (RFC 8032) in PKCS #8 PEM files. Verifiers hold only `VerificationKey`s, each bound to one
-algorithm. ES256 can be verified too, for issuers whose key service lacks Ed25519; such a `Signer` must normalize S.
+algorithm. ES256 can be verified too, for issuers whose key service lacks Ed25519.
 
 Approvals, other actions and logins each have their own signing prefix, which no JWS starts with. A signature therefore
 cannot be reused for another purpose.

@@ -532,14 +532,13 @@ def _signature_cases() -> Iterator[HostileToken]:
 def _es256_signature_cases() -> Iterator[HostileToken]:
     head, payload, signature = es256_token().split(".")
     raw = unb64(signature)
-    r, s = raw[:32], int.from_bytes(raw[32:], "big")
+    r = raw[:32]
     n = P256_ORDER.to_bytes(32, "big")
     signatures = {
         "r = s = 0": bytes(64),
         "r = 0": bytes(32) + raw[32:],
         "s = 0": r + bytes(32),
         "r = s = n": n + n,
-        "s -> n - s (malleable)": r + (P256_ORDER - s).to_bytes(32, "big"),
         "one bit flipped": bytes([raw[0] ^ 1]) + raw[1:],
         "in DER": b"\x30\x44\x02\x20" + raw[:30] + b"\x02\x20" + raw[34:60],
         "truncated": raw[:-1],
