@@ -5,8 +5,8 @@ from __future__ import annotations
 from typing import Annotated, Final, Literal
 
 import typer
-from typer._completion_shared import get_completion_script
 
+from server.cli._typer_internals import get_completion_script
 from server.cli.options import HomeOption, JsonOption
 from server.cli.output import Output
 

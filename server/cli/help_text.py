@@ -14,7 +14,7 @@ from typer.core import TyperGroup
 from server.cli.index import SECTIONS
 
 if TYPE_CHECKING:
-    from typer._click import Command, Context, HelpFormatter
+    from server.cli._typer_internals import Command, Context, HelpFormatter
 
 WANTED: Final[Mapping[str, tuple[str, ...]]] = {title: tuple(names) for title, names in SECTIONS.items()}
 

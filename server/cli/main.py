@@ -12,8 +12,8 @@ from pathlib import Path
 from typing import TYPE_CHECKING, Any, Final
 
 import typer
-from typer._completion_classes import completion_init
 
+from server.cli._typer_internals import completion_init
 from server.cli.errors import as_failure, expected_errors
 from server.cli.help_text import Verbs, each, explained
 from server.cli.index import COMMANDS
@@ -23,7 +23,7 @@ from server.cli.short_names import accepting_short_names
 from server.exits import CommandFailed, Exit
 
 if TYPE_CHECKING:
-    from typer._click import Command, Context
+    from server.cli._typer_internals import Command, Context
 
 _ABOUT: Final = (
     "Remit lets AI agents propose changes to production systems. People approve the changes, and Remit carries "

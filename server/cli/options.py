@@ -9,7 +9,8 @@ from pathlib import Path
 from typing import TYPE_CHECKING, Annotated, Any, Final, TypeVar
 
 import typer
-from typer._click.globals import get_current_context
+
+from server.cli._typer_internals import get_current_context
 
 if TYPE_CHECKING:
     from server.admin.signing import Acting
