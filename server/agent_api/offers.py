@@ -7,7 +7,7 @@ from dataclasses import dataclass, replace
 from functools import partial
 from typing import Any, Final, NamedTuple, TypeVar
 
-from capabilities.details import Intent, grant_named
+from capabilities.details import Details, Intent, grant_named
 from execution import catalog
 from execution.proposal import IntakeRefused, Proposal
 from server.agent_api.arguments import (
@@ -56,6 +56,8 @@ class ToolText:
     output_schema: Mapping[str, Any]
     read_only: bool
     idempotent: bool
+    granted_by: Callable[[Details], bool] | None = None
+    """Whether a token's details allow the tool. By default, they must contain the action of the tool's name."""
 
 
 PROPOSE: Final = ToolText(
@@ -176,4 +178,4 @@ def instructions_for(offers: Sequence[Offer]) -> str:
     names = [offer.text.name for offer in offers]
     if set(names) <= {PROPOSE.name, PROVISION.name}:
         return INSTRUCTIONS + SERVICES_TOO * (PROVISION.name in names)
-    return f"{GENERAL_INSTRUCTIONS}\nTools for proposals: {', '.join(names)}."
+    return GENERAL_INSTRUCTIONS

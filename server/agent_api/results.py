@@ -25,6 +25,8 @@ SENTENCE_CHARS_MAX: Final = 400
 CONCISE_NOTICES_MAX: Final = 5
 DETAILED_NOTICES_MAX: Final = 50
 NOTICE_CHARS_MAX: Final = 600
+_DESCRIBED: Final = frozenset({"next_action", "live", "verified", "deduplicated"})
+"""The fields that keep their description in `tools/list`, because a wrong guess would mislead the user."""
 _SETTLED: Final = frozenset({"SUCCESS", "AUTHORIZED", NOT_RUN, CANCELLED})
 
 
@@ -273,7 +275,14 @@ class Problem(Result):
 
 
 class _CompactSchema(GenerateJsonSchema):
-    """Saves the model's context by omitting field titles and null, which no result contains."""
+    """Saves the model's context by omitting titles, class docstrings and null, which no result contains.
+
+    Unknown fields are allowed, so a client that listed the tools before an upgrade still accepts the results.
+    """
+
+    def model_schema(self, schema: Any) -> dict[str, Any]:
+        omitted = ("title", "description", "additionalProperties")
+        return {key: value for key, value in super().model_schema(schema).items() if key not in omitted}
 
     def field_title_should_be_set(self, schema: object) -> bool:
         return False
@@ -286,13 +295,15 @@ class _CompactSchema(GenerateJsonSchema):
 
 
 def output_schema(*models: type[Result]) -> dict[str, Any]:
-    """The schema of a tool that answers with one of these models."""
-    schemas = [model.model_json_schema(schema_generator=_CompactSchema) for model in models]
-    if len(schemas) == 1:
-        return schemas[0]
+    """The schema of a tool that returns one of these models or a `Problem`: some clients also validate refusals."""
+    schemas = [model.model_json_schema(schema_generator=_CompactSchema) for model in dict.fromkeys((*models, Problem))]
     definitions: dict[str, Any] = {}
     for schema in schemas:
         definitions |= schema.pop("$defs", {})
+    for schema in (*schemas, *definitions.values()):
+        for name, field in schema.get("properties", {}).items():
+            if name not in _DESCRIBED:
+                field.pop("description", None)
     return {"type": "object", "anyOf": schemas, "$defs": definitions}
 
 

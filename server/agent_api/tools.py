@@ -17,6 +17,7 @@ from functools import partial
 from typing import Any, Final, Protocol
 
 from capabilities.details import Intent
+from capabilities.errors import CredentialError, KeyFileError
 from execution.ports import Clock, Ids
 from execution.proposal import Accepted, CommandView
 from execution.store.errors import StoreError
@@ -130,6 +131,21 @@ class Tools:
     def texts(self) -> tuple[ToolText, ...]:
         """The tools that are offered."""
         return (*(offer.text for offer in self._offers), QUERY)
+
+    def texts_for(self, caller: Caller) -> tuple[ToolText, ...]:
+        """The status tool and the tools that the caller's token allows.
+
+        Only a local stdio process gets here without a valid token. It lists every tool, because clients keep the list
+        after the token file is corrected.
+        """
+        try:
+            details = caller().claims.details
+        except (CredentialError, KeyFileError, GatewayRefused):
+            return self.texts
+        actions = {QUERY.name, *(detail.intent.action for detail in details)}
+        return tuple(
+            text for text in self.texts if (text.granted_by(details) if text.granted_by else text.name in actions)
+        )
 
     @property
     def instructions(self) -> str:

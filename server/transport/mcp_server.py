@@ -21,6 +21,7 @@ from pydantic import ValidationError
 from capabilities import strict_json
 from capabilities.strict_json import StrictJsonError
 from execution.tracing import stored
+from server.agent_api._nullable import with_nullable_options
 from server.agent_api.arguments import NESTING_MAX
 from server.agent_api.callers import Caller
 from server.agent_api.errors import GatewayRefused, Refusal, refusal, refused
@@ -47,8 +48,8 @@ Calling = Callable[[Context, mcp_types.CallToolRequestParams], Awaitable[mcp_typ
 def build(tools: Tools, version: str, caller_of: Callable[[Context], Caller]) -> Server[Any]:
     """The protocol server over the tools of this process. `caller_of` says whose call a request is."""
 
-    async def listing() -> Sequence[mcp_types.Tool]:
-        return [listed(tool) for tool in tools.texts]
+    async def listing(context: Context) -> Sequence[mcp_types.Tool]:
+        return [listed(tool) for tool in tools.texts_for(caller_of(context))]
 
     async def calling(context: Context, params: mcp_types.CallToolRequestParams) -> mcp_types.CallToolResult:
         if params.request_state is not None or params.input_responses is not None:
@@ -62,16 +63,21 @@ def build(tools: Tools, version: str, caller_of: Callable[[Context], Caller]) ->
         )
         return _result(await tools.call(call))
 
-    return server_of(version, listing, calling, tools.instructions)
+    return _server(version, listing, calling, tools.instructions)
 
 
 def server_of(version: str, listing: Listing, calling: Calling, instructions: str = INSTRUCTIONS) -> Server[Any]:
     """Build an MCP server from list and call handlers."""
+    return _server(version, lambda _: listing(), calling, instructions)
 
+
+def _server(
+    version: str, listing: Callable[[Context], Awaitable[Sequence[mcp_types.Tool]]], calling: Calling, instructions: str
+) -> Server[Any]:
     async def list_tools(
         context: Context, params: mcp_types.PaginatedRequestParams | None
     ) -> mcp_types.ListToolsResult:
-        return mcp_types.ListToolsResult(tools=list(await listing()))
+        return mcp_types.ListToolsResult(tools=list(await listing(context)))
 
     async def call_tool(context: Context, params: mcp_types.CallToolRequestParams) -> mcp_types.CallToolResult:
         try:
@@ -138,7 +144,7 @@ def listed(tool: ToolText) -> mcp_types.Tool:
         name=tool.name,
         title=tool.title,
         description=tool.description,
-        input_schema=dict(tool.input_schema),
+        input_schema=with_nullable_options(tool.input_schema),
         output_schema=dict(tool.output_schema),
         annotations=mcp_types.ToolAnnotations(
             title=tool.title,
