@@ -13,11 +13,13 @@ from enum import StrEnum
 from typing import Final, NoReturn
 
 from capabilities import strict_json
+from capabilities._grouped_details import expand_detail
 from capabilities.errors import CredentialCode, CredentialError
 from capabilities.resources import is_pattern, parse_query_scope
 from capabilities.strict_json import JsonValue
 
 DETAILS_MAX: Final = 8
+"""The maximum number of entries in a token. A group of intents is one entry."""
 RESOURCES_MAX: Final = 16
 LIMIT_MAX: Final = 1_000_000_000
 APPROVERS_MAX: Final = 3
@@ -167,7 +169,7 @@ def parse_details(value: JsonValue, *, location: str, custom: Collection[str] = 
     """
     if not isinstance(value, list) or not 0 < len(value) <= DETAILS_MAX:
         _refuse("authorization_details")
-    details = tuple(_parse_detail(item, location, custom) for item in value)
+    details = tuple(_parse_detail(each, location, custom) for item in value for each in expand_detail(item))
     if len({detail.intent for detail in details}) != len(details):
         _refuse("type")
     return details
@@ -175,8 +177,8 @@ def parse_details(value: JsonValue, *, location: str, custom: Collection[str] = 
 
 def _parse_detail(value: JsonValue, location: str, custom: Collection[str]) -> AuthorizationDetail:
     members = _closed(value, required=_MEMBERS, allowed=_MEMBERS, field="authorization_details")
-    intent = next((each for each in map(grant_named, (*Intent, *custom)) if each.urn == members["type"]), None)
-    if intent is None:
+    intent = grant_named(str(members["type"]).removeprefix("urn:remit:intent:").removesuffix(":1"))
+    if intent.urn != members["type"] or not (isinstance(intent, Intent) or intent in custom):
         _refuse("type")
     if members["actions"] != [intent.action]:
         _refuse("actions")

@@ -8,7 +8,7 @@ decision.
 from __future__ import annotations
 
 from collections.abc import Callable
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from enum import StrEnum
 from typing import Final
 
@@ -85,6 +85,7 @@ class TokenRequest:
 
     `queries` defaults to the decision's own commands. `uses`, `content_bytes_max`, `open_commands_max`, `approvals`,
     `effect_not_after_s` (epoch seconds), `repeat` and `allow_rules` apply to each of `permissions`.
+    `repeatable` names intents that may be repeated even without `repeat`.
     """
 
     client_id: str
@@ -99,6 +100,7 @@ class TokenRequest:
     effect_not_after_s: int | None = None
     repeat: bool = False
     allow_rules: bool = False
+    repeatable: tuple[str, ...] = ()
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -134,21 +136,29 @@ class Issuer:
             dec=decision.dec,
             details=_details(decision, request, self.audience),
         )
-        raw = sign(self._checked(claims), self.key)
-        if len(raw) > TOKEN_CHARS_MAX:
-            raise IssueError(IssueCode.TOKEN_TOO_LONG)
-        return raw, claims
+        for grouped in (False, True):  # older gateways cannot read groups, so they are used only when needed
+            payload = claims.encode(grouped=grouped)
+            raw = sign(payload, self.key)
+            if len(raw) <= TOKEN_CHARS_MAX:
+                return raw, self._checked(payload, claims)
+        raise IssueError(IssueCode.TOKEN_TOO_LONG)
 
-    def _checked(self, claims: Claims) -> bytes:
-        payload, custom = claims.encode(), [detail.intent for detail in claims.details]
+    def _checked(self, payload: bytes, claims: Claims) -> Claims:
+        """Return the claims as a verifier reads them. Grouping changes the order of details and resources."""
+        custom = [detail.intent for detail in claims.details]
         try:
             parsed = parse_claims(
                 payload, issuer=self.issuer, audience=self.audience, tenant=self.tenant, custom=custom
             )
         except CredentialError as error:
             raise IssueError(IssueCode.INVALID_REQUEST, field=error.field) from None
-        assert parsed == claims, "a payload reads back as the claims it was made from"
-        return payload
+        assert _sorted(parsed) == _sorted(claims), "a payload reads back as the claims it was made from"
+        return parsed
+
+
+def _sorted(claims: Claims) -> Claims:
+    details = (replace(detail, resources=tuple(sorted(detail.resources))) for detail in claims.details)
+    return replace(claims, details=tuple(sorted(details, key=lambda detail: detail.intent)))
 
 
 def _check_decision(decision: DecisionRecord, request: TokenRequest, tenant: str, now_s: int) -> None:
@@ -164,7 +174,7 @@ def _check_decision(decision: DecisionRecord, request: TokenRequest, tenant: str
         raise IssueError(IssueCode.OUTSIDE_DECISION, field="permissions")
     if not all(_may_ask(wanted, decision) for wanted in request.queries):
         raise IssueError(IssueCode.OUTSIDE_DECISION, field="queries")
-    uses = request.uses * len(request.permissions)
+    uses = request.uses if request.permissions else 0  # the store counts a token's uses across all its intents
     if decision.spent.tokens >= decision.budget.tokens or decision.spent.uses + uses > decision.budget.uses:
         raise IssueError(IssueCode.BUDGET_EXHAUSTED)
 
@@ -195,7 +205,12 @@ def _details(decision: DecisionRecord, request: TokenRequest, audience: str) -> 
         )
         for item in request.permissions
     )
+    writes = tuple(_with_repeat(detail) if detail.intent in request.repeatable else detail for detail in writes)
     return (*writes, _query_detail(decision, request, audience))
+
+
+def _with_repeat(detail: AuthorizationDetail) -> AuthorizationDetail:
+    return replace(detail, constraints=replace(detail.constraints, repeat=True))
 
 
 def _query_detail(decision: DecisionRecord, request: TokenRequest, audience: str) -> AuthorizationDetail:

@@ -14,7 +14,8 @@ from dataclasses import dataclass
 from typing import Final, NoReturn
 
 from capabilities import strict_json
-from capabilities.details import AuthorizationDetail, Details, Intent, parse_details
+from capabilities._grouped_details import group_details
+from capabilities.details import DETAILS_MAX, AuthorizationDetail, Details, Intent, parse_details
 from capabilities.errors import ClockSkewError, CredentialCode, CredentialError
 from capabilities.identifiers import IdPrefix, is_id, is_principal
 from capabilities.jwks import Keys
@@ -72,8 +73,11 @@ class Claims:
     dec: str
     details: Details
 
-    def encode(self) -> bytes:
-        """The payload that `parse_claims` reads back."""
+    def encode(self, *, grouped: bool = False) -> bytes:
+        """The payload that `parse_claims` reads back. Details are grouped on request, or if there are too many."""
+        details: list[JsonValue] = [detail.to_json() for detail in self.details]
+        if grouped or len(details) > DETAILS_MAX:
+            details = group_details(details)
         return strict_json.canonical(
             {
                 "iss": self.iss,
@@ -87,7 +91,7 @@ class Claims:
                 "ver": TOKEN_VERSION,
                 "tenant": self.tenant,
                 "dec": self.dec,
-                "authorization_details": [detail.to_json() for detail in self.details],
+                "authorization_details": details,
             }
         )
 

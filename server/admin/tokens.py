@@ -285,7 +285,7 @@ def renewal_request(
 ) -> TokenRequest:
     """Request what the decision still allows. The gateway would reject a token that names a removed intent."""
     permissions = tuple(each for each in decision.permissions if each.intent in settings.grants())
-    uses_left = (decision.budget.uses - decision.spent.uses) // max(len(permissions), 1)
+    uses_left = decision.budget.uses - decision.spent.uses
     return TokenRequest(
         client_id=client_id,
         permissions=permissions,
@@ -293,6 +293,7 @@ def renewal_request(
         ttl_s=ttl_s,
         uses=max(1, min(uses, uses_left)),
         open_commands_max=open_commands_max,
+        repeatable=tuple(settings.intent),
     )
 
 

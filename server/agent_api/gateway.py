@@ -14,7 +14,7 @@ from itertools import islice
 from typing import Any, Final, Protocol
 
 from capabilities.credential import tokens_in
-from capabilities.details import AuthorizationDetail, Intent, IntentName
+from capabilities.details import DETAILS_MAX, AuthorizationDetail, Intent, IntentName
 from capabilities.errors import CredentialError, KeyFileError, ScopeCode, ScopeError
 from capabilities.resources import QueryScope
 from capabilities.revocation import RevocationScope, scopes_of, token_scope
@@ -387,6 +387,8 @@ class Gateway:
 def proposer_of(capability: Capability, detail: AuthorizationDetail) -> Proposer:
     """Build the proposer from a verified token and the authorization detail that permits the call."""
     claims = capability.claims
+    # Every fence parses the stored details, so those of a large token are reduced to the one that applies.
+    details = claims.details if len(claims.details) <= DETAILS_MAX else (detail,)
     return Proposer(
         principal=claims.sub,
         client_id=claims.client_id,
@@ -396,7 +398,7 @@ def proposer_of(capability: Capability, detail: AuthorizationDetail) -> Proposer
         key_id=capability.kid,
         key_set=capability.key_set,
         decision_id=claims.dec,
-        details=tuple(item.to_json() for item in claims.details),
+        details=tuple(item.to_json() for item in details),
         chain=(claims.sub, claims.client_id),
         grant_until_s=detail.constraints.effect_not_after_s,
         max_uses=detail.limits.max_uses,

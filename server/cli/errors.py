@@ -63,6 +63,8 @@ def _from_capability(error: CapabilityError) -> CommandFailed:
                 "The token was not issued: the decision has no valid signature from an operator who may open decisions"
             )
             return CommandFailed(str(error.code), said, _ANEW, Exit.AUTH)
+        case IssueError(code=IssueCode.TOKEN_TOO_LONG) | IssueError(code=IssueCode.INVALID_REQUEST, field="resources"):
+            return _token_too_large(error)
         case IssueError():
             return CommandFailed(str(error.code), f"The token was not issued: {error}", _ISSUE_FIX, Exit.AUTH)
         case CredentialError():
@@ -70,6 +72,17 @@ def _from_capability(error: CapabilityError) -> CommandFailed:
             return CommandFailed(str(error.code), said, NEW_TOKEN, Exit.AUTH)
         case _:
             return CommandFailed(str(error.code), f"Not permitted: {error}", "", Exit.AUTH)
+
+
+def _token_too_large(error: IssueError) -> CommandFailed:
+    from capabilities.details import RESOURCES_MAX
+    from capabilities.jws import TOKEN_CHARS_MAX
+
+    limit = f"each intent needs 1 to {RESOURCES_MAX} valid combinations of a place and an object"
+    if error.code is IssueCode.TOKEN_TOO_LONG:
+        limit = f"the names of its intents and places do not fit in a token's {TOKEN_CHARS_MAX:,} characters"
+    fix = "Choose fewer with --intent and --site. For `remit up`, do that in `remit decision open` and pass --decision."
+    return CommandFailed(str(error.code), f"The token was not issued: {limit}", fix, Exit.AUTH)
 
 
 _DAMAGED = "Run `remit doctor` and `remit verify`, then restore the latest backup."

@@ -118,6 +118,7 @@ class Renewal:
         token_id, resources = at.ids.new("tok"), [name for each in request.permissions for name in each.resources]
         limits = {name: getattr(request, name) for name in ("ttl_s", "uses", "open_commands_max", "allow_rules")}
         signed = {"decision": decision_id, "resources": sorted(resources), "watch": True, **limits}
+        signed |= {"repeatable": list(request.repeatable)} if request.repeatable else {}
         async with self.who.attempt(self.agent, act_id=token_id, **signed) as by:
             raw, _ = await tokens.issue(at, decision, request, token_id=token_id, by=by)
         tokens.write_token(self.file, raw)

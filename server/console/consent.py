@@ -14,7 +14,8 @@ from pydantic import ValidationError
 from starlette.responses import Response
 
 from capabilities import base64url
-from capabilities.details import DETAILS_MAX, RESOURCES_MAX, grant_named
+from capabilities._grouped_details import NAMES_CHARS_MAX, names_size
+from capabilities.details import RESOURCES_MAX, grant_named
 from capabilities.identifiers import is_segment
 from capabilities.issuer import RiskClass
 from capabilities.keys import ACT_DOMAIN
@@ -149,9 +150,11 @@ def _decision(visit: Visit, agent: str, grants: list[tuple[str, str]], form: Map
         raise _invalid("The agent name must have 1 to 64 characters from a-z, 0-9, '.', '_' and '-'.")
     at, issuer = visit.at, visit.at.config.settings.issuer
     intents = Counter(intent for intent, _ in grants)
-    if len(intents) >= DETAILS_MAX or max(intents.values()) > RESOURCES_MAX:
-        raise _invalid(f"Select at most {DETAILS_MAX - 1} intents, with at most {RESOURCES_MAX} places each.")
-    days, uses = _number(form, "days", 1, DAYS_MAX), _number(form, "proposals", len(intents), PROPOSALS_MAX)
+    if max(intents.values()) > RESOURCES_MAX:
+        raise _invalid(f"Select at most {RESOURCES_MAX} places for each intent.")
+    if names_size(grants) > NAMES_CHARS_MAX:
+        raise _invalid(f"Select fewer permissions. A token holds about {NAMES_CHARS_MAX:,} characters of their names.")
+    days, uses = _number(form, "days", 1, DAYS_MAX), _number(form, "proposals", 1, PROPOSALS_MAX)
     budget = TOKENS_PER_LIFETIME * days * 86_400 // (issuer.token_ttl_s if issuer else LIFETIME_S_MAX)
     wanted = tokens.Wanted(agent=agent, intents=())
     decision = tokens.decided(at, wanted, by=OPERATOR + visit.operator, tokens=budget, uses=uses, days=days)
