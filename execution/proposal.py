@@ -97,6 +97,8 @@ class Accepted:
     idempotency_key: str
     deduplicated: bool
     original_at_ms: int
+    repeat_advice: str = ""
+    """How to run it again, if it duplicates a finished command of a custom intent."""
 
 
 class IntakeRefused(Exception):

@@ -20,6 +20,7 @@ from functools import partial
 from typing import Any, Final
 from weakref import WeakValueDictionary
 
+from execution.admission._repeat_advice import ADVISED_CODES, add_advice, advice_for_duplicate
 from execution.admission.compat import Judged
 from execution.admission.history import History, history_of, standing_of
 from execution.admission.new_saga import (
@@ -89,7 +90,7 @@ class Intake:
     async def propose(self, proposal: Proposal, proposer: Proposer) -> Accepted:
         """Record the proposal as a command, or return the command that it duplicates. Raises IntakeRefused."""
         intent = self._intent(proposal)
-        async with self._suggesting_version(intent, proposal, proposer.tenant):
+        async with self._advising(intent, proposal, proposer):
             for _ in range(PLAN_TRIES):
                 incoming = await self._plan(intent, proposal, proposer)
                 try:
@@ -105,7 +106,7 @@ class Intake:
     async def dry_run(self, proposal: Proposal, proposer: Proposer) -> PlannedProposal:
         """Plan and check the proposal as `propose` does, but write and count nothing. Raises IntakeRefused."""
         intent = self._intent(proposal)
-        async with self._suggesting_version(intent, proposal, proposer.tenant):
+        async with self._advising(intent, proposal, proposer):
             for _ in range(PLAN_TRIES):
                 incoming = await self._plan(intent, proposal, proposer)
                 checked = await self._store.hot(partial(self._dry_run, incoming=incoming))
@@ -118,14 +119,17 @@ class Intake:
         return Judged.wrap(await self.dry_run(proposal, proposer))
 
     @asynccontextmanager
-    async def _suggesting_version(self, intent: Intent, proposal: Proposal, tenant: str) -> AsyncIterator[None]:
-        """Add the next free version to a version conflict, if the proposer may choose one."""
+    async def _advising(self, intent: Intent, proposal: Proposal, proposer: Proposer) -> AsyncIterator[None]:
+        """Add to a conflict the next free version, or the arguments of a deliberate repeat."""
+        tenant = proposer.tenant
         try:
             yield
         except IntakeRefused as error:
             if error.code in _VERSION_CONFLICTS and intent.revised_by:
                 workflow = workflow_id(tenant, intent.object_kind, proposal.site, proposal.object_id)
                 await self._store.hot(partial(_suggest_version, error, intent.revised_by, tenant, workflow))
+            if error.code in ADVISED_CODES and intent.tool is not None and not proposer.operator:
+                await self._store.hot(partial(add_advice, error, intent, proposal, proposer))
             raise
 
     def _intent(self, proposal: Proposal) -> Intent:
@@ -236,7 +240,7 @@ class Intake:
         if checked is None:
             return None
         if checked.existing is not None:
-            return _deduplicated(checked.existing)
+            return _deduplicated(conn, checked.existing, incoming)
         self._count_use(conn, incoming.proposer, checked.decision)
         if checked.usage is not None:
             tenant, size = incoming.proposer.tenant, incoming.content_bytes
@@ -298,21 +302,26 @@ class Intake:
         return authority.in_force(conn, scopes)
 
     def _generation(self, conn: Connection, newest: Command | None, incoming: PlannedProposal) -> str:
-        """The suffix of a deliberate repetition; empty for a first proposal."""
+        """The suffix of a deliberate repetition; empty for the first proposal of a version.
+
+        A custom intent's new revision can also repeat the key's last successful command, with other values.
+        """
         wanted = incoming.proposal.repeat_of
         if wanted is None:
             return ""
         if newest is None:
-            raise IntakeRefused("repeat_of_unknown", field="repeat_of")
-        if newest.command_id != wanted:
-            raise IntakeRefused("repeat_of_not_newest", field="repeat_of")
-        _check_same_arguments(newest, incoming)
+            if incoming.intent.tool is None or wanted != incoming.previous.command_id:
+                raise IntakeRefused("repeat_of_unknown", field="repeat_of")
+        elif newest.command_id != wanted:
+            raise IntakeRefused("repeat_of_not_newest", field="repeat_of", command_id=newest.command_id)
+        else:
+            _check_same_arguments(newest, incoming)
         if not (incoming.proposer.may_repeat or incoming.proposer.operator):
             raise IntakeRefused("repeat_not_granted", field="repeat_of")
-        saga = registry.load_saga(conn, newest.command_id)
+        saga = registry.load_saga(conn, wanted)
         if not saga.root.is_terminal or any(a.settlement is Settlement.OPEN for a in saga.attempts):
             raise IntakeRefused("not_repeatable_yet", field="repeat_of", retryable=True)
-        return generation_suffix(newest.command_id)
+        return "" if newest is None else generation_suffix(wanted)
 
     def _check_schedule(self, incoming: PlannedProposal) -> Closed | None:
         """Refuse a schedule that cannot be met. Returns the freeze window that would delay it, if any."""
@@ -459,10 +468,12 @@ def _check_owner(known: Command, incoming: PlannedProposal) -> None:
         raise IntakeRefused("already_proposed", command_id=known.command_id)
 
 
-def _deduplicated(known: Command) -> Accepted:
+def _deduplicated(conn: Connection, known: Command, incoming: PlannedProposal) -> Accepted:
+    repeatable = incoming.intent.tool is not None and known.is_terminal
     return Accepted(
         command_id=known.command_id,
         idempotency_key=known.idempotency_key,
         deduplicated=True,
         original_at_ms=known.created_at_ms,
+        repeat_advice=advice_for_duplicate(conn, incoming.intent, known, incoming.proposer) if repeatable else "",
     )

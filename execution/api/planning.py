@@ -36,7 +36,7 @@ def definition_version(intent: Intent) -> int:
 
 def tool_arguments(intent: Intent) -> type[BaseModel]:
     """Return the author's model, closed to unknown fields and with `revision` unless the object has versions."""
-    text = "Increase by 1 only to correct a proposal that was rejected, has failed or still awaits approval."
+    text = "Increase by 1 only to correct a rejected, failed or still unapproved proposal, or when told to."
     revision: dict[str, Any] = {REVISION: (int, Field(default=1, ge=1, le=VERSION_MAX, description=text))}
     added = {} if intent.object_version else revision
     model = intent.arguments
@@ -101,6 +101,7 @@ def plan(intent: Intent, places: Mapping[str, Place], proposed: Proposal, sha256
     if proposed.site not in places:
         raise IntakeRefused("unknown_place", field="place", detail=f"That place is not configured for {intent.name}.")
     repeats = proposed.repeat_of is not None and proposed.version == previous.version
+    repeats |= proposed.repeat_of == previous.command_id and proposed.version > previous.version
     if previous.version and not repeats and (not intent.object_version or proposed.version <= previous.version):
         field = intent.object_version or REVISION
         detail = f'"{proposed.object_id}" was already {intent.past} with {field} {previous.version}. Tell the user.'

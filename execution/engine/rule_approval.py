@@ -16,7 +16,7 @@ from capabilities.issuer import RiskClass
 from execution.core.command import Approval, Command, Saga
 from execution.core.events import Fact
 from execution.core.next_action import Next
-from execution.core.states import ApprovalState
+from execution.core.states import ApprovalState, State
 from execution.core.unit_of_work import Unit, UnitOfWork
 from execution.engine.leased_saga import Guard, LeasedSaga
 from execution.policy.approval_rules import ADD, REASONS, Rule, RuleState, rules_of
@@ -109,8 +109,6 @@ def _needs_person(conn: Connection, drive: LeasedSaga) -> str | None:
         return "Approval rules do not apply to high-risk commands."
     if needed(drive.saga) > 1:
         return "Approval rules do not apply when several approvers are required."
-    if root.repeat_of is not None:
-        return "Approval rules do not apply to repeats."
     return None if _token_allows(conn, drive) else "The token does not allow approval rules (--allow-rules)."
 
 
@@ -119,6 +117,9 @@ def _history_needs_person(conn: Connection, saga: Saga) -> str | None:
     if saga.approvals:
         return "Approval rules do not apply after an approval was withdrawn or became invalid."
     roots = registry.workflow_roots(conn, saga.root.tenant, saga.root.workflow_id)
+    if saga.root.repeat_of is not None:  # a person must have approved any success that followed a stop
+        since_ms = max((root.created_at_ms for root in roots if root.state is State.SUCCESS), default=0)
+        roots = tuple(root for root in roots if root.created_at_ms >= since_ms)
     if any(_was_stopped(conn, root) for root in roots if root.command_id != saga.root.command_id):
         return "Approval rules do not apply because an operator stopped an earlier proposal for this object."
     return None

@@ -58,6 +58,7 @@ class Terms:
     definition, places: the intent's version and each place's policy hash. A change could give amounts another meaning.
     agents: the agents covered, or all if empty. where: the allowed values of some fields.
     amount: the field that `each` and `total` limit. `total` and `count` apply to any `period_s` seconds.
+    repeats: whether it also approves deliberate repeats. The signed text has this term only if it is true.
     """
 
     name: str
@@ -74,6 +75,7 @@ class Terms:
     period_s: int
     until_ms: int
     reason: str
+    repeats: bool = False
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -111,6 +113,8 @@ class Rule:
             return "it does not cover this place"
         if terms.agents and root.principal not in terms.agents:
             return "it does not cover this agent"
+        if root.repeat_of is not None and not terms.repeats:
+            return "it does not cover repeats (--repeats)"
         if not others(proposers(saga), {self.act.by: approvers[self.act.by]}):
             return "its signer cannot approve their own proposal"
         if (root.definition_version, subject["policy_hash"]) != (terms.definition, terms.places[root.site]):

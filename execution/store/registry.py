@@ -25,7 +25,7 @@ UNFINISHED: Final = C.state.in_(sorted(frozenset(State) - TERMINAL))
 """Lists the states, because NOT IN cannot use an index."""
 PAGE_MAX: Final = 500
 GENERATIONS_MAX: Final = 1_000
-"""How often one business effect may be repeated deliberately."""
+"""How many repeats are followed beyond the one with the latest time, which is the newest unless a clock went back."""
 
 _COMMAND: Final = Query(select(schema.COMMANDS).where(C.command_id == bindparam("command_id_")), "command_id_")
 _LOCKED_ROOTS: Final = Query(
@@ -129,14 +129,28 @@ def landed_pivots(conn: Connection, tenant: str, workflow_id: str) -> tuple[Comm
 def newest_generation(conn: Connection, tenant: str, key_without_generation: str) -> Command | None:
     """The newest of all deliberate repetitions: each one's key is derived from the id of the one before."""
     newest = find_by_key(conn, tenant, key_without_generation)
-    for _ in range(GENERATIONS_MAX):
+    for step in range(GENERATIONS_MAX):
         if newest is None:
             return None
         following = find_by_key(conn, tenant, key_without_generation + generation_suffix(newest.command_id))
         if following is None:
             return newest
-        newest = following
-    raise RuntimeError(f"{key_without_generation} was repeated more than {GENERATIONS_MAX} times")
+        newest = following if step else _latest_repeat(conn, following, key_without_generation)
+    raise RuntimeError(f"more than {GENERATIONS_MAX} repeats of {key_without_generation} are out of order")
+
+
+def _latest_repeat(conn: Connection, first: Command, key: str) -> Command:
+    """Skip ahead in a chain of repeats with one query. Adding zero makes the planner use the workflow's index."""
+    latest = select(C.command_id).where(
+        C.tenant == first.tenant,
+        C.workflow_id == first.workflow_id,
+        ROOTS,
+        C.repeat_of.is_not(None),
+        C.idempotency_key.startswith(f"{key}#", autoescape=True),
+        func.length(C.idempotency_key) == len(first.idempotency_key),
+    )
+    found = conn.scalar(latest.order_by((C.created_at_ms + 0).desc(), C.command_id.desc()).limit(1))
+    return find(conn, found or "") or first
 
 
 def due_roots(

@@ -31,7 +31,7 @@ class RuleView:
     def document(self) -> dict[str, Any]:
         """Return it as JSON data. Amounts are strings, so that they stay exact."""
         act, terms, usage = self.rule.act, self.rule.terms, self.usage
-        shown = ("name", "agents", "where", "amount", "each", "total", "count", "period_s", "reason")
+        shown = ("name", "agents", "where", "amount", "each", "total", "count", "period_s", "reason", "repeats")
         return {
             "rule_id": act.act_id,
             "intent": act.subject,
@@ -57,6 +57,7 @@ class RuleView:
             ("each", terms.each and f"{terms.amount} up to {terms.each}"),
             ("used", terms.amount and f"{usage.amount:f}{total} {per}, including {usage.reserved:f} reserved"),
             ("commands", f"{usage.count} of {terms.count} {per}" if terms.count else str(usage.count)),
+            ("repeats", "also approved" if terms.repeats else ""),
             ("signed by", act.by),
             ("expires", moment(terms.until_ms)),
             ("reason", terms.reason),
@@ -107,7 +108,8 @@ async def add_rule(who: Acting, intent_name: str, places: Sequence[str], **limit
         **limits,
     )
     _check_terms(intent, terms)
-    act = await who.signed(intent_name, act_id=at.ids.new("rul"), **asdict(terms))
+    signed = {name: value for name, value in asdict(terms).items() if value or name != "repeats"}
+    act = await who.signed(intent_name, act_id=at.ids.new("rul"), **signed)
 
     def store(conn: Connection) -> RuleView:
         if any(rule.terms.name == terms.name for rule in _rules(conn, at, ended=False)):

@@ -21,6 +21,7 @@ from capabilities.errors import CredentialError, KeyFileError
 from execution.ports import Clock, Ids
 from execution.proposal import Accepted, CommandView
 from execution.store.errors import StoreError
+from server.agent_api._duplicates import as_duplicate
 from server.agent_api.arguments import (
     QueryCommandStatus,
     normalize,
@@ -204,7 +205,8 @@ class Tools:
         self.deduplicated += accepted.deduplicated
         view = await self._wait(await self.gateway.status_of(accepted), wait_s)
         answer = status(view, deduplicated=accepted.deduplicated, original_ms=accepted.original_at_ms)
-        return await self._finish(answer, view, call, detailed=False)
+        answer = await self._finish(answer, view, call, detailed=False)
+        return as_duplicate(answer, view, accepted) if accepted.deduplicated else answer
 
     async def _query(self, call: Call) -> Result:
         arguments = parse(QueryCommandStatus, await self._scanned(normalize(QueryCommandStatus, call.arguments), call))

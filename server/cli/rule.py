@@ -55,6 +55,7 @@ def add(
     operator: OperatorOption = None,
     home: HomeOption = None,
     as_json: JsonOption = False,
+    repeats: Annotated[bool, typer.Option("--repeats", help="Also approve deliberate repeats (repeat_of).")] = False,
 ) -> None:
     """Sign a rule that approves matching proposals within a budget."""
     from server.admin.approval_rules import add_rule
@@ -75,6 +76,7 @@ def add(
             period_s=_bounded_s("--per", per),
             until_ms=at.clock.now_ms() + _bounded_s("--for", lifetime) * 1000,
             reason=reason,
+            repeats=repeats,
         )
         hint = line("\nIt applies to new proposals whose token was issued with --allow-rules.")
         Output(as_json).show(view.document(), fields(view.rows()), hint)
