@@ -8,7 +8,7 @@ from __future__ import annotations
 
 import inspect
 from collections.abc import Mapping, Sequence
-from dataclasses import asdict, replace
+from dataclasses import replace
 from functools import partial
 from typing import Any, Final
 
@@ -16,7 +16,7 @@ from execution import catalog
 from execution.api import planning
 from execution.api.calls import LAG_S, Binding, Hooks
 from execution.api.clients import Clients
-from execution.api.model import REVISION, Check, Compensation, Effect, Intent, Step
+from execution.api.model import REVISION, Check, Compensation, Effect, Intent, Result, Step
 from execution.catalog import Place, Tool, Wording
 from execution.core import definition as saga
 from execution.core import nested
@@ -180,6 +180,10 @@ def _planned(params: Mapping[str, Any]) -> dict[str, Any]:
     return {name: params[name] for name in (*_SHOWN, nested.PLAN_KEY) if name in params}
 
 
+def _fact(result: Result) -> dict[str, Any]:
+    return {"id": result.id, "url": result.url, "version": result.version, "data": dict(result.data)}
+
+
 async def _subject(
     binding: Binding, steps: Sequence[saga.Step[Ports]], ports: Ports, context: Context
 ) -> Mapping[str, Any]:
@@ -187,7 +191,7 @@ async def _subject(
     checks = {check.name for check in binding.intent.checks}
     return {
         **_planned(context.params),
-        "facts": {name: asdict(result) for name, result in binding.results(context).items() if name in checks},
+        "facts": {name: _fact(result) for name, result in binding.results(context).items() if name in checks},
         "steps": [
             {
                 "name": step.name.lower(),

@@ -13,13 +13,15 @@ from typing import Any, Final, Generic, Literal, TypeVar, get_args
 from pydantic import BaseModel, GetCoreSchemaHandler
 
 from execution.core.events import canonical
-from execution.core.outcomes import FailureClass, Receipt, Unprepared
+from execution.core.outcomes import IN_PROGRESS, FailureClass, Receipt, Unprepared
 from execution.core.request import Prepared
 from execution.core.retry import RetryPolicy
 
 ArgsT = TypeVar("ArgsT")
 ClientT = TypeVar("ClientT")
 RESULT_BYTES_MAX: Final = 16_384
+KEY_LIFETIME_S: Final = 23 * 3_600.0
+"""Just below the 24 hours for which many APIs keep an idempotency key."""
 REVISION: Final = "revision"
 RESERVED_ARGUMENTS: Final = frozenset({"place", "wait_seconds", "preview", "repeat_of", "capability_token"})
 
@@ -31,18 +33,19 @@ class DefinitionError(ValueError):
 class Rejected(Unprepared):
     """Raise from an action when the system refused the request and changed nothing.
 
-    `code` is a short, fixed identifier such as `card_expired`. Agents see it, so do not pass a response body.
+    `code` is a short, fixed identifier such as `card_expired`. `message` is the system's explanation. Operators and
+    the proposing agent get an excerpt of it, without the intent's secrets and marked as untrusted.
     """
 
-    def __init__(self, code: str = "rejected") -> None:
-        super().__init__(FailureClass.BUSINESS, _code(code, "rejected"))
+    def __init__(self, code: str = "rejected", message: str = "") -> None:
+        super().__init__(FailureClass.BUSINESS, _code(code, "rejected"), message=message)
 
 
 class Conflict(Unprepared):
     """Raise from an action or lookup when someone else created or changed the object. Remit opens a review."""
 
-    def __init__(self, code: str = "conflict") -> None:
-        super().__init__(FailureClass.CONFLICT, _code(code, "conflict"))
+    def __init__(self, code: str = "conflict", message: str = "") -> None:
+        super().__init__(FailureClass.CONFLICT, _code(code, "conflict"), message=message)
 
 
 class Unavailable(Unprepared):
@@ -51,8 +54,18 @@ class Unavailable(Unprepared):
     Never raise this for a timeout or a dropped connection: that request may have been applied.
     """
 
-    def __init__(self, *, retry_after_s: float | None = None) -> None:
-        super().__init__(FailureClass.TRANSIENT, "busy", retry_after_s)
+    def __init__(self, *, retry_after_s: float | None = None, message: str = "") -> None:
+        super().__init__(FailureClass.TRANSIENT, "busy", retry_after_s, message=message)
+
+
+class InProgress(Unprepared):
+    """Raise from an idempotent action when an earlier request with the same key is still running, as after HTTP 409.
+
+    Remit sends the request again later, without using up the step's attempts.
+    """
+
+    def __init__(self) -> None:
+        super().__init__(FailureClass.UNKNOWN, IN_PROGRESS)
 
 
 def _code(code: object, default: str) -> str:
@@ -90,11 +103,14 @@ def secret_fields(model: type[BaseModel] | None) -> tuple[str, ...]:
 class Result:
     """What a step created or a check read. It is stored in the journal, so it must not contain secrets.
 
+    The proposing agent gets the results of steps in the command's status.
+
     Args:
         id: The system's ID for the object.
         url: Where a person can see it.
         version: The system's version or ETag of it.
-        data: JSON values for later steps. The whole result is limited to 16 KiB.
+        data: JSON values for later steps. These four fields together are limited to 16 KiB.
+        output: A JSON value for the agent only, such as a tool's whole response. It is cut at 64 KiB.
     """
 
     id: str
@@ -102,6 +118,7 @@ class Result:
     url: str = ""
     version: str = ""
     data: Mapping[str, Any] = field(default_factory=dict)
+    output: Any = None
 
     def receipt(self) -> Receipt:
         """Convert to the engine's form. Raises ValueError or TypeError if it is too large or is not JSON."""
@@ -109,13 +126,15 @@ class Result:
         if len(text.encode()) > RESULT_BYTES_MAX:
             raise ValueError(f"a Result is limited to {RESULT_BYTES_MAX} bytes")
         resource_id, url, version, data = json.loads(text)
-        return Receipt(resource_id=resource_id, reference=url, version=version, data=data)
+        return Receipt(resource_id=resource_id, reference=url, version=version, data=data, output=self.output)
 
     @classmethod
     def of(cls, receipt: Receipt) -> Result:
         """Convert from the engine's form."""
         data = deepcopy(dict(receipt.data))
-        return cls(receipt.resource_id, url=receipt.reference, version=receipt.version, data=data)
+        return cls(
+            receipt.resource_id, url=receipt.reference, version=receipt.version, data=data, output=receipt.output
+        )
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -137,6 +156,7 @@ class Context(Generic[ArgsT, ClientT]):
         accepted_at_ms: When the proposal was accepted. Unlike the clock, it is the same on every attempt.
         expected_version: The version that an operator rebased on or, in a compensation, that its step left.
         failed_sagas: The names of the nested sagas that the command continues without.
+        is_resend: Whether an earlier attempt of this step may have taken effect or still be running.
     """
 
     args: ArgsT
@@ -152,6 +172,7 @@ class Context(Generic[ArgsT, ClientT]):
     accepted_at_ms: int = 0
     expected_version: str | None = None
     failed_sagas: frozenset[str] = frozenset()
+    is_resend: bool = False
 
 
 Function = Callable[[Context[Any, Any]], object]
@@ -182,12 +203,16 @@ class Operation:
     timeout_s: float = 20.0
     retry: RetryPolicy = RetryPolicy()
     expects_version: bool = False
+    key_lifetime_s: float = KEY_LIFETIME_S
+    probe: Function | None = None
 
     def _validate(self, where: str, action: Function | None) -> None:
         _require((action is None) != (self.prepare is None), f"{where} needs either an action or prepare=, not both.")
-        for name, function in (("action", action), ("prepare", self.prepare), ("lookup", self.lookup)):
+        functions = {"action": action, "prepare": self.prepare, "lookup": self.lookup, "probe": self.probe}
+        for name, function in functions.items():
             _require(callable(function) or function is None, f"{where}: {name} must be a function of one Context.")
         _require(0 < self.timeout_s <= 300, f"{where}: timeout_s must be above 0 and at most 300.")
+        _require(self.key_lifetime_s > 0, f"{where}: key_lifetime_s must be above 0.")
         for name, seconds in (("max_run_s", self.max_run_s), ("lag_s", self.lag_s)):
             _require(0 <= (seconds or 0) <= 86_400, f"{where}: {name} must be between 0 and 86400.")
         _require(
@@ -220,7 +245,12 @@ class Step(Operation):
         prepare: Replaces `action` for adapters that control the connection. Returns a `Prepared` request.
         lookup: Finds the effect. Returns None, False or an empty list if it is absent; otherwise True, what the action
             would return, or a list of matches. Without a lookup, success is "accepted" instead of "verified".
+            For work that finishes later, a match can also be `Pending` or `Failed`.
         idempotent: The system applies a request once per `ctx.key`, so it is resent after a lost response.
+        key_lifetime_s: How long the system remembers that key. After that, only the lookup or an operator can allow a
+            resend. The default is 23 hours. Use `math.inf` if the request is idempotent by nature.
+        probe: A harmless read that returns False or raises while the system is down. After a write to the system was
+            lost, a step that has no lookup and is not idempotent is held back until its probe passes.
         max_run_s: An enforced limit on how long after `timeout_s` the call can still take effect. If the lookup finds
             nothing after that, the request is resent. Without it, an operator decides.
         lag_s: How long the lookup can miss a finished write. The default for an action is 5.
@@ -380,6 +410,11 @@ class Intent:
         messages: Sentences that explain its error codes, by code.
         version: Change it when unfinished commands must not run the new code.
         older: Earlier versions of the intent, on which their unfinished commands finish.
+        target: Names the object that is changed, if `key` identifies only the request. It has the same forms as `key`.
+            A later command on the same target replaces the earlier one, which is then neither live nor audited.
+        target_kind: Intents with the same value share their targets. Defaults to the intent's name.
+        erasable: Store the arguments, title and results so that `remit artifact erase COMMAND` can erase them.
+        plain_key: Keep the key readable in the object ID of an erasable intent. Otherwise that ID is a hash.
 
     Raises:
         DefinitionError: The intent is invalid or its steps are in an unsafe order.
@@ -404,6 +439,10 @@ class Intent:
     messages: Mapping[str, str] = field(default_factory=dict)
     version: int | str = 1
     older: Sequence[Intent] = ()
+    target: str | tuple[str, ...] | Callable[[Any], str] = ()
+    target_kind: str = ""
+    erasable: bool = False
+    plain_key: bool = False
 
     def __post_init__(self) -> None:
         where = f'Intent "{self.name}"'
@@ -443,8 +482,10 @@ class Intent:
         for name in (*fields, *(info.alias for info in fields.values())):
             _require(name not in reserved, f'{where}: Remit adds the argument "{name}" itself. Rename yours.')
         _require(self.key, f"{where} needs a key: the argument that identifies the business object.")
-        for name in () if callable(self.key) else (self.key,) if isinstance(self.key, str) else self.key:
-            _require(name in fields, f'{where}: key "{name}" is not an argument. Use one of: {", ".join(fields)}.')
+        for option, names in (("key", self.key), ("target", self.target or ())):
+            for name in () if callable(names) else (names,) if isinstance(names, str) else names:
+                problem = f'{where}: {option} "{name}" is not an argument.'
+                _require(name in fields, f"{problem} Use one of: {', '.join(fields)}.")
         _require(self.object_version in (None, *fields), f"{where}: object_version must name an integer argument.")
 
     def _validate_steps(self, where: str) -> None:

@@ -2,6 +2,7 @@
 
 A write is `Landed` (with a receipt), `Unsent` (it provably never left), `Refused` (a documented error response) or
 `Lost` (anything else: the effect may exist). A lookup is `Present`, `Absent`, `Foreign` or `CannotTell`.
+For work that finishes later, `Pending` is a special case of `CannotTell`, and `Failed` of `Absent`.
 
 Results are classed by what is known about the effect, never by exception type or status code alone: to a client, a
 reset before the commit and a drop after it look the same.
@@ -12,7 +13,7 @@ from __future__ import annotations
 from collections.abc import Mapping
 from dataclasses import dataclass, field
 from enum import StrEnum
-from typing import Final, TypeVar
+from typing import Any, Final, TypeVar
 
 T = TypeVar("T")
 REPLACES_VERSION: Final = "replaces_version"
@@ -20,6 +21,10 @@ REPLACES_VERSION: Final = "replaces_version"
 the receipt's own version becomes the one that later commands expect."""
 VERSION_SET_BY: Final = "version_set_by"
 """A key in the `Receipt.data` of a gate that names such a step in advance, so that later commands wait for it."""
+PENDING: Final = "pending"
+"""The code of a step whose work the system has accepted but not finished."""
+IN_PROGRESS: Final = "in_progress"
+"""The code of a write that found an earlier request with its idempotency key still running."""
 
 
 class FailureClass(StrEnum):
@@ -47,12 +52,28 @@ class Receipt:
     version: its opaque version, expected at the next write.
     reference: a URL for operators.
     data: extra strings, numbers or booleans for later steps and operators.
+    output: a JSON value for the proposing agent. It is stored outside the events, so that it can be erased.
+    sealed: the erasable document that `data` refers to, until it is stored.
     """
 
     resource_id: str
     version: str = ""
     reference: str = ""
     data: Mapping[str, str | int | bool | None] = field(default_factory=dict)
+    output: Any = field(default=None, compare=False, repr=False)
+    sealed: str = field(default="", compare=False, repr=False)
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class Explained:
+    """An outcome that can carry the system's own explanation, which is untrusted and never decides anything.
+
+    message: the system's text. A redacted excerpt is shown to operators and the proposing agent.
+    system_code: the system's error code, if it differs from the outcome's `code`.
+    """
+
+    message: str = field(default="", compare=False, repr=False)
+    system_code: str = field(default="", compare=False, repr=False)
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -71,7 +92,7 @@ class Unsent:
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
-class Refused:
+class Refused(Explained):
     """A documented error response. Where a lookup exists, the engine confirms that nothing changed."""
 
     failure: FailureClass
@@ -80,7 +101,7 @@ class Refused:
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
-class Lost:
+class Lost(Explained):
     """The outcome is not known."""
 
     code: str
@@ -108,7 +129,7 @@ class Present:
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
-class Absent:
+class Absent(Explained):
     """Not there, according to a read that proved its authority and bypassed caches.
 
     Whether that is conclusive depends on quiescence, which the engine judges by when the read began.
@@ -123,7 +144,7 @@ NO_BASE: Final = frozenset({"gone", "trashed", "slug_taken", "marker_without_att
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
-class Foreign:
+class Foreign(Explained):
     """Another object is in the way, or someone edited ours. It must be neither adopted nor deleted."""
 
     code: str
@@ -137,13 +158,40 @@ class Foreign:
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
-class CannotTell:
-    """The lookup failed. `hopeless`: it will never succeed. `unasked`: it was not sent, because an input is missing."""
+class CannotTell(Explained):
+    """The lookup failed. `hopeless`: it will never succeed. `unasked`: it was not sent, because an input is missing.
+
+    `outage`: wait within the retry window, even if `code` is not a known sign of an outage.
+    """
 
     code: str
     hopeless: bool = False
     unasked: bool = False
     retry_after_s: float | None = None
+    outage: bool = field(default=False, compare=False)
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class Pending(CannotTell):
+    """Return from a lookup that found the work still running. Remit keeps checking and never sends it again.
+
+    Example:
+        >>> Pending(receipt=Result(job.id).receipt())  # the receipt is optional
+    """
+
+    code: str = PENDING
+    receipt: Receipt | None = None
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class Failed(Absent):
+    """Return from a lookup that found that the work has ended without effect. It counts as a rejection.
+
+    Example:
+        >>> Failed(code="export_failed", message=job.error)
+    """
+
+    code: str = "failed"
 
 
 Sighting = Present | Absent | Foreign | CannotTell
@@ -152,11 +200,26 @@ Sighting = Present | Absent | Foreign | CannotTell
 class Unprepared(Exception):
     """A request could not be built, or a precondition known to us does not hold: nothing was sent, nothing will be."""
 
-    def __init__(self, failure: FailureClass, code: str, retry_after_s: float | None = None) -> None:
+    def __init__(
+        self,
+        failure: FailureClass,
+        code: str,
+        retry_after_s: float | None = None,
+        *,
+        message: str = "",
+        system_code: str = "",
+    ) -> None:
         super().__init__(code)
         self.failure = failure
         self.code = code
         self.retry_after_s = retry_after_s
+        self.message = message
+        self.system_code = system_code
+
+
+def explanation(source: Explained | Unprepared) -> dict[str, Any]:
+    """Return the keyword arguments that pass the system's explanation on to another outcome."""
+    return {"message": source.message, "system_code": source.system_code}
 
 
 def needed(found: T | None, code: str) -> T:
