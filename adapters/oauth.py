@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import base64
+import re
 from collections.abc import Callable
 from typing import Final
 from urllib.parse import quote_plus, urlencode, urlsplit
@@ -17,6 +18,14 @@ from execution.core.quiescence import Bounds
 
 DEADLINE_S: Final = 5.0
 RENEW_EARLY_S: Final = 300
+ASSUMED_LIFETIME_S: Final = 600
+"""For a token whose response has no `expires_in`. A 401 ends it sooner."""
+
+
+def usable_s(expires_in: object) -> float:
+    """Return how long to use a token before renewing it. Some servers send `expires_in` as a string."""
+    lifetime_s = float(str(expires_in)) if re.fullmatch(r"\d{1,12}(\.\d+)?", str(expires_in)) else ASSUMED_LIFETIME_S
+    return max(lifetime_s - RENEW_EARLY_S, lifetime_s / 2)
 
 
 class AccessTokens:
@@ -64,7 +73,6 @@ class AccessTokens:
         if reply.status != 200:
             return Unsent(code="not_authenticated" if reply.status in (400, 401) else f"http_{reply.status}")
         granted = parse_object(reply.body)
-        self._token, lifetime_s = text(granted, "access_token"), granted.get("expires_in")
-        usable_s = max(lifetime_s - RENEW_EARLY_S, lifetime_s / 2) if isinstance(lifetime_s, int) else 0.0
-        self._renew_at_s = self._now() + usable_s
+        self._token = text(granted, "access_token")
+        self._renew_at_s = self._now() + usable_s(granted.get("expires_in"))
         return Landed(receipt=Receipt(resource_id="access_token"))

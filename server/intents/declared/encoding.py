@@ -4,13 +4,17 @@ from __future__ import annotations
 
 import json
 import re
+from collections import Counter
 from collections.abc import Iterator, Mapping
-from typing import Any
+from typing import Any, Final
 from urllib.parse import quote, urlencode
 
-from server.intents.declared.expressions import BadValue, Scope, as_text, parts, render
+from server.intents.declared.expressions import BadValue, Scope, as_text, parts, render, strings
 from server.intents.declared.runtime import Request
 from server.intents.declared.schema import Call, System
+
+TARGET_CHARS_MAX: Final = 64_000
+"""Leaves room for the base URL within the HTTP client's limit of 65,536."""
 
 
 def build_request(call: Call, system: System, scope: Scope) -> Request:
@@ -19,6 +23,8 @@ def build_request(call: Call, system: System, scope: Scope) -> Request:
     target, headers, body = _target(template, system, scope), {}, b""
     if query := _urlencode(render(call.query, scope)):
         target += ("&" if "?" in target else "?") + query
+    if len(target) > TARGET_CHARS_MAX:
+        raise BadValue("url_too_long", f'the URL of "{call.request}" exceeds {TARGET_CHARS_MAX} characters')
     if call.form is not None:
         headers["content-type"] = "application/x-www-form-urlencoded"
         body = _urlencode(render(call.form, scope)).encode()
@@ -26,6 +32,20 @@ def build_request(call: Call, system: System, scope: Scope) -> Request:
         headers["content-type"] = "application/json"
         body = json.dumps(render(call.json_body, scope), separators=(",", ":"), allow_nan=False).encode()
     return Request(method, target, headers | render_headers(call.headers, scope), body)
+
+
+def check_url_length(call: Call, scope: Scope) -> None:
+    """Raise BadValue, naming the longest argument, if the arguments alone make the URL too long."""
+    sizes = Counter[str]()
+    for key, template in strings({"": call.request, **call.query}):
+        for part in parts(template):
+            if isinstance(part, str):
+                sizes[""] += len(part)
+            elif {root for root, *_ in part.references()} == {"args"}:
+                sizes[part.source] += len(_urlencode({key: part.value(scope)}))
+    if sizes.total() > TARGET_CHARS_MAX:
+        limit = f"which is limited to {TARGET_CHARS_MAX} characters after encoding"
+        raise BadValue("url_too_long", f"{sizes.most_common(1)[0][0]} is too long for a URL, {limit}")
 
 
 def render_headers(templates: Mapping[str, str], scope: Scope) -> dict[str, str]:

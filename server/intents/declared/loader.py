@@ -69,11 +69,17 @@ def parse(
     try:
         return _intent(_declaration(tomllib.loads(text)), history.digest(text), runtime, older)
     except tomllib.TOMLDecodeError as error:
-        raise ConfigError(source, f"invalid TOML: {error}", "Correct the syntax.") from None
+        raise ConfigError(source, f"invalid TOML: {error}", syntax_fix(text, error)) from None
     except RecursionError:
         raise ConfigError(source, "a value is nested too deeply", "Simplify it.") from None
     except Invalid as error:
         raise ConfigError(f"{source}, {error.key}", error.problem, error.fix) from None
+
+
+def syntax_fix(text: str, error: tomllib.TOMLDecodeError) -> str:
+    """Return the fix for invalid TOML, naming common causes such as a Markdown fence."""
+    at = re.search(r"\(at line (\d+), column (\d+)\)$", str(error))
+    return _files.syntax_fix(text, int(at[1]), int(at[2])) if at else "Complete the last value or table."
 
 
 def _read(file: Path) -> str:

@@ -1,7 +1,7 @@
-"""A worker's connection to another MCP server, over stdio or streamable HTTP.
+"""A worker's connection to another MCP server, over stdio, streamable HTTP or the older HTTP+SSE transport.
 
 The SDK's contexts must be entered and left by one task, so each connection has a task that owns it. Tool calls go
-through the low-level session, which never repeats one. The server's stderr is discarded, because it may hold secrets.
+through the low-level session, which never repeats one.
 """
 
 from __future__ import annotations
@@ -9,23 +9,25 @@ from __future__ import annotations
 import asyncio
 import logging
 import math
-import os
 from collections.abc import AsyncIterator, Callable, Mapping, Sequence
 from contextlib import AsyncExitStack, asynccontextmanager
-from dataclasses import dataclass, field
+from contextvars import ContextVar
+from dataclasses import dataclass, field, replace
 from pathlib import Path
 from typing import Any, Final
-from urllib.parse import urlsplit
 
-import httpx2
-from mcp import Client, ClientSession, MCPError, StdioServerParameters, stdio_client
+from mcp import Client, ClientSession, MCPError
+from mcp.client.sse import sse_client
 from mcp.client.streamable_http import streamable_http_client
-from mcp_types import INVALID_PARAMS, PaginatedRequestParams, TextContent, Tool
+from mcp_types import PARSE_ERROR, REQUEST_TIMEOUT, PaginatedRequestParams, TextContent, Tool
 
-from adapters.transport.network import DIRECT, Network, tls_context
+from adapters.transport.network import DIRECT, Network
+from adapters.transport.responses import BODY_BYTES_MAX, Reply
 from execution.core.events import canonical
-from execution.core.outcomes import Answer, FailureClass, Lost, Unprepared
+from execution.core.outcomes import Answer, FailureClass, Lost, Unprepared, Unsent
 from execution.core.quiescence import Bounds
+from server.intents.declared._mcp_http import mcp_http_client
+from server.intents.declared._mcp_stdio import TOO_LARGE, stdio_transport
 from server.intents.declared.history import digest
 from server.intents.declared.http_client import Credentials
 from server.intents.declared.outcomes import Response, parse_json
@@ -36,6 +38,19 @@ READ_S: Final = 10.0
 BUSY_S: Final = 600.0
 """An unresponsive server is not restarted this soon after a write began, because it may still be working on it."""
 PAGES_MAX: Final = 100
+_NOT_ADMITTED: Final = (401, 403, 429)
+_MAYBE_SSE: Final = (400, 404, 405)
+_SDK_ERRORS: Final = (
+    "Connection closed",
+    "SSE stream",
+    "Server returned an error response",
+    "Session terminated",
+    "Unexpected content type",
+    "server answered a request with 202",
+)
+"""The SDK reports its own transport failures as JSON-RPC errors, with codes that servers also use."""
+_REPLIES: Final = ContextVar[list[Reply]]("replies")
+"""The HTTP responses to the current tool call. The SDK sends each request in its caller's context."""
 _LOG: Final = logging.getLogger("remit.intents")
 
 
@@ -55,12 +70,19 @@ class McpServer:
     _ready: asyncio.Future[ClientSession | None] | None = None
     _stop: asyncio.Event = field(default_factory=asyncio.Event)
     _owners: set[asyncio.Task[None]] = field(default_factory=set)
-    _status: int | None = None
+    _reply: Reply | None = None
+    _login: Mapping[str, str] = field(default_factory=dict)
+
+    async def authenticate(self) -> None:
+        """Renew the access token if it is due. Requests never do that, so it cannot happen after the fence."""
+        if self.credentials:
+            self._login = await self.credentials.headers()
 
     async def tools(self) -> tuple[ClientSession, list[Tool]]:
         """Return a session that has just responded, and its current tools. Raises Unprepared."""
+        await self.authenticate()
         if self._ready is None or self._stop.is_set():
-            self._ready, self._stop, self._status = asyncio.get_running_loop().create_future(), asyncio.Event(), None
+            self._ready, self._stop, self._reply = asyncio.get_running_loop().create_future(), asyncio.Event(), None
             owner = asyncio.create_task(self._own(self._ready, self._stop))
             self._owners.add(owner)
             owner.add_done_callback(self._owners.discard)
@@ -74,8 +96,10 @@ class McpServer:
                 raise Unprepared(FailureClass.TRANSIENT, "no_answer_in_time") from None
             except (MCPError, ValueError):
                 stop.set()
-        codes = {401: "not_authenticated", 403: "not_authorised", 429: "rate_limited"}
-        raise Unprepared(FailureClass.TRANSIENT, codes.get(self._status or 0, "connect_failed"))
+        if self._reply and self._reply.status in _NOT_ADMITTED:
+            refusal = Response.of(self._reply)
+            raise Unprepared(FailureClass.TRANSIENT, refusal.retry_code, refusal.retry_after_s)
+        raise Unprepared(FailureClass.TRANSIENT, "connect_failed")
 
     async def aclose(self) -> None:
         self._stop.set()
@@ -88,9 +112,12 @@ class McpServer:
         """The handshake is tried first, because some older servers exit when they get the newer discovery request."""
         cause: BaseException | None = None
         try:
-            for mode in ("legacy", "auto"):
+            for mode, sse in (("legacy", False), ("auto", False), ("legacy", True)):
+                if sse and not (self._reply and self._reply.status in _MAYBE_SSE):
+                    break
                 try:
-                    async with asyncio.timeout(START_S) as limit, Client(self._transport(), mode=mode) as client:
+                    transport, start_s = self._transport(sse=sse), READ_S if sse else START_S
+                    async with asyncio.timeout(start_s) as limit, Client(transport, mode=mode) as client:
                         limit.reschedule(None)
                         ready.set_result(client.session)
                         await stop.wait()
@@ -100,7 +127,7 @@ class McpServer:
                     return
             while isinstance(cause, ExceptionGroup):
                 cause = cause.exceptions[0]
-            reason = f"HTTP {self._status}" if self._status else type(cause).__name__
+            reason = f"HTTP {self._reply.status}" if self._reply else type(cause).__name__
             _LOG.warning('Cannot connect to MCP server "%s" (%s). Check its command or url.', self.name, reason)
         finally:
             stop.set()
@@ -108,41 +135,26 @@ class McpServer:
                 ready.set_result(None)
 
     @asynccontextmanager
-    async def _transport(self) -> AsyncIterator[Any]:
+    async def _transport(self, *, sse: bool) -> AsyncIterator[Any]:
         async with AsyncExitStack() as stack:
             if self.command:
-                program, *arguments = self.command
-                env = dict(self.env or {})
-                server = StdioServerParameters(command=program, args=arguments, env=env, cwd=self.directory)
-                discarded = stack.enter_context(open(os.devnull, "w"))  # noqa: ASYNC230, SIM115  # does not block
-                yield await stack.enter_async_context(stdio_client(server, errlog=discarded))
+                transport = stdio_transport(self.command, self.env or {}, self.directory, self.network)
             else:
-                http = await stack.enter_async_context(self._http_client())
-                yield await stack.enter_async_context(streamable_http_client(self.url, http_client=http))
+                http = mcp_http_client(self.network, lambda: {**(self.headers or {}), **self._login}, self._note)
+                if sse:
+                    transport = sse_client(self.url, httpx_client_factory=lambda *_, **__: http)
+                else:
+                    await stack.enter_async_context(http)
+                    transport = streamable_http_client(self.url, http_client=http, max_sse_event_size=BODY_BYTES_MAX)
+            yield await stack.enter_async_context(transport)
 
-    def _http_client(self) -> httpx2.AsyncClient:
-        async def authenticate(request: httpx2.Request) -> None:
-            if self.credentials:
-                request.headers.update(await self.credentials.headers())
-
-        async def inspect(response: httpx2.Response) -> None:
-            response.headers.pop("location", None)  # or the SDK would send a redirected write again
-            if response.request.method == "POST":
-                self._status = response.status_code
-            if self.credentials:
-                self.credentials.note_status(response.status_code)
-
-        tls, proxy = tls_context(also=self.network.ca_file), None
-        if via := self.network.proxy_for(urlsplit(self.url).hostname or ""):
-            proxy = httpx2.Proxy(via.url, auth=via.login, ssl_context=tls if via.url.startswith("https:") else None)
-        return httpx2.AsyncClient(
-            headers=self.headers,
-            verify=tls,
-            proxy=proxy,
-            trust_env=False,
-            timeout=httpx2.Timeout(READ_S, read=BUSY_S),
-            event_hooks={"request": [authenticate], "response": [inspect]},
-        )
+    def _note(self, method: str, reply: Reply) -> None:
+        if method == "POST":
+            _REPLIES.get([]).append(reply)
+        if method == "POST" or reply.status == 401:
+            self._reply = reply
+        if self.credentials:
+            self.credentials.note_status(reply.status)
 
 
 @dataclass(frozen=True)
@@ -161,21 +173,31 @@ class ToolCall:
         return digest(canonical([self.tool, self.arguments]))
 
     async def run(self, deadline_s: float = READ_S) -> Response | Lost:
+        """Call the tool once. A read connects first; a write has done so before its fence."""
+        if self.judge is None and (unsent := await self.connect()):
+            return Lost(code=unsent.code)
+        replies: list[Reply] = []
+        token = _REPLIES.set(replies)
         try:
             result = await asyncio.wait_for(self.session.call_tool(self.tool, self.arguments), deadline_s)
         except TimeoutError:
             return Lost(code="no_answer_in_time")
-        except MCPError as error:  # the SDK reports its own transport failures with the other codes
-            if error.code != INVALID_PARAMS:
-                return Lost(code="connection_lost")
-            return Response(text=error.message, body=None, is_error=True)
+        except MCPError as error:
+            # With a second request, the call succeeded and the SDK then failed to fetch the tool's output schema.
+            return _failure(error, *replies) if len(replies) < 2 else Lost(code="unexpected_response")
         except (RuntimeError, ValueError):
             return Lost(code="unexpected_response")
+        finally:
+            _REPLIES.reset(token)
         text = "\n".join(block.text for block in result.content if isinstance(block, TextContent))
         body = parse_json(text) if result.structured_content in (None, {"result": text}) else result.structured_content
         return Response(text=text, body=body, is_error=bool(result.is_error))
 
-    async def connect(self) -> None:
+    async def connect(self) -> Unsent | None:
+        try:
+            await self.server.authenticate()
+        except Unprepared as error:
+            return Unsent(code=error.code)
         return None
 
     async def send(self, deadline_s: float) -> Answer:
@@ -186,6 +208,20 @@ class ToolCall:
 
     async def close(self) -> None:
         return None
+
+
+def _failure(error: MCPError, reply: Reply | None = None) -> Response | Lost:
+    """Return an error that the server sent as a response, so that the declared rules see it."""
+    from_sdk = error.message.startswith(_SDK_ERRORS)
+    if reply and (reply.status in _NOT_ADMITTED or reply.status >= 500):
+        return replace(Response.of(reply), text="" if from_sdk else error.message)
+    if reply and reply.status >= 300 and (from_sdk or "json" not in reply.headers.get("content-type", "")):
+        return Lost(code=f"http_{reply.status}")
+    if error.message.endswith(TOO_LARGE) or (from_sdk and "byte limit" in error.message):
+        return Lost(code="answer_too_large")
+    if from_sdk or error.code in (PARSE_ERROR, REQUEST_TIMEOUT):
+        return Lost(code="connection_lost")
+    return Response(text=error.message, body=parse_json(error.message), is_error=True)
 
 
 async def list_tools(**server: Any) -> list[Tool]:

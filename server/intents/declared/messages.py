@@ -5,12 +5,16 @@ from typing import Final
 _SEE_LOG: Final = "The worker's log names it."
 MESSAGES: Final = {
     "already_exists": "The system says that the object exists, but the lookup did not find this command's object.",
+    "answer_too_large": "The response exceeds 8 MiB, so Remit did not read it.",
     "check_not_boolean": f"A check's condition was neither true nor false. {_SEE_LOG}",
     "connect_oauth_failed": "The OAuth server did not issue an access token.",
     "error_in_response": "The response's body reports an error.",
     "expression_failed": f"An expression in the intent's file got a value of the wrong type. {_SEE_LOG}",
     "lookup_field_missing": f"The lookup's `match` reads a field that the response names differently. {_SEE_LOG}",
-    "lookup_incomplete": "The lookup could not reach the last page. Correct its paging in the intent's file.",
+    "lookup_incomplete": (
+        "The response to the lookup says that its list is incomplete. Narrow the search or correct its paging in the "
+        "intent's file."
+    ),
     "lookup_items_not_a_list": "The lookup's `items` is not a list. If the system omits empty lists, append || `[]`.",
     "lookup_needs_items": (
         "The lookup returned a list. In the intent's TOML file, set the lookup's `items` to the "
@@ -19,6 +23,7 @@ MESSAGES: Final = {
     "lookup_page_repeated": "The lookup got the same page twice. Correct its paging parameter in the intent's file.",
     "lookup_pages_max_reached": "The lookup has too many pages. Add a filter or raise `pages_max`.",
     "next_page_outside_url": "The link to the lookup's next page is outside the system's URL.",
+    "result_id_missing": "The response lacks the ID that the step's `result` declares, so it does not prove success.",
     "result_too_large": "The step's `result` exceeds 16 KiB. Keep fewer fields.",
     "setting_not_configured": f"A setting that this command needs was removed from remit.toml. {_SEE_LOG}",
     "tool_argument_missing": f"The MCP tool requires an argument that the step does not pass. {_SEE_LOG}",
@@ -27,5 +32,7 @@ MESSAGES: Final = {
     "unexpected_response": "The response matches none of the outcomes that the intent declares.",
     "unsafe_value": f"A value cannot be used in a URL path, header or form. {_SEE_LOG}",
     "url_not_configured": f"A system's URL is invalid. {_SEE_LOG}",
+    "url_too_long": "A request's URL exceeds 64,000 characters. Shorten the values in its path and query.",
+    "user_errors": "The GraphQL mutation returned user errors.",
     "value_missing": f"A request needs a value that is missing, such as an earlier step's ID. {_SEE_LOG}",
 }

@@ -23,7 +23,7 @@ from pydantic import (
 
 from adapters.transport.network import LOOPBACK
 from execution.api.model import RESERVED_ARGUMENTS, Secret
-from server.intents.declared.encoding import path_segment, render_headers
+from server.intents.declared.encoding import check_url_length, path_segment, render_headers
 from server.intents.declared.expressions import (
     BadValue,
     Expression,
@@ -91,6 +91,7 @@ def _plain(value: Any) -> Any:
 
 def _try_arguments(call: Call, system: System, scope: Scope) -> None:
     """Evaluate the parts of a call that depend on nothing but the arguments."""
+    check_url_length(call, scope)
     render_headers({name: text for name, text in call.headers.items() if roots(text) == {"args"}}, scope)
     for key, template in strings(call.templates()):
         in_path = key == ".request"

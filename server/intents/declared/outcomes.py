@@ -8,10 +8,11 @@ from collections.abc import Collection, Mapping
 from dataclasses import dataclass, field
 from typing import Any, Final
 
-from adapters.transport.responses import Reply
+from adapters.transport.responses import Reply, limit_over_s
 from execution.api.model import Result
 from execution.api.redaction import reveals, safe_fields
 from execution.core.outcomes import Answer, FailureClass, Landed, Lost, Refused, Unprepared
+from server.intents.declared import _graphql
 from server.intents.declared.expressions import BadValue, Scope, as_text, evaluate, holds, reads
 from server.intents.declared.schema import OUTCOMES, Read, Rule, System, Write
 
@@ -21,6 +22,9 @@ _DEFAULTS: Final[Mapping[int | None, str]] = {
     **dict.fromkeys((409, 412), "conflict"),
     **dict.fromkeys((400, 402, 404, 405, 406, 410, 411, 413, 414, 415, 422, 428), "rejected"),
 }
+_HTML: Final = re.compile(r"<(!doctype html|html)\b")
+_XML_ERROR: Final = re.compile(r"\s*(<\?xml[^>]*>\s*)?<error(s|response)?\b|.*?body>\s*<([\w-]+:)?fault\b", re.DOTALL)
+_SNIFFED_CHARS_MAX: Final = 2048
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -37,13 +41,14 @@ class Response:
     @classmethod
     def of(cls, reply: Reply) -> Response:
         text = reply.body.decode("utf-8-sig", "replace")
+        limit = (reply.headers.get(name) for name in ("x-ratelimit-remaining", "x-ratelimit-reset", "date"))
         return cls(
             text=text,
             body=parse_json(text),
             is_error=not 200 <= reply.status < 300,
             status=reply.status,
             headers=reply.headers,
-            retry_after_s=reply.retry_after_s,
+            retry_after_s=reply.retry_after_s or limit_over_s(*limit),
         )
 
     def added_to(self, scope: Scope) -> Scope:
@@ -55,10 +60,29 @@ class Response:
         if self.is_error:
             return "tool_error" if self.status is None else f"http_{self.status}"
         if self.status and self.body is None and re.match(r"\s*[<{\[]", self.text):
-            return "unreadable_answer"
+            return self._problem_without_json()
         body = self.body if isinstance(self.body, dict) else {}
         failed = body.get("error") or body.get("errors") or body.get("ok") is False or body.get("success") is False
         return "error_in_response" if failed else None
+
+    @property
+    def is_rate_limited(self) -> bool:
+        """GitHub and others report an exhausted limit as 403, and GraphQL APIs as 200."""
+        if self.status == 403:
+            return self.retry_after_s is not None or self.headers.get("x-ratelimit-remaining") == "0"
+        return self.status == 429 or (self.status == 200 and _graphql.is_throttled(self.body))
+
+    @property
+    def retry_code(self) -> str:
+        return "rate_limited" if self.is_rate_limited else _RETRY_CODES.get(self.status, "busy")
+
+    def _problem_without_json(self) -> str | None:
+        """Tell a login page or cut-off JSON from a format that the API really uses."""
+        media_type = self.headers.get("content-type", "").partition(";")[0].lower()
+        start = self.text[:_SNIFFED_CHARS_MAX].lower()
+        if not media_type or re.search(r"html|[/+]json", media_type) or _HTML.search(start):
+            return "unreadable_answer"
+        return "error_in_response" if _XML_ERROR.match(start) else None
 
 
 def parse_json(text: str) -> Any:
@@ -76,18 +100,21 @@ def judge(write: Write, system: System, scope: Scope, response: Response, secret
         outcome = _outcome(write, system, scope, response)
         if outcome == "success" or (outcome == "exists" and write.lookup is None):
             fields = write.result_fields if outcome == "success" else write.result
-            result = result_of(fields, {**scope, "item": evaluate(write.item, scope)}, scope["key"], secrets)
-            return Landed(receipt=result.receipt())
+            scope = {**scope, "item": evaluate(write.item, scope)}
+            if outcome == "success" and _lacks_declared_id(write, scope):
+                return Lost(code="result_id_missing")
+            return Landed(receipt=result_of(fields, scope, scope["key"], secrets).receipt())
         if outcome == "exists":  # the engine checks a refusal with the lookup, and adopts the object if it is ours
             return Refused(failure=FailureClass.BUSINESS, code="already_exists")
         if outcome == "retry":
-            code = _RETRY_CODES.get(response.status, "busy")
+            code = response.retry_code
             return Refused(failure=FailureClass.TRANSIENT, code=code, retry_after_s=response.retry_after_s)
+        problem = response.problem or ("user_errors" if _graphql.has_user_errors(response.body) else None)
         if outcome == "unknown":
-            return Lost(code=response.problem or "unexpected_response")
+            return Lost(code=problem or "unexpected_response")
         failure = FailureClass.CONFLICT if outcome == "conflict" else FailureClass.BUSINESS
         declared = _error_code(write.error_code or system.error_code, scope, secrets)
-        return Refused(failure=failure, code=declared or response.problem or outcome)
+        return Refused(failure=failure, code=declared or problem or outcome)
     except BadValue as error:
         return Lost(code=error.code)
 
@@ -100,7 +127,7 @@ def is_found(read: Read, system: System, scope: Scope, response: Response, *, on
     outcome = _outcome(read, system, scope, response)
     if outcome == "success":
         return True
-    code = _RETRY_CODES.get(response.status, "busy") if outcome == "retry" else response.problem
+    code = response.retry_code if outcome == "retry" else response.problem
     raise Unprepared(FailureClass.TRANSIENT, code or "unexpected_response", response.retry_after_s)
 
 
@@ -117,12 +144,22 @@ def result_of(fields: Mapping[str, str], scope: Scope, fallback_id: str, secrets
     return result
 
 
+def _lacks_declared_id(write: Write, scope: Scope) -> bool:
+    """Without a lookup or a `success` rule of its own, the ID is a write's only evidence."""
+    source = write.result.get("id")
+    return source is not None and not (write.lookup or write.success) and evaluate(source, scope) in (None, "")
+
+
 def _outcome(call: Write | Read, system: System, scope: Scope, response: Response) -> str:
     rules = [(name, getattr(call, name)) for name in (OUTCOMES if isinstance(call, Write) else ("success",))]
     rules += [(name, getattr(system, name)) for name in OUTCOMES if name != "success" or call.success is None]
     for name, rule in rules:
         if _may_decide(name, rule, response) and _applies(rule, scope):
             return name
+    if response.is_rate_limited:
+        return "retry"
+    if isinstance(call, Write) and not response.is_error and _graphql.has_user_errors(response.body):
+        return "rejected" if _graphql.is_refusal(response.body) else "unknown"
     if call.success is None and system.success is None and response.problem is None:
         return "success"
     return _DEFAULTS.get(response.status, "unknown")
@@ -130,6 +167,8 @@ def _outcome(call: Write | Read, system: System, scope: Scope, response: Respons
 
 def _may_decide(name: str, rule: Rule | None, response: Response) -> bool:
     """A condition like `!body.ok` is also true of a proxy's error page. It must ask for such responses to get them."""
+    if response.is_rate_limited and response.status != 429:  # a rule for 403 or for `errors` means other failures
+        return name in ("unknown", "retry")
     if not isinstance(rule, str) or name == "unknown":
         return True
     if name == "success" and response.is_error:

@@ -7,16 +7,13 @@ from collections.abc import AsyncIterator
 from typing import Any, Final
 
 from execution.core.outcomes import FailureClass, Unprepared
+from server.intents.declared._envelopes import Envelope
 from server.intents.declared.expressions import Expression, Scope, evaluate, holds, reads, roots
 from server.intents.declared.outcomes import is_found
 from server.intents.declared.schema import Lookup
 from server.intents.declared.systems import Connection
 
 _NEXT_LINK: Final = re.compile(r'<([^<>]*)>[^<]*?;\s*rel\s*=\s*(?:"(?:[^"]* )?)?next(?![\w-])', re.IGNORECASE)
-_SIGNS_OF_MORE: Final = re.compile(
-    r"has_?(more|next(_?page)?)|(@odata\.)?next_?(cursor|link|url|(page)?_?(token)?)", re.I
-)
-_ENVELOPES: Final = ("meta", "links", "_links", "paging", "pagination", "response_metadata")
 
 
 async def candidates(lookup: Lookup, connection: Connection, scope: Scope) -> AsyncIterator[Scope]:
@@ -35,9 +32,12 @@ async def candidates(lookup: Lookup, connection: Connection, scope: Scope) -> As
         items = [] if response.status == 204 else evaluate(lookup.items, page)
         _require(isinstance(items, list), "lookup_items_not_a_list")
         _require(not items or items != previous, "lookup_page_repeated")
+        envelope = Envelope(response.body, lookup.items, items)
+        _require(not envelope.is_cut_short(is_list=True), "lookup_incomplete")
+        _require(index or lookup.cursor or not envelope.has_previous(), "lookup_incomplete")
         for item in items:
             yield {**page, "item": item}
-        following = _following(lookup, page, items)
+        following = _following(lookup, page, items, envelope)
         if following is None:
             return
         if not (lookup.cursor or _is_numbered(lookup)):
@@ -53,44 +53,33 @@ def _one_object(lookup: Lookup, page: Scope) -> Scope:
         _require(page["body"] is not None or item is not None or page["text"].strip() == "null", "unexpected_response")
         by_field = any(name[0] == "item" and name[1:] for name in Expression(lookup.match).references())
         _require(not (by_field and isinstance(item, list)), "lookup_needs_items")
-    return {**page, "item": item}
+    found = {**page, "item": item}
+    if lookup.match and not holds(lookup.match, found):  # `item` or `match` may itself search a list
+        envelope = Envelope(page["body"], f"{lookup.item} {lookup.match}")
+        _require(not (envelope.is_cut_short(is_list=False) or envelope.has_more()), "lookup_incomplete")
+    return found
 
 
 def _is_numbered(lookup: Lookup) -> bool:
     return not roots(lookup.templates()).isdisjoint({"page", "offset"})
 
 
-def _following(lookup: Lookup, page: Scope, items: list[Any]) -> object:
+def _following(lookup: Lookup, page: Scope, items: list[Any], envelope: Envelope) -> object:
     """Return the next page's cursor or link, True if it is numbered, or None after the last page."""
-    if lookup.more and not holds(lookup.more, page):
+    link = _NEXT_LINK.search(page["headers"].get("link", ""))
+    announced = envelope.has_more() or envelope.names_next_page()
+    if lookup.more and not (more := evaluate(lookup.more, page)):
+        _require(more is not None or not announced, "lookup_incomplete")  # a misspelled field is null
         return None
     if source := lookup.cursor or lookup.next_url:
         following = evaluate(source, page)
     elif _is_numbered(lookup):
-        return True if items or lookup.more else None
+        return True if items or lookup.more or envelope.has_more() else None
     else:
-        following = link[1] if (link := _NEXT_LINK.search(page["headers"].get("link", ""))) else None
-        _require(following or _total(page) <= page["offset"] + len(items), "lookup_incomplete")
-    _require(following or not (lookup.more or _announces_more(page["body"])), "lookup_incomplete")
+        following = link[1] if link else None
+        _require(following or envelope.total(page["headers"]) <= page["offset"] + len(items), "lookup_incomplete")
+    _require(following or not (lookup.more or announced), "lookup_incomplete")
     return following or None
-
-
-def _total(page: Scope) -> int:
-    """Return the number of items that the response says exist. A `total` without paging fields may be a price."""
-    body = page["body"] if isinstance(page["body"], dict) else {}
-    totals = [page["headers"].get(name) for name in ("x-total-count", "x-total")]
-    for table in (body, *(body[name] for name in _ENVELOPES if isinstance(body.get(name), dict))):
-        paged = table is not body or table.keys() & {"page", "offset", "limit", "startAt"}
-        totals += [table.get(name) for name in ("total_count", "totalCount", *(("total",) if paged else ()))]
-    return max((int(total) for total in map(str, totals) if total.isdecimal()), default=0)
-
-
-def _announces_more(body: object) -> bool:
-    """Recognize common paging fields, in case the declaration overlooks or misspells them."""
-    return isinstance(body, dict) and any(
-        _announces_more(value) if name in _ENVELOPES else value and _SIGNS_OF_MORE.fullmatch(name)
-        for name, value in body.items()
-    )
 
 
 def _require(condition: object, code: str) -> None:

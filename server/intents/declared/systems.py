@@ -76,13 +76,18 @@ class Connection:
         return await self._http().write(request, lambda reply: judge(Response.of(reply)))
 
     def target_of(self, link: str, call: Call, scope: Scope) -> str:
-        """Resolve a link to the next page. Its host is ignored: a server behind a proxy often reports a wrong one."""
-        base = self._url.rstrip("/")
-        prefix = urlsplit(base).path
-        target = below(urljoin(base + build_request(call, self.system, scope).target, link))
-        if not target.startswith((f"{prefix}/", f"{prefix}?")) or "/../" in target:
-            raise Unprepared(FailureClass.TRANSIENT, "next_page_outside_url")
-        return target.removeprefix(prefix)
+        """Resolve a link to the next page, without leaving the system's URL.
+
+        Its host is ignored, because a server behind a proxy often reports a wrong one. If its path is elsewhere, as
+        with GitHub's `/repositories/ID`, its query is applied to the declared path.
+        """
+        base, declared = self._url.rstrip("/"), build_request(call, self.system, scope).target
+        prefix, target = urlsplit(base).path, below(urljoin(base + declared, link))
+        if target.startswith((f"{prefix}/", f"{prefix}?")) and "/../" not in target:
+            return target.removeprefix(prefix)
+        if query := target.partition("?")[2]:
+            return f"{declared.partition('?')[0]}?{query}"
+        raise Unprepared(FailureClass.TRANSIENT, "next_page_outside_url")
 
     async def check_tools(self, calls: list[Call], place: str) -> None:
         """Compare these calls' tools with their recorded schemas."""

@@ -282,8 +282,8 @@ async def test_requests_use_the_configured_proxy(api, step):
         out = await h.settle(await h.propose(ref="a"), within_s=0)
         if out.state == "AWAITING_APPROVAL":
             await h.approve(out.command_id)
-    proxied = f"CONNECT 127.0.0.1:{api.server_port}" if step == POST else f"POST {api.url}/"
-    assert {request.line for request in api.requests} == {proxied}
+    proxied = {f"CONNECT 127.0.0.1:{api.server_port}"} if step == POST else {f"POST {api.url}/", f"GET {api.url}/"}
+    assert {request.line for request in api.requests} == proxied
 
 
 @pytest.mark.parametrize("trusted", [True, False])

@@ -1,0 +1,83 @@
+"""Recognizes the common ways in which a response says that its list is not the whole result.
+
+A declaration can overlook or misspell its paging fields. These checks keep such a lookup from proving absence.
+"""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Collection, Iterator, Mapping
+from typing import Any, Final
+
+_DEPTH_MAX: Final = 16
+# Names are compared in lower case and without separators.
+_PAGING_OBJECTS: Final = re.compile(r"(response)?meta(data)?|links|paging|pagination|page(s|info)?|resultinfo")
+_CUT_SHORT: Final = re.compile(r"incomplete(results?|search)|partialresults?")
+_CUT_SHORT_IF_LIST: Final = re.compile(r"timedout|terminatedearly|(is)?(partial|incomplete)")
+_MORE: Final = re.compile(r"has(more|next)(pages?|results|items)?|more(results|items|records)?|(is)?truncated")
+_LAST: Final = re.compile(r"islast(page)?")
+_NEXT: Final = re.compile(
+    r"(odata)?next(page|records)?(cursor|link|ur[il]|token|marker|continuationtoken)?"
+    r"|continue|continuation(token)?|lastevaluatedkey"
+)
+
+
+class Envelope:
+    """The fields of every object on the path from a response's body to its items, and of their paging objects."""
+
+    def __init__(self, body: object, expression: str, items: Collection[object] = ()) -> None:
+        path = {quoted or plain for quoted, plain in re.findall(r'"([^"]*)"|(\w+)', expression)}
+        self._objects = list(_objects(body, path, set(map(id, items)), 0))
+
+    def is_cut_short(self, *, is_list: bool) -> bool:
+        """Whether the search itself was abandoned, so that no further page completes it."""
+        return True in self._values(_CUT_SHORT) or (is_list and True in self._values(_CUT_SHORT_IF_LIST))
+
+    def has_more(self) -> bool:
+        """Whether a flag says that more items follow."""
+        more, last = self._values(_MORE), self._values(_LAST)
+        return any(value in (True, "true") for value in more) or any(value is False for value in last)
+
+    def has_previous(self) -> bool:
+        return True in self._values(re.compile("haspreviouspage"))
+
+    def names_next_page(self) -> bool:
+        return any(self._values(_NEXT))
+
+    def total(self, headers: Mapping[str, str]) -> int:
+        """Return the number of items that are said to exist. A `total` without paging fields may be a price."""
+        totals: list[object] = [headers.get(name) for name in ("x-total-count", "x-total")]
+        for fields, is_paging in self._objects:
+            totals += [fields.get(name) for name in ("totalcount", "totalresults", "totalelements")]
+            total = fields.get("total")
+            if isinstance(total, dict) and "relation" in total:  # Elasticsearch
+                totals.append(total.get("value"))
+            elif is_paging or fields.keys() & {"page", "offset", "limit", "startat"}:
+                totals.append(total)
+        return max((int(total[:18]) for total in map(str, totals) if total.isdecimal()), default=0)
+
+    def _values(self, names: re.Pattern[str]) -> list[Any]:
+        return [value for fields, _ in self._objects for name, value in fields.items() if names.fullmatch(name)]
+
+
+def _objects(
+    value: object, path: set[str], items: set[int], depth: int, *, is_paging: bool = False, is_row: bool = False
+) -> Iterator[tuple[dict[str, Any], bool]]:
+    if depth > _DEPTH_MAX or (depth and id(value) in items):
+        return
+    if isinstance(value, list):
+        for row in value:
+            yield from _objects(row, path, items, depth + 1, is_row=True)
+    elif isinstance(value, dict):
+        holds_list = not is_row or any(isinstance(value.get(name), list) for name in path)
+        if holds_list:
+            yield {_plain(name): member for name, member in value.items()}, is_paging
+        for name, member in value.items():
+            if name in path:
+                yield from _objects(member, path, items, depth + 1)
+            elif holds_list and _PAGING_OBJECTS.fullmatch(_plain(name)):
+                yield from _objects(member, set(), items, depth + 1, is_paging=True)
+
+
+def _plain(name: str) -> str:
+    return re.sub(r"[\W_]", "", name.lower())

@@ -1,0 +1,143 @@
+"""Runs an MCP server as a child process and exchanges messages with it over stdin and stdout.
+
+The SDK's own stdio transport buffers a line of any length, so one large tool result could exhaust a worker's memory.
+The server's stderr is discarded, because it may hold secrets.
+"""
+
+from __future__ import annotations
+
+import re
+import ssl
+import subprocess
+import tempfile
+from collections.abc import AsyncIterable, AsyncIterator, Iterator, Mapping, Sequence
+from contextlib import ExitStack, asynccontextmanager, contextmanager, suppress
+from pathlib import Path
+from typing import Any, Final
+from urllib.parse import quote
+
+import anyio
+from anyio.abc import ObjectReceiveStream, ObjectSendStream, Process
+from mcp.client.stdio import get_default_environment
+from mcp.os.posix.utilities import terminate_posix_process_tree
+from mcp.shared.message import SessionMessage
+from mcp_types import PARSE_ERROR, ErrorData, JSONRPCError, jsonrpc_message_adapter
+
+from adapters.transport.network import Network, tls_context
+from adapters.transport.responses import BODY_BYTES_MAX
+from execution.api.redaction import protect
+
+TOO_LARGE: Final = "The response exceeds Remit's size limit"
+EXIT_S: Final = 2.0
+_EDGE_BYTES: Final = 128
+_VERSION: Final = rb'"jsonrpc"\s*:\s*"2.0"\s*'
+_ID_FIRST: Final = re.compile(rb'\s*\{\s*(?:%b,\s*)?"id"\s*:\s*(\d+)' % _VERSION)
+_ID_LAST: Final = re.compile(rb'"id"\s*:\s*(\d+)\s*(?:,\s*%b)?\}\s*$' % _VERSION)
+_CLOSED: Final = (anyio.ClosedResourceError, anyio.BrokenResourceError, OSError)
+
+
+@asynccontextmanager
+async def stdio_transport(
+    command: Sequence[str], env: Mapping[str, str], directory: Path | None, network: Network
+) -> AsyncIterator[Any]:
+    """Yield the streams for an SDK client. Raises OSError if the program cannot be started."""
+    with ExitStack() as stack:
+        shared = _proxy_variables(network) | stack.enter_context(_certificate_variables(network))
+        own = {name.upper() for name in env}
+        variables = get_default_environment() | {name: shared[name] for name in shared if name.upper() not in own}
+        if "@" in (proxy := shared.get("HTTPS_PROXY", "")):
+            protect(stack, proxy.partition("://")[2])  # some servers have a tool that lists their environment
+        to_client, incoming = anyio.create_memory_object_stream[SessionMessage]()
+        outgoing, from_client = anyio.create_memory_object_stream[SessionMessage]()
+        for stream in (to_client, incoming, outgoing, from_client):
+            stack.callback(stream.close)
+        process = await anyio.open_process(
+            command, env={**variables, **env}, cwd=directory, stderr=subprocess.DEVNULL, start_new_session=True
+        )
+        try:
+            async with anyio.create_task_group() as tasks:
+                tasks.start_soon(_receive, process, to_client)
+                tasks.start_soon(_send, process, from_client, to_client)
+                yield incoming, outgoing
+                tasks.cancel_scope.cancel()
+        finally:
+            with anyio.CancelScope(shield=True):
+                await _stop(process)
+
+
+async def _receive(process: Process, to_client: ObjectSendStream[SessionMessage]) -> None:
+    assert process.stdout is not None
+    with suppress(*_CLOSED):
+        async for line in _lines(process.stdout):
+            with suppress(ValueError):  # many servers also print banners and logs to stdout
+                await to_client.send(SessionMessage(jsonrpc_message_adapter.validate_json(line, by_name=False)))
+    await to_client.aclose()
+
+
+async def _send(
+    process: Process, from_client: ObjectReceiveStream[SessionMessage], to_client: ObjectSendStream[SessionMessage]
+) -> None:
+    assert process.stdin is not None
+    with suppress(*_CLOSED):
+        async for each in from_client:
+            await process.stdin.send(each.message.model_dump_json(by_alias=True, exclude_unset=True).encode() + b"\n")
+    await from_client.aclose()
+    await to_client.aclose()
+
+
+async def _lines(chunks: AsyncIterable[bytes]) -> AsyncIterator[bytes]:
+    """Yield each line. An oversized response becomes an error for its own request, so other calls are unaffected."""
+    line, oversized = bytearray(), False
+    async for chunk in chunks:
+        for index, piece in enumerate(chunk.split(b"\n")):
+            if index:
+                yield _size_error(bytes(line)) if oversized else bytes(line)
+                line, oversized = bytearray(), False
+            line += piece
+            if oversized := oversized or len(line) > BODY_BYTES_MAX:
+                del line[_EDGE_BYTES:-_EDGE_BYTES]
+
+
+def _size_error(edges: bytes) -> bytes:
+    found = _ID_FIRST.match(edges) or _ID_LAST.search(edges)
+    if found is None:
+        return b""
+    error = ErrorData(code=PARSE_ERROR, message=TOO_LARGE)
+    return JSONRPCError(jsonrpc="2.0", id=int(found[1]), error=error).model_dump_json().encode()
+
+
+async def _stop(process: Process) -> None:
+    """Close stdin as the protocol asks, and end the process group if the server does not exit."""
+    assert process.stdin is not None
+    try:
+        with anyio.move_on_after(EXIT_S), suppress(*_CLOSED):
+            await process.stdin.aclose()
+            await process.wait()
+    finally:
+        if process.returncode is None:
+            await terminate_posix_process_tree(process, EXIT_S)
+        with anyio.move_on_after(EXIT_S), suppress(*_CLOSED):
+            await process.aclose()
+
+
+def _proxy_variables(network: Network) -> dict[str, str]:
+    if network.proxy is None:
+        return {}
+    login = ":".join(quote(part, safe="") for part in network.proxy.login or ())
+    url = network.proxy.url.replace("://", f"://{login}@") if login else network.proxy.url
+    variables = {"HTTP_PROXY": url, "HTTPS_PROXY": url, "NO_PROXY": ",".join(network.no_proxy)}
+    return variables | {name.lower(): value for name, value in variables.items()} | {"NODE_USE_ENV_PROXY": "1"}
+
+
+@contextmanager
+def _certificate_variables(network: Network) -> Iterator[dict[str, str]]:
+    """Only Node's variable adds to the trusted certificates. The others replace them, so they get a combined file."""
+    if network.ca_file is None:
+        yield {}
+        return
+    system = "".join(map(ssl.DER_cert_to_PEM_cert, tls_context().get_ca_certs(binary_form=True)))
+    with tempfile.NamedTemporaryFile(prefix="remit-ca-", suffix=".pem") as bundle:
+        bundle.write(system.encode() + Path(network.ca_file).read_bytes())
+        bundle.flush()
+        names = ("SSL_CERT_FILE", "REQUESTS_CA_BUNDLE", "CURL_CA_BUNDLE", "GIT_SSL_CAINFO")
+        yield dict.fromkeys(names, bundle.name) | {"NODE_EXTRA_CA_CERTS": network.ca_file}
