@@ -7,7 +7,7 @@ from typing import Any, TypeVar
 
 from execution.simulation.scenario import IMAGE
 from execution.simulation.seeded_machine import EPOCH_MS
-from execution.store import additions, artifacts, schema
+from execution.store import artifacts, schema
 from execution.store.connection import Connection
 from execution.store.engine import READING
 from execution.store.opening import open_store
@@ -21,7 +21,7 @@ class Bench:
 
     def __init__(self) -> None:
         self.store = open_store(":memory:")
-        tables = (*schema.METADATA.sorted_tables, *additions.METADATA.sorted_tables)
+        tables = schema.METADATA.sorted_tables
         self._clearing = [Query(table.delete()) for table in reversed(tables)]
         self._looking = self.store.engine.connect().execution_options(**{READING: True})
 

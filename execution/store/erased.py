@@ -16,7 +16,7 @@ from typing import Final
 from sqlalchemy import Connection, func, select
 
 from capabilities.keyfile import sync
-from execution.store import additions, history, schema
+from execution.store import history, schema
 from execution.store.engine import FILE_MODE, database_path
 from execution.store.errors import StoreUnavailable
 from execution.store.high_water import give_to_owner
@@ -40,7 +40,7 @@ class Erased:
 def note(conn: Connection, erased: Erased) -> None:
     """Record the erasure durably before it takes effect. Raises StoreUnavailable."""
     if conn.dialect.name == "postgresql":
-        insert_new(conn, additions.ERASURES, asdict(erased))
+        insert_new(conn, schema.ERASURES, asdict(erased))
     if (path := _list_of(conn)) is not None:
         append(path, erased)
 
@@ -49,17 +49,17 @@ def exchange(conn: Connection) -> tuple[Erased, ...]:
     """Add this home's erasures to the database, and return those that only the database has."""
     here, shared = set(listed(conn)), _shared(conn)
     for each in here - shared:
-        insert_new(conn, additions.ERASURES, asdict(each))
+        insert_new(conn, schema.ERASURES, asdict(each))
     return tuple(shared - here)
 
 
 def shared_count(conn: Connection) -> int:
     """Return how many erasures the database lists."""
-    return conn.execute(select(func.count()).select_from(additions.ERASURES)).scalar_one()
+    return conn.execute(select(func.count()).select_from(schema.ERASURES)).scalar_one()
 
 
 def _shared(conn: Connection) -> set[Erased]:
-    return {Erased(**row._mapping) for row in conn.execute(select(additions.ERASURES))}
+    return {Erased(**row._mapping) for row in conn.execute(select(schema.ERASURES))}
 
 
 def append(path: Path, erased: Erased) -> None:

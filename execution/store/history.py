@@ -23,7 +23,7 @@ from weakref import WeakKeyDictionary
 
 from sqlalchemy import Connection, Engine, func, select, update
 
-from execution.store import additions, schema
+from execution.store import schema
 from execution.store.errors import StoreUnavailable
 from execution.store.high_water import HighWater, Record
 from execution.store.statements import fetch, insert_new
@@ -36,7 +36,7 @@ ACTIVE_MS: Final = 60_000
 ANCHOR: Final = "origin"
 """A row of `host_marks` that is never updated. Its transaction ID survives VACUUM FULL, but not being loaded again."""
 MISSING_COMMITS: Final = "it lacks commits that a host has recorded"
-H: Final = additions.HOST_MARKS.c
+H: Final = schema.HOST_MARKS.c
 
 _STARTED: Final = "(extract(epoch FROM pg_postmaster_start_time()) * 1000)::bigint"
 _TABLES: Final = (
@@ -227,7 +227,7 @@ def raise_mark(conn: Connection, guard: Guard, *, worker: bool, force: bool) -> 
 def accept_server(conn: Connection, *, generation: int = 0, proven: bool = False) -> None:
     """Record the current server as the one that the journal belongs on."""
     _require_complete(conn)
-    insert_new(conn, additions.HOST_MARKS, {"host": ANCHOR, "serial": 0, "worked_ms": 0})
+    insert_new(conn, schema.HOST_MARKS, {"host": ANCHOR, "serial": 0, "worked_ms": 0})
     _save(conn, replace(describe_server(conn), backup_s=_backup_label_s(conn), generation=generation, proven=proven))
 
 

@@ -7,7 +7,7 @@ from typing import NamedTuple
 
 from sqlalchemy import Connection, delete, select
 
-from execution.store.additions import INTENT_FILES
+from execution.store.schema import INTENT_FILES
 from execution.store.statements import insert_new
 
 

@@ -13,7 +13,7 @@ from typing import Final, TypeVar
 from sqlalchemy import URL, Column, Connection, MetaData, PrimaryKeyConstraint, String, Table, inspect, select, text
 from sqlalchemy.exc import DatabaseError
 
-from execution.store import additions, schema
+from execution.store import schema
 from execution.store.driver_errors import failure, not_writable, shut
 from execution.store.engine import (
     ANOTHER,
@@ -32,9 +32,10 @@ from execution.store.readers import Readers
 from execution.store.writer import Store
 
 T = TypeVar("T")
-REVISIONS: Final = tuple(f"{number:04}" for number in range(1, 14))
+REVISIONS: Final = tuple(f"{number:04}" for number in range(1, 15))
 """All migrations, oldest first. A test compares them with the files."""
 HEAD: Final = REVISIONS[-1]
+_OLDEST_ARCHIVE: Final = "0013"
 STAGED: Final = "incomplete-move"
 RETIRED: Final = "moved-to-postgresql"
 """Versions that keep every release from opening a journal during and after a move (`execution.store.transfer`)."""
@@ -67,7 +68,7 @@ def open_store(
     """Open a database given as a path, a URL or ":memory:", creating it if there is none and `create` is set.
 
     Raises StoreTooNew, StoreTooOld, StoreUnusable or StoreUnavailable. In memory there are no other readers.
-    With `extend`, missing `additions` are created; archives do not need them.
+    Archives are opened without `extend`, which also accepts an older schema that has all the tables they use.
     """
     url = database_url(target)
     path = checked(url)
@@ -76,9 +77,8 @@ def open_store(
         with engine.begin() as conn:
             if not create and not inspect(conn).get_table_names():
                 raise StoreUnusable(f"{display_name(url)} contains no journal", _EMPTY)
-            prepare(conn)
-            if extend:
-                additions.create_missing(conn)
+            if extend or not _is_older_archive(conn):
+                prepare(conn)
     except DatabaseError as error:
         engine.dispose()
         raise failure(error, display_name(url)) from error
@@ -88,6 +88,10 @@ def open_store(
     shared = url.get_backend_name() != "sqlite" or path is not None
     reader = Readers(url) if readers and shared else None
     return Store(engine, executor=executor or ThreadExecutor(), reader=reader)
+
+
+def _is_older_archive(conn: Connection) -> bool:
+    return inspect(conn).has_table(VERSION_TABLE.name) and stored_version(conn) == _OLDEST_ARCHIVE
 
 
 def checked(url: URL) -> Path | None:

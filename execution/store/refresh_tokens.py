@@ -6,7 +6,7 @@ from typing import Final
 
 from sqlalchemy import Connection, select, update
 
-from execution.store.additions import REFRESH_TOKENS
+from execution.store.schema import REFRESH_TOKENS
 from execution.store.statements import insert_new
 
 CLIENT_PREFIX: Final = "connector:"

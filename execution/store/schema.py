@@ -17,6 +17,7 @@ from sqlalchemy import (
     Boolean,
     CheckConstraint,
     Column,
+    Double,
     Float,
     ForeignKey,
     Index,
@@ -399,3 +400,63 @@ STORE_META: Final = Table(
     _text("witness"),
     CheckConstraint("id = 1", name="one_row"),
 )
+
+WORKERS: Final = Table(
+    "workers",
+    METADATA,
+    Column("id", Text, primary_key=True),
+    *map(_text, ("host", "version", "configuration")),
+    *map(_int, ("pid", "running", "slots", "started_at_ms", "seen_at_ms")),
+    Column("draining", Boolean, nullable=False),
+)
+
+RATE_LIMITS: Final = Table(
+    "rate_limits",
+    METADATA,
+    Column("name", Text, primary_key=True),
+    Column("tokens", Double, nullable=False),
+    *map(_int, ("at_ms", "full_at_ms")),
+)
+
+INTENT_FILES: Final = Table(
+    "intent_files",
+    METADATA,
+    Column("signature", Text, primary_key=True),
+    *map(_text, ("path", "content")),
+)
+
+HOST_MARKS: Final = Table(
+    "host_marks", METADATA, Column("host", Text, primary_key=True), _int("serial"), _int("worked_ms")
+)
+"""A counter for each home, which the home also keeps on its own disk (`execution.store.high_water`)."""
+
+ERASURES: Final = Table(
+    "erasures",
+    METADATA,
+    *map(_text, ("sha256", "by", "reason")),
+    _int("at_ms"),
+    PrimaryKeyConstraint("sha256", "at_ms"),
+)
+"""Carries the erasure list from one host to the others (`execution.store.erased`)."""
+
+REFRESH_TOKENS: Final = Table(
+    "refresh_tokens", METADATA, Column("decision_id", Text, primary_key=True), _text("sha256")
+)
+
+READS: Final = Table(
+    "reads",
+    METADATA,
+    Column("command_id", Text, primary_key=True),
+    *map(_text, ("tenant", "principal", "client_id", "issuer", "token_id", "key_id", "decision_id")),
+    *map(_text, ("intent", "place", "operation", "scopes", "state")),
+    *map(_int, ("created_at_ms", "deadline_at_ms")),
+    _ms("completed_at_ms"),
+    *map(_maybe, ("worker", "error_code", "result_sha256")),
+    _int("size"),
+    *map(_maybe, ("base_version", "arguments", "result")),
+    Index("ix_reads_queued", "deadline_at_ms", **_where("state = 'QUEUED'")),
+    Index("ix_reads_principal", "tenant", "principal", "created_at_ms"),
+    Index("ix_reads_recent", "created_at_ms"),
+    Index("ix_reads_content", "created_at_ms", **_where("arguments IS NOT NULL")),
+)
+"""Reads of external systems (`execution.store._reads`). They are outside the hash chains."""

@@ -23,7 +23,7 @@ import psycopg
 from sqlalchemy import Connection, Table, func, inspect, select, update
 from sqlalchemy.exc import DBAPIError
 
-from execution.store import additions, history, periodic_jobs, schema
+from execution.store import history, periodic_jobs, schema
 from execution.store.driver_errors import failure, judged
 from execution.store.engine import OURS, database_url, display_name, writer_engine
 from execution.store.errors import StoreUnavailable, StoreUnusable
@@ -31,7 +31,7 @@ from execution.store.opening import HEAD, RETIRED, STAGED, VERSION_TABLE, lock_s
 from execution.store.postgresql import without_timeouts
 
 Report = Callable[[int, int], None]
-TABLES: Final = (*schema.METADATA.sorted_tables, *additions.METADATA.sorted_tables)
+TABLES: Final = tuple(schema.METADATA.sorted_tables)
 MOVE: Final = "move_to_postgresql"
 """The row of `rounds` whose ID ties a retired source to its copy."""
 PAGE_ROWS: Final = 1_000
@@ -62,7 +62,6 @@ class Transfer:
                 table.drop(self.target, checkfirst=True)
             prepare(self.target)
             without_timeouts(self.target)
-            additions.create_missing(self.target)
             self.target.execute(schema.AUTHORITY.delete())
             done, total = 0, 2 * sum(_count(self.source, table) for table in TABLES)
             for table in TABLES:

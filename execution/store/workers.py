@@ -11,7 +11,7 @@ from typing import Final
 from sqlalchemy import Connection, delete, func, insert, select
 
 from execution.core.events import canonical
-from execution.store.additions import WORKERS
+from execution.store.schema import WORKERS
 
 LIVE_MS: Final = 30_000
 """A worker is listed for this long after its last heartbeat."""
