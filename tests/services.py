@@ -45,13 +45,7 @@ SLUG_SUFFIX: Final = r"(-\d+)?(__trashed(-\d+)?)?"  # what WordPress appends for
 SYSTEM_PATH: Final = f"{os.environ.get('PATH', '')}:/usr/sbin:/sbin"
 PROGRAMS: Final = ("mariadbd", "mariadb", "mariadb-install-db", "nginx", "php8.2", "php-fpm8.2", "curl")
 DB_OWNER: Final = pwd.getpwuid(os.geteuid()).pw_name  # the account that the database lets in by its socket
-WORDPRESS_SOURCE: Final = Path("/usr/share/wordpress/wp-load.php")
-
-
-THEME: Final = """\
-<!doctype html><title><?php wp_title(); ?></title><?php wp_head(); ?>
-<?php while (have_posts()) { the_post(); the_title('<h1>', '</h1>'); the_content(); }
-"""
+CACHES: Final = (Path("/var/cache"), Path(os.environ.get("XDG_CACHE_HOME") or Path.home() / ".cache"))
 
 
 class ServiceDidNotStart(RuntimeError):
@@ -61,7 +55,8 @@ class ServiceDidNotStart(RuntimeError):
 def missing_services() -> tuple[str, ...]:
     """What `make services` would install: names of absent programs, empty when all is there."""
     absent = [name for name in PROGRAMS if shutil.which(name, path=SYSTEM_PATH) is None]
-    return (*absent, *(() if WORDPRESS_SOURCE.exists() else ("wordpress",)))
+    downloaded = any((cache / "remit/wordpress-trixie").is_dir() for cache in CACHES)
+    return (*absent, *(() if downloaded else ("wordpress",)))
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -215,14 +210,6 @@ class WordPress:
         fresh = armed.with_suffix(".new")
         fresh.write_text(json.dumps({"before_s": before_s, "after_s": after_s, "die": die}))
         fresh.rename(armed)
-
-    def with_theme(self) -> None:
-        """The distribution's WordPress comes without a theme, and shows readers nothing: it gets the plainest one."""
-        ((name,),) = self.sql("SELECT option_value FROM wp_options WHERE option_name = 'template'")
-        theme = self.directory / "site/wp-content/themes" / name
-        theme.mkdir(parents=True, exist_ok=True)
-        (theme / "style.css").write_text("/* Theme Name: Plain */")
-        (theme / "index.php").write_text(THEME)
 
     @contextlib.contextmanager
     def on_the_clock_of(self, zone: str) -> Iterator[None]:

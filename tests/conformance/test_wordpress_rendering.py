@@ -22,7 +22,6 @@ return all(wp.data.select('core/block-editor').getBlocks()).map(one => [one.name
 
 
 def publish(site, html, role="editor", title="Rendering"):
-    site.with_theme()
     fields = {"title": escape_text(title), "content": html, "status": "publish", "slug": fresh_name()}
     response = site.rest("POST", "/wp/v2/posts", fields, role=role)
     assert response.status == 201, response

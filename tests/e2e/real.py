@@ -160,7 +160,6 @@ def real_home(
     config.write_text("\n".join([kept, *sites, parts]))
     customer = f"sqlite:///{home.customer_database}"
     SqlPublications(customer).create_table()
-    site.with_theme()
     for name, secret in (("site.password", editor.application_password), ("publications.url", customer)):
         file = home.path / "secrets" / name
         file.touch(mode=0o600)

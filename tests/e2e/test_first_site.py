@@ -145,7 +145,6 @@ def is_listening(url):
 
 
 def test_three_commands_lead_to_an_agent_that_publishes_and_keeps_working(tmp_path, wordpress):
-    wordpress.with_theme()
     editor, title, home = wordpress.users["editor"], fresh_name(), Home(tmp_path / "remit-home")
     remit, out, log = installed_wheel(tmp_path / "venv"), tmp_path / "out", tmp_path / "log"
     shell = {"cwd": tmp_path, "env": {"HOME": str(tmp_path), "PATH": os.defpath}, "text": True}

@@ -96,7 +96,6 @@ class Blog:
 
 @pytest.fixture
 async def blog(world, wordpress):
-    wordpress.with_theme()
     async with contextlib.AsyncExitStack() as stack:
         made = Blog(world, wordpress, stack)
         await made.connect()

@@ -1,11 +1,12 @@
 #!/usr/bin/env bash
-# Installs the servers that the test beds start from Debian's packages, and a locked GitHub emulator into a cache folder.
+# Installs the servers that the test beds start from Debian's packages, and WordPress and a locked GitHub emulator into
+# a cache folder.
 # Nothing is left running: the test beds start private instances of their own on loopback.
 # Idempotent. The packages need root; anybody else is told the one line to run.
 set -euo pipefail
 
 PACKAGES=(
-  wordpress php8.2-cli php8.2-fpm php8.2-mysql php8.2-xml php8.2-mbstring php8.2-curl
+  php8.2-gd php8.2-cli php8.2-fpm php8.2-mysql php8.2-xml php8.2-mbstring php8.2-curl
   mariadb-server nginx-light curl
   postgresql pgbouncer nats-server haproxy libfaketime
   chromium chromium-driver
@@ -70,4 +71,5 @@ emulator() {
 
 command -v dpkg-query >/dev/null || { echo "services: only Debian and its relatives are supported" >&2; exit 1; }
 packages
+"$(dirname "$0")/wordpress_download.sh"
 emulator

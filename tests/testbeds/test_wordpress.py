@@ -67,6 +67,11 @@ def test_the_count_includes_duplicates_and_trashed_posts_of_a_slug(wordpress: Wo
     assert wordpress.count_posts("bed-two", status="trash") == 1
 
 
+def test_the_site_uses_the_default_block_theme(wordpress: WordPress) -> None:
+    (theme,) = wordpress.rest("GET", "/wp/v2/themes?status=active").body
+    assert (theme["stylesheet"], theme["is_block_theme"]) == ("twentytwentyfive", True)
+
+
 def test_a_person_can_edit_a_post(wordpress: WordPress) -> None:
     created = wordpress.rest("POST", "/wp/v2/posts", {"title": "before", "slug": "bed-three", "status": "draft"})
     wordpress.edit_as_human(created.body["id"], title="after")

@@ -1,5 +1,5 @@
 #!/usr/bin/env bash
-# A real WordPress (Debian's package) with a private MariaDB, behind nginx and php-fpm with real limits, on loopback:
+# A real WordPress (see wordpress_download.sh) with a private MariaDB, behind nginx and php-fpm with real limits, on loopback:
 #   H  seconds after which nginx drops a request that is not complete (client_header_timeout, client_body_timeout)
 #   M  seconds after which php-fpm kills a request (request_terminate_timeout); nginx waits longer, so nothing runs on unseen
 #   at most 8 requests wait for a worker; more are refused, never queued unseen
@@ -60,10 +60,11 @@ start_database() { # socket only, no TCP
     CREATE USER wp@localhost IDENTIFIED BY 'wp'; GRANT ALL ON wp.* TO wp@localhost;"
 }
 
-copy_site() { # a private copy, Debian's symbolic links followed, with a configuration of its own
+copy_site() { # a private copy with a configuration of its own
   mkdir -p "$SITE"
-  cp -rL /usr/share/wordpress/. "$SITE/" 2>/dev/null || true # dangling links of optional packages
-  test -f "$SITE/wp-load.php"
+  local source=/var/cache/remit/wordpress-trixie
+  [ -d "$source" ] || source=${XDG_CACHE_HOME:-$HOME/.cache}/remit/wordpress-trixie
+  cp -r "$source/." "$SITE/"
   rm -f "$SITE/.htaccess" "$SITE/wp-config.php"
   mkdir -p "$SITE/wp-content/uploads" "$SITE/wp-content/mu-plugins"
   cp "$HERE/mu-next-write.php" "$SITE/wp-content/mu-plugins/"
