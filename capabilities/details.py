@@ -22,6 +22,7 @@ DETAILS_MAX: Final = 8
 """The maximum number of entries in a token. A group of intents is one entry."""
 RESOURCES_MAX: Final = 16
 LIMIT_MAX: Final = 1_000_000_000
+SCHEDULE_S_MAX: Final = 366 * 86_400
 APPROVERS_MAX: Final = 3
 """The maximum number of approvers that a proposal can require."""
 RULE_OR_HUMAN: Final = "rule_or_human"
@@ -31,6 +32,7 @@ _MEMBERS: Final = frozenset({"type", "locations", "actions", "resources", "limit
 _WRITE_LIMITS: Final = frozenset({"max_uses", "max_bytes", "max_open_commands"})
 _QUERY_LIMITS: Final = frozenset({"max_uses"})
 _CONSTRAINTS: Final = frozenset({"approval", "effect_not_after", "repeat"})
+_PUBLISH_CONSTRAINTS: Final = _CONSTRAINTS | {"schedule_not_after", "unpublish"}
 
 
 class Intent(StrEnum):
@@ -108,12 +110,16 @@ class Constraints:
 
     0 approvals means that the token demands none; policy may still demand some.
     `allow_rules`: an approval rule may approve instead. It requires `approvals` to be 1.
+    Two apply only to publishing. `schedule_not_after_s` is the latest `publish_at`, for which the approval carries the
+    authority past `effect_not_after_s`. `unpublish` allows proposals to take a post down.
     """
 
     approvals: int = 0
     effect_not_after_s: int | None = None
     repeat: bool = False
     allow_rules: bool = False
+    schedule_not_after_s: int | None = None
+    unpublish: bool = False
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -213,19 +219,28 @@ def _parse_limits(value: JsonValue, intent: IntentName) -> Limits:
 
 
 def _parse_constraints(value: JsonValue, intent: IntentName) -> Constraints:
-    allowed = frozenset[str]() if intent is Intent.QUERY else _CONSTRAINTS
+    writes = _PUBLISH_CONSTRAINTS if intent is Intent.PUBLISH else _CONSTRAINTS
+    allowed = frozenset[str]() if intent is Intent.QUERY else writes
     members = _closed(value, required=frozenset(), allowed=allowed, field="constraints")
-    until, repeat = members.get("effect_not_after"), members.get("repeat", False)
-    if type(repeat) is not bool:
-        _refuse("repeat")
     return Constraints(
         approvals=_parse_approval(members["approval"]) if "approval" in members else 0,
-        effect_not_after_s=_bounded(until, 1, strict_json.INTEGER_MAX, "effect_not_after")
-        if "effect_not_after" in members
-        else None,
-        repeat=repeat,
+        effect_not_after_s=_optional_time(members, "effect_not_after"),
+        schedule_not_after_s=_optional_time(members, "schedule_not_after"),
+        repeat=_flag(members, "repeat"),
+        unpublish=_flag(members, "unpublish"),
         allow_rules=members.get("approval") == RULE_OR_HUMAN,
     )
+
+
+def _optional_time(members: dict[str, JsonValue], name: str) -> int | None:
+    return _bounded(members[name], 1, strict_json.INTEGER_MAX, name) if name in members else None
+
+
+def _flag(members: dict[str, JsonValue], name: str) -> bool:
+    value = members.get(name, False)
+    if type(value) is not bool:
+        _refuse(name)
+    return value
 
 
 def _parse_approval(value: JsonValue) -> int:
@@ -268,6 +283,10 @@ def _constraints_json(constraints: Constraints) -> dict[str, JsonValue]:
         members["effect_not_after"] = constraints.effect_not_after_s
     if constraints.repeat:
         members["repeat"] = True
+    if constraints.schedule_not_after_s is not None:
+        members["schedule_not_after"] = constraints.schedule_not_after_s
+    if constraints.unpublish:
+        members["unpublish"] = True
     return members
 
 

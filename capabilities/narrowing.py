@@ -41,12 +41,15 @@ def _permission(widest: TokenRequest, detail: AuthorizationDetail) -> Permission
 
 def _limited(request: TokenRequest, writes: list[AuthorizationDetail]) -> TokenRequest:
     """Apply one set of limits to all intents in the token."""
-    limits, constraints = writes[0].limits, writes[0].constraints
-    if any((detail.limits, detail.constraints) != (limits, constraints) for detail in writes):
+    first = next((detail for detail in writes if detail.intent is Intent.PUBLISH), writes[0])
+    limits, constraints = first.limits, first.constraints
+    shared = replace(constraints, schedule_not_after_s=None, unpublish=False)
+    if any((detail.limits, detail.constraints) != (limits, shared) for detail in writes if detail is not first):
         raise IssueError(IssueCode.INVALID_REQUEST, field=_FIELD)
     assert limits.max_bytes is not None, "a detail that proposes names it"
     assert limits.max_open_commands is not None, "a detail that proposes names it"
     until = constraints.effect_not_after_s
+    latest = constraints.schedule_not_after_s
     within = (
         limits.max_uses <= request.uses
         and limits.max_bytes <= request.content_bytes_max
@@ -54,6 +57,8 @@ def _limited(request: TokenRequest, writes: list[AuthorizationDetail]) -> TokenR
         and constraints.approvals >= request.approvals
         and constraints.repeat <= request.repeat
         and constraints.allow_rules <= request.allow_rules
+        and constraints.unpublish <= request.unpublish
+        and (request.effect_not_after_s is None or (latest or 0) <= (request.schedule_not_after_s or 0))
         and (request.effect_not_after_s is None or (until is not None and until <= request.effect_not_after_s))
     )
     if not within:
@@ -65,6 +70,8 @@ def _limited(request: TokenRequest, writes: list[AuthorizationDetail]) -> TokenR
         open_commands_max=limits.max_open_commands,
         approvals=constraints.approvals,
         effect_not_after_s=until,
+        schedule_not_after_s=latest,
+        unpublish=constraints.unpublish,
         repeat=constraints.repeat,
         allow_rules=constraints.allow_rules,
     )

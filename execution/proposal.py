@@ -60,6 +60,7 @@ class Proposer:
     details: the authorization details, copied into the grant. The limits come from the matching detail.
     chain: the identities that the agent acts for. With `four_eyes`, none of them may approve.
     operator: `operator:NAME` if a person proposes without a token. `principal` still owns the proposal.
+    schedule_until_s: the latest time for which an approval may authorize a schedule beyond the grant.
     key_set: the digest of the public keys that verified the token.
     reads: the resources that the token may read.
     """
@@ -74,6 +75,7 @@ class Proposer:
     details: tuple[Mapping[str, Any], ...] = ()
     chain: tuple[str, ...] = ()
     grant_until_s: int | None = None
+    schedule_until_s: int | None = None
     max_uses: int | None = None
     max_open_commands: int | None = None
     may_repeat: bool = False

@@ -15,6 +15,7 @@ from typing import Any, Final
 
 from capabilities.revocation import RevocationEffect, RevocationScope
 from execution.admin import orphans as unclaimed
+from execution.core._schedules import request_deadline_ms
 from execution.core.apply import take_back, void_approvals
 from execution.core.command import Approval, Due, Review, Saga
 from execution.core.events import Fact
@@ -104,7 +105,7 @@ class Operations:
             approval = _decidable(saga)
             if approval.content_hash != content_hash:
                 raise OperationRefused("hash_differs", f"the current hash is {approval.content_hash}")
-            if approval.expires_at_ms <= draft.now_ms:
+            if request_deadline_ms(saga, approval) <= draft.now_ms:
                 raise OperationRefused("approval_expired")
             given = joined(approval, (operator, signature), saga, approvers)
             if isinstance(given, str):

@@ -3,11 +3,12 @@
 from __future__ import annotations
 
 import hashlib
-from dataclasses import dataclass
+from dataclasses import asdict, dataclass
 from typing import Any, Final
 
 from capabilities.token import EFFECT_S_MAX
 from execution.catalog import Intent, Plan, Previous
+from execution.core._schedules import PARAMETER, LongSchedule
 from execution.core.command import Command, Saga, evolved, params_of
 from execution.core.definition import Step
 from execution.core.events import Fact, canonical
@@ -84,6 +85,8 @@ def _root(incoming: PlannedProposal, key: BusinessKey, policy: str, now: int, id
         "of_generation": proposal.generation,
         "four_eyes": proposer.four_eyes,
     }
+    if (schedule := long_schedule(incoming, now)) is not None:
+        params[PARAMETER] = asdict(schedule)
     return Command(
         command_id=command_id,
         root_id=command_id,
@@ -113,7 +116,7 @@ def _root(incoming: PlannedProposal, key: BusinessKey, policy: str, now: int, id
         state=State.RECEIVED,
         phase=Phase.PRE_PIVOT,
         created_at_ms=now,
-        deadline_at_ms=incoming.windows.later(now, intent.definition.deadline_s),
+        deadline_at_ms=incoming.windows.later(max(now, plan.not_before_ms or 0), intent.definition.deadline_s),
         not_before_ms=plan.not_before_ms,
         next_check_at_ms=now,
         repeat_of=proposal.repeat_of,
@@ -155,6 +158,17 @@ def grant_until_ms(incoming: PlannedProposal, now: int) -> int:
     if incoming.proposer.grant_until_s:
         return incoming.proposer.grant_until_s * 1000
     return min(incoming.windows.later(now, GRANT_S_DEFAULT), now + EFFECT_S_MAX * 1000)
+
+
+def long_schedule(incoming: PlannedProposal, now: int) -> LongSchedule | None:
+    """Return the terms on which the approval authorizes a schedule, if the proposer may use them.
+
+    The steps get as long after the scheduled time as the grant gives them after the proposal.
+    """
+    scheduled, grant_ms = incoming.plan.not_before_ms or 0, grant_until_ms(incoming, now)
+    if not now < scheduled <= (incoming.proposer.schedule_until_s or 0) * 1000:
+        return None
+    return LongSchedule(approve_by_ms=grant_ms, until_ms=incoming.windows.later(scheduled, (grant_ms - now) // 1000))
 
 
 def grant_of(root: Command, incoming: PlannedProposal, policy: str, now: int) -> authority.Grant:

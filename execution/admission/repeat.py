@@ -10,6 +10,7 @@ from __future__ import annotations
 import json
 from typing import Any, Final
 
+from capabilities.details import SCHEDULE_S_MAX
 from execution.catalog import Catalog
 from execution.core.command import Command, Saga
 from execution.core.verdicts import PERSON
@@ -74,6 +75,7 @@ def proposer_for(
         decision_id=decision_id,
         chain=chain,
         grant_until_s=now_ms // 1000 + GRANT_S,
+        schedule_until_s=now_ms // 1000 + SCHEDULE_S_MAX,
         operator=operator,
         four_eyes=four_eyes,
         approvals_required=approvals,

@@ -11,6 +11,7 @@ from dataclasses import replace
 from typing import Any, Final
 
 from execution.core import nested
+from execution.core._schedules import request_deadline_ms
 from execution.core.apply import gate_of, landed_receipt, pace_of
 from execution.core.command import Command, Saga
 from execution.core.compensation import abandon, remove, unwind, unwind_children
@@ -304,14 +305,15 @@ def _await_approval(draft: UnitOfWork, command_id: str, at: DecisionContext) -> 
         if row.kind is Kind.GATE:
             draft.move(command_id, Trigger.SUCCEEDED, {"approval_id": approval.approval_id})
         return Wait(until_ms=at.now_ms)
-    if approval.expires_at_ms <= at.now_ms:
+    deadline_ms = request_deadline_ms(draft.saga, approval)
+    if deadline_ms <= at.now_ms:
         draft.put_approval(replace(approval, state=ApprovalState.EXPIRED, decided_at_ms=at.now_ms))
         draft.note(command_id, Fact.APPROVAL_EXPIRED, {"approval_id": approval.approval_id})
         if not pivot_done(draft.saga):
             draft.set(draft.root.command_id, ending="approval_expired")
         return Wait(until_ms=at.now_ms)
     draft.block(Blocker.AWAITING_APPROVAL)
-    return Wait(until_ms=approval.expires_at_ms)
+    return Wait(until_ms=deadline_ms)
 
 
 def _complete(draft: UnitOfWork, at: DecisionContext) -> Next:

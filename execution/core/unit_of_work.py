@@ -53,6 +53,7 @@ class Fence:
     spacing: the site's publication slot that must be free, if any.
     authorization: replaces a grant that lapsed, was revoked or was issued under another policy.
     ruled: an operator's ruling authorizes the attempt, so no grant is needed.
+    approved_until_ms: a signed schedule extends the grant until this time.
     remembered: scopes that are in force regardless of what is stored.
     """
 
@@ -69,6 +70,7 @@ class Fence:
     authorization: Authorization | None = None
     ruled: bool = False
     remembered: frozenset[str] = frozenset()
+    approved_until_ms: int = 0
     plan_hash: str | None = None
     """What the approval must match instead of `request_digest`, if it binds the plan (`ApprovalGate.covers`)."""
 

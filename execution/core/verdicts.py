@@ -87,6 +87,18 @@ _ASKS_ABOUT: Final[Mapping[tuple[ReviewKind, str], str]] = MappingProxyType(
             "An earlier request for step {step} may still complete, for example after a restore from backup. "
             "Stop any old Remit process that could have sent it, then continue."
         ),
+        (ReviewKind.LATE_FACT, "schedule_approval_invalid"): (
+            "The scheduled article will not be published, because its approver or their key was removed. Withdraw the "
+            "approval and approve it again, then acknowledge."
+        ),
+        (ReviewKind.LATE_FACT, "schedule_policy_changed"): (
+            "The scheduled article will not be published, because the configuration changed after it was approved. "
+            "Run `remit reauthorize` for the command and approve it again, then acknowledge."
+        ),
+        (ReviewKind.LATE_FACT, "schedule_target_changed"): (
+            "The scheduled article will not be published, because its draft, post or URL changed in WordPress. Have "
+            "the agent propose it again for the same time, then acknowledge."
+        ),
         (ReviewKind.LATE_FACT, "approval_withdrawn"): (
             "An approval was withdrawn after the approved change had started. Decide whether to keep the "
             "change. To unpublish an article, use `remit withdraw`."

@@ -44,6 +44,7 @@ from execution.engine.leased_saga import LeasedSaga, LeaseLost, WorkerContext
 from execution.engine.reauthorization import authorized
 from execution.engine.rule_approval import verify_rule_approval
 from execution.engine.rulings import check_removal
+from execution.policy._schedules import approved_until_ms
 from execution.policy.approvers import check_approval
 from execution.policy.fence import fence_for, has_waited
 from execution.ports import Clock, Ports
@@ -317,6 +318,8 @@ def _write_ahead(
     _check_time(drive, draft, attempt, word)
     now_ms = max(draft.now_ms, attempt.fenced_at_ms)  # a clock set back must not revive an expired grant
     draft.fence = fence_for(draft.saga, row, drive.definition, attempt, now_ms, policy_hash, spacing_s, word)
+    if until_ms := approved_until_ms(draft.saga, drive.env.approvers):
+        draft.fence = replace(draft.fence, approved_until_ms=until_ms)
     if remembered := drive.env.restraints.among(draft.fence.scopes):
         draft.fence = replace(draft.fence, remembered=remembered)
     least = drive.env.catalog.least(draft.root)

@@ -24,6 +24,7 @@ from execution.core.unit_of_work import UnitOfWork
 from execution.engine.conflict_diff import TEXT_BYTES_MAX, compared
 from execution.engine.leased_saga import LeasedSaga
 from execution.engine.rule_approval import request_approval
+from execution.policy._schedules import signed_terms
 from execution.policy.approvers import invalid, needed, taken_back
 from execution.store import artifacts
 from execution.store.errors import FenceRefused, Refusal
@@ -163,6 +164,7 @@ def _new_request(drive: LeasedSaga, command_id: str, subject: Mapping[str, Any],
     text = canonical(
         {
             **subject,
+            **signed_terms(root),
             "command_id": root.command_id,
             "request_digest": digest,
             "approvals": max(needed(drive.saga), drive.env.catalog.least(root).people),

@@ -13,6 +13,7 @@ from collections.abc import Callable, Collection, Iterator
 from contextlib import suppress
 from typing import Final, assert_never
 
+from execution.core._schedules import request_deadline_ms
 from execution.core.apply import landed_receipt
 from execution.core.command import Command, Saga
 from execution.core.events import Fact
@@ -48,6 +49,7 @@ from execution.engine.reauthorization import (
 from execution.engine.reconciliation import reconcile, verify, watch
 from execution.engine.rulings import apply_ruling
 from execution.engine.throttle import SystemPaused
+from execution.policy._schedules import approved_until_ms
 from execution.policy.fence import scopes_of
 from execution.store import authority
 from execution.store.connection import Connection
@@ -264,7 +266,10 @@ async def _poll_blockers(env: WorkerContext, saga: Saga) -> bool:
     systems = {row.target_system for row in saga.members if not row.is_terminal}
     scopes = tuple(sorted({scope for system in systems for scope in scopes_of(root, system)}))
     policy = env.catalog.policy_hash(root)
-    hit, lapsed, given = await env.store.hot(lambda conn: _load_blockers(conn, root.command_id, scopes, policy, now))
+    approved_ms = approved_until_ms(saga, env.approvers)
+    hit, lapsed, given = await env.store.hot(
+        lambda conn: _load_blockers(conn, root.command_id, scopes, policy, now, approved_ms)
+    )
     signed = bool(given.acts) and any(_is_signed_for(env, saga, row, given) for row in saga.members)
     held = any(scope.startswith(FREEZING if signed else HOLDING) for scope in hit)
     lapsed = lapsed and not signed
@@ -302,7 +307,7 @@ def _due_times(env: WorkerContext, saga: Saga, now_ms: int) -> Iterator[int]:
         yield saga.root.deadline_at_ms
     asked = saga.approval_pending_or_given()
     if asked is not None and asked.state is ApprovalState.PENDING:
-        yield asked.expires_at_ms
+        yield request_deadline_ms(saga, asked)
 
 
 def _is_signed_for(env: WorkerContext, saga: Saga, row: Command, given: SignedAuthorizations) -> bool:
@@ -313,12 +318,14 @@ def _is_signed_for(env: WorkerContext, saga: Saga, row: Command, given: SignedAu
 
 
 def _load_blockers(
-    conn: Connection, root_id: str, scopes: tuple[str, ...], policy: str, now_ms: int
+    conn: Connection, root_id: str, scopes: tuple[str, ...], policy: str, now_ms: int, approved_ms: int
 ) -> tuple[tuple[str, ...], bool, SignedAuthorizations]:
     """Return the active restrictions, whether the grant is invalid, and the operators' authorizations."""
     grant = authority.find_grant(conn, root_id)
     given = load_authorizations(conn, root_id, now_ms)
-    lapsed = grant is None or grant.grant_until_ms <= given.now_ms or grant.policy_hash not in ("", policy)
+    lapsed = (
+        grant is None or max(grant.grant_until_ms, approved_ms) <= given.now_ms or grant.policy_hash not in ("", policy)
+    )
     return authority.in_force(conn, scopes), lapsed, given
 
 

@@ -246,6 +246,8 @@ class Filter:
     blocked: bool = False
     unfinished: bool = False
     since_ms: int | None = None
+    scheduled: bool | None = None
+    """Whether the command is approved and waits for its scheduled time."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -418,6 +420,9 @@ def _conditions(wanted: Filter) -> list[ColumnElement[bool]]:
         conditions.append(C.blockers != "")
     if wanted.unfinished:
         conditions.append(UNFINISHED)
+    if wanted.scheduled is not None:
+        scheduled = and_(C.not_before_ms.is_not(None), C.blockers.contains(Blocker.SCHEDULED.value))
+        conditions.append(scheduled if wanted.scheduled else ~scheduled)
     if wanted.since_ms is not None:
         conditions.append(C.created_at_ms >= wanted.since_ms)
     return conditions

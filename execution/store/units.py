@@ -131,6 +131,8 @@ def _verdict(fence: Fence, facts: _Facts) -> FenceRefused | None:
         return _approval_verdict(fence, facts)
     if judged_by not in ("", fence.policy_hash):
         return FenceRefused(Refusal.POLICY_CHANGED)
+    if until_ms:  # an approval extends a grant, but cannot replace a missing one
+        until_ms = max(until_ms, fence.approved_until_ms)
     if not fence.finish_only and until_ms <= max(fence.now_ms, facts.high_ms):
         return FenceRefused(Refusal.GRANT_LAPSED)
     return _approval_verdict(fence, facts)

@@ -8,6 +8,7 @@ enforces both limits and the worker verifies the signatures of renewals.
 import json
 from typing import Any
 
+from execution.core._schedules import long_schedule_of, request_deadline_ms
 from execution.core.command import Approval, Saga
 from execution.core.states import EffectClass
 from execution.policy.signed_acts import REAUTHORIZE
@@ -25,6 +26,8 @@ def renewals(conn: Connection, saga: Saga) -> list[dict[str, Any]]:
 
 def approve_by_ms(conn: Connection, saga: Saga, approval: Approval) -> int:
     """Return the latest time at which an approval is enough for the command to proceed."""
+    if long_schedule_of(saga.root) is not None:
+        return request_deadline_ms(saga, approval)
     grant = authority.find_grant(conn, saga.root.command_id)
     renewed: list[int] = [terms["until_ms"] for terms in renewals(conn, saga)]
     return min(approval.expires_at_ms, max([grant.grant_until_ms if grant else 0, *renewed]))

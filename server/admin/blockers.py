@@ -1,5 +1,6 @@
 """Explains what, apart from approval, keeps a command from running, and how to clear it."""
 
+from execution.core._schedules import long_schedule_of
 from execution.core.command import Saga
 from execution.policy.fence import scopes_of
 from execution.store import authority
@@ -29,7 +30,8 @@ async def authorization_problem(at: Installation, saga: Saga) -> str | None:
         if any(not scope.startswith(FREEZING) for scope in authority.in_force(conn, scopes_of(root, None))):
             return "This command's authorization was revoked (see `remit freeze ls`)."
         grant = authority.find_grant(conn, root.command_id)
-        if grant is None or grant.grant_until_ms <= now_ms:
+        schedule = long_schedule_of(root)
+        if grant is None or (schedule.until_ms if schedule else grant.grant_until_ms) <= now_ms:
             return "This command's authorization has expired."
         if grant.policy_hash not in ("", policy):
             return "The configuration changed after this command was accepted."

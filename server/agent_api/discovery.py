@@ -33,7 +33,7 @@ from server.configuration.settings import Settings
 
 PAGE: Final = 10
 SCANNED_PAGES_MAX: Final = 10
-_ONE_TIME: Final = frozenset({"notify", "publish_at", "take_over", "base_version"})
+_ONE_TIME: Final = frozenset({"notify", "publish_at", "replace_scheduled", "take_over", "base_version"})
 """Arguments that an edit of a published article must not repeat."""
 
 
@@ -105,13 +105,14 @@ class Discovery:
         return found, False
 
     async def _limits(self, detail: AuthorizationDetail, capability: Capability) -> ToolLimits:
+        latest_s = max(detail.constraints.effect_not_after_s or 0, detail.constraints.schedule_not_after_s or 0)
         return ToolLimits(
             tool=detail.intent.action,
             objects=[resource.partition("/")[2] for resource in detail.resources],
             proposals_left=await self.gateway.records.uses_left(capability.claims, detail.limits.max_uses),
             max_open_commands=detail.limits.max_open_commands,
             max_content_bytes=detail.limits.max_bytes,
-            authorized_until=moment((detail.constraints.effect_not_after_s or 0) * 1000 or None),
+            authorized_until=moment(latest_s * 1000 or None),
             may_repeat=detail.constraints.repeat,
         )
 

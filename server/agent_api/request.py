@@ -27,7 +27,7 @@ MEDIA_TYPES: Final = {
     "text": "text/plain",
 }
 _VOLATILE: Final = frozenset({"version", "content", "payload_ref", "wait_seconds", "preview", "repeat_of"})
-_OMITTED_DEFAULTS: Final = {"take_over": False}
+_OMITTED_DEFAULTS: Final = {"take_over": False, "replace_scheduled": False}
 """Left out of the fingerprint, so that proposals stored without these arguments still deduplicate."""
 
 

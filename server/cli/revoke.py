@@ -8,6 +8,7 @@ from typing import TYPE_CHECKING, Annotated, Final
 import typer
 
 from capabilities.revocation import RevocationKind
+from execution.core._schedules import long_schedule_of
 from server.cli.freeze import said_before
 from server.cli.options import (
     HomeOption,
@@ -120,7 +121,8 @@ def reauthorize(
     """Renew a command's expired authorization.
 
     Authorizes each remaining step once. Also use it after a policy change, or to let one command continue after its
-    token or key was revoked. Freezes still apply, and a later revocation cancels the renewal.
+    token or key was revoked. Freezes still apply, and a later revocation cancels the renewal. For a scheduled article,
+    --for counts from the scheduled time.
     """
     from execution.admission.repeat import GRANT_S
     from execution.engine.reauthorization import steps_left, words
@@ -143,7 +145,8 @@ def reauthorize(
                 "definition_unknown", f"This version of Remit does not support the workflow of {command}.", fix
             )
         steps = steps_left(saga, definition)
-        until_ms, policy = at.clock.now_ms() + seconds * 1000, at.catalog.policy_hash(root)
+        scheduled_ms = (root.not_before_ms or 0) if long_schedule_of(root) else 0
+        until_ms, policy = max(at.clock.now_ms(), scheduled_ms) + seconds * 1000, at.catalog.policy_hash(root)
         bound = words(root, steps, policy_hash=policy, until_ms=until_ms, reason=reason, in_window=in_window)
         given = [await who.signed(root.command_id, **each) for each in bound]
         async with operating():

@@ -95,6 +95,7 @@ _TEMPLATES.filters |= {
     "clock": wording.clock,
     "ago": wording.ago,
     "kind": wording.kind,
+    "review_title": wording.review_title,
     "time": wording.time,
     "took": wording.took,
 }

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import json
 import re
 import unicodedata
 from collections.abc import Mapping
@@ -12,7 +13,8 @@ from typing import Final
 
 from markupsafe import Markup, escape
 
-from execution.core.states import Because
+from execution.core.command import Review
+from execution.core.states import Because, ReviewKind
 from execution.core.verdicts import only_page_differs
 from execution.proposal import CommandView
 from execution.text.invisible_chars import visible
@@ -96,6 +98,9 @@ _TITLES_BY_CAUSE: Final = {
     ("LATE_FACT", "quiescence_unknown"): "An earlier request may still complete",
     ("LATE_FACT", "approval_withdrawn"): "Approval withdrawn after the change started",
     ("STUCK", "too_late"): "Scheduled time was missed",
+    ("LATE_FACT", "schedule_approval_invalid"): "Scheduled article needs a new approval",
+    ("LATE_FACT", "schedule_policy_changed"): "Scheduled article needs reauthorization",
+    ("LATE_FACT", "schedule_target_changed"): "Scheduled article was changed in WordPress",
 }
 _RECOMMENDED: Final = {
     ("OUTCOME_UNKNOWN", "absent"): "Look for the change in the target system. Choose Present if it is there. If you "
@@ -132,6 +137,13 @@ def link(address: str | None) -> Markup:
 def kind(name: str, cause: str = "") -> str:
     """Return a review's title."""
     return _TITLES_BY_CAUSE.get((name, cause)) or KINDS.get(name, step(name))
+
+
+def review_title(review: Review) -> str:
+    """Return the title that fits the review's facts."""
+    if review.kind is ReviewKind.DRIFT and only_page_differs(json.loads(review.facts)):
+        return "Public page does not show the article correctly"
+    return kind(review.kind, review.cause)
 
 
 def review_summary(case: Case) -> tuple[str, str]:

@@ -1,0 +1,41 @@
+"""Schedules that outlast the command's grant.
+
+A grant lasts a week at most. If the token allows a later `publish_at`, the approval carries the authority from there
+on. It must be given before the grant ends, and the signed subject states until when the remaining steps may run.
+"""
+
+from __future__ import annotations
+
+from dataclasses import dataclass
+from typing import Final
+
+from execution.core.command import Approval, Command, Saga, params_of
+from execution.core.states import Kind, State
+
+PARAMETER: Final = "schedule"
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class LongSchedule:
+    """`approve_by_ms` is the end of the grant, and `until_ms` the end of the authority that the approver signs."""
+
+    approve_by_ms: int
+    until_ms: int
+
+
+def long_schedule_of(root: Command) -> LongSchedule | None:
+    """Return the terms that admission stored, or None if the grant alone authorizes the command."""
+    stored = params_of(root.params or "{}").get(PARAMETER)
+    return None if stored is None else LongSchedule(**stored)
+
+
+def request_deadline_ms(saga: Saga, approval: Approval) -> int:
+    """Return when a pending approval request expires.
+
+    Only the first approval is bound to the grant. If it is withdrawn or becomes void, it can be given again later.
+    """
+    schedule = long_schedule_of(saga.root)
+    asking = saga.member(approval.command_id)
+    if schedule is None or asking.kind is not Kind.GATE or asking.state is State.SUCCESS:
+        return approval.expires_at_ms
+    return min(approval.expires_at_ms, schedule.approve_by_ms)
