@@ -77,6 +77,7 @@ class DecisionRecord:
     spent: Budget
     queries: tuple[QueryScope, ...] = ()
     closed_at_s: int | None = None
+    reads: tuple[str, ...] = ()
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -101,6 +102,7 @@ class TokenRequest:
     repeat: bool = False
     allow_rules: bool = False
     repeatable: tuple[str, ...] = ()
+    reads: tuple[str, ...] = ()
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -135,6 +137,7 @@ class Issuer:
             tenant=self.tenant,
             dec=decision.dec,
             details=_details(decision, request, self.audience),
+            reads=request.reads,
         )
         for grouped in (False, True):  # older gateways cannot read groups, so they are used only when needed
             payload = claims.encode(grouped=grouped)
@@ -174,6 +177,8 @@ def _check_decision(decision: DecisionRecord, request: TokenRequest, tenant: str
         raise IssueError(IssueCode.OUTSIDE_DECISION, field="permissions")
     if not all(_may_ask(wanted, decision) for wanted in request.queries):
         raise IssueError(IssueCode.OUTSIDE_DECISION, field="queries")
+    if not set(request.reads) <= set(decision.reads):
+        raise IssueError(IssueCode.OUTSIDE_DECISION, field="reads")
     uses = request.uses if request.permissions else 0  # the store counts a token's uses across all its intents
     if decision.spent.tokens >= decision.budget.tokens or decision.spent.uses + uses > decision.budget.uses:
         raise IssueError(IssueCode.BUDGET_EXHAUSTED)

@@ -15,6 +15,7 @@ from typing import Final, NoReturn
 
 from capabilities import strict_json
 from capabilities._grouped_details import group_details
+from capabilities._reads import read_details, split_reads
 from capabilities.details import DETAILS_MAX, AuthorizationDetail, Details, Intent, parse_details
 from capabilities.errors import ClockSkewError, CredentialCode, CredentialError
 from capabilities.identifiers import IdPrefix, is_id, is_principal
@@ -59,7 +60,7 @@ _CLAIMS: Final = frozenset(
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Claims:
-    """A token's claims. `iat`, `nbf` and `exp` are epoch seconds."""
+    """A token's claims. `iat`, `nbf` and `exp` are epoch seconds. `reads` lists what it may read."""
 
     iss: str
     sub: str
@@ -72,6 +73,7 @@ class Claims:
     tenant: str
     dec: str
     details: Details
+    reads: tuple[str, ...] = ()
 
     def encode(self, *, grouped: bool = False) -> bytes:
         """The payload that `parse_claims` reads back. Details are grouped on request, or if there are too many."""
@@ -91,7 +93,7 @@ class Claims:
                 "ver": TOKEN_VERSION,
                 "tenant": self.tenant,
                 "dec": self.dec,
-                "authorization_details": details,
+                "authorization_details": [*details, *read_details(self.reads, self.aud)],
             }
         )
 
@@ -140,6 +142,7 @@ def parse_claims(payload: bytes, *, issuer: str, audience: str, tenant: str, cus
     _require(members, "iss", issuer, CredentialCode.WRONG_ISSUER)
     _require(members, "aud", audience, CredentialCode.WRONG_AUDIENCE)
     _require(members, "tenant", tenant, CredentialCode.WRONG_TENANT)
+    details, reads = split_reads(members["authorization_details"], audience)
     claims = Claims(
         iss=issuer,
         aud=audience,
@@ -151,7 +154,8 @@ def parse_claims(payload: bytes, *, issuer: str, audience: str, tenant: str, cus
         exp=_date(members, "exp"),
         jti=_identifier(members, "jti", "tok"),
         dec=_identifier(members, "dec", "dec"),
-        details=parse_details(members["authorization_details"], location=audience, custom=custom),
+        details=parse_details(details, location=audience, custom=custom),
+        reads=reads,
     )
     _check_lifetime(claims)
     return claims

@@ -132,6 +132,8 @@ class Installation:
     def tools(self, wake: Callable[[Due], None] | None = None, stop: asyncio.Event | None = None) -> Tools:
         """Build the MCP tools. `wake` notifies a worker, and `stop` ends all waits."""
         from capabilities.details import grant_named
+        from execution.admission._reads import ReadQuotas
+        from server.agent_api._reads import Reads
         from server.agent_api.gateway import Gateway
         from server.agent_api.offers import offers_of
         from server.agent_api.preview import PlanPreview
@@ -149,7 +151,18 @@ class Installation:
             lists=frozenset(settings.notify),
             places={grant_named(name): places for name, places in settings.grants().items()},
         )
+        quotas = ReadQuotas(settings.limits.reads_per_hour, settings.limits.read_mib_per_hour * 2**20)
+        reads = Reads(
+            gateway=gateway,
+            store=self.store,
+            catalog=self.catalog,
+            clock=self.clock,
+            ids=self.ids,
+            quotas=quotas,
+            stop=stop,
+        )
         return Tools(
+            reads=reads,
             gateway=gateway,
             previewer=PlanPreview(intake, self.catalog),
             clock=self.clock,

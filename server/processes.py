@@ -187,6 +187,7 @@ async def _until_one_ends(tasks: list[asyncio.Task[None]], stop: asyncio.Event) 
 
 
 async def _work(at: Installation, stop: asyncio.Event, formatter: JsonFormatter, bus: Bus, grace_s: float) -> None:
+    from execution.api._read_runner import ReadRunner
     from server.doctor.clock import note as note_clocks
     from server.intents.ports import outside_of, secrets_of
     from server.jobs.presence import report_presence, share_intent_versions
@@ -199,6 +200,7 @@ async def _work(at: Installation, stop: asyncio.Event, formatter: JsonFormatter,
         if isinstance(bus, NetworkBus):
             bus.is_busy = worker.is_busy
         duties: dict[str, Duty] = {"tick": partial(tick_from_time_to_time, at)}
+        duties["reads"] = partial(ReadRunner(worker.env, outside.ports).run, stop)
         duties["presence"] = partial(report_presence, at, worker, stop)
         if at.config.uses_postgresql and at.config.settings.intent:
             duties["intent versions"] = partial(share_intent_versions, at)

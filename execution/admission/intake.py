@@ -20,6 +20,7 @@ from functools import partial
 from typing import Any, Final
 from weakref import WeakValueDictionary
 
+from execution.admission._reads import with_base
 from execution.admission._repeat_advice import ADVISED_CODES, add_advice, advice_for_duplicate
 from execution.admission.compat import Judged
 from execution.admission.history import History, history_of, standing_of
@@ -166,6 +167,7 @@ class Intake:
             raise IntakeRefused("payload_missing", field="payload_ref")
         else:
             proposal = await self._with_stored(proposal, intent.stored)
+            proposal = await with_base(self._store, proposal, proposer, self._clock.now_ms())
             plan = await self._run_planner(intent, proposal, sha256, previous, proposer.principal)
         return PlannedProposal(
             proposal=proposal,

@@ -10,6 +10,8 @@ from execution.ports import Ports
 
 DEFAULT_SCOPE: Final = "default"
 """The scope that a new decision grants unless the operator turns reads off."""
+UNPUBLISHED_SCOPE: Final = "unpublished"
+"""Adds what the public cannot see, such as drafts. An operator must ask for it."""
 RESULT_BYTES_MAX: Final = 1_048_576
 BASE_VERSION: Final = "base_version"
 BASE_PREFIX: Final = "read-"

@@ -36,10 +36,12 @@ from execution.core.identity import resource_name
 from execution.core.windows import Windows
 from execution.policy import signed_acts
 from execution.policy.approvers import Approvers
+from execution.ports._reads import DEFAULT_SCOPE
 from execution.store import authority
 from execution.store.acts import Act, about, find
 from execution.store.connection import Connection
 from execution.store.incarnation import judged_ms
+from server.admin._read_grants import as_listed, listed_reads, offered_reads, reads_within
 from server.agent_api.request import TARGETS, target_of
 from server.configuration.loader import ConfigError, load_config
 from server.configuration.roles import Verb
@@ -73,6 +75,7 @@ class Wanted:
     any_query: bool = False
     evidence: tuple[str, ...] = ()
     risk: RiskClass = RiskClass.MEDIUM
+    read_scopes: tuple[str, ...] = (DEFAULT_SCOPE,)
 
     @property
     def sites(self) -> tuple[str, ...]:
@@ -99,7 +102,9 @@ def decided(at: Installation, wanted: Wanted, *, by: str, tokens: int, uses: int
         tenant=at.tenant,
         opened_by=by,
         intents=canonical([intent.value for intent in wanted.intents]),
-        resources=canonical([*resources, *(patterns(at, wanted) if wanted.intents else ())]),
+        resources=canonical(
+            [*resources, *(patterns(at, wanted) if wanted.intents else ()), *as_listed(readable(at, wanted))]
+        ),
         evidence=canonical(list(wanted.evidence)),
         risk_class=wanted.risk.value,
         policy_hash=policy_hash(at.config),
@@ -128,6 +133,12 @@ def particulars(decision: authority.Decision) -> dict[str, Any]:
 def patterns(at: Installation, wanted: Wanted) -> tuple[str, ...]:
     """Return resource patterns, one per intent and place, because only the last segment may be a wildcard."""
     return tuple(pattern for intent in wanted.intents for pattern in _patterns(at.config.settings, wanted, intent))
+
+
+def readable(at: Installation, wanted: Wanted) -> tuple[str, ...]:
+    """Return the read resources that a new decision with this scope grants."""
+    resources = patterns(at, wanted)
+    return offered_reads(at.catalog, [permission_of(each, resources) for each in wanted.intents], wanted.read_scopes)
 
 
 def _patterns(settings: Settings, wanted: Wanted, intent: IntentName) -> list[str]:
@@ -224,6 +235,7 @@ def _record_of(decision: authority.Decision) -> DecisionRecord:
         budget=Budget(tokens=decision.tokens_max, uses=decision.uses_max),
         spent=Budget(tokens=decision.tokens_issued, uses=decision.uses),
         queries=queries,
+        reads=listed_reads(listed),
         closed_at_s=None if decision.closed_at_ms is None else decision.closed_at_ms // 1000,
     )
 
@@ -290,6 +302,7 @@ def renewal_request(
         client_id=client_id,
         permissions=permissions,
         queries=queries_of(decision),
+        reads=reads_within(decision.reads, permissions),
         ttl_s=ttl_s,
         uses=max(1, min(uses, uses_left)),
         open_commands_max=open_commands_max,

@@ -198,7 +198,7 @@ class QueryCommandStatus(Arguments):
         default="concise",
         description="detailed adds every step and warning; without an ID, the names and limits of your token.",
     )
-    cursor: Annotated[str, Field(max_length=30, pattern=r"^([0-9]+|cmd_[0-9a-z]{26})$")] | None = Field(
+    cursor: Annotated[str, Field(max_length=35, pattern=r"^([0-9]+|cmd_[0-9a-z]{26}(\.[0-9]+)?)$")] | None = Field(
         default=None, description="The cursor from the previous page. Repeat the other arguments."
     )
     wait_seconds: int = Field(

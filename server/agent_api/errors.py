@@ -41,6 +41,16 @@ _FIXES: Final[Mapping[str, str]] = MappingProxyType(
         "resource_not_granted": "The token does not cover this target. If you mistyped or guessed its name, correct "
         "it. Otherwise ask the user for a token that covers it; do not look for a workaround.",
         "query_not_granted": "The token does not allow status queries. " + _NOT_GRANTED,
+        "read_not_granted": "The token does not allow reading this system. Ask the user to run `remit up "
+        "--new-decision`, or to issue a token under a new decision that is not limited to single objects.",
+        "read_timeout": "The system did not answer the read in time. Retry shortly.",
+        "read_expired": "The result of a read is kept for one hour. Read it again.",
+        "base_expired": "`base_version` names no read that you made on this site in the last hour. Read the post "
+        "again with query_command_status and use the new `edit.arguments`.",
+        "no_worker": "No Remit worker is running, so nothing can be read. Ask the user to start it (`remit up`).",
+        "system_paused": "The system is unreachable or has asked Remit to wait. Retry later.",
+        "quota_reads": "Your hourly quota of reads is used up ([limits] in remit.toml). Retry after `retry_after_s` "
+        "seconds.",
         "repeat_not_granted": "The token does not allow `repeat_of`. Propose the next version instead, or ask the "
         "user for a token issued with `remit token issue --repeat`.",
         "limit_exceeded": "The content is too large. Shorten it to `limit` bytes, or ask the user for a token with a "
@@ -165,6 +175,8 @@ _RETRYABLE: Final = frozenset(
         "quota_open_commands",
         "quota_proposals",
         "quota_content",
+        "read_timeout",
+        "no_worker",
     }
 )
 

@@ -397,6 +397,7 @@ def proposer_of(capability: Capability, detail: AuthorizationDetail) -> Proposer
         token_id=claims.jti,
         key_id=capability.kid,
         key_set=capability.key_set,
+        reads=claims.reads,
         decision_id=claims.dec,
         details=tuple(item.to_json() for item in details),
         chain=(claims.sub, claims.client_id),

@@ -21,7 +21,7 @@ from server.agent_api.arguments import (
 from server.agent_api.custom_arguments import CustomArguments
 from server.agent_api.errors import GatewayRefused, from_intake
 from server.agent_api.request import provision_proposal, publish_proposal
-from server.agent_api.results import CommandList, CommandStatus, Preview, output_schema
+from server.agent_api.results import CommandList, CommandStatus, Preview, ReadResult, output_schema
 
 A = TypeVar("A", ProposePublish, ProposeProvisioning)
 
@@ -106,7 +106,7 @@ QUERY: Final = ToolText(
         'Example: {"command_id": "cmd_01kb9zq3m4n5p6q7r8s9t0v1w2", "wait_seconds": 10}'
     ),
     input_schema=input_schema(QueryCommandStatus),
-    output_schema=output_schema(CommandStatus, CommandList),
+    output_schema=output_schema(CommandStatus, CommandList, ReadResult),
     read_only=True,
     idempotent=True,
 )

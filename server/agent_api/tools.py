@@ -22,6 +22,7 @@ from execution.ports import Clock, Ids
 from execution.proposal import Accepted, CommandView
 from execution.store.errors import StoreError
 from server.agent_api._duplicates import as_duplicate
+from server.agent_api._reads import Reads
 from server.agent_api.arguments import (
     QueryCommandStatus,
     normalize,
@@ -110,8 +111,10 @@ class Tools:
         offers: Sequence[Offer] = (),
         settings: Settings | None = None,
         is_running: Callable[[str], Awaitable[bool]] | None = None,
+        reads: Reads | None = None,
     ) -> None:
         self.gateway = gateway
+        self.reads = reads
         self._is_running = is_running
         self.deduplicated = 0
         self._previewer = previewer
@@ -215,6 +218,11 @@ class Tools:
             fix = f"Send one of `{'`, `'.join(IDS)}`. To list commands, send none of them and no `for_edit`."
             raise GatewayRefused(refusal("invalid_argument", field=ids[-1] if ids else "for_edit", fix=fix))
         capability, discovery = await self.gateway.authorize_query(call.caller), self._discovery
+        read_id, _, page = (arguments.cursor or "").partition(".")
+        if self.reads and (
+            done := await self.reads.earlier(capability, read_id if page else arguments.command_id or "")
+        ):
+            return done.page(int(page or 1))
         if not ids:
             return await discovery.commands(arguments, capability)
         if by_object := arguments.article_id or arguments.object_id:

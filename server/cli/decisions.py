@@ -43,6 +43,13 @@ ArticleOption = Annotated[
     list[str] | None,
     typer.Option("--article", "--application", "--object", help="ID of the object to allow. Repeatable. Default: any."),
 ]
+NoReadsOption = Annotated[
+    bool, typer.Option("--no-reads", help="Do not let the agent read the sites and systems that it may change.")
+]
+ReadDraftsOption = Annotated[
+    bool,
+    typer.Option("--read-drafts", help="Let the agent also read drafts and scheduled, private or protected posts."),
+]
 
 
 def register(app: typer.Typer) -> None:
@@ -75,8 +82,11 @@ def open_(
     operator: OperatorOption = None,
     home: HomeOption = None,
     as_json: JsonOption = False,
+    no_reads: NoReadsOption = False,
+    read_drafts: ReadDraftsOption = False,
 ) -> None:
     """Open a decision that allows an agent to make proposals."""
+    from server.admin._read_grants import read_scopes
     from server.admin.tokens import Wanted
 
     wanted = Wanted(
@@ -85,6 +95,7 @@ def open_(
         article=repeated(article),
         evidence=tuple(evidence or ()),
         risk=risk_named(risk),
+        read_scopes=read_scopes(no_reads=no_reads, drafts=read_drafts, objects=repeated(article)),
     )
 
     async def work(at: Installation) -> None:

@@ -7,6 +7,7 @@ restart or after its rows were deleted from the database.
 from __future__ import annotations
 
 import logging
+from contextlib import suppress
 from dataclasses import dataclass, replace
 from pathlib import Path
 from typing import Final
@@ -15,8 +16,10 @@ from capabilities.details import grant_named
 from capabilities.errors import CapabilityError, IssueCode, IssueError
 from capabilities.issuer import DecisionRecord, TokenRequest
 from capabilities.keyfile import PRIVATE_MODE, replace_file
+from execution.ports._reads import DEFAULT_SCOPE, UNPUBLISHED_SCOPE
 from execution.store.errors import StoreError
 from server.admin import tokens
+from server.admin._read_grants import check_drafts
 from server.admin.signing import Acting
 from server.cli.decisions import check_approvers, decide
 from server.cli.errors import as_failure
@@ -49,6 +52,7 @@ class Renewal:
     agent: str
     ttl_s: int
     allow_rules: bool = False
+    read_scopes: tuple[str, ...] = (DEFAULT_SCOPE,)
     home: Path | None = None
     decision: DecisionRecord | None = None
     problem: str | None = None
@@ -65,13 +69,18 @@ class Renewal:
     def _decision_file(self) -> Path:
         return self.file.with_name(f".{self.agent}.decision")
 
+    def _decision_id(self) -> str:
+        return self._decision_file.read_text(encoding="ascii", errors="replace").strip()
+
     async def choose_decision(self, named: str | None, *, new: bool, days: float) -> None:
         """Use the named decision from now on, or open one if the user asks or this agent never had one."""
         at = self.who.at
         wanted = tokens.Wanted(agent=self.agent, intents=tuple(map(grant_named, at.config.settings.grants())))
+        wanted = replace(wanted, read_scopes=self.read_scopes)
         if named is not None:
             decision = await tokens.believed(at, named)
             check_agent(decision, self.agent)
+            check_drafts(decision, self.read_scopes)
             intents = tuple(each.intent for each in decision.permissions)
             check_approvers(at, replace(wanted, intents=intents, risk=decision.risk_class), (decision.who, self.who.by))
         elif new or not self._decision_file.exists():
@@ -83,6 +92,9 @@ class Renewal:
             )
             named = opened.decision_id
         else:
+            if UNPUBLISHED_SCOPE in self.read_scopes:
+                with suppress(IssueError):  # `check` reports a decision that has ended
+                    check_drafts(await tokens.believed(at, self._decision_id()), self.read_scopes)
             return
         self.file.parent.mkdir(mode=0o700, exist_ok=True)
         replace_file(self._decision_file, f"{named}\n".encode(), mode=PRIVATE_MODE)
@@ -94,7 +106,7 @@ class Renewal:
         """
         before, decision_id = self.problem, ""
         try:
-            decision_id = self._decision_file.read_text(encoding="ascii", errors="replace").strip()
+            decision_id = self._decision_id()
             await self._renew(decision_id)
         except (CapabilityError, CommandFailed, ConfigError, StoreError, OSError) as error:
             self.problem = with_home(self._explain(error, decision_id), self.home)
@@ -118,6 +130,7 @@ class Renewal:
         token_id, resources = at.ids.new("tok"), [name for each in request.permissions for name in each.resources]
         limits = {name: getattr(request, name) for name in ("ttl_s", "uses", "open_commands_max", "allow_rules")}
         signed = {"decision": decision_id, "resources": sorted(resources), "watch": True, **limits}
+        signed |= {"reads": list(request.reads)} if request.reads else {}
         signed |= {"repeatable": list(request.repeatable)} if request.repeatable else {}
         async with self.who.attempt(self.agent, act_id=token_id, **signed) as by:
             raw, _ = await tokens.issue(at, decision, request, token_id=token_id, by=by)
@@ -131,7 +144,7 @@ class Renewal:
         request = tokens.renewal_request(
             settings, decision, client, ttl_s=self.ttl_s, uses=USES_PER_TOKEN, open_commands_max=OPEN_COMMANDS_MAX
         )
-        return replace(request, allow_rules=self.allow_rules)
+        return replace(request, allow_rules=self.allow_rules, reads=request.reads if self.read_scopes else ())
 
     def _explain(self, error: Exception, decision_id: str) -> str:
         if isinstance(error, IssueError) and error.field in ("agent", "client"):

@@ -27,6 +27,8 @@ from server.cli.decisions import (
     AgentOption,
     ArticleOption,
     IntentOption,
+    NoReadsOption,
+    ReadDraftsOption,
     SiteOption,
     agent_named,
     check_approvers,
@@ -131,23 +133,22 @@ def issue(
     allow_rules: Annotated[bool, typer.Option("--allow-rules", help="Let approval rules approve proposals.")] = False,
     install: InstallOption = False,
     install_in: InstallInOption = None,
+    no_reads: NoReadsOption = False,
+    read_drafts: ReadDraftsOption = False,
 ) -> None:
     """Issue a token for an agent. Opens a new decision unless you pass --decision."""
+    from server.admin._read_grants import read_scopes
     from server.admin.tokens import Wanted, allowed_by
 
     if watch and out is None and host is None:
         raise CommandFailed("usage", "--watch needs a token file to renew.", "Add --out FILE.", Exit.USAGE)
-    if any_query and not query_only:
-        raise CommandFailed("usage", "--any applies only to query-only tokens.", "Add --query-only.", Exit.USAGE)
-    if query_only and intent is not None:
-        raise CommandFailed(
-            "usage", "--query-only and --intent cannot be combined.", "Remove one of the two options.", Exit.USAGE
-        )
+    _check_query_only(query_only, any_query, {"--intent": intent is not None, "--read-drafts": read_drafts})
     if allow_rules and approvals > 1:
         raise CommandFailed("usage", "A rule cannot replace several approvers.", "Remove --allow-rules.", Exit.USAGE)
     wanted = Wanted(
         agent=agent_named(agent), intents=(), site=repeated(site), article=repeated(article), any_query=any_query
     )
+    wanted = replace(wanted, read_scopes=read_scopes(no_reads=no_reads, drafts=read_drafts, objects=wanted.objects))
     limits = {
         "ttl_s": None if ttl is None else seconds(ttl),
         "uses": uses,
@@ -170,6 +171,15 @@ def issue(
         await _issue(at, asked, limits, effects_s, decision, shown, watch, acting(at, operator, Verb.TOKEN_ISSUE))
 
     with_installation(home, work)
+
+
+def _check_query_only(query_only: bool, any_query: bool, others: dict[str, bool]) -> None:
+    if any_query and not query_only:
+        raise CommandFailed("usage", "--any applies only to query-only tokens.", "Add --query-only.", Exit.USAGE)
+    for option, given in others.items():
+        if query_only and given:
+            message = f"--query-only and {option} cannot be combined."
+            raise CommandFailed("usage", message, "Remove one of the two options.", Exit.USAGE)
 
 
 def install_target(host: Host | None, install: bool, file: Path | None) -> Path | None:
@@ -328,6 +338,7 @@ async def _issue(
         request = _request(at, decision, wanted, limits)
         resources = sorted({resource for item in request.permissions for resource in item.resources})
         said = {"decision": named, "resources": resources, "watch": watch, **limits}
+        said |= {"reads": list(request.reads)} if request.reads else {}
         async with who.attempt(wanted.agent, act_id=token_id, **said) as by:
             raw, claims = await issuing.issue(at, decision, request, token_id=token_id, by=by)
         if shown.out is not None:
@@ -377,7 +388,9 @@ def warn_about_operators(at: Installation, wanted: Wanted) -> None:
 def _request(at: Installation, decision: DecisionRecord, wanted: Wanted, limits: dict[str, Any]) -> TokenRequest:
     from capabilities.issuer import TokenRequest
     from server.admin import tokens as issuing
+    from server.admin._read_grants import check_drafts, reads_within
 
+    check_drafts(decision, wanted.read_scopes)
     narrowed = issuing.patterns(at, wanted) if wanted.sites or wanted.objects else None
     permissions = [
         issuing.permission_of(item.intent, narrowed or item.resources)
@@ -396,6 +409,7 @@ def _request(at: Installation, decision: DecisionRecord, wanted: Wanted, limits:
         client_id=f"mcp-host:{wanted.agent}",
         permissions=tuple(permissions),
         queries=issuing.queries_of(decision),
+        reads=reads_within(decision.reads, permissions) if wanted.read_scopes else (),
         **limits,
     )
 
@@ -438,6 +452,7 @@ def inspect(
             "seconds_left": claims.exp - at.clock.now_ms() // 1000,
             "details_hash": hash_details(claims.details),
             "details": [detail.to_json() for detail in claims.details],
+            "reads": list(claims.reads),
         }
         told = data | {"expires": moment(claims.exp * 1_000)}
         shown = {name: value for name, value in told.items() if name != "details"}

@@ -19,7 +19,7 @@ from execution.text.invisible_chars import visible
 from execution.text.timestamps import spelt
 from remit import _platform
 from server.admin.client_config import FILES, Host, Reach, Way, configuration, rendered
-from server.cli.decisions import AgentOption, agent_named
+from server.cli.decisions import AgentOption, NoReadsOption, ReadDraftsOption, agent_named
 from server.cli.options import HomeOption, JsonOption, OperatorOption, acting, with_home, with_installation
 from server.cli.output import Output
 from server.cli.processes import listening
@@ -37,6 +37,7 @@ from server.configuration.roles import Verb
 from server.exits import CommandFailed, Exit
 
 if TYPE_CHECKING:
+    from capabilities.issuer import DecisionRecord
     from server.child_processes import Children
     from server.cli.renewal import Renewal
     from server.configuration.loader import Config
@@ -70,12 +71,15 @@ def up(
     operator: OperatorOption = None,
     home: HomeOption = None,
     as_json: JsonOption = False,
+    no_reads: NoReadsOption = False,
+    read_drafts: ReadDraftsOption = False,
 ) -> None:
     """Run the gateway, worker, console and token renewal.
 
     The first run opens a decision that lets the agent propose to everything that is configured. Its token is renewed
     until that decision ends. While Remit is running, use --for, --decision or --new-decision from another terminal.
     """
+    from server.admin._read_grants import read_scopes
     from server.admin.tokens import Wanted, issuer_of
     from server.cli.renewal import Renewal
     from server.doctor.files import refuse_open
@@ -83,6 +87,7 @@ def up(
     if decision and new_decision:
         raise CommandFailed("usage", "--decision and --new-decision cannot be combined.", "Remove one.", Exit.USAGE)
     name, ttl_s, target = agent_named(agent), ttl and seconds(ttl), install_target(host, install, install_in)
+    scopes = read_scopes(no_reads=no_reads, drafts=read_drafts)
 
     async def work(at: Installation) -> None:
         refuse_open(at.config)
@@ -90,6 +95,7 @@ def up(
         assert at.config.settings.issuer is not None, "issuer_of checks this"
         who, lifetime_s = acting(at, operator, Verb.TOKEN_ISSUE), ttl_s or at.config.settings.issuer.token_ttl_s
         renewal = Renewal(who=who, agent=name, ttl_s=lifetime_s, allow_rules=allow_rules, home=home)
+        renewal.read_scopes = scopes
         session = Session(at, renewal, Output(as_json), host, target)
         with (at.config.home / LOCK_NAME).open("a+", encoding="utf-8") as lock:
             try:
@@ -208,11 +214,23 @@ class Session:
             rows["Agent"] = f"{renewal.agent}, until {spelt(decision.valid_until_s * 1000)} ({decision.dec})"
             if missing := sorted(set(settings.places()) - places):
                 rows["Not granted"] = self._advice(f"{', '.join(missing)}. Run `{self._up} --new-decision` to add.")
+            if reads := self._reads(decision):
+                rows["May read"] = reads
         data, next_steps = self.client()
         data |= {"url": self.url, "console_url": console, "agent": renewal.agent, "token_file": str(renewal.file)}
         data |= {"decision_id": decision and decision.dec, "problem": renewal.problem, "processes": processes}
         title = f"Remit is running{' with the sandbox' * settings.sandbox.start}. Press Ctrl-C to stop it."
         self.show(data, [title, "", *(f"  {name:13} {value}" for name, value in rows.items()), "", *next_steps, ""])
+
+    def _reads(self, decision: DecisionRecord) -> str:
+        """Say what the agent can read, or how to let it."""
+        from server.admin._read_grants import describe_reads, offered_reads
+
+        offered = offered_reads(self.at.catalog, decision.permissions, self.renewal.read_scopes)
+        if not offered:
+            return ""
+        advice = f" Run `{self._up} --new-decision` to allow reads." * (not set(offered) <= set(decision.reads))
+        return self._advice(f"{describe_reads(decision.reads)}.{advice}")
 
     async def _login(self) -> str:
         """A login link is a credential, so it is shown only on a terminal, never in a log file."""

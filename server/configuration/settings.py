@@ -524,7 +524,7 @@ class WindowSection(Section):
 
 
 class LimitsSection(Section):
-    """Quotas for all agents together, regardless of their tokens and decisions."""
+    """Quotas that hold regardless of tokens and decisions. Those for proposals count all agents together."""
 
     open_commands: int = Field(default=1_000, ge=1)
     """Maximum number of unfinished commands."""
@@ -532,6 +532,10 @@ class LimitsSection(Section):
     """Maximum number of proposals per UTC day."""
     content_mib_per_day: int = Field(default=1_024, ge=1)
     """Maximum content size per UTC day, in MiB."""
+    reads_per_hour: int = Field(default=2_000, ge=1)
+    """Maximum number of reads by each agent in any hour."""
+    read_mib_per_hour: int = Field(default=64, ge=1)
+    """Maximum size of each agent's reads in any hour, in MiB."""
 
 
 class AuditSection(Section):

@@ -25,6 +25,7 @@ from execution.policy import signed_acts
 from execution.store import authority
 from execution.store.acts import Act
 from server.admin import connectors, tokens
+from server.admin._read_grants import as_listed, describe_reads, listed_reads, read_scopes
 from server.admin.connectors import Consent, ConsentRequest
 from server.admin.signing import OPERATOR, asked, believe, keep
 from server.configuration.policy import least_of
@@ -95,7 +96,8 @@ class ConsentPages:
         draft = self._draft(visit)
         statement = signed_acts.statement(draft.act)
         signing = {"statement": statement.decode(), "message": base64url.encode(ACT_DOMAIN + statement)}
-        return rendered("consent.html", visit, **_client(visit, draft.request), **signing, draft=draft)
+        reads = describe_reads(listed_reads(json.loads(draft.decision.resources)))
+        return rendered("consent.html", visit, **_client(visit, draft.request), **signing, draft=draft, reads=reads)
 
     async def sign(self, visit: Visit, form: Mapping[str, str]) -> str:
         """Record the signed decision and return the client's redirect URI with the code."""
@@ -156,12 +158,14 @@ def _decision(visit: Visit, agent: str, grants: list[tuple[str, str]], form: Map
         raise _invalid(f"Select fewer permissions. A token holds about {NAMES_CHARS_MAX:,} characters of their names.")
     days, uses = _number(form, "days", 1, DAYS_MAX), _number(form, "proposals", 1, PROPOSALS_MAX)
     budget = TOKENS_PER_LIFETIME * days * 86_400 // (issuer.token_ttl_s if issuer else LIFETIME_S_MAX)
-    wanted = tokens.Wanted(agent=agent, intents=())
+    scopes = read_scopes(no_reads=not form.keys() & {"reads", "read_drafts"}, drafts="read_drafts" in form)
+    wanted = tokens.Wanted(agent=agent, intents=(), read_scopes=scopes)
     decision = tokens.decided(at, wanted, by=OPERATOR + visit.operator, tokens=budget, uses=uses, days=days)
     resources = json.loads(decision.resources)
     for intent, place in grants:
         _check_approvers(visit, agent, intent, place)
-        resources += tokens.patterns(at, replace(wanted, intents=(grant_named(intent),), site=place))
+        granted = replace(wanted, intents=(grant_named(intent),), site=place)
+        resources += [*tokens.patterns(at, granted), *as_listed(tokens.readable(at, granted))]
     return replace(decision, intents=canonical(list(intents)), resources=canonical(resources))
 
 

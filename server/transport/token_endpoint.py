@@ -12,7 +12,7 @@ from __future__ import annotations
 
 import logging
 from collections.abc import Awaitable, Mapping
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from functools import partial
 from typing import Any, Final
 
@@ -21,6 +21,7 @@ from starlette.responses import Response
 from starlette.types import ASGIApp
 
 from capabilities import strict_json
+from capabilities._reads import READ_TYPE, read_details, split_reads
 from capabilities.assertion import Assertion, AssertionVerifier
 from capabilities.details import Intent, grant_named, parse_details
 from capabilities.errors import CredentialError, IssueCode, IssueError, KeyFileError
@@ -80,7 +81,7 @@ def resource_metadata(config: Config) -> Mapping[str, Any]:
 
 def types(config: Config) -> list[str]:
     """Return the types of authorization details that this installation supports."""
-    return [grant_named(name).urn for name in (*config.settings.grants(), Intent.QUERY)]
+    return [*(grant_named(name).urn for name in (*config.settings.grants(), Intent.QUERY)), READ_TYPE]
 
 
 def issuer_metadata(config: Config) -> Mapping[str, Any]:
@@ -198,7 +199,10 @@ class Endpoint:
             "access_token": raw,
             "token_type": "Bearer",
             "expires_in": claims.exp - claims.iat,
-            "authorization_details": [detail.to_json() for detail in claims.details],
+            "authorization_details": [
+                *(detail.to_json() for detail in claims.details),
+                *read_details(claims.reads, claims.aud),
+            ],
         }
 
     def _authenticated(self, config: Config, form: Mapping[str, str]) -> Assertion:
@@ -223,6 +227,7 @@ class Endpoint:
             client_id=assertion.client_id,
             permissions=decision.permissions,
             queries=tokens.queries_of(decision),
+            reads=decision.reads,
             uses=section.uses,
             open_commands_max=section.open,
             repeat=section.repeat,
@@ -235,7 +240,11 @@ class Endpoint:
             return widest
         try:
             value, settings = strict_json.loads(details.encode()), self._at.config.settings
-            return narrowed(widest, parse_details(value, location=settings.gateway.audience, custom=settings.intent))
+            others, reads = split_reads(value, settings.gateway.audience)
+            if not set(reads) <= set(widest.reads):
+                raise IssueError(IssueCode.OUTSIDE_DECISION, field="reads")
+            parse = partial(parse_details, location=settings.gateway.audience, custom=settings.intent)
+            return replace(narrowed(widest, () if reads and not others else parse(others)), reads=reads)
         except (StrictJsonError, UnicodeEncodeError):
             raise Refused(error="invalid_authorization_details", code="not_json") from None
         except (CredentialError, IssueError) as error:

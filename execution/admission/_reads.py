@@ -1,0 +1,91 @@
+"""Admission of reads, and of proposals that start from one.
+
+Revocations and freezes refuse reads, because an emergency stop must also keep data from leaving. Freeze windows only
+schedule changes, so they do not.
+"""
+
+from __future__ import annotations
+
+import json
+from collections.abc import Collection
+from dataclasses import dataclass, replace
+from typing import Final
+
+from execution.policy.fence import stop_scopes
+from execution.ports._reads import BASE_PREFIX, BASE_VERSION, ReadFailed, ReadOperation
+from execution.proposal import IntakeRefused, Proposal, Proposer
+from execution.store import _reads, authority, pauses
+from execution.store._reads import Read
+from execution.store.connection import Connection
+from execution.store.incarnation import judged_ms
+from execution.store.writer import Store
+
+QUOTA_PERIOD_MS: Final = 3_600_000
+OPEN_READS_MAX: Final = 32
+
+
+@dataclass(frozen=True, slots=True)
+class ReadQuotas:
+    """Limits for each agent, across its tokens."""
+
+    reads_per_hour: int
+    bytes_per_hour: int
+
+
+def restrictions_of(read: Read, operation: ReadOperation) -> tuple[str, ...]:
+    """Return every restriction that would stop the read."""
+    return stop_scopes(
+        tenant=read.tenant,
+        site=read.place,
+        system=operation.system,
+        authority={name: getattr(read, name) for name in ("issuer", "token_id", "client_id", "key_id")},
+        principal=read.principal,
+        decision_id=read.decision_id,
+    )
+
+
+def check_authority(
+    conn: Connection, read: Read, operation: ReadOperation, now_ms: int, remembered: Collection[str] = ()
+) -> None:
+    """Raise ReadFailed if the read may not run or be delivered. `remembered` adds a worker's own restrictions."""
+    stopped = {*authority.in_force(conn, restrictions_of(read, operation)), *remembered}
+    if any(scope.startswith("revoked:") for scope in stopped):
+        raise ReadFailed("revoked")
+    if stopped:
+        raise ReadFailed("frozen", "An operator's freeze also stops reads. Tell the user.", retryable=True)
+    decision = authority.find_decision(conn, read.decision_id)
+    if decision and (decision.closed_at_ms is not None or decision.valid_until_ms <= judged_ms(conn, now_ms)):
+        raise ReadFailed("decision_closed")
+
+
+def admit_read(conn: Connection, read: Read, operation: ReadOperation, quotas: ReadQuotas) -> None:
+    """Queue the read, or raise ReadFailed."""
+    now_ms = read.created_at_ms
+    check_authority(conn, read, operation, now_ms)
+    if pause := pauses.in_force(conn, now_ms).get(operation.throttle(read.place)):
+        raise ReadFailed("system_paused", retryable=True, retry_after_s=(pause.until_ms - now_ms) / 1000)
+    used = _reads.usage(conn, read.tenant, read.principal, now_ms - QUOTA_PERIOD_MS, now_ms)
+    if used.reads >= quotas.reads_per_hour or used.size >= quotas.bytes_per_hour:
+        wait_s = (used.oldest_ms + QUOTA_PERIOD_MS - now_ms) / 1000
+        raise ReadFailed("quota_reads", retryable=True, retry_after_s=wait_s)
+    if used.open >= OPEN_READS_MAX:
+        raise ReadFailed("busy", retryable=True, retry_after_s=1)
+    _reads.add(conn, read)
+
+
+async def with_base(store: Store, proposal: Proposal, proposer: Proposer, now_ms: int) -> Proposal:
+    """Add the result of the read that `base_version` names, if it names one. Raises IntakeRefused.
+
+    The token must still allow that read, because a replacement that fails to match reveals something about the text.
+    """
+    named = proposal.arguments.get(BASE_VERSION)
+    if proposal.base is not None or not isinstance(named, str) or not named.startswith(BASE_PREFIX):
+        return proposal
+    read = await store.hot(
+        lambda conn: _reads.find_base(conn, proposer.tenant, proposer.principal, proposal.site, named, now_ms)
+    )
+    if read is None or read.result is None:
+        raise IntakeRefused("base_expired", field=BASE_VERSION)
+    if not (proposer.operator or read.is_covered_by(proposer.reads)):
+        raise IntakeRefused("read_not_granted", field=BASE_VERSION)
+    return replace(proposal, base=json.loads(read.result))

@@ -1,0 +1,169 @@
+"""Runs queued reads in a worker, and deletes old ones.
+
+A worker runs only the operations in its own catalog. Reads share a system's rate limit with writes, but their failures
+never open its circuit breaker.
+"""
+
+from __future__ import annotations
+
+import asyncio
+import json
+import re
+from collections import defaultdict
+from collections.abc import Collection, Mapping
+from contextlib import suppress
+from functools import partial
+from typing import Any, Final
+
+from execution.admission._reads import check_authority, restrictions_of
+from execution.api.redaction import REDACTED, reveals
+from execution.api.user_code import UserCodeError, guarded
+from execution.core.outcomes import CannotTell, FailureClass, Unprepared
+from execution.engine.leased_saga import WorkerContext
+from execution.engine.throttle import SystemPaused
+from execution.ports import Ports
+from execution.ports._reads import BASE_VERSION, RESULT_BYTES_MAX, ReadFailed, ReadOperation, ReadRequest
+from execution.store import _reads
+from execution.store._reads import Read
+from execution.store.errors import StoreError
+
+RUNNING_MAX: Final = 64
+PER_SYSTEM_MAX: Final = 4
+"""Reads that hold or wait for one system's permits, so that a burst of reads cannot fill the queue of writes."""
+PURGE_S: Final = 60.0
+DEPTH_MAX: Final = 64
+HIDDEN: Final = "[redacted]"
+
+
+class ReadRunner:
+    """One worker's executor of reads."""
+
+    def __init__(self, env: WorkerContext, ports: Ports) -> None:
+        self._env = env
+        self._ports = ports
+        self._running: set[asyncio.Task[None]] = set()
+        self._turns = defaultdict[str, asyncio.Semaphore](lambda: asyncio.Semaphore(PER_SYSTEM_MAX))
+
+    async def run(self, stop: asyncio.Event | None = None) -> None:
+        """Serve until cancelled. Once `stop` is set, new reads are left to other workers."""
+        env, purge_at_s = self._env, 0.0
+        async with asyncio.TaskGroup() as tasks:
+            while True:
+                with suppress(StoreError):  # the worker's sweep reports an unavailable journal
+                    for read in [] if stop and stop.is_set() else await self._claim():
+                        task = tasks.create_task(self._serve(read), name=f"remit-{read.command_id}")
+                        self._running.add(task)
+                        task.add_done_callback(self._running.discard)
+                    if env.clock.awake_s() >= purge_at_s and not await self.purge():
+                        purge_at_s = env.clock.awake_s() + PURGE_S
+                await asyncio.sleep(env.settings.relay_s if env.catalog.reads else PURGE_S)
+
+    async def purge(self) -> bool:
+        """Delete one batch of expired content and records. Return whether there was any."""
+        store = self._env.store
+        contents, rows = await store.read(partial(_reads.expired, now_ms=self._env.clock.now_ms()))
+        if contents or rows:
+            await store.transact(lambda conn: _reads.purge(conn, contents, rows), locks=_reads.LOCKS)
+        return bool(contents or rows)
+
+    async def _claim(self) -> list[Read]:
+        env = self._env
+        waiting = await env.store.read(partial(_reads.queued, now_ms=env.clock.now_ms(), known=env.catalog.reads))
+        if not (wanted := waiting[: RUNNING_MAX - len(self._running)]):
+            return []
+        return await env.store.transact(lambda conn: _reads.claim(conn, wanted, env.owner), locks=_reads.LOCKS)
+
+    async def _serve(self, read: Read) -> None:
+        env = self._env
+        with suppress(StoreError, TimeoutError):  # without an outcome, the read fails at its deadline
+            async with asyncio.timeout((read.deadline_at_ms - env.clock.now_ms()) / 1000):
+                outcome = await self._outcome(read, env.catalog.reads[read.intent, read.operation])
+            await env.store.transact(
+                lambda conn: _reads.finish(conn, read.command_id, env.clock.now_ms(), **outcome), locks=_reads.LOCKS
+            )
+
+    async def _outcome(self, read: Read, operation: ReadOperation) -> dict[str, str]:
+        env, throttle = self._env, operation.throttle(read.place)
+        try:
+            async with self._turns[throttle]:
+                await env.pace.wait(throttle, tenant=f"reads of {read.tenant}", urgent=False)
+                try:
+                    remembered = env.restraints.among(restrictions_of(read, operation))
+                    now_ms = env.clock.now_ms()
+                    await env.store.read(lambda conn: check_authority(conn, read, operation, now_ms, remembered))
+                    with guarded(f"the read {operation.name}"):
+                        return await self._execute(read, operation)
+                finally:
+                    env.pace.leave(throttle)
+        except SystemPaused:
+            return _failure(ReadFailed("system_paused", retryable=True))
+        except UserCodeError as error:
+            return _failure(ReadFailed("read_failed", retryable=not error.is_bug))
+        except (ReadFailed, Unprepared) as error:
+            return _failure(error)
+
+    async def _execute(self, read: Read, operation: ReadOperation) -> dict[str, str]:
+        arguments, scopes = json.loads(read.arguments or "{}"), frozenset(read.scopes.split())
+        secrets = operation.secrets(read.place) if operation.secrets else ()
+        try:
+            result = await operation.run(self._ports, ReadRequest(place=read.place, arguments=arguments, scopes=scopes))
+            return _success(result, secrets)
+        except (ReadFailed, Unprepared) as error:
+            if error.code == "rate_limited":  # the system asked all of its callers to wait
+                asked = CannotTell(code=error.code, retry_after_s=error.retry_after_s)
+                self._env.pace.learn(operation.throttle(read.place), asked)
+            return _failure(ReadFailed(REDACTED) if reveals(_failure(error), secrets) else error)
+
+
+def _success(result: Mapping[str, Any], secrets: Collection[str]) -> dict[str, str]:
+    text = _encoded(result)
+    if (size := len(text.encode())) > RESULT_BYTES_MAX:
+        advice = f"The result has {size} bytes, and the limit is {RESULT_BYTES_MAX}. Ask for a smaller part of it."
+        raise ReadFailed("result_too_large", advice)
+    value = json.loads(text)
+    _check_depth(value)
+    base_version = value.get(BASE_VERSION)
+    if reveals(value, secrets):
+        if base_version:  # an edit of the redacted text would write the placeholder back
+            raise ReadFailed("result_has_secret", "The text contains a credential, so it is not shown. Tell the user.")
+        text = _encoded(_redacted(value, secrets))
+    return {"result": text} | ({BASE_VERSION: base_version} if isinstance(base_version, str) else {})
+
+
+def _failure(error: ReadFailed | Unprepared) -> dict[str, str]:
+    if isinstance(error, Unprepared):
+        retryable = error.failure is FailureClass.TRANSIENT
+        error = ReadFailed(error.code, retryable=retryable, retry_after_s=error.retry_after_s)
+    advice = {"detail": error.detail, "retryable": error.retryable, "retry_after_s": error.retry_after_s}
+    return {"error_code": error.code, "result": _encoded(advice)}
+
+
+def _encoded(value: Mapping[str, Any]) -> str:
+    """Return JSON that every database can store: lone surrogates are replaced."""
+    return json.dumps(dict(value), ensure_ascii=False, separators=(",", ":")).encode(errors="replace").decode()
+
+
+def _check_depth(value: Any) -> None:
+    level = [value]
+    for _ in range(DEPTH_MAX):
+        children = (child for each in level for child in (each.values() if isinstance(each, dict) else each))
+        level = [child for child in children if isinstance(child, dict | list)]
+    if level:
+        raise ReadFailed("result_too_large", f"The result is nested more than {DEPTH_MAX} levels deep.")
+
+
+def _redacted(value: Any, secrets: Collection[str]) -> Any:
+    """Hide as little as possible: the words that contain a secret, or else the lines, or else the whole value."""
+    if not reveals(value, secrets):
+        return value
+    if isinstance(value, dict):
+        return {_redacted(name, secrets): _redacted(item, secrets) for name, item in value.items()}
+    if isinstance(value, list):
+        return [_redacted(item, secrets) for item in value]
+    parts = str(value).splitlines(keepends=True)
+    parts = parts if len(parts) > 1 else re.findall(r'[^\s"]+|[\s"]+', str(value))
+    if len(parts) < 2:
+        return HIDDEN
+    halves = (parts[: len(parts) // 2], parts[len(parts) // 2 :])
+    text = "".join(_redacted("".join(half), secrets) for half in halves)
+    return HIDDEN if reveals(text, secrets) else text

@@ -1,0 +1,179 @@
+"""The record of reads: QUEUED by a gateway, RUNNING in one worker, and then SUCCESS or FAILED.
+
+A read has no effect, so it is never retried or deduplicated. One that is unfinished at its deadline has failed, whether
+or not a process lived to record that.
+"""
+
+from __future__ import annotations
+
+import hashlib
+from collections.abc import Collection
+from dataclasses import asdict, dataclass, replace
+from typing import Final, NamedTuple
+
+from sqlalchemy import Connection, bindparam, case, delete, func, insert, select, text, update
+
+from capabilities._reads import read_resource
+from execution.core.states import State
+from execution.store.schema import READS
+from execution.store.statements import Query
+
+CONTENT_KEPT_MS: Final = 3_600_000
+ROW_KEPT_MS: Final = 30 * 86_400_000
+PURGE_BATCH: Final = 200
+TIMED_OUT: Final = "read_timeout"
+LOCKS: Final = ("reads",)
+_R: Final = READS.c
+_OPEN: Final = (State.QUEUED.value, State.RUNNING.value)
+_QUEUED: Final = Query(
+    select(_R.command_id, _R.intent, _R.operation)
+    .where(text("state = 'QUEUED'"), _R.deadline_at_ms > bindparam("now_"))  # a literal selects the partial index
+    .order_by(_R.deadline_at_ms),
+    "now_",
+)
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class Read:
+    """One read. `arguments` and `result` are JSON, and None once deleted. A failure's `result` holds its advice.
+
+    scopes: the scopes that it ran with, separated by spaces. size: the bytes of its arguments and result.
+    """
+
+    command_id: str
+    tenant: str
+    principal: str
+    client_id: str
+    issuer: str
+    token_id: str
+    key_id: str
+    decision_id: str
+    intent: str
+    place: str
+    operation: str
+    scopes: str
+    created_at_ms: int
+    deadline_at_ms: int
+    size: int
+    state: str = State.QUEUED.value
+    completed_at_ms: int | None = None
+    worker: str | None = None
+    error_code: str | None = None
+    result_sha256: str | None = None
+    base_version: str | None = None
+    arguments: str | None = None
+    result: str | None = None
+
+    @property
+    def is_open(self) -> bool:
+        """Whether a worker has yet to finish it."""
+        return self.state in _OPEN
+
+    def is_covered_by(self, resources: Collection[str]) -> bool:
+        """Whether a token with these read resources could have made this read."""
+        return all(read_resource(self.intent, self.place, scope) in resources for scope in self.scopes.split())
+
+    def as_of(self, now_ms: int) -> Read:
+        """Apply the deadline and the retention period, which hold even while no worker runs."""
+        read = self
+        if read.is_open and now_ms >= read.deadline_at_ms:
+            read = replace(read, state=State.FAILED.value, error_code=TIMED_OUT)
+        return replace(read, arguments=None, result=None) if now_ms - read.created_at_ms > CONTENT_KEPT_MS else read
+
+
+class Usage(NamedTuple):
+    """An agent's reads in a period."""
+
+    reads: int
+    size: int
+    open: int
+    oldest_ms: int
+
+
+def add(conn: Connection, read: Read) -> None:
+    """Record a new read."""
+    conn.execute(insert(READS), asdict(read))
+
+
+def usage(conn: Connection, tenant: str, principal: str, since_ms: int, now_ms: int) -> Usage:
+    """Sum up an agent's reads since that time."""
+    is_open = case((_R.state.in_(_OPEN) & (_R.deadline_at_ms > now_ms), 1), else_=0)
+    sums = select(func.count(), func.sum(_R.size), func.sum(is_open), func.min(_R.created_at_ms))
+    row = conn.execute(sums.where(_R.tenant == tenant, _R.principal == principal, _R.created_at_ms > since_ms)).one()
+    return Usage(*(int(value or 0) for value in row))
+
+
+def queued(conn: Connection, now_ms: int, known: Collection[tuple[str, str]]) -> list[str]:
+    """Return the IDs of the waiting reads whose intent and operation are known, most urgent first."""
+    return [command_id for command_id, intent, name in _QUEUED.rows(conn, now_ms) if (intent, name) in known]
+
+
+def claim(conn: Connection, command_ids: Collection[str], worker: str) -> list[Read]:
+    """Take those of the reads that no other worker has taken. The caller holds LOCKS."""
+    waiting = _R.command_id.in_(command_ids) & (_R.state == State.QUEUED.value)
+    taken = [Read(**row._mapping) for row in conn.execute(select(READS).where(waiting))]
+    conn.execute(update(READS).where(waiting).values(state=State.RUNNING.value, worker=worker))
+    return taken
+
+
+def finish(
+    conn: Connection,
+    command_id: str,
+    now_ms: int,
+    *,
+    result: str,
+    error_code: str | None = None,
+    base_version: str | None = None,
+) -> None:
+    """Record the outcome, unless the read has already ended."""
+    encoded = result.encode()
+    unfinished = update(READS).where(_R.command_id == command_id, _R.state.in_(_OPEN), _R.deadline_at_ms > now_ms)
+    conn.execute(
+        unfinished.values(
+            state=(State.FAILED if error_code else State.SUCCESS).value,
+            completed_at_ms=now_ms,
+            error_code=error_code,
+            result=result,
+            result_sha256=None if error_code else hashlib.sha256(encoded).hexdigest(),
+            size=_R.size + len(encoded),
+            base_version=base_version,
+        )
+    )
+
+
+def find(conn: Connection, command_id: str, now_ms: int) -> Read | None:
+    """Return the read with this ID."""
+    row = conn.execute(select(READS).where(_R.command_id == command_id)).first()
+    return None if row is None else Read(**row._mapping).as_of(now_ms)
+
+
+def find_base(conn: Connection, tenant: str, principal: str, place: str, base_version: str, now_ms: int) -> Read | None:
+    """Return the agent's newest read that gave this `base_version`, while its result is kept."""
+    own = (_R.tenant == tenant, _R.principal == principal, _R.created_at_ms >= now_ms - CONTENT_KEPT_MS)
+    named = select(READS).where(*own, _R.place == place, _R.base_version == base_version)
+    row = conn.execute(named.order_by(_R.created_at_ms.desc()).limit(1)).first()
+    return None if row is None else Read(**row._mapping)
+
+
+def recent(
+    conn: Connection, tenant: str, now_ms: int, limit: int, *, principal: str | None = None, place: str | None = None
+) -> list[Read]:
+    """Return the newest reads, without their results."""
+    wanted = select(*(column for column in _R if column is not _R.result)).where(_R.tenant == tenant)
+    for column, value in ((_R.principal, principal), (_R.place, place)):
+        wanted = wanted if value is None else wanted.where(column == value)
+    rows = conn.execute(wanted.order_by(_R.created_at_ms.desc(), _R.command_id.desc()).limit(limit))
+    return [Read(**row._mapping).as_of(now_ms) for row in rows]
+
+
+def expired(conn: Connection, now_ms: int) -> tuple[list[str], list[str]]:
+    """Return one batch of the reads whose content has expired, and one of those whose record has."""
+    ids = select(_R.command_id).limit(PURGE_BATCH)
+    contents = ids.where(_R.arguments.is_not(None), _R.created_at_ms < now_ms - CONTENT_KEPT_MS)
+    return list(conn.scalars(contents)), list(conn.scalars(ids.where(_R.created_at_ms < now_ms - ROW_KEPT_MS)))
+
+
+def purge(conn: Connection, contents: Collection[str], rows: Collection[str]) -> None:
+    """Delete what `expired` returned."""
+    conn.execute(update(READS).where(_R.command_id.in_(contents)).values(arguments=None, result=None))
+    conn.execute(delete(READS).where(_R.command_id.in_(rows)))
