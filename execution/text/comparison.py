@@ -16,6 +16,7 @@ from itertools import accumulate, islice
 from typing import Final
 from urllib.parse import unquote
 
+from execution.text._table_of_contents import without_table_of_contents
 from execution.text.document_cache import document_cache
 from execution.text.html_tokens import meant
 from execution.text.notices import quoted
@@ -107,11 +108,25 @@ def compare(intended_html: str, actual_html: str, *, whole_page: bool = False) -
         (_difference("media_missing", f"The site drops the {_described(one)}.") for one in _absent(intended, actual)),
     ]
     if not whole_page and -1 not in positions.values():
-        checks.append(_gaps(expected, positions, page, dynamic=intended.dynamic))
+        gaps = list(islice(_gaps(expected, positions, page, dynamic=intended.dynamic), DIFFERENCES_MAX))
+        checks.append(iter(_ignoring_table_of_contents(gaps, intended_html, actual_html)))
     if not whole_page and not intended.dynamic and all(part.kind == "text" for part in expected):
         checks.append(_added_media(intended, actual))
     found = dict.fromkeys(difference for check in checks for difference in islice(check, DIFFERENCES_MAX))
     return tuple(sorted(found, key=lambda difference: not difference.lost))
+
+
+def _ignoring_table_of_contents(gaps: list[Difference], intended_html: str, actual_html: str) -> list[Difference]:
+    """Find the added text again without a generated table of contents. Other differences are kept as they are."""
+    others = [gap for gap in gaps if gap.kind != "text_added"]
+    if others == gaps:
+        return gaps
+    expected, page = _expected_parts(intended_html), _page(without_table_of_contents(actual_html, intended_html))
+    positions = _align(expected, page.text)
+    if -1 in positions.values():  # the table is the author's own
+        return gaps
+    again = islice(_gaps(expected, positions, page, dynamic=False), DIFFERENCES_MAX)
+    return others + [gap for gap in again if gap.kind == "text_added"]
 
 
 def leftovers(previous_html: str, intended_html: str, page_html: str) -> tuple[Difference, ...]:

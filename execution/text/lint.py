@@ -11,6 +11,7 @@ from collections.abc import Iterator
 from typing import Final
 from urllib.parse import unquote
 
+from execution.text._citation_marks import CHAT_MARKUP
 from execution.text.document_cache import document_cache
 from execution.text.front_matter import split_front_matter
 from execution.text.html_tokens import ELEMENTS, Tag, meant, pieces
@@ -45,12 +46,13 @@ _SHORTCODE: Final = rf"(?:{_CORE_SHORTCODE}|[a-z][\w-]*+ ++[\w-]++=|[a-z]++_\w++
 @document_cache
 def lint(html: str, content_format: str) -> tuple[Notice, ...]:
     """Return at most one notice of each kind for markup that was rendered from this format."""
-    if content_format == "text":
-        return ()
     found, markdown = outline(html), content_format == "markdown"
+    if content_format == "text":
+        return tuple(_chat_markup(found))
     return (
         *_media(found, markdown=markdown),
         *_syntax(found),
+        *_chat_markup(found),
         *_links(found, markdown=markdown),
         *(() if markdown else _unconverted(html, found)),
     )
@@ -107,6 +109,14 @@ def _syntax(found: Outline) -> Iterator[Notice]:
         map(meant, re.findall(rf"&#091;{_SHORTCODE}", source)),
         "shortcode_as_text",
         'This is shown as text, not run as a shortcode: {}. To run it, use content_format "html" or "blocks".',
+    )
+
+
+def _chat_markup(found: Outline) -> Iterator[Notice]:
+    yield from notice_about(
+        CHAT_MARKUP.findall(meant("\n".join(passage.prose for passage in found.passages))),
+        "citation_mark",
+        "Readers will see these citation marks or other leftovers from a chat: {}. Remove them or use links.",
     )
 
 

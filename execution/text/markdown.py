@@ -20,7 +20,10 @@ from markdown_it import MarkdownIt
 from markdown_it.rules_core import StateCore
 from markdown_it.token import Token
 
+from execution.text._citation_marks import CITATION_MARK, without_citation_marks
+from execution.text._line_breaks import kept_breaks
 from execution.text.blocks import EMBED, MATH, MORE, SHORTCODE
+from execution.text.html_tokens import BLOCK_LEVEL, ELEMENTS, VOID, Tag, pieces
 from execution.text.markdown_cost import COST_MAX, LINK_CHARS_MAX, RAW_TAGS_MAX, parsed_cost
 from execution.text.markdown_syntax import is_cjk, new_parser
 from execution.text.notices import ContentRefused, Notice, notice_about
@@ -38,6 +41,9 @@ _PLAYER: Final = re.compile(
 _SELF_CLOSED: Final = re.compile(r"<(a|audio|div|iframe|script|span|video)(\s[^<>]*)/>")
 _CELL: Final = re.compile(r"((?:\\.|``[^`]++``|`[^`]++`|[^|])*)(?:\||\Z)")
 _TEMPLATE_ESCAPE: Final = re.compile(r"\{%-? *raw *-?%\}|\{\{[<%]/\*")
+_LEADING_TAG: Final = re.compile(r"\s*+(?:</?([a-z][a-z0-9]*+)|<!--)")
+_CONTAINERS: Final = BLOCK_LEVEL - VOID - {"dd", "dt", "li", "p", "td", "th", "tr"}
+"""Block elements that need an end tag."""
 _DIAGRAMS: Final = frozenset({"mermaid", "plantuml", "math"})
 
 
@@ -61,6 +67,9 @@ def to_html(text: str) -> Converted:
         raise ContentRefused("too_complex")
     anchors = Counter[str]()
     for opening, inline in pairwise(tokens):
+        env.setdefault("citation_marks", []).extend(_remove_citation_marks(inline.children or []))
+        if opening.type == "paragraph_open":
+            _keep_line_breaks(inline)
         _join_lines(inline.children or [])
         if opening.type == "heading_open":
             _add_anchor(opening, inline, anchors)
@@ -92,6 +101,7 @@ def _walk(tokens: Sequence[Token]) -> Iterator[Token]:
 def _prepare(state: StateCore) -> None:
     """Adjust the blocks and check the cost before their inline markup is parsed."""
     tokens, lines = state.tokens, state.src.split("\n")
+    _continue_indented_html(tokens)
     state.env["defined"] = Counter(one.meta["label"] for one in tokens if one.type == "footnote_reference_open")
     for at, token in enumerate(tokens[:-2]):
         first = tokens[at + 2]
@@ -113,6 +123,38 @@ def _prepare(state: StateCore) -> None:
             _keep_extra_cells(lines[token.map[0]], tokens[at + 2 : end : 3])
     if parsed_cost(state.src, (token.content for token in tokens if token.type == "inline")) > COST_MAX:
         raise ContentRefused("too_complex")
+
+
+def _continue_indented_html(tokens: list[Token]) -> None:
+    """CommonMark ends HTML at a blank line, and would show the indented rest of an open element as code."""
+    depth, follows_html = 0, False
+    for token in tokens:
+        tag = _LEADING_TAG.match(token.content) if token.type == "code_block" and depth and follows_html else None
+        if tag and (tag[1] is None or tag[1] in ELEMENTS):
+            token.type, token.tag = "html_block", ""
+        follows_html = token.type == "html_block"
+        for piece in pieces(token.content) if follows_html else ():
+            if isinstance(piece, Tag) and piece.name in _CONTAINERS:
+                depth = max(0, depth + (-1 if piece.ends else 1))
+
+
+def _remove_citation_marks(children: list[Token]) -> list[str]:
+    """Remove the marks from text that is not code, and return them."""
+    removed = []
+    for child in children:
+        if child.type == "text" and (marks := CITATION_MARK.findall(child.content)):
+            removed += marks
+            child.content = without_citation_marks(child.content)
+    return removed
+
+
+def _keep_line_breaks(inline: Token) -> None:
+    ends = [child for child in inline.children or () if child.type in ("softbreak", "hardbreak")]
+    lines = without_citation_marks(inline.content).split("\n") if ends else []
+    if len(lines) == len(ends) + 1:  # otherwise a line ends inside code or a tag, so the paragraph is wrapped
+        for end, line, kept in zip(ends, lines, kept_breaks(lines), strict=False):
+            if kept and "<br" not in line[-8:].lower():
+                end.type = "hardbreak"
 
 
 def _keep_extra_cells(line: str, cells: list[Token]) -> None:
@@ -230,6 +272,11 @@ _RENDERERS: Final[Mapping[str, Callable[[Token], str]]] = {
 
 def _warnings(tokens: list[Token], env: Mapping[str, Any]) -> Iterator[Notice]:
     code = "\n".join(token.content for token in _walk(tokens) if token.tag == "code")
+    yield from notice_about(
+        env.get("citation_marks", ()),
+        "citation_mark",
+        "Citation marks from a chat were removed: {}. To cite those sources, link to them.",
+    )
     yield from notice_about(
         [*env.get("raw_tags", ()), *_TEMPLATE_ESCAPE.findall(code)],
         "template_escape",

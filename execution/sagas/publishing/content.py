@@ -56,7 +56,8 @@ def render(content: bytes, content_format: str, *, title: str = "") -> Rendered:
         raise ContentRefused("not_utf8") from None
     source = re.sub(r"\r\n?", "\n", text.lstrip("\ufeff"))
     if content_format == "text":
-        return Rendered(html=text_to_blocks(source), warnings=tuple(title_warnings("", title)))
+        html = text_to_blocks(source)
+        return Rendered(html=html, warnings=(*lint(html, content_format), *title_warnings("", title)))
     rendered = _markdown(source, title) if content_format == "markdown" else Rendered(html=text)
     warnings = (*rendered.warnings, *lint(rendered.html, content_format), *title_warnings(rendered.html, title))
     return replace(rendered, warnings=tuple(sorted(warnings, key=lambda notice: not notice.blocking)))
