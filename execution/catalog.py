@@ -7,7 +7,7 @@ version that it started with.
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterable, Mapping
+from collections.abc import Callable, Collection, Iterable, Mapping
 from dataclasses import dataclass, field
 from typing import TYPE_CHECKING, Any
 
@@ -133,12 +133,43 @@ class Intent:
     reads: tuple[ReadOperation, ...] = ()
 
 
+@dataclass(frozen=True, slots=True, kw_only=True)
+class ServerTool:
+    """A tool of a wrapped server, as agents get it.
+
+    schema_at: returns its input schema for use at a JSON pointer of another schema.
+    check: raises ValueError if the arguments are invalid.
+    """
+
+    name: str
+    description: str
+    schema_at: Callable[[str], dict[str, Any]]
+    check: Callable[[Mapping[str, Any]], None]
+    read_only: bool
+    places: tuple[str, ...]
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class ToolServer:
+    """A wrapped server. Its intents and reads share one grant and the clients that `ports` builds."""
+
+    grant: str
+    systems: tuple[str, ...]
+    intents: tuple[Intent, ...]
+    reads: tuple[ReadOperation, ...]
+    tools: Mapping[str, ServerTool]
+    ports: Callable[[], Any]
+
+
 class Catalog:
     """Definitions by (name, version) and intents by name. Raises UnsafeDefinition when two share name and version."""
 
-    def __init__(self, intents: Iterable[Intent]) -> None:
+    def __init__(self, intents: Iterable[Intent], servers: Collection[ToolServer] = ()) -> None:
+        self.servers = {server.grant: server for server in servers}
         self.intents = {intent.name: intent for intent in intents}
+        self.intents |= {intent.name: intent for server in servers for intent in server.intents}
         self.reads = {(intent.grant, read.name): read for intent in self.intents.values() for read in intent.reads}
+        self.reads |= {(server.grant, read.name): read for server in servers for read in server.reads}
         every = [made for intent in self.intents.values() for made in (*intent.older, intent.definition)]
         self._definitions = {(definition.name, definition.version): definition for definition in every}
         if len(self._definitions) < len(every):
@@ -167,9 +198,10 @@ class Catalog:
 
     @property
     def systems(self) -> frozenset[str]:
-        """The external systems that some definition writes to."""
+        """The external systems that some definition writes to, and those of wrapped servers."""
         definitions = self._definitions.values()
-        return frozenset(action.system for definition in definitions for action in definition.actions)
+        written = frozenset(action.system for definition in definitions for action in definition.actions)
+        return written.union(*(server.systems for server in self.servers.values()))
 
     def policy_hash(self, root: Command) -> str:
         """Hash the part of this process's configuration that affects the command."""

@@ -4,11 +4,12 @@ from __future__ import annotations
 
 import asyncio
 from collections import defaultdict
+from collections.abc import Callable
 from contextlib import suppress
 from functools import partial
-from typing import Any, Final, Self
+from typing import Any, Final, Protocol, Self
 
-from execution.api.model import Intent, secret_fields
+from execution.api.model import secret_fields
 from execution.api.user_code import UserCodeError, call, guarded
 from execution.core.outcomes import Unprepared
 
@@ -17,6 +18,17 @@ RETIRED_MAX: Final = 4
 CLOSE_TIMEOUT_S: Final = 10.0
 
 _Slot = tuple[str, int | str, str]
+
+
+class Connectable(Protocol):
+    """The part of an intent that identifies and opens its client."""
+
+    @property
+    def name(self) -> str: ...
+    @property
+    def version(self) -> int | str: ...
+    @property
+    def connect(self) -> Callable[[Any], object] | None: ...
 
 
 class Clients:
@@ -38,7 +50,7 @@ class Clients:
         """Close every client that was opened."""
         await asyncio.gather(*(self._close(client) for clients in self._opened.values() for client in clients))
 
-    async def get(self, intent: Intent, place: str, settings: Any, *, threads: bool) -> object:
+    async def get(self, intent: Connectable, place: str, settings: Any, *, threads: bool) -> object:
         """Return the client for that version and place. Raises Unprepared or UserCodeError."""
         if intent.connect is None:
             return None

@@ -13,6 +13,7 @@ from functools import partial
 
 from capabilities.details import RULE_OR_HUMAN
 from capabilities.issuer import RiskClass
+from execution.core._tools import action_of
 from execution.core.command import Approval, Command, Saga
 from execution.core.events import Fact
 from execution.core.next_action import Next
@@ -96,7 +97,8 @@ def _declined(rule: Rule, why: str) -> str:
 def _token_allows(conn: Connection, drive: LeasedSaga) -> bool:
     grant = authority.find_grant(conn, drive.saga.root.command_id)
     return grant is not None and any(
-        drive.definition.intent in detail["actions"] and detail.get("constraints", {}).get("approval") == RULE_OR_HUMAN
+        action_of(drive.definition.intent) in detail["actions"]
+        and detail.get("constraints", {}).get("approval") == RULE_OR_HUMAN
         for detail in json.loads(grant.details)
     )
 

@@ -8,6 +8,7 @@ from __future__ import annotations
 
 from typing import Any
 
+from execution.core._tools import action_of
 from execution.core.apply import gate_of, landed_receipt
 from execution.core.command import Attempt, Command, Saga, params_of, plan_hash
 from execution.core.definition import SagaDefinition, Step
@@ -86,7 +87,7 @@ def fence_for(
         request_digest=attempt.request_digest,
         policy_hash=policy_hash,
         now_ms=now_ms,
-        action=definition.intent,
+        action=action_of(definition.intent),
         resources=(attempt.resource, resource_name(row.object_kind, row.site, row.object_id)),
         spacing=None if mending else _spacing(root, row, spacing_s),
         authorization=authorization,

@@ -12,6 +12,8 @@ from typing import TYPE_CHECKING, Any, Final
 import tomlkit
 
 from execution.api.model import RESERVED_ARGUMENTS, REVISION
+from server.intents.declared._json_schema import JsonSchema
+from server.intents.declared.schema import Invalid
 
 if TYPE_CHECKING:
     from mcp_types import Tool
@@ -75,7 +77,7 @@ def for_tools(
     for tool in tools:
         step = _identifier(tool.name.lower())[:50]
         names.append(f"{step}_{len(names) + 1}" if len(step) < 3 or step in names else step)
-        passed = _add_arguments(tool, arguments, notes)
+        passed = _add_arguments(tool, arguments)
         call = {"name": names[-1], "tool": tool.name, "schema": schema_digest(tool), "arguments": passed}
         steps += ["", "[[steps]]", *_lines(call), *_LOOKUP_HINT]
     lines = [
@@ -86,14 +88,10 @@ def for_tools(
     return Skeleton(".toml", "\n".join(lines), settings, notes)
 
 
-def _add_arguments(tool: Tool, arguments: dict[str, Any], notes: list[str]) -> dict[str, str]:
+def _add_arguments(tool: Tool, arguments: dict[str, Any]) -> dict[str, str]:
     """Declare the tool's parameters, and return the templates that pass them on. Tools share equal parameters."""
     passed, schema = dict[str, str](), tool.input_schema
     for parameter, declared in _members(schema, schema, 0).items():
-        if declared is None:
-            kind = "required" if parameter in schema.get("required", ()) else "optional"
-            notes.append(f'The {kind} parameter "{parameter}" of {tool.name} has no fixed type. Add it by hand.')
-            continue
         own = _identifier(parameter)
         while (
             own in (*RESERVED_ARGUMENTS, REVISION)
@@ -108,15 +106,29 @@ def _add_arguments(tool: Tool, arguments: dict[str, Any], notes: list[str]) -> d
 def _members(schema: Mapping[str, Any], root: Mapping[str, Any], depth: int) -> dict[str, Any]:
     members: dict[str, Any] = {}
     for name, member in (schema.get("properties") or {}).items():
-        declared = _argument(member, root, depth + 1)
-        if declared and name not in schema.get("required", ()):
+        declared = _argument(member, root, depth + 1) or _free_form(member, root)
+        if name not in schema.get("required", ()):
             declared["type"] += "?"
-        members[name] = declared["type"] if declared and len(declared) == 1 else declared
+        members[name] = declared["type"] if len(declared) == 1 else declared
     return members
 
 
+def _free_form(schema: Any, root: Mapping[str, Any]) -> dict[str, Any]:
+    """Declare a JSON value with the tool's own schema, if that is valid apart from the rest of the tool's."""
+    if not isinstance(schema, dict):
+        return {"type": "json"}
+    declared = {"type": "json", **({"description": text} if (text := _brief(schema.get("description"))) else {})}
+    definitions = {key: root[key] for key in ("$defs", "definitions") if key in root and "$ref" in json.dumps(schema)}
+    own = json.dumps(schema | definitions, ensure_ascii=False)
+    try:
+        JsonSchema("", own).check()
+    except Invalid:
+        return declared
+    return declared if '"$ref": "#"' in own else declared | {"schema": own}
+
+
 def _argument(schema: Any, root: Mapping[str, Any], depth: int) -> dict[str, Any] | None:
-    """Translate a JSON Schema, or return None if no argument type fits. A union becomes its first type that does."""
+    """Translate a JSON Schema, or return None if no simple type accepts all of its values."""
     if not isinstance(schema, dict) or depth > DEPTH_MAX:
         return None
     described = {"description": text} if (text := _brief(schema.get("description"))) else {}
@@ -126,15 +138,16 @@ def _argument(schema: Any, root: Mapping[str, Any], depth: int) -> dict[str, Any
         options = [root.get("$defs", root.get("definitions", {})).get(schema["$ref"].rpartition("/")[2])]
     elif isinstance(kind, list):
         options = [schema | {"type": each} for each in kind]
-    for option in options:
-        if found := _argument(option, root, depth + 1):
-            return found | described
+    if options := [each for each in options if not (isinstance(each, dict) and each.get("type") == "null")]:
+        found = _argument(options[0], root, depth + 1) if len(options) == 1 else None
+        return found and found | described
     if kind == "array":
         item = _argument(schema.get("items"), root, depth + 1)
         return item | {"type": f"{item['type']}[]"} | described if item and "[]" not in item["type"] else None
     if kind == "object":
         fields = _members(schema, root, depth)
-        usable = fields and all(member and name == _identifier(name) for name, member in fields.items())
+        is_open = schema.get("additionalProperties", False) is not False or "patternProperties" in schema
+        usable = fields and not is_open and all(name == _identifier(name) for name in fields)
         return {"type": kind, "fields": fields, **described} if usable else None
     if not isinstance(kind, str) or kind not in _LIMITS:
         return None

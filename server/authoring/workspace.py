@@ -8,7 +8,7 @@ import os
 import re
 import shlex
 import tomllib
-from collections.abc import Sequence
+from collections.abc import Iterator, Sequence
 from pathlib import Path
 from typing import Any
 
@@ -18,14 +18,15 @@ from execution.core.outcomes import Unprepared
 from remit import _files
 from server.authoring import skeletons
 from server.authoring.fixtures import words_of
-from server.authoring.probe import writes_of
+from server.authoring.probe import Write, writes_of
 from server.configuration.loader import CONFIG_BYTES_MAX, CONFIG_NAME, Config, ConfigError, load_config
 from server.configuration.validation import RESERVED_INTENTS
 from server.exits import CommandFailed, Exit
+from server.intents._wrapped.compiler import WrappedServer
 from server.intents.declared.loader import parse
 from server.intents.declared.models import check_url
 from server.intents.declared.schema import Invalid
-from server.intents.loading import FILE_LOADERS, load_file, load_intent
+from server.intents.loading import FILE_LOADERS, load_file, load_intent, load_server, load_server_file
 from server.intents.places import places_of
 
 
@@ -148,24 +149,41 @@ def describe(home: Path | None, target: str) -> dict[str, Any]:
     try:
         config = None if Path(target).suffix else load_config(home)
         if config and target in config.settings.intent:
-            intent = load_intent(config, target)
+            intent = load_server(config, target) or load_intent(config, target)
             places = places_of(config, intent)
         else:
             path = _draft(config, target) if config else Path(target)
-            intent, places = load_file(None, path.stem, path), {}
+            intent, places = load_server_file(None, path.stem, path) or load_file(None, path.stem, path), {}
             check_name(intent.name)
-        compile_intent(intent, places)
+        if isinstance(intent, Intent):
+            compile_intent(intent, places)
+        else:
+            intent.compile(places)
     except (ConfigError, CommandFailed) as error:
         return {"name": target, "valid": False, "error": {"code": error.code, "message": str(error), "fix": error.fix}}
     steps, warnings = [], [] if places else [f"No settings were checked. They belong in [intent.{intent.name}.PLACE]."]
-    for name, write in writes_of(intent).items():
+    for name, write, effect in _writes(intent):
         lookup, idempotent = write.operation.lookup is not None, write.operation.idempotent
         recovery = "resend" if idempotent else "look it up" if lookup else "operator review"
-        effect = "compensation" if write.undoes else intent.effects[name].lower()
         steps.append({"name": name, "effect": effect, "verified": lookup, "after_lost_response": recovery})
         if not lookup:
             warnings.append(f'"{name}" has no lookup, so Remit cannot verify or audit it.')
     return {"name": intent.name, "valid": True, "places": list(places), "steps": steps, "warnings": warnings}
+
+
+def _writes(loaded: Intent | WrappedServer) -> Iterator[tuple[str, Write, str]]:
+    """Yield each write with its name and effect. The names of a wrapped server's writes start with their tool."""
+    for tool, intent in ({"": loaded} if isinstance(loaded, Intent) else loaded.intents()).items():
+        for name, write in writes_of(intent).items():
+            yield f"{tool}.{name}".lstrip("."), write, "compensation" if write.undoes else intent.effects[name].lower()
+
+
+def _tested(config: Config, name: str, tool: str) -> Intent:
+    if (server := load_server(config, name)) is None:
+        return load_intent(config, name)
+    if tool not in (intents := server.intents()):
+        raise usage(f"Name a write tool of the wrapped server, as {name}.TOOL.", f"Tools: {', '.join(intents)}.")
+    return intents[tool]
 
 
 def _draft(config: Config, name: str) -> Path:
@@ -183,9 +201,10 @@ def _not_enabled(config: Config, name: str) -> CommandFailed:
 
 def system_under_test(config: Config, name: str, place: str | None) -> tuple[Intent, str, object]:
     """Return the intent, and the place that the author named with its settings. There is never a default."""
+    name, _, tool = name.partition(".")
     if name not in config.settings.intent:
         raise _not_enabled(config, name)
-    intent = load_intent(config, name)
+    intent = _tested(config, name, tool)
     places = places_of(config, intent)
     if place is None or place not in places:
         problem = f'"{name}" has no place "{place}".' if place else "This test makes real writes, so it needs --place."

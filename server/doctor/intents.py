@@ -4,29 +4,34 @@ from __future__ import annotations
 
 from collections.abc import Iterator
 
+from execution.core._tools import tool_of
 from execution.ports import Severity, Symptom
 from server.configuration.home_role import has_role
 from server.configuration.loader import Config, ConfigError
 from server.doctor.report import UNTESTED
 from server.intents.places import secret_sources
-from server.intents.registry import custom_intent
+from server.intents.registry import custom_intent, wrapped_server
 
 
 def symptoms(config: Config) -> Iterator[Symptom]:
     """Report on every intent, even if an earlier one is invalid."""
     for name in config.settings.intent:
         try:
-            intent = custom_intent(config, name)
+            server = wrapped_server(config, name)
+            intents = [each for each in server.intents if each.tool] if server else [custom_intent(config, name)]
             secrets = [source.read() for source in secret_sources(config, name) if has_role(config.home, "worker")]
         except ConfigError as error:
             yield Symptom(code=error.code, severity=Severity.PROBLEM, detail=str(error), fix=error.fix)
             continue
-        yield Symptom(code="intent_loaded", detail=f"{intent.name} for {', '.join(intent.places)}; not contacted")
+        loaded = f"{len(server.tools)} tools of {name}" if server else intents[0].name
+        places = ", ".join(config.settings.intent[name].places())
+        yield Symptom(code="intent_loaded", detail=f"{loaded} for {places}; not contacted")
         if secrets:
             detail = f"the secrets of {name} are readable, but were not tested against its systems"
             fix = "Check `remit status` after the next proposal."
             yield Symptom(code=UNTESTED, severity=Severity.NOTE, detail=detail, fix=fix)
-        if unverified := [action.operation for action in intent.definition.actions if action.unverified]:
+        actions = [(each.definition, action) for each in intents for action in each.definition.actions]
+        if unverified := [tool_of(each.name) or action.operation for each, action in actions if action.unverified]:
             detail = f"no lookup for {', '.join(unverified)}, so success is accepted but not verified"
             fix = "Add a lookup if the system can report the effect."
             yield Symptom(code="step_unverified", severity=Severity.NOTE, detail=detail, fix=fix)

@@ -4,22 +4,29 @@ from __future__ import annotations
 
 import hashlib
 import os
+import re
 import shlex
 import stat
 import sys
 import traceback
 from collections.abc import Callable, Iterator
 from contextlib import contextmanager, redirect_stdout
+from dataclasses import replace
 from functools import lru_cache
 from importlib.metadata import EntryPoint, entry_points
 from pathlib import Path
 from types import ModuleType
-from typing import Final
+from typing import TYPE_CHECKING, Final
 
 from execution.api.model import DefinitionError, Intent
 from remit import _files
 from server.configuration.loader import CONFIG_BYTES_MAX, CONFIG_NAME, Config, ConfigError
 
+if TYPE_CHECKING:
+    from server.intents._wrapped.compiler import WrappedServer
+    from server.intents.declared.runtime import Runtime
+
+SERVER_BYTES_MAX: Final = 8 * 1024 * 1024
 GROUP: Final = "remit.intents"
 BUNDLED: Final[dict[str, str]] = {
     "order": "server.intents.orders:intent",
@@ -39,15 +46,52 @@ def load_intent(config: Config, name: str) -> Intent:
     return intent
 
 
+def load_server(config: Config, name: str) -> WrappedServer | None:
+    """Load `[intent.NAME]` if its file is that of a wrapped server. Raises ConfigError."""
+    file = config.settings.intent[name].file
+    server = load_server_file(config, name, config.path(file)) if file else None
+    if server and server.name != name:
+        fix = f"Rename the section to [intent.{server.name}], or change `name` in {file}."
+        raise ConfigError(f"{config.home / CONFIG_NAME}, [intent.{name}]", f'the server is named "{server.name}"', fix)
+    return server
+
+
+def load_server_file(config: Config | None, name: str, path: Path) -> WrappedServer | None:
+    """Load a wrapped server, or return None for any other kind of intent file. Raises ConfigError."""
+    if (text := server_text(config, name, path)) is None:
+        return None
+    from server.intents._wrapped.compiler import WrappedServer
+    from server.intents._wrapped.file import parse, with_history
+
+    runtime = replace(_runtime(config), directory=path.absolute().parent)
+    return WrappedServer(with_history(parse(text, str(path)), runtime.history and runtime.history / name), runtime)
+
+
+def server_text(config: Config | None, name: str, path: Path) -> str | None:
+    """Return the file's text if it has tools instead of steps. Raises ConfigError."""
+    if path.suffix != ".toml":
+        return None
+    with _reading(config, name, path):
+        text = _files.read_text(path, bytes_max=SERVER_BYTES_MAX)
+    has_tools = re.search(r"(?m)^[ \t]*\[[ \t]*tools[.\]]", text)
+    return text if has_tools and not re.search(r"(?m)^\[\[steps]]", text) else None
+
+
 def load_file(config: Config | None, name: str, path: Path) -> Intent:
     """Load an intent from a file of any type in FILE_LOADERS. Without a config, no copy is kept. Raises ConfigError."""
     if path.suffix not in FILE_LOADERS:
         raise ConfigError(str(path), "unsupported type of intent file", f"Use a {' or '.join(FILE_LOADERS)} file.")
+    with _reading(config, name, path):
+        return FILE_LOADERS[path.suffix](config, name, path)
+
+
+@contextmanager
+def _reading(config: Config | None, name: str, path: Path) -> Iterator[None]:
     try:
         if path.stat().st_mode & stat.S_IWOTH:
             problem = "writable by other users, who could control what Remit sends"
             raise ConfigError(str(path), problem, f"Run `chmod o-w {shlex.quote(str(path))}`.")
-        return FILE_LOADERS[path.suffix](config, name, path)
+        yield
     except _files.FileError as error:
         raise ConfigError(str(path), f"the file {error.problem}", error.fix) from None
     except OSError as error:
@@ -80,10 +124,16 @@ def _installed(config: Config, name: str, where: str) -> Intent | Path:
 
 
 def _toml_file(config: Config | None, name: str, path: Path) -> Intent:
-    from server.intents.declared.loader import HISTORY_FOLDER, load  # only homes that use it pay for the import
+    from server.intents.declared.loader import load  # only homes that use it pay for the import
+
+    return load(path, _runtime(config))
+
+
+def _runtime(config: Config | None) -> Runtime:
+    from server.intents.declared.loader import HISTORY_FOLDER
     from server.intents.declared.runtime import Runtime
 
-    return load(path, Runtime(history=config.home / HISTORY_FOLDER, network=config.network) if config else Runtime())
+    return Runtime(history=config.home / HISTORY_FOLDER, network=config.network) if config else Runtime()
 
 
 def _python_file(config: Config | None, name: str, path: Path) -> Intent:

@@ -7,7 +7,7 @@ from collections.abc import Iterator, Mapping
 from contextlib import suppress
 from dataclasses import dataclass
 from pathlib import Path
-from typing import Any, Final, get_args
+from typing import TYPE_CHECKING, Any, Final, get_args
 
 from pydantic import BaseModel, ValidationError
 
@@ -17,8 +17,11 @@ from execution.catalog import Place
 from server.configuration.loader import CONFIG_NAME, Config, ConfigError, Secret
 from server.configuration.policy import least_of
 from server.configuration.settings import PlaceSection
-from server.intents.loading import load_intent
+from server.intents.loading import load_intent, load_server
 from server.observability.logs import hide_in_logs
+
+if TYPE_CHECKING:
+    from server.intents._wrapped.compiler import WrappedServer
 
 _SOURCES: Final = ("file", "env")
 
@@ -55,7 +58,7 @@ class _CurrentValue:
         return self._last.value
 
 
-def places_of(config: Config, intent: api.Intent) -> dict[str, Place]:
+def places_of(config: Config, intent: api.Intent | WrappedServer) -> dict[str, Place]:
     """Return the intent's places with validated settings. Raises ConfigError."""
     return {
         place: Place(
@@ -69,7 +72,7 @@ def places_of(config: Config, intent: api.Intent) -> dict[str, Place]:
 def secret_sources(config: Config, *names: str) -> Iterator[SecretSource]:
     """Yield the secrets of those intents, or of all, without reading them. Raises ConfigError."""
     for name in names or config.settings.intent:
-        model = load_intent(config, name).settings
+        model = (load_server(config, name) or load_intent(config, name)).settings
         for _, section, values in _sections(config, name):
             yield from _sources(config, model, section, values) if model else ()
 

@@ -116,6 +116,7 @@ def adapters_of(at: Installation) -> Outside:
     if settings.monitoring:
         monitoring = current(partial(_monitoring, config), config.monitoring_url, config.monitoring_key)
     intents = {name: intent.ports() for name, intent in at.catalog.intents.items() if intent.ports}
+    intents |= {f"propose_{name}": server.ports() for name, server in at.catalog.servers.items()}
     ports = Ports(
         artifacts=StoredArtifacts(at.store),
         wordpress=MappingProxyType(sites),

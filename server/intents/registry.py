@@ -5,12 +5,13 @@ from __future__ import annotations
 import hashlib
 import json
 import logging
+from collections.abc import Iterable
 from dataclasses import asdict
 from typing import Final
 
 from pydantic import PydanticUserError
 
-from execution.catalog import Catalog, Intent
+from execution.catalog import Catalog, Intent, ToolServer
 from execution.core.definition import UnsafeDefinition
 from execution.policy.risk import Least
 from execution.sagas.provisioning import saga as provision_service
@@ -29,21 +30,49 @@ log = logging.getLogger("remit.server")
 
 def catalog_of(config: Config, *, skip_invalid: bool = False) -> Catalog:
     """Return the built-in intents and those that remit.toml enables. Reads no secret. Raises ConfigError."""
-    intents = _built_in(config)
+    intents, servers = _built_in(config), list[ToolServer]()
     for name in config.settings.intent:
         try:
-            intents.append(custom_intent(config, name))
+            if server := wrapped_server(config, name):
+                check_tool_names(config, server, servers)
+                servers.append(server)
+            else:
+                intents.append(custom_intent(config, name))
         except ConfigError as error:
             if not skip_invalid:
                 raise
             log.warning("continuing without the intent %s: %s", name, error)
-    return Catalog(intents)
+    return Catalog(intents, servers)
 
 
 def _built_in(config: Config) -> list[Intent]:
     settings = publish_settings(config)
     services = provision_service.intent(provision_settings(config))
     return [publish_article.intent(settings), withdraw_article.intent(settings), services]
+
+
+def wrapped_server(config: Config, name: str) -> ToolServer | None:
+    """Load, configure and compile `[intent.NAME]` if it is a wrapped server. Raises ConfigError."""
+    from server.intents.loading import load_server
+    from server.intents.places import places_of
+
+    if (server := load_server(config, name)) is None:
+        return None
+    engine, places = config.settings.engine, places_of(config, server)
+    try:
+        return server.compile(places, approval_ttl_s=engine.approval_ttl_s, deadline_s=engine.saga_deadline_s)
+    except UnsafeDefinition as error:
+        raise ConfigError(server.file.source, str(error), "Correct the tool.") from None
+
+
+def check_tool_names(config: Config, server: ToolServer, others: Iterable[ToolServer]) -> None:
+    """Raise ConfigError if agents would get two tools with one name, as from the servers `git` and `git_lfs`."""
+    taken = {f"propose_{name}" for name in config.settings.intent}
+    taken |= {tool.name for other in others if other.grant != server.grant for tool in other.tools.values()}
+    for name, tool in server.tools.items():
+        if tool.name in taken:
+            fix = f"Turn [tools.{name}] off, or rename it or the server."
+            raise ConfigError(f"[intent.{server.grant}]", f"another tool is already named {tool.name}", fix)
 
 
 def custom_intent(config: Config, name: str) -> Intent:

@@ -1,7 +1,7 @@
 """Runs an MCP server as a child process and exchanges messages with it over stdin and stdout.
 
 The SDK's own stdio transport buffers a line of any length, so one large tool result could exhaust a worker's memory.
-The server's stderr is discarded, because it may hold secrets.
+Workers discard the server's stderr, because it may hold secrets.
 """
 
 from __future__ import annotations
@@ -38,7 +38,11 @@ _CLOSED: Final = (anyio.ClosedResourceError, anyio.BrokenResourceError, OSError)
 
 @asynccontextmanager
 async def stdio_transport(
-    command: Sequence[str], env: Mapping[str, str], directory: Path | None, network: Network
+    command: Sequence[str],
+    env: Mapping[str, str],
+    directory: Path | None,
+    network: Network,
+    stderr: int = subprocess.DEVNULL,
 ) -> AsyncIterator[Any]:
     """Yield the streams for an SDK client. Raises OSError if the program cannot be started."""
     with ExitStack() as stack:
@@ -52,7 +56,7 @@ async def stdio_transport(
         for stream in (to_client, incoming, outgoing, from_client):
             stack.callback(stream.close)
         process = await anyio.open_process(
-            command, env={**variables, **env}, cwd=directory, stderr=subprocess.DEVNULL, start_new_session=True
+            command, env={**variables, **env}, cwd=directory, stderr=stderr, start_new_session=True
         )
         try:
             async with anyio.create_task_group() as tasks:

@@ -9,7 +9,7 @@ from __future__ import annotations
 import logging
 import re
 import tomllib
-from collections.abc import Iterator, Sequence
+from collections.abc import Iterator, Mapping, Sequence
 from contextlib import contextmanager
 from dataclasses import replace
 from functools import partial
@@ -102,7 +102,7 @@ def _declaration(data: dict[str, Any]) -> Declaration:
     if len(path) > 1 and isinstance(index := path[1], int):
         table = data[str(path[0])][index]
         path[1] = table.get("name", index + 1) if isinstance(table, dict) else index + 1
-    key = ".".join(str(part) for part in path if part not in ("dict", "list"))
+    key = ".".join(str(part) for part in path if part not in ("dict", "list") and "[" not in str(part))
     if isinstance(cause := error.get("ctx", {}).get("error"), Invalid):
         raise Invalid(f"{key}.{cause.key}".strip("."), cause.problem, cause.fix)
     if error["type"] == "missing":
@@ -127,23 +127,22 @@ def _at(key: str) -> Iterator[None]:
         raise Invalid(key, problem.rstrip("."), fix or "Correct it.") from None
 
 
-def _intent(declaration: Declaration, version: str, runtime: Runtime, older: Sequence[Intent]) -> Intent:
+def _intent(
+    declaration: Declaration,
+    version: str,
+    runtime: Runtime,
+    older: Sequence[Intent],
+    models: Mapping[str, Any] | None = None,
+) -> Intent:
+    """A wrapped tool is already validated, and brings what `_models` would build."""
     schema.require(declaration.summary.strip(), "summary", "is empty", "Say what the intent does.")
-    used = validate(declaration)
-    retired = [
-        ("secrets" if name in secret_fields(model) else "settings", name)
-        for model in filter(None, (each.settings for each in older))
-        for name in model.model_fields
-    ]
     with _at("steps"):
         return Intent(
             declaration.name,
             summary=declaration.summary,
-            arguments=arguments_model(declaration),
-            key=tuple(map(field_name, declaration.key)),
+            **(models or _models(declaration, older)),
             steps=[_step(declaration, step) for step in declaration.steps],
             checks=list(_checks(declaration)),
-            settings=settings_model(declaration, used, retired),
             connect=partial(Systems, declaration, runtime),
             object_version=declaration.object_version and field_name(declaration.object_version),
             title=partial(_title, declaration) if declaration.title else None,
@@ -153,6 +152,21 @@ def _intent(declaration: Declaration, version: str, runtime: Runtime, older: Seq
             version=version,
             older=tuple(older),
         )
+
+
+def _models(declaration: Declaration, older: Sequence[Intent]) -> dict[str, Any]:
+    """Validate the declaration. Return the intent's models, and the options that name their fields."""
+    used = validate(declaration)
+    retired = [
+        ("secrets" if name in secret_fields(model) else "settings", name)
+        for model in filter(None, (each.settings for each in older))
+        for name in model.model_fields
+    ]
+    return {
+        "arguments": arguments_model(declaration),
+        "key": tuple(map(field_name, declaration.key)),
+        "settings": settings_model(declaration, used, retired),
+    }
 
 
 def _title(declaration: Declaration, args: BaseModel) -> str:

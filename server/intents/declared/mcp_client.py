@@ -9,6 +9,7 @@ from __future__ import annotations
 import asyncio
 import logging
 import math
+import subprocess
 from collections.abc import AsyncIterator, Callable, Mapping, Sequence
 from contextlib import AsyncExitStack, asynccontextmanager
 from contextvars import ContextVar
@@ -66,11 +67,13 @@ class McpServer:
     headers: Mapping[str, str] | None = None
     credentials: Credentials | None = None
     network: Network = DIRECT
+    stderr: int = subprocess.DEVNULL
     wrote_at_s: float = -math.inf
     _ready: asyncio.Future[ClientSession | None] | None = None
     _stop: asyncio.Event = field(default_factory=asyncio.Event)
     _owners: set[asyncio.Task[None]] = field(default_factory=set)
     _reply: Reply | None = None
+    _reason: str = ""
     _login: Mapping[str, str] = field(default_factory=dict)
 
     async def authenticate(self) -> None:
@@ -99,7 +102,7 @@ class McpServer:
         if self._reply and self._reply.status in _NOT_ADMITTED:
             refusal = Response.of(self._reply)
             raise Unprepared(FailureClass.TRANSIENT, refusal.retry_code, refusal.retry_after_s)
-        raise Unprepared(FailureClass.TRANSIENT, "connect_failed")
+        raise Unprepared(FailureClass.TRANSIENT, "connect_failed", message=self._reason)
 
     async def aclose(self) -> None:
         self._stop.set()
@@ -127,7 +130,7 @@ class McpServer:
                     return
             while isinstance(cause, ExceptionGroup):
                 cause = cause.exceptions[0]
-            reason = f"HTTP {self._reply.status}" if self._reply else type(cause).__name__
+            self._reason = reason = f"HTTP {self._reply.status}" if self._reply else type(cause).__name__
             _LOG.warning('Cannot connect to MCP server "%s" (%s). Check its command or url.', self.name, reason)
         finally:
             stop.set()
@@ -138,7 +141,7 @@ class McpServer:
     async def _transport(self, *, sse: bool) -> AsyncIterator[Any]:
         async with AsyncExitStack() as stack:
             if self.command:
-                transport = stdio_transport(self.command, self.env or {}, self.directory, self.network)
+                transport = stdio_transport(self.command, self.env or {}, self.directory, self.network, self.stderr)
             else:
                 http = mcp_http_client(self.network, lambda: {**(self.headers or {}), **self._login}, self._note)
                 if sse:
@@ -191,7 +194,10 @@ class ToolCall:
             _REPLIES.reset(token)
         text = "\n".join(block.text for block in result.content if isinstance(block, TextContent))
         body = parse_json(text) if result.structured_content in (None, {"result": text}) else result.structured_content
-        return Response(text=text, body=body, is_error=bool(result.is_error))
+        blocks = [block.model_dump(mode="json", by_alias=True, exclude_none=True) for block in result.content]
+        return Response(
+            text=text, body=body, is_error=bool(result.is_error), content=blocks, structured=result.structured_content
+        )
 
     async def connect(self) -> Unsent | None:
         try:

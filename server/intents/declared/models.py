@@ -16,6 +16,7 @@ from pydantic import (
     Field,
     JsonValue,
     TypeAdapter,
+    WithJsonSchema,
     conlist,
     create_model,
     model_validator,
@@ -23,6 +24,7 @@ from pydantic import (
 
 from adapters.transport.network import LOOPBACK
 from execution.api.model import RESERVED_ARGUMENTS, Secret
+from server.intents.declared._json_schema import JsonSchema
 from server.intents.declared.encoding import check_url_length, path_segment, render_headers
 from server.intents.declared.expressions import (
     BadValue,
@@ -50,7 +52,14 @@ _OPTIONS: Final = {
     "number": {"min", "max"},
     "boolean": set(),
     "object": {"fields"},
+    "json": {"json_schema"},
 }
+
+
+class ToolArguments(BaseModel):
+    """The arguments of a wrapped tool, exactly as they were proposed."""
+
+    arguments: dict[str, Any]
 
 
 def field_name(name: str) -> str:
@@ -64,11 +73,8 @@ def arguments_model(declaration: Declaration) -> type[BaseModel]:
         require(name not in RESERVED_ARGUMENTS, f"arguments.{name}", "Remit adds this argument itself", "Rename it.")
 
     def fits_requests(args: BaseModel) -> BaseModel:
-        scope = arguments_scope(args)
         try:
-            for call, system, step in declaration.calls():
-                if step is None or step.when is None or holds(step.when, scope):
-                    _try_arguments(call, declaration.systems[system], scope)
+            try_requests(declaration, arguments_scope(args))
         except BadValue as error:
             raise ValueError(error.reason) from None
         return args
@@ -76,8 +82,17 @@ def arguments_model(declaration: Declaration) -> type[BaseModel]:
     return _model(declaration.name, _fields("arguments", declaration.arguments), fits_requests)
 
 
+def try_requests(declaration: Declaration, scope: Scope) -> None:
+    """Raise BadValue if an argument cannot be used where a call puts it."""
+    for call, system, step in declaration.calls():
+        if step is None or step.when is None or holds(step.when, scope):
+            _try_arguments(call, declaration.systems[system], scope)
+
+
 def arguments_scope(args: BaseModel) -> Scope:
     """Return the arguments as expressions see them."""
+    if isinstance(args, ToolArguments):
+        return {"args": args.arguments}
     return {"args": _plain(args.model_dump(by_alias=True, exclude_none=True))}
 
 
@@ -121,7 +136,12 @@ def _field(key: str, name: str, argument: Argument) -> tuple[Any, Any]:
     require(base in _OPTIONS, key, f'unknown type "{argument.type}"', fix)
     allowed = {"type", "description", "default", *_OPTIONS[base], *(("min_items", "max_items") if is_list else ())}
     for option in sorted(argument.model_fields_set):
-        require(option in allowed, f"{key}.{option}", f"does not apply to the type {argument.type}", "Remove it.")
+        require(
+            option in allowed,
+            f"{key}.{option.removeprefix('json_')}",
+            f"does not apply to the type {argument.type}",
+            "Remove it.",
+        )
     kind = _type(key, base, argument)
     if argument.choices:
         kind = Literal[tuple(_valid(f"{key}.choices", kind, choice) for choice in argument.choices)]
@@ -145,9 +165,11 @@ def _valid(key: str, kind: Any, value: object) -> Any:
 def _type(key: str, base: str, argument: Argument) -> Any:
     low, high = (None if limit is None else Decimal(str(limit)) for limit in (argument.min, argument.max))
     require(low is None or high is None or low <= high, key, "min is greater than max", "Correct the limits.")
+    if base == "json":
+        return _json_type(f"{key}.schema", argument.json_schema)
     if base == "object":
-        require(argument.fields, key, "an object needs fields", 'List them, as in fields = { sku = "string" }.')
-        return _model(key.replace(".", "_"), _fields(f"{key}.fields", argument.fields or {}))
+        fields = _fields(f"{key}.fields", argument.fields or {})
+        return _model(key.replace(".", "_"), fields) if fields else dict[str, Any]
     if base == "decimal":
         limits = Field(ge=low, le=high, max_digits=DIGITS_MAX, decimal_places=argument.places)
         return Annotated[Decimal, limits, AfterValidator(partial(_normalized, argument.places))]
@@ -165,6 +187,16 @@ def _type(key: str, base: str, argument: Argument) -> Any:
     except re.error as error:
         raise Invalid(f"{key}.pattern", f"invalid regular expression: {error.msg}", "Correct it.") from None
     return Annotated[str, Field(min_length=least, max_length=most, pattern=pattern)]
+
+
+def _json_type(key: str, text: str | None) -> Any:
+    """A schema with references is enforced but not published, because pydantic would try to resolve them."""
+    if text is None:
+        return Any
+    schema = JsonSchema(key, text)
+    schema.check()
+    published = {} if '"$ref"' in text else schema.nested_at("")
+    return Annotated[Any, AfterValidator(schema.validated), WithJsonSchema(published)]
 
 
 def _normalized(places: int | None, value: Decimal) -> Decimal:

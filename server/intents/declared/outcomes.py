@@ -4,17 +4,18 @@ from __future__ import annotations
 
 import json
 import re
-from collections.abc import Collection, Mapping
-from dataclasses import dataclass, field
+from collections.abc import Collection, Mapping, Sequence
+from dataclasses import dataclass, field, replace
 from typing import Any, Final
 
 from adapters.transport.responses import Reply, limit_over_s
 from execution.api.model import Result
 from execution.api.redaction import reveals, safe_fields
+from execution.core._tools import TOOL_ERROR_FIELD
 from execution.core.outcomes import Answer, FailureClass, Landed, Lost, Refused, Unprepared
 from server.intents.declared import _graphql
 from server.intents.declared.expressions import BadValue, Scope, as_text, evaluate, holds, reads
-from server.intents.declared.schema import OUTCOMES, Read, Rule, System, Write
+from server.intents.declared.schema import OUTCOMES, Read, Rule, System, ToolStep, Write
 
 _RETRY_CODES: Final[Mapping[int | None, str]] = {401: "not_authenticated", 403: "not_authorised", 429: "rate_limited"}
 _DEFAULTS: Final[Mapping[int | None, str]] = {
@@ -37,6 +38,8 @@ class Response:
     status: int | None = None
     headers: Mapping[str, str] = field(default_factory=dict)
     retry_after_s: float | None = None
+    content: Sequence[Mapping[str, Any]] = ()
+    structured: Any = None
 
     @classmethod
     def of(cls, reply: Reply) -> Response:
@@ -53,6 +56,19 @@ class Response:
 
     def added_to(self, scope: Scope) -> Scope:
         return {**scope, **vars(self)}
+
+    def whole(self) -> dict[str, Any]:
+        """Return it for an agent. Structured content that only repeats the text or the blocks is left out."""
+        shown: dict[str, Any] = {"is_error": True} if self.is_error else {}
+        if self.status is not None:
+            shown["status"] = self.status
+            return shown | ({"text": self.text} if self.body is None else {"body": self.body})
+        if self.structured is not None and self.structured == parse_json(self.text) and len(self.content) == 1:
+            return shown | {"structured": self.structured}
+        is_text = [block.keys() for block in self.content] in ([], [{"type", "text"}])
+        shown |= {"text": self.text} if is_text else {"content": self.content}
+        repeated = (None, {"result": self.text}, {"content": self.text}, {"content": self.content})
+        return shown if self.structured in repeated else shown | {"structured": self.structured}
 
     @property
     def problem(self) -> str | None:
@@ -98,12 +114,17 @@ def judge(write: Write, system: System, scope: Scope, response: Response, secret
     scope = response.added_to(scope)
     try:
         outcome = _outcome(write, system, scope, response)
+        if outcome == "unknown" and _ends_command(write, system, scope, response):
+            data = {TOOL_ERROR_FIELD: True} if response.is_error else {}
+            return Landed(receipt=Result(scope["key"], data=data, output=response.whole()).receipt())
         if outcome == "success" or (outcome == "exists" and write.lookup is None):
             fields = write.result_fields if outcome == "success" else write.result
             scope = {**scope, "item": evaluate(write.item, scope)}
             if outcome == "success" and _lacks_declared_id(write, scope):
                 return Lost(code="result_id_missing")
-            return Landed(receipt=result_of(fields, scope, scope["key"], secrets).receipt())
+            result = result_of(fields, scope, scope["key"], secrets)
+            output = response.whole() if isinstance(write, ToolStep) else None
+            return Landed(receipt=replace(result, output=output).receipt())
         if outcome == "exists":  # the engine checks a refusal with the lookup, and adopts the object if it is ours
             return Refused(failure=FailureClass.BUSINESS, code="already_exists")
         if outcome == "retry":
@@ -142,6 +163,13 @@ def result_of(fields: Mapping[str, str], scope: Scope, fallback_id: str, secrets
     except ValueError:
         raise BadValue("result_too_large", f"the result fields {', '.join(fields)} cannot be stored") from None
     return result
+
+
+def _ends_command(write: Write, system: System, scope: Scope, response: Response) -> bool:
+    """A wrapped tool that returned any result was called. That counts as its effect, so it is never sent again."""
+    if not (isinstance(write, ToolStep) and write.reports_errors and response.status is None):
+        return False
+    return not any(table.success or _applies(table.unknown, scope) for table in (write, system))
 
 
 def _lacks_declared_id(write: Write, scope: Scope) -> bool:

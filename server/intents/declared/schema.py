@@ -2,11 +2,20 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Iterator
+from collections.abc import Callable, Iterable, Iterator
 from difflib import get_close_matches
 from typing import Annotated, Any, Final, Literal
 
-from pydantic import BaseModel, BeforeValidator, ConfigDict, Field, JsonValue, PlainValidator, model_validator
+from pydantic import (
+    BaseModel,
+    BeforeValidator,
+    ConfigDict,
+    Field,
+    JsonValue,
+    PlainValidator,
+    WrapValidator,
+    model_validator,
+)
 
 from server.intents.declared.expressions import reads
 
@@ -42,6 +51,12 @@ def _rule(value: Any) -> list[int] | str:
     return value if isinstance(value, str) else codes
 
 
+def _tool_arguments(value: Any, validate: Callable[[Any], Any]) -> Any:
+    fix = 'Write it as { key = value }, or as "${args}" to pass all the arguments.'
+    require(isinstance(value, dict) or value == "${args}", "", "must be a table", fix)
+    return validate(value)
+
+
 Rule = Annotated[list[int] | str, PlainValidator(_rule)]
 Seconds = Annotated[float, Field(ge=0, le=86_400)]
 Values = dict[str, JsonValue]
@@ -73,6 +88,7 @@ class Argument(Table):
     min_items: int | None = Field(None, ge=0)
     max_items: int | None = Field(None, ge=1)
     fields: Arguments | None = None
+    json_schema: str | None = Field(None, alias="schema")
 
 
 Arguments = dict[str, Annotated[Argument, BeforeValidator(lambda it: {"type": it} if isinstance(it, str) else it)]]
@@ -133,7 +149,7 @@ class Call(Table):
     json_body: JsonValue = Field(None, alias="json")
     form: Values | None = None
     tool: str | None = None
-    arguments: Values = Field(default_factory=dict)
+    arguments: Annotated[Values | str, WrapValidator(_tool_arguments)] = Field(default_factory=dict)
     schema_digest: str | None = Field(None, alias="schema")
     item: str = "body"
     result: dict[str, str] = Field(default_factory=dict)
@@ -201,6 +217,20 @@ class Step(Write):
     on_exhausted: Literal["compensate", "review"] = "compensate"
     summary: str = ""
     manual: str = ""
+
+
+class ToolStep(Step):
+    """The call of a wrapped tool. The agent gets its whole response.
+
+    reports_errors: an error result that no rule covers ends the command as a call that was made, without a review.
+    """
+
+    reports_errors: bool = False
+
+    @property
+    def result_fields(self) -> dict[str, str]:
+        """Nobody declared what the tool's `id` means, so one that is not a scalar is ignored."""
+        return {"id": "[item.id][?type(@) == 'string' || type(@) == 'number'] | [0]", **self.result}
 
 
 class Declaration(Table):

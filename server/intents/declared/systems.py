@@ -7,6 +7,7 @@ from __future__ import annotations
 
 import asyncio
 from collections.abc import Callable
+from contextlib import suppress
 from dataclasses import replace
 from typing import TYPE_CHECKING, Final
 from urllib.parse import urljoin, urlsplit
@@ -27,11 +28,15 @@ from server.intents.declared.runtime import Exchange, Runtime
 from server.intents.declared.schema import Call, Declaration, Invalid
 
 if TYPE_CHECKING:
+    from mcp import ClientSession
     from mcp_types import Tool
 
     from server.intents.declared.mcp_client import McpServer, ToolCall
 
 SCHEMA_CHANGED: Final = "tool_schema_changed"
+LISTING_S: Final = 30.0
+"""How long the reads of agents rely on a list of tools. Every write gets a new list."""
+QUERY_S: Final = 20.0
 
 
 class Connection:
@@ -54,6 +59,7 @@ class Connection:
         self._exchange: Exchange | None = runtime.exchange(name) if runtime.exchange else None
         self._server: McpServer | None = None
         self._digests: dict[str, str] = {}
+        self._listed: tuple[float, ClientSession, list[Tool]] | None = None
 
     async def read(self, call: Call, scope: Scope, target: str | None = None) -> Response:
         """Make a read-only call. `target` replaces the declared path and query, to fetch a later page."""
@@ -67,6 +73,28 @@ class Connection:
         if isinstance(reply, NoReply):
             raise Unprepared(FailureClass.TRANSIENT, reply.code)
         return Response.of(reply)
+
+    async def query(self, call: Call, scope: Scope, *, read_only: bool) -> Response:
+        """Make an agent's read. With `read_only`, the server must still say that the tool changes nothing."""
+        if not call.tool:
+            return await self.read(call, scope)
+        from server.intents.declared.mcp_client import ToolCall
+
+        now_s = asyncio.get_running_loop().time()
+        if self._listed is None or now_s - self._listed[0] > LISTING_S:
+            self._listed = (now_s, *await self._mcp().tools())
+        _, session, tools = self._listed
+        tool = self._unchanged_tool(call, tools, scope["place"])
+        if read_only and not (tool.annotations and tool.annotations.read_only_hint):
+            raise BadValue(SCHEMA_CHANGED, f'tool "{tool.name}" is no longer marked as read-only')
+        result = await ToolCall(self._mcp(), session, tool.name, render(call.arguments, scope)).run(QUERY_S)
+        if isinstance(result, Lost):
+            self._listed = None
+            if result.code == "connection_lost":
+                with suppress(Unprepared):  # drops a dead connection, so that the next read gets a new one
+                    await self._mcp().tools()
+            raise Unprepared(FailureClass.TRANSIENT, result.code)
+        return result
 
     async def prepare(self, call: Call, scope: Scope, judge: Callable[[Response], Answer]) -> Prepared:
         """Build a write without sending it."""

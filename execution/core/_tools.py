@@ -1,0 +1,30 @@
+"""How the journal represents the tools of a wrapped server.
+
+Each write tool is an intent named `propose_SERVER.TOOL`, with the definition `SERVER.TOOL`. Tokens name the server.
+"""
+
+from __future__ import annotations
+
+from typing import Final
+
+from execution.core.command import Saga, receipt_of
+
+TOOL_ERROR_FIELD: Final = "is_error"
+TOOL_ERROR: Final = "TOOL_ERROR"
+"""Shown for a call that returned an error. It may have had an effect, so the registry stores it as SUCCESS."""
+
+
+def action_of(intent: str) -> str:
+    """Return the action that a token needs for an intent."""
+    return intent.partition(".")[0]
+
+
+def tool_of(command_type: str) -> str:
+    """Return the tool that a root command calls, or an empty string."""
+    return command_type.partition(".")[2].lower()
+
+
+def has_tool_error(saga: Saga) -> bool:
+    """Whether the command called a wrapped tool, and that tool returned an error."""
+    receipts = (receipt_of(row.receipt) for row in saga.members if row.receipt)
+    return bool(tool_of(saga.root.command_type)) and any(each.data.get(TOOL_ERROR_FIELD) is True for each in receipts)

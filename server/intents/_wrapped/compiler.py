@@ -1,0 +1,190 @@
+"""Compiles a wrapped server. Each write tool is a declared intent, and all of them share one grant and connection."""
+
+from __future__ import annotations
+
+from collections import defaultdict
+from collections.abc import Callable, Collection, Mapping, Sequence
+from dataclasses import dataclass, replace
+from functools import cached_property, partial, reduce
+from typing import Any, Final
+
+from pydantic import BaseModel
+
+from execution import catalog
+from execution.api.clients import Clients, Connectable
+from execution.api.compiler import compile_intent
+from execution.api.model import Check, Context, Intent
+from execution.catalog import Place, Plan, Previous, ServerTool, ToolServer
+from execution.core.events import canonical
+from execution.proposal import IntakeRefused, Proposal
+from server.intents._wrapped.file import STEP, WrappedFile, WrappedTool, located
+from server.intents._wrapped.reads import read_operation
+from server.intents.declared.expressions import BadValue
+from server.intents.declared.history import digest
+from server.intents.declared.loader import _intent
+from server.intents.declared.models import ToolArguments, settings_model, try_requests
+from server.intents.declared.runtime import Runtime
+from server.intents.declared.schema import require, suggest
+from server.intents.declared.systems import SCHEMA_CHANGED, Systems
+from server.intents.declared.validation import validate
+
+TURNED_OFF: Final = "tool_turned_off"
+_TURNED_OFF_MESSAGE: Final = "An operator turned this tool off, or it is not allowed in this place."
+
+
+@dataclass(frozen=True)
+class _Connector:
+    name: str
+    version: str
+    connect: Callable[[Any], Systems]
+
+
+class _SharedClients(Clients):
+    """Gives tools with the same systems the same client, so that a worker starts the server only once."""
+
+    def __init__(self, connectors: Mapping[int | str, _Connector]) -> None:
+        super().__init__()
+        self._connectors = connectors
+
+    async def get(self, intent: Connectable, place: str, settings: Any, *, threads: bool) -> object:
+        return await self.of_tool(intent.version, place, settings)
+
+    async def of_tool(self, version: int | str, place: str, settings: Any) -> object:
+        return await super().get(self._connectors[version], place, settings, threads=False)
+
+
+class WrappedServer:
+    """A server's file with its environment. Its members raise ConfigError."""
+
+    def __init__(self, file: WrappedFile, runtime: Runtime) -> None:
+        self.name, self.file, self._runtime = file.name, file, runtime
+        self._writes = {tool.name for tool in file.tools if not tool.is_read}
+
+    @cached_property
+    def settings(self) -> type[BaseModel]:
+        """The model of `[intent.NAME.PLACE]`. Its key `tools` limits the place to some of the tools."""
+        file = self.file
+        used = validate(file.base).union(*(tool.used for tool in file.tools))
+        optional = {reference for tool in file.older for reference in tool.used}
+        with located(file.source):
+            return settings_model(file.base, used, [*sorted(optional), ("settings", "tools")])
+
+    def intents(self, *, retired: bool = False) -> dict[str, Intent]:
+        """Return the intent of each write tool. `retired` includes those that only earlier commands still need."""
+        versions = defaultdict[str, list[WrappedTool]](list)
+        for tool in (*self.file.older, *(tool for tool in self.file.tools if not tool.is_read)):
+            if retired or tool.name in self._writes:
+                versions[tool.name].append(tool)
+        return {name: self._intent(each[-1], list(map(self._intent, each[:-1]))) for name, each in versions.items()}
+
+    def compile(self, places: Mapping[str, Place], **limits: Any) -> ToolServer:
+        """Return the catalog entry. `limits` are those of `compile_intent`."""
+        file = self.file
+        for name, place in places.items():
+            self._check_place(name, place.settings.tools)
+        current = {tool.name: tool for tool in file.tools if not tool.is_read}
+        connectors: dict[int | str, _Connector] = {
+            tool.version: _Connector(self.name, tool.connection, partial(Systems, tool.declaration, self._runtime))
+            for tool in (*file.older, *file.tools)
+        }
+        allowed = {
+            tool.name: {name: place for name, place in places.items() if _allows(place.settings, tool.name)}
+            for tool in file.tools
+        }
+        return ToolServer(
+            grant=self.name,
+            systems=tuple(file.base.systems),
+            intents=tuple(
+                _as_tool(compile_intent(intent, places, **limits), name, current.get(name), allowed.get(name, ()))
+                for name, intent in self.intents(retired=True).items()
+            ),
+            reads=tuple(read_operation(tool, allowed[tool.name]) for tool in file.tools if tool.is_read),
+            tools={tool.name: _offered(tool, allowed[tool.name]) for tool in file.tools if allowed[tool.name]},
+            ports=partial(_SharedClients, connectors),
+        )
+
+    def _intent(self, tool: WrappedTool, older: Sequence[Intent] = ()) -> Intent:
+        async def is_on(ctx: Context[Any, Any]) -> bool:
+            """check that the tool is still turned on"""
+            return tool.name in self._writes and _allows(ctx.settings, tool.name)
+
+        own = {"arguments": ToolArguments, "key": partial(_identity, tool), "settings": self.settings}
+        with located(self.file.source, tool.name):
+            intent = _intent(tool.declaration, tool.version, self._runtime, older, own)
+        changed = f"The server has changed or removed this tool. An operator must run `remit wrap {self.name}`."
+        checks = [replace(each, message=changed) if each.name == SCHEMA_CHANGED else each for each in intent.checks]
+        return replace(
+            intent,
+            checks=[Check(TURNED_OFF, is_on, message=_TURNED_OFF_MESSAGE, until=STEP), *checks],
+            noun=intent.noun or "call",
+        )
+
+    def _check_place(self, place: str, listed: Any) -> None:
+        known, key = [*(tool.name for tool in self.file.tools), *self.file.off], f"intent.{self.name}.{place}.tools"
+        with located("remit.toml"):
+            require(isinstance(listed, list | None), key, "must be a list", 'Write tools = ["NAME"].')
+            for name in (name for name in listed or () if name not in known):
+                require(False, key, f'there is no tool "{name}"', suggest(str(name), known))
+
+
+def _allows(settings: Any, tool: str) -> bool:
+    return settings.tools is None or tool in settings.tools
+
+
+def _identity(tool: WrappedTool, args: ToolArguments) -> str:
+    """Return the object ID: the tool and a hash of its business key or, without one, of all its arguments."""
+    values = [reduce(_member, path.split("."), args.arguments) for path in tool.declaration.key] or [args.arguments]
+    if all(value in (None, "") for value in values):
+        return ""
+    return f"{tool.name.strip('_')[:39]}-{digest(canonical([tool.name, values]))[:24]}"
+
+
+def _member(value: Any, name: str) -> Any:
+    return value.get(name) if isinstance(value, dict) else None
+
+
+def _offered(tool: WrappedTool, places: Collection[str]) -> ServerTool:
+    def check(arguments: Mapping[str, Any]) -> None:
+        try:
+            try_requests(tool.declaration, {"args": tool.input_schema.validated(arguments)})
+        except BadValue as error:
+            raise ValueError(error.reason) from None
+
+    return ServerTool(
+        name=f"{'query' if tool.is_read else 'propose'}_{tool.declaration.name}_{tool.name}",
+        description=tool.declaration.summary,
+        schema_at=tool.input_schema.nested_at,
+        check=check,
+        read_only=tool.is_read,
+        places=tuple(places),
+    )
+
+
+def _as_tool(compiled: catalog.Intent, name: str, tool: WrappedTool | None, places: Collection[str]) -> catalog.Intent:
+    """Name the intent and its definitions after the tool. `tool` is None if it can no longer be proposed."""
+    intent, offered = f"{compiled.name}.{name}", compiled.tool
+    assert offered is not None, "every compiled intent has a tool"
+    has_key = tool is not None and bool(tool.declaration.key)
+
+    def plan(proposal: Proposal, sha256: str, previous: Previous) -> Plan:
+        if tool is None or proposal.site not in places:
+            raise IntakeRefused("unknown_intent", detail=_TURNED_OFF_MESSAGE)
+        planned = compiled.plan(proposal, sha256, previous)
+        own = {"tool": name, "by_arguments": not has_key, "key_label": f"{name}-{proposal.object_id[-24:-18]}"}
+        return replace(planned, params={**planned.params, **own})
+
+    current, *older = (
+        replace(each, name=f"{each.name}.{name.upper()}", intent=intent)
+        for each in (compiled.definition, *compiled.older)
+    )
+    proposing = replace(offered, proposal=lambda place, args: replace(offered.proposal(place, args), intent=intent))
+    return replace(
+        compiled,
+        name=intent,
+        definition=current,
+        older=tuple(older),
+        plan=plan,
+        revised_by=compiled.revised_by if has_key else "",
+        tool=proposing if tool else None,
+        ports=None,
+    )

@@ -1,0 +1,203 @@
+"""Reads and validates the file of a wrapped server. docs/wrapping.md explains its keys.
+
+A tool's table mixes the keys of a declaration with those of its first step. Each tool is versioned separately, by the
+text of a file that holds only this tool, so that an edit does not outdate the approval rules of the others.
+"""
+
+from __future__ import annotations
+
+import logging
+import re
+import tomllib
+from collections.abc import Collection, Iterator, Mapping
+from contextlib import contextmanager
+from dataclasses import dataclass, replace
+from pathlib import Path
+from typing import Any, Final
+
+from pydantic import BaseModel
+
+from server.configuration.loader import ConfigError
+from server.intents._wrapped.toml_text import lines
+from server.intents.declared import history, schema
+from server.intents.declared._json_schema import JsonSchema
+from server.intents.declared.expressions import Reference
+from server.intents.declared.loader import _declaration, syntax_fix
+from server.intents.declared.schema import Declaration, Invalid, require, suggest
+from server.intents.declared.validation import validate
+
+MODES: Final = ("read", "ask", "off")
+STEP: Final = "call"
+TOOLS_MAX: Final = 500
+NAME_CHARS_MAX: Final = 64
+_FILE_KEYS: Final = ("name", "erasable", "settings", "systems", "tools")
+_OWN_KEYS: Final = ("mode", "description", "input_schema", "read_only_hint", "accepted")
+_LOG: Final = logging.getLogger("remit.intents")
+
+
+def _keys(model: type[BaseModel]) -> set[str]:
+    return {info.alias or name for name, info in model.model_fields.items()} - {"name"}
+
+
+_STEP_KEYS: Final = _keys(schema.Step)
+_READ_KEYS: Final = _keys(schema.Call) - {"item", "result"}
+_DECLARATION_KEYS: Final = _keys(Declaration) - _STEP_KEYS - {"settings", "systems", "object_version", "plain_key"}
+
+
+@dataclass(frozen=True, kw_only=True)
+class WrappedTool:
+    """One version of a tool. The call of a read is its declaration's only check.
+
+    text: a file with only this tool.
+    connection: a hash of the systems and settings. Tools for which it is equal share their connections.
+    used: the settings and secrets that it refers to.
+    """
+
+    name: str
+    is_read: bool
+    read_only_hint: bool
+    input_schema: JsonSchema
+    declaration: Declaration
+    text: str
+    connection: str
+    used: Collection[Reference]
+
+    @property
+    def version(self) -> str:
+        return history.digest(self.text)
+
+
+@dataclass(frozen=True, kw_only=True)
+class WrappedFile:
+    """The tools that are on, the names of those that are off, and earlier versions. `base` has only the systems."""
+
+    name: str
+    source: str
+    base: Declaration
+    tools: tuple[WrappedTool, ...]
+    off: tuple[str, ...]
+    older: tuple[WrappedTool, ...] = ()
+
+
+def parse(text: str, source: str) -> WrappedFile:
+    """Validate a file, except for its JSON Schemas, without any I/O. Raises ConfigError."""
+    with located(source):
+        data = read_toml(text, source)
+        for key in data:
+            require(key in _FILE_KEYS, key, "unknown key", suggest(key, _FILE_KEYS))
+        tables = data.pop("tools", {})
+        require(isinstance(tables, dict), "tools", "must be a table", "Start each tool with [tools.NAME].")
+        validate(base := _without_steps(data))
+        for name, table in tables.items():
+            valid = isinstance(table, dict) and table.get("mode") in MODES
+            require(valid, f"tools.{name}.mode", "is missing or invalid", 'Set it to "read", "ask" or "off".')
+        on = {name: table for name, table in tables.items() if table["mode"] != "off"}
+        require(len(on) <= TOOLS_MAX, "tools", f"more than {TOOLS_MAX} tools are on", "Turn some off.")
+    tools = []
+    for name, table in on.items():
+        with located(source, name):
+            tools.append(_tool(data, name, table))
+    off = tuple(name for name in tables if name not in on)
+    return WrappedFile(name=base.name, source=source, base=base, tools=tuple(tools), off=off)
+
+
+def read_toml(text: str, source: str) -> dict[str, Any]:
+    """Raises ConfigError."""
+    try:
+        return tomllib.loads(text)
+    except tomllib.TOMLDecodeError as error:
+        raise ConfigError(source, f"invalid TOML: {error}", syntax_fix(text, error)) from None
+
+
+def with_history(file: WrappedFile, folder: Path | None) -> WrappedFile:
+    """Check the schemas of new tool versions, keep those versions, and add the earlier ones. Raises ConfigError."""
+    kept = {copy.stem: copy for copy in sorted(folder.glob("*.toml"))} if folder else {}
+    for tool in (tool for tool in file.tools if kept.pop(tool.version, None) is None):
+        with located(file.source, tool.name):
+            tool.input_schema.check()
+        try:
+            if folder:
+                history.keep(folder / f"{tool.version}.toml", tool.text)
+        except OSError as error:
+            problem = f"cannot keep a copy of the tool {tool.name} for unfinished commands: {error.strerror}"
+            raise ConfigError(str(folder), problem, "Make this folder writable for Remit.") from None
+    older: list[WrappedTool] = []
+    for version, copy in kept.items():
+        try:
+            found = [tool for tool in parse(copy.read_text("utf-8"), str(copy)).tools if tool.version == version]
+        except (ConfigError, OSError, UnicodeError):
+            found = []
+        if not found:
+            _LOG.warning("%s is damaged. Commands that started on it wait until it is restored.", copy)
+        older += [tool for tool in found if not tool.is_read]
+    return replace(file, older=tuple(older))
+
+
+@contextmanager
+def located(source: str, tool: str = "") -> Iterator[None]:
+    """Report a mistake as a ConfigError at the key that the operator wrote."""
+    try:
+        yield
+    except RecursionError:
+        raise ConfigError(source, "a value is nested too deeply", "Simplify it.") from None
+    except Invalid as error:
+        own = re.sub(rf"^(steps|checks)\.{STEP}\b\.?", "", error.key)
+        key = f"tools.{tool}.{own}".rstrip(".") if tool else own
+        raise ConfigError(f"{source}, {key}", error.problem, error.fix) from None
+
+
+def _without_steps(data: Mapping[str, Any]) -> Declaration:
+    required = {"summary": "", "key": STEP, "arguments": {}, "steps": [{"name": STEP}]}
+    return _declaration({**required, **data}).model_copy(update={"key": [], "steps": []})
+
+
+def _tool(head: Mapping[str, Any], name: str, table: Mapping[str, Any]) -> WrappedTool:
+    room = NAME_CHARS_MAX - len(f"propose_{head['name']}_")
+    fix = f"Use at most {room} characters from a-z, 0-9 and _. The server's own name for it belongs in `tool`."
+    require(re.fullmatch(r"[a-z0-9_]+", name) and len(name) <= room, "", "invalid name", fix)
+    known = {*_OWN_KEYS, *_STEP_KEYS, *_DECLARATION_KEYS}
+    for key in table.keys() - known:
+        raise Invalid(key, "unknown key", suggest(key, known))
+    for key in ("description", "input_schema"):
+        require(isinstance(table.get(key), str), key, "is missing or is not a string", f"Set {key} = '''...'''.")
+    require(table.get("tool") or table.get("request"), "", "has nothing to call", 'Add tool = "NAME" or a request.')
+    input_schema, is_read = JsonSchema("input_schema", table["input_schema"]), table["mode"] == "read"
+    properties = input_schema.document.get("properties")
+    own = {
+        **head,
+        "summary": table["description"].strip() or f"Call {name}.",
+        "arguments": dict.fromkeys(properties if isinstance(properties, dict) else (), "json?"),
+    }
+    call = {"name": STEP, **({"system": head["name"]} if head["name"] in head["systems"] else {})}
+    call |= {"arguments": "${args}"} if "tool" in table else {}
+    call |= {key: table[key] for key in table.keys() & (_READ_KEYS if is_read else _STEP_KEYS)}
+    check = {"checks": [{**call, "require": "`true`"}]}
+    declaration = _without_steps(own | check) if is_read else _write(own, call, table)
+    roots = [path.partition(".")[0] for path in declaration.key]
+    versioned = {key: table[key] for key in table if key != "accepted"}
+    try:
+        text = "\n".join([*lines(head, sort=True), f"[tools.{name}]", *lines(versioned, sort=True), ""])
+    except TypeError:
+        raise Invalid("", "dates and times are not JSON values", "Put the value in quotes.") from None
+    return WrappedTool(
+        name=name,
+        is_read=is_read,
+        read_only_hint=table.get("read_only_hint") is True,
+        input_schema=input_schema,
+        declaration=declaration,
+        text=text,
+        connection=history.digest("\n".join(lines(head, sort=True))),
+        used=validate(declaration.model_copy(update={"key": roots})),
+    )
+
+
+def _write(own: Mapping[str, Any], call: Mapping[str, Any], table: Mapping[str, Any]) -> Declaration:
+    later = table.get("steps", [])
+    require(isinstance(later, list), "steps", "must be a list of tables", "Start each one with [[tools.NAME.steps]].")
+    declared = {key: table[key] for key in table.keys() & _DECLARATION_KEYS}
+    declaration = _declaration({**own, "key": STEP, **declared, "steps": [call, *later]})
+    # An error result does not prove that nothing changed. It can end the command only if nothing depends on that.
+    is_plain = "tool" in table and not table.keys() & {"key", "lookup", "steps", "target"}
+    first = schema.ToolStep.model_validate({**call, "reports_errors": is_plain})
+    key = declaration.key if "key" in table else []
+    return declaration.model_copy(update={"key": key, "steps": [first, *declaration.steps[1:]]})

@@ -1,0 +1,113 @@
+"""Validates values against a JSON Schema. Nothing is fetched, no default is added and no value is converted."""
+
+from __future__ import annotations
+
+import json
+import re
+from collections.abc import Iterator, Mapping
+from contextlib import suppress
+from functools import cached_property
+from typing import Any, Final
+
+from capabilities.strict_json import canonical
+from server.intents.declared.schema import Invalid, require
+
+MESSAGE_CHARS_MAX: Final = 400
+_MAPS: Final = ("properties", "patternProperties", "$defs", "definitions", "dependentSchemas", "dependencies")
+_DATA: Final = ("const", "default", "enum", "example", "examples")
+
+
+class JsonSchema:
+    """A schema, given as JSON text at `key` of a file. The library is imported on first use. Raises Invalid."""
+
+    def __init__(self, key: str, text: str) -> None:
+        self._key = key
+        try:
+            self.document: dict[str, Any] = json.loads(text)
+            canonical(self.document)  # refuses NaN
+        except (ValueError, RecursionError) as error:
+            raise Invalid(key, f"is not valid JSON: {error}", "Correct the schema.") from None
+        require(isinstance(self.document, dict), key, "is not a JSON object", "Correct the schema.")
+
+    def check(self) -> None:
+        """Raise Invalid unless the schema is valid and contains everything that it refers to."""
+        from referencing import Registry
+        from referencing.exceptions import Unresolvable
+        from referencing.jsonschema import specification_with
+
+        root = specification_with(self._validator.META_SCHEMA["$schema"]).create_resource(self.document)
+        waiting = [(root, Registry[Any]().resolver_with_root(root))]
+        while waiting:
+            resource, resolver = waiting.pop()
+            try:
+                resolver.lookup(reference := str(resource.contents.get("$ref", "#")))
+            except (Unresolvable, ValueError, TypeError):
+                problem = f'refers to "{reference[:200]}", which is not part of the schema'
+                raise Invalid(self._key, problem, "Remit does not fetch schemas. Put it under $defs.") from None
+            inner = (each for each in resource.subresources() if isinstance(each.contents, dict))
+            waiting += [(each, resolver.in_subresource(each)) for each in inner]
+
+    def validated(self, value: Any) -> Any:
+        """Return the value unchanged. Raises ValueError, which names the part that is wrong."""
+        from jsonschema.exceptions import best_match
+        from referencing.exceptions import Unresolvable
+
+        try:
+            error = best_match(filter(None, [next(self._validator.iter_errors(value), None)]))
+        except re.error:  # a name pattern that Python cannot read is left to the system
+            return value
+        except (RecursionError, Unresolvable, OverflowError):
+            raise ValueError("the schema cannot be applied to this value") from None
+        if error is None:
+            return value
+        path = ".".join(str(part)[:64] for part in error.absolute_path)
+        message = error.message.replace(repr(error.instance), "the value", error.validator != "required")
+        raise ValueError(f"{path and f'`{path}`: '}{message[:MESSAGE_CHARS_MAX]}")
+
+    def nested_at(self, pointer: str) -> dict[str, Any]:
+        """Return a copy for use at that JSON pointer of another schema, with its local references adjusted."""
+        own = {name: member for name, member in self.document.items() if name not in ("$schema", "$id")}
+        return dict(_moved(own, str(self.document.get("$id", "")).rstrip("#"), pointer))
+
+    @cached_property
+    def _validator(self) -> Any:
+        """Many servers use an older draft without naming it, so those are tried if the current one does not fit."""
+        from jsonschema import Draft4Validator, Draft7Validator, Draft202012Validator, SchemaError, validators
+        from referencing import Registry
+
+        drafts: list[Any] = [Draft202012Validator, Draft7Validator, Draft4Validator]
+        if isinstance(self.document.get("$schema"), str):
+            drafts.insert(0, validators.validator_for(self.document, default=Draft202012Validator))
+        own, errors = {name: member for name, member in self.document.items() if name != "$schema"}, []
+        for draft in drafts:
+            try:
+                draft.check_schema(own, format_checker=None)
+                return validators.extend(draft, {"pattern": _pattern})(own, registry=Registry())
+            except SchemaError as error:
+                errors.append(f"{error.json_path}: {error.message[:MESSAGE_CHARS_MAX]}")
+        raise Invalid(self._key, f"is not a valid JSON Schema at {errors[0]}", "Correct the schema.")
+
+
+def _pattern(validator: Any, pattern: str, value: object, schema: Mapping[str, Any]) -> Iterator[Exception]:
+    """Python cannot read every ECMAScript pattern. Such a pattern is left to the system."""
+    from jsonschema import ValidationError
+
+    with suppress(re.error):
+        if isinstance(value, str) and not re.search(pattern, value):
+            yield ValidationError(f"the value does not match {pattern}")
+
+
+def _moved(schema: Any, base: str, pointer: str) -> Any:
+    if isinstance(schema, list):
+        return [_moved(each, base, pointer) for each in schema]
+    if not isinstance(schema, dict) or "$id" in schema:
+        return schema
+    moved = dict(schema)
+    for name, member in schema.items():
+        if name == "$ref" and (local := re.fullmatch(f"(?:{re.escape(base)})?(?:#(/.*)?)?", str(member))):
+            moved[name] = f"#{pointer}{local[1] or ''}"
+        elif name in _MAPS and isinstance(member, dict):
+            moved[name] = {key: _moved(each, base, pointer) for key, each in member.items()}
+        elif name not in _DATA:
+            moved[name] = _moved(member, base, pointer)
+    return moved
