@@ -10,37 +10,44 @@ import hashlib
 from collections.abc import Awaitable, Callable, Mapping, Sequence
 from dataclasses import dataclass, replace
 from functools import partial
-from typing import Any, Final
+from typing import Any, Final, TypeVar, cast
 from uuid import UUID
 
+from execution.api._excerpts import bounded, excerpt, safe_code
 from execution.api.model import Check, Compensation, Context, Function, Intent, Result, Step
 from execution.api.planning import frozen_arguments
 from execution.api.redaction import REDACTED, redact, reveals, secrets_of
 from execution.api.user_code import UserCodeError, call, guarded, is_running
 from execution.catalog import Place
 from execution.core import command
+from execution.core._attachments import SALT, SEALED, seal_receipt
 from execution.core.definition import Finding
 from execution.core.events import canonical
 from execution.core.identity import BusinessKey, marker
 from execution.core.outcomes import (
+    IN_PROGRESS,
     Absent,
     Answer,
     CannotTell,
+    Failed,
     FailureClass,
     Foreign,
     Landed,
     Lost,
+    Pending,
     Present,
     Receipt,
     Refused,
     Sighting,
     Unprepared,
+    explanation,
     needed,
 )
 from execution.core.quiescence import SEND_BUDGET_S, Bounds
 from execution.core.request import Prepared
 from execution.ports import Ports
 
+T = TypeVar("T")
 LAG_S: Final = 5.0
 AnyContext = Context[Any, Any]
 
@@ -87,8 +94,20 @@ class _RedactedRequest(WrappedRequest):
         super().__init__(inner)
         self._secrets, self._key = secrets, key
 
+    async def connect(self) -> Answer | None:
+        return _safe(await super().connect(), self._secrets, self._key)
+
     async def send(self, deadline_s: float) -> Answer:
-        return redact(await super().send(deadline_s), self._secrets, self._key)
+        return _safe(await super().send(deadline_s), self._secrets, self._key)
+
+
+class _SealedRequest(WrappedRequest):
+    def __init__(self, inner: Prepared, context: command.Context) -> None:
+        super().__init__(inner)
+        self._context = context
+
+    async def send(self, deadline_s: float) -> Answer:
+        return _sealed(await super().send(deadline_s), self._context)
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -99,25 +118,37 @@ class _ActionCall:
     bounds: Bounds
     ctx: AnyContext
     run: Callable[[], Awaitable[object]]
+    has_lookup: bool
 
     async def connect(self) -> None:
         return None
 
     async def send(self, deadline_s: float) -> Answer:
         secrets = secrets_of(self.ctx.settings)
-        return redact(await self._outcome(), secrets, self.ctx.key)
+        return _safe(await self._outcome(), secrets, self.ctx.key)
 
     async def _outcome(self) -> Answer:
         try:
             value = await self.run()
             if isinstance(value, Answer):
                 return value
+            if isinstance(value, Failed):
+                code = safe_code(value.code, ()) or "failed"
+                return Refused(failure=FailureClass.BUSINESS, code=code, **explanation(value))
+            if isinstance(value, Pending):
+                if not self.has_lookup:
+                    return Lost(code="pending_without_lookup", **explanation(value))
+                value = value.receipt
             if value is False:
                 return Lost(code="action_returned_false")
             with guarded(_label("result", self.ctx)):
                 return Landed(receipt=_receipt(value) or Receipt(resource_id=self.ctx.key))
         except Unprepared as error:
-            return Refused(failure=error.failure, code=error.code, retry_after_s=error.retry_after_s)
+            if error.code == IN_PROGRESS and error.failure is FailureClass.UNKNOWN:
+                return Lost(code=IN_PROGRESS)
+            return Refused(
+                failure=error.failure, code=error.code, retry_after_s=error.retry_after_s, **explanation(error)
+            )
         except UserCodeError:
             return Lost(code="action_raised")
 
@@ -161,6 +192,7 @@ class Binding:
 
     async def context(self, name: str, ports: Ports, context: command.Context) -> AnyContext:
         """Build the public context, connecting if necessary. Raises Unprepared."""
+        require_values(context)
         place = needed(self.places.get(context.site), "place_not_configured")
         clients = needed(ports.intents.get(f"propose_{context.params['intent']}"), "intent_not_configured")
         if context.site != context.params["place"]:
@@ -183,6 +215,7 @@ class Binding:
             attempt=context.attempt_number,
             accepted_at_ms=context.accepted_at_ms,
             expected_version=context.expected_version,
+            is_resend=context.unproven > 0,
         )
 
     async def prepare(
@@ -191,17 +224,20 @@ class Binding:
         """Test the preconditions again and build the request. Raises Unprepared."""
         ctx = await self.context(name, ports, context)
         for check in checks:
-            found = await self.check(check, ports, context)
+            found = await self._test(check, ports, context)
             if isinstance(found, CannotTell):
-                raise Unprepared(FailureClass.TRANSIENT, found.code, found.retry_after_s)
+                raise Unprepared(FailureClass.TRANSIENT, found.code, found.retry_after_s, **explanation(found))
             if found != context.receipts.get(self.gate_name(check.name), ()):
                 raise Unprepared(FailureClass.BUSINESS, check.name)
+        request = self.hooks.write(ctx, await self._request(operation, ctx, context))
+        return _SealedRequest(request, context) if SEALED in context.params else request
+
+    async def _request(self, operation: Step | Compensation, ctx: AnyContext, context: command.Context) -> Prepared:
         if operation.action is not None:
             digest = hashlib.sha256(canonical([ctx.key, context.params]).encode()).hexdigest()
             run = partial(self._call, "action", operation.action, ctx)
-            return self.hooks.write(
-                ctx, _ActionCall(request_digest=digest, bounds=_bounds(operation), ctx=ctx, run=run)
-            )
+            bounds, has_lookup = _bounds(operation), operation.lookup is not None
+            return _ActionCall(request_digest=digest, bounds=bounds, ctx=ctx, run=run, has_lookup=has_lookup)
         assert operation.prepare is not None
         try:
             prepared = await self._call("prepare", operation.prepare, ctx)
@@ -211,14 +247,26 @@ class Binding:
         if operation.lag_s is not None and operation.lag_s > prepared.bounds.stale_s:
             prepared = WrappedRequest(prepared)
             prepared.bounds = replace(prepared.bounds, stale_s=operation.lag_s)
-        if secrets := secrets_of(ctx.settings):
-            prepared = _RedactedRequest(prepared, secrets, ctx.key)
-        return self.hooks.write(ctx, prepared)
+        return _RedactedRequest(prepared, secrets_of(ctx.settings), ctx.key)
+
+    async def probe(self, name: str, probe: Function, ports: Ports, context: command.Context) -> None:
+        """Raise Unprepared unless the probe finds the system up."""
+        try:
+            value = await self._call("probe", probe, await self.context(name, ports, context))
+        except UserCodeError as error:
+            raise Unprepared(FailureClass.TRANSIENT, _read_error("probe", error)) from None
+        if value is False or isinstance(value, CannotTell):
+            raise Unprepared(FailureClass.TRANSIENT, "probe_failed")
 
     async def lookup(
         self, name: str, operation: Step | Compensation, ports: Ports, context: command.Context
     ) -> Sighting:
         """Look the effect up. A record that the compensation cancelled, but did not delete, counts as absent."""
+        return _sealed(await self._find(name, operation, ports, context), context)
+
+    async def _find(
+        self, name: str, operation: Step | Compensation, ports: Ports, context: command.Context
+    ) -> Sighting:
         assert operation.lookup is not None
         ctx = await self.context(name, ports, context)
         running = is_running(_label("action", ctx))
@@ -230,13 +278,18 @@ class Binding:
             return found
         if not isinstance(found, Present) or found.rows > 1 or found.receipt.resource_id != own.id or not undo.lookup:
             return found
-        undone = await self.lookup(f"undo_{name}", undo, ports, context)
+        undone = await self._find(f"undo_{name}", undo, ports, context)
         return Absent() if isinstance(undone, Present) else undone if isinstance(undone, CannotTell) else found
 
     async def check(
         self, check: Check, ports: Ports, context: command.Context
     ) -> tuple[Finding, ...] | Receipt | CannotTell:
         """Test a precondition. Only True or a Result passes, so that a value like "unpaid" cannot."""
+        return _sealed(await self._test(check, ports, context), context)
+
+    async def _test(
+        self, check: Check, ports: Ports, context: command.Context
+    ) -> tuple[Finding, ...] | Receipt | CannotTell:
         ctx = await self.context(check.name, ports, context)
         try:
             value = await self._call("check", check.test, ctx)
@@ -244,12 +297,12 @@ class Binding:
             return CannotTell(code=_read_error("check", error))
         except Unprepared as error:
             if error.failure is not FailureClass.BUSINESS:
-                return CannotTell(code=error.code, retry_after_s=error.retry_after_s)
+                return _unanswered(error)
             value = False
         if isinstance(value, CannotTell):
-            return redact(value, secrets_of(ctx.settings), check.name)
+            return _safe(_awaited(value), secrets_of(ctx.settings), check.name)
         if isinstance(value, Result):
-            return redact(value.receipt(), secrets_of(ctx.settings), check.name)
+            return redact(replace(value, output=None).receipt(), secrets_of(ctx.settings), check.name)
         if not value:
             return (Finding(code=check.name, where=context.params["object_id"], detail=check.message),)
         return () if value is True else CannotTell(code="check_result_invalid")
@@ -257,21 +310,61 @@ class Binding:
     async def _read(self, lookup: Function, ctx: AnyContext) -> Sighting:
         secrets, known = secrets_of(ctx.settings), ctx.results.get(ctx.step, Result(ctx.key))
         try:
-            return redact(_lookup_result(await self._call("lookup", lookup, ctx), ctx), secrets, known.id)
+            found = _lookup_result(await self._call("lookup", lookup, ctx), ctx)
         except UserCodeError as error:
-            return CannotTell(code=_read_error("lookup", error))
+            return CannotTell(code=_read_error("lookup", error), outage=True)
         except Unprepared as error:
             if error.failure is FailureClass.CONFLICT:
-                return Foreign(code=error.code)
-            raise
+                return Foreign(code=error.code, **explanation(error))
+            if error.failure is FailureClass.PERMANENT:
+                raise
+            return _unanswered(error)
+        return _safe(_awaited(found) if isinstance(found, CannotTell) else found, secrets, known.id)
 
     async def _call(self, kind: str, function: Function, ctx: AnyContext) -> Any:
         try:
             return await call(_label(kind, ctx), partial(function, ctx), threads=self.hooks.threads)
         except Unprepared as error:
-            if reveals(error.code, secrets_of(ctx.settings)):
-                raise Unprepared(error.failure, REDACTED, error.retry_after_s) from None
-            raise
+            secrets = secrets_of(ctx.settings)
+            raise Unprepared(
+                error.failure,
+                REDACTED if reveals(error.code, secrets) else error.code,
+                error.retry_after_s,
+                message=excerpt(error.message, secrets),
+                system_code=safe_code(error.system_code, secrets),
+            ) from None
+
+
+def require_values(context: command.Context) -> None:
+    """Raise Unprepared if the command's sealed arguments or results were erased or altered."""
+    if SEALED not in context.params:
+        return
+    if SALT not in context.params or any(SEALED in receipt.data for receipt in context.receipts.values()):
+        raise Unprepared(FailureClass.PERMANENT, "artifact_missing")
+
+
+def _safe(outcome: T, secrets: Sequence[str], fallback_id: str) -> T:
+    return bounded(redact(outcome, secrets, fallback_id), secrets)
+
+
+def _sealed(outcome: T, context: command.Context) -> T:
+    """Keep a result's values out of the journal if the command is erasable."""
+    found: Any = outcome
+    if SEALED in context.params and isinstance(found, Receipt):
+        found = seal_receipt(found, context.params)
+    elif SEALED in context.params and getattr(found, "receipt", None):
+        found = replace(found, receipt=seal_receipt(found.receipt, context.params))
+    return cast("T", found)
+
+
+def _awaited(failed: CannotTell) -> CannotTell:
+    """Remit does not know the error codes of an intent's system, so any failed read may be an outage."""
+    return replace(failed, outage=not (failed.hopeless or failed.unasked or isinstance(failed, Pending)))
+
+
+def _unanswered(error: Unprepared) -> CannotTell:
+    outage = error.failure is not FailureClass.PERMANENT
+    return CannotTell(code=error.code, retry_after_s=error.retry_after_s, outage=outage, **explanation(error))
 
 
 def _label(kind: str, ctx: AnyContext) -> str:
@@ -279,7 +372,7 @@ def _label(kind: str, ctx: AnyContext) -> str:
 
 
 def _read_error(kind: str, error: UserCodeError) -> str:
-    """A failed read is waited out like an outage, unless it looks like a bug. Either way it proves nothing."""
+    """Return the code of a read that raised. It tells a likely bug from a likely outage."""
     return f"{kind}_raised" if error.is_bug else "connection_failed"
 
 
@@ -304,14 +397,19 @@ def _receipt(value: object) -> Receipt | None:
 
 
 def _lookup_result(value: object, ctx: AnyContext) -> Sighting:
-    if isinstance(value, Sighting):
+    if isinstance(value, Sighting) and not isinstance(value, Pending | Failed):
         return value
     if value is None or value is False or value in ([], ()):
         return Absent()
     known = ctx.results.get(ctx.step, Result(ctx.key)).receipt()
     if value is True:
         return Present(receipt=known)
-    matches = value if isinstance(value, list) else [value]
+    listed = value if isinstance(value, list) else [value]
+    if pending := next((match for match in listed if isinstance(match, Pending)), None):
+        return replace(pending, receipt=_receipt(pending.receipt) or known)
+    matches = [match for match in listed if not isinstance(match, Failed)]
+    if not matches:
+        return Failed(code=safe_code(listed[-1].code, ()) or "failed", **explanation(listed[-1]))
     receipts = [receipt for match in matches if (receipt := _receipt(match)) is not None]
     if len(receipts) < len(matches):
         return CannotTell(code="lookup_result_invalid", hopeless=True)

@@ -14,25 +14,30 @@ from typing import Any, Final
 
 from execution import catalog
 from execution.api import planning
-from execution.api.calls import LAG_S, Binding, Hooks
+from execution.api.calls import LAG_S, Binding, Hooks, require_values
 from execution.api.clients import Clients
 from execution.api.model import REVISION, Check, Compensation, Effect, Intent, Result, Step
 from execution.catalog import Place, Tool, Wording
 from execution.core import definition as saga
 from execution.core import nested
+from execution.core._attachments import SEALED
 from execution.core.command import Context
 from execution.core.states import EffectClass, Repeat
 from execution.ports import Ports
 from execution.sagas.follow_ups import FINISH_BY_HAND, TAKE_AWAY_BY_HAND
 
 _ON_FAILURE: Final = {"compensate": saga.OnRefused.UNWIND, "review": saga.OnRefused.REVIEW}
-_SHOWN: Final = ("intent", "place", "object_id", "version", "title", "arguments")
+_SHOWN: Final = ("intent", "place", "object_id", "version", "title", "arguments", SEALED)
 _MESSAGES: Final = {
     **{
         f"{kind}_raised": f"The intent's {kind} code raised an exception. The worker's log has its type and location."
-        for kind in ("action", "lookup", "check", "prepare", "client")
+        for kind in ("action", "lookup", "check", "prepare", "client", "probe")
     },
     "accepted_not_visible": "The system accepted the write, but the lookup does not find it. Check that lookup.",
+    "idempotency_key_expired": "The response was lost, and the idempotency key is too old for a safe resend.",
+    "resend_blocked": "The response was lost, and a check now fails, so the request was not sent again.",
+    "pending_without_lookup": "The action returned Pending, but the step has no lookup to follow the work.",
+    "probe_failed": "The system still seems to be down, so the write is held back.",
     "code_redacted": "The system's error code is not shown because it contains one of the intent's secrets.",
     "pivot_landed_late": "The main step took effect after it was given up, so Remit stopped the rollback.",
     "action_returned_false": "The action returned False. To report a refusal it must raise remit.Rejected.",
@@ -147,6 +152,7 @@ def _action(
     binding: Binding, name: str, system: str, operation: Step | Compensation, checks: Sequence[Check]
 ) -> saga.Action[Ports]:
     observable = operation.lookup is not None
+    probe = None if observable or operation.idempotent else operation.probe
     lag_s = LAG_S if operation.lag_s is None else operation.lag_s
     contract = saga.LookupContract(
         strength="eventual" if lag_s else "strong",
@@ -165,6 +171,8 @@ def _action(
         unverified=not observable,
         rechecked=observable,
         repeat=Repeat.BY_KEY if operation.idempotent else Repeat.NEVER,
+        key_lifetime_s=operation.key_lifetime_s,
+        probe=None if probe is None else partial(binding.probe, name, probe),
         retry=operation.retry,
         deadline_s=operation.timeout_s,
         expects=operation.expects_version,
@@ -188,6 +196,7 @@ async def _subject(
     binding: Binding, steps: Sequence[saga.Step[Ports]], ports: Ports, context: Context
 ) -> Mapping[str, Any]:
     """Return what the approver sees and signs."""
+    require_values(context)
     checks = {check.name for check in binding.intent.checks}
     return {
         **_planned(context.params),

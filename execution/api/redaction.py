@@ -5,12 +5,13 @@ from __future__ import annotations
 import base64
 import json
 import logging
+import re
 from collections import deque
 from collections.abc import Collection, Iterator, Mapping
 from contextlib import suppress
 from dataclasses import replace
 from typing import Any, Final, TypeVar, cast
-from urllib.parse import quote_plus, unquote, unquote_plus
+from urllib.parse import quote, quote_plus, unquote, unquote_plus
 from weakref import WeakKeyDictionary
 
 from execution.api.model import secret_fields
@@ -51,6 +52,17 @@ def reveals(value: object, secrets: Collection[str]) -> bool:
     return any(form.lower() in each for form in forms for each in texts)
 
 
+def mask(text: str, secrets: Collection[str]) -> str:
+    """Replace the secrets in a text. If one is encoded in a way that cannot be cut out, the whole text is withheld."""
+    known = (*secrets, *(credential for recent in _DERIVED.values() for credential in recent))
+    forms = {form for secret in known if len(secret) >= _SECRET_LENGTH_MIN for form in _forms(secret)}
+    forms |= {encode(form, errors="replace") for form in forms for encode in (quote, quote_plus)}
+    forms |= {form.replace("/", "\\/") for form in forms}  # PHP escapes slashes in JSON
+    pattern = "|".join(map(re.escape, sorted(forms, key=len, reverse=True)))
+    masked = re.sub(pattern, "[redacted]", text, flags=re.IGNORECASE) if forms else text
+    return "[withheld: the text contains a secret]" if reveals(masked, secrets) else masked
+
+
 def _forms(secret: str) -> Iterator[str]:
     """Yield the secret's encodings. Inside a longer base64 text, such as a Basic login, it has three alignments."""
     yield from (secret, json.dumps(secret, ensure_ascii=False)[1:-1])
@@ -82,6 +94,7 @@ def redact(outcome: T, secrets: Collection[str], fallback_id: str) -> T:
             reference=kept.get("url", ""),
             version=kept.get("version", ""),
             data=safe_fields(outcome.data, secrets),
+            output=outcome.output,
         )
     if getattr(found, "receipt", None):
         found = replace(found, receipt=redact(found.receipt, secrets, fallback_id))

@@ -6,6 +6,7 @@ from dataclasses import replace
 from typing import Any, Final
 
 from execution.core import nested
+from execution.core._attachments import AttachmentKind
 from execution.core.command import Approval, Attempt, Command, Saga, params_of, receipt_json, receipt_of
 from execution.core.decide import Decision, StepState
 from execution.core.definition import Action, ApprovalGate, CheckGate, OnRefused, P, SagaDefinition, Step
@@ -15,14 +16,18 @@ from execution.core.frozen import evolved
 from execution.core.next_action import DecisionContext, open_review
 from execution.core.outage import attempts_lost_to_outage, outage_s
 from execution.core.outcomes import (
+    PENDING,
     REPLACES_VERSION,
     Absent,
     Answer,
     CannotTell,
+    Explained,
+    Failed,
     FailureClass,
     Foreign,
     Landed,
     Lost,
+    Pending,
     Present,
     Receipt,
     Refused,
@@ -30,7 +35,7 @@ from execution.core.outcomes import (
     Unsent,
 )
 from execution.core.retry import RetryPolicy
-from execution.core.states import ApprovalState, Blocker, EffectClass, Kind, Phase, Settlement, State
+from execution.core.states import ApprovalState, Blocker, Cause, EffectClass, Kind, Phase, Repeat, Settlement, State
 from execution.core.transitions import Trigger
 from execution.core.unit_of_work import UnitOfWork
 
@@ -109,9 +114,11 @@ def standing(
     after_pivot = saga.root.phase is Phase.POST_PIVOT and row.effect_class is not EffectClass.PIVOT
     waited_s = outage_s(row, now_ms)
     window_open = waited_s < retry_window_s
+    repeat, made = repeat_at(action, saga, row, now_ms), saga.attempts_of(row.command_id)
     return StepState(
         effect=row.effect_class,
-        repeat=action.repeat,
+        repeat=repeat,
+        key_expired=repeat is not action.repeat,
         retry=action.retry,
         looks_policy=looks_policy,
         on_refused=OnRefused.REVIEW if compensation else step.on_refused,
@@ -130,7 +137,22 @@ def standing(
         outage_s=waited_s,
         refusal=None if action.observe is None else _refusal(saga, row),
         found_absent=row.error_code == "absent",
+        sent_s=(now_ms - (row.last_attempt_at_ms or row.started_at_ms or row.created_at_ms)) / 1000,
+        failed_before=any(attempt.cause in (Cause.AFTER_FAILURE, Cause.RECOVERY) for attempt in made),
     )
+
+
+def repeat_at(action: Action[Any], saga: Saga, row: Command, now_ms: int) -> Repeat:
+    """Return how the step may be resent. Its idempotency key must outlive a request that is sent now.
+
+    The key's age counts from the first request that may have arrived. After a restore that time is unknown, so the
+    earliest possible one is used.
+    """
+    if action.repeat is Repeat.NEVER or not saga.open_attempts(row.command_id):
+        return action.repeat
+    sent = [each for each in saga.attempts_of(row.command_id) if each.settlement is not Settlement.UNSENT]
+    first_ms = min(saga.root.created_at_ms if each.cause is Cause.RECOVERY else each.fenced_at_ms for each in sent)
+    return action.repeat if (now_ms - first_ms) / 1000 + action.deadline_s < action.key_lifetime_s else Repeat.NEVER
 
 
 def _refusal(saga: Saga, row: Command) -> Refused | None:
@@ -158,10 +180,33 @@ def record_receipt(draft: UnitOfWork, command_id: str, receipt: Receipt, *, veri
     if verified:
         columns["verified_at_ms"] = draft.now_ms
     draft.set(command_id, **columns)
+    _attach_result(draft, command_id, receipt)
     if replaced := receipt.data.get(REPLACES_VERSION):
         for row in draft.saga.members:
             if row.effect_class is EffectClass.PIVOT and row.external_version == replaced:
                 draft.set(row.command_id, external_version=receipt.version)
+
+
+def _attach_result(draft: UnitOfWork, command_id: str, receipt: Receipt) -> None:
+    if receipt.sealed:
+        draft.attach_sealed(command_id, receipt.sealed)
+    if receipt.output is not None:
+        draft.attach(command_id, AttachmentKind.OUTPUT, {"output": receipt.output})
+
+
+def record_message(draft: UnitOfWork, command_id: str, outcome: object, *, of_write: bool = False) -> None:
+    """Keep the system's explanation of an outcome, if it gave one."""
+    if isinstance(outcome, Explained) and (outcome.message or outcome.system_code):
+        body = {"code": getattr(outcome, "code", ""), "system_code": outcome.system_code, "text": outcome.message}
+        draft.attach(command_id, AttachmentKind.WRITE_MESSAGE if of_write else AttachmentKind.READ_MESSAGE, body)
+
+
+def _retract_receipt(draft: UnitOfWork, command_id: str, code: str | None) -> None:
+    """Treat accepted work that then failed as refused. The events keep the receipt, and the row keeps its ID."""
+    for attempt in draft.saga.effective_attempts(command_id):
+        refused = replace(attempt, settlement=Settlement.REFUSED, settled_at_ms=draft.now_ms, code=code, receipt=None)
+        draft.put_attempt(refused)
+    draft.set(command_id, receipt=None, external_version=None)
 
 
 def settle_answer(draft: UnitOfWork, attempt: Attempt, answer: Answer, *, late: bool = False) -> None:
@@ -175,8 +220,10 @@ def settle_answer(draft: UnitOfWork, attempt: Attempt, answer: Answer, *, late: 
         return
     command_id, now = attempt.command_id, draft.now_ms
     body: dict[str, Any] = {"attempt_id": attempt.attempt_id, "number": attempt.number}
+    record_message(draft, command_id, answer, of_write=True)
     match answer:
         case Landed(receipt=receipt):
+            _attach_result(draft, command_id, receipt)
             text = receipt_json(receipt)
             landed = Settlement.OPEN if late and is_beside(draft.row(command_id), receipt) else Settlement.LANDED
             settled = {"settlement": landed, "settled_at_ms": now, "receipt": canonical(text)}
@@ -202,6 +249,10 @@ def sighting_body(sighting: Sighting, *, source: str, asked_at_ms: int, purpose:
             body |= {"verdict": "PRESENT", "receipt": receipt_json(receipt), "rows": rows}
             body |= {} if seen else {"seen": False}
             body |= {} if complete and not difference else {"complete": complete, "difference": list(difference)}
+        case Pending(receipt=found):
+            body |= {"verdict": "PENDING"} | ({"receipt": receipt_json(found)} if found else {})
+        case Failed(code=code):
+            body |= {"verdict": "FAILED", "code": code}
         case Absent(receipt=found):
             body |= {"verdict": "ABSENT"} | ({"receipt": receipt_json(found)} if found else {})
         case Foreign(code=code, receipt=found, difference=difference):
@@ -246,9 +297,11 @@ def apply(draft: UnitOfWork, command_id: str, decision: Decision, at: DecisionCo
 
 
 def _columns(draft: UnitOfWork, command_id: str, decision: Decision) -> None:
+    if decision.work_failed:
+        _retract_receipt(draft, command_id, decision.code)
     if decision.outage:
         draft.begin_outage(command_id)
-    elif decision.receipt is not None and decision.failure is None:
+    elif decision.receipt is not None and (decision.failure is None or decision.code == PENDING):
         draft.end_outage(command_id)
     if decision.receipt is not None:
         seen = bool({Trigger.SUCCEEDED, Trigger.ADOPTED, Trigger.FOUND_PRESENT} & set(decision.moves))
@@ -276,7 +329,8 @@ def _phase(draft: UnitOfWork, row: Command, decision: Decision) -> None:
 
     Once the pivot is fenced or found, recovery is forward-only until the pivot is proven absent.
     """
-    if row.effect_class is EffectClass.PIVOT and row.state is State.SUCCESS and draft.root.phase is Phase.PRE_PIVOT:
+    found = row.state is State.SUCCESS or row.is_pending
+    if row.effect_class is EffectClass.PIVOT and found and draft.root.phase is Phase.PRE_PIVOT:
         draft.phase(Phase.POST_PIVOT)
         return
     if row.effect_class is not EffectClass.PIVOT or draft.root.phase is not Phase.POST_PIVOT:
@@ -324,6 +378,8 @@ def settle_found(draft: UnitOfWork, command_id: str, sighting: Sighting) -> None
     With several candidates all stay open, because one may land after the object was compensated. An attempt with
     unknown quiescence also stays open if the object is incomplete, because someone else may have written it.
     """
+    if isinstance(sighting, Pending) and sighting.receipt is not None:
+        sighting = Present(receipt=sighting.receipt)
     refused = draft.saga.refused_attempt(command_id)
     made = draft.saga.effective_attempts(command_id) or ((refused,) if refused else ())
     if not isinstance(sighting, Present) or sighting.rows != 1 or len(made) != 1:

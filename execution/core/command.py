@@ -17,8 +17,9 @@ from typing import Any, NamedTuple, TypeAlias
 from execution.core.events import canonical
 from execution.core.frozen import evolved as evolved
 from execution.core.frozen import fast_init
-from execution.core.outcomes import Receipt
+from execution.core.outcomes import PENDING, Receipt
 from execution.core.states import (
+    IN_DOUBT,
     TERMINAL,
     ApprovalState,
     Blocker,
@@ -42,6 +43,7 @@ class Command:
     params: on the root, the frozen JSON that forward functions may read. The only other rows with parameters are
     removals (`removes`).
     next_check_at_ms: on the root, when the sweep is due; on a step, when its retry or next lookup is due.
+    external_resource_id: on the root, the hash of the target that its intent names apart from the key.
     chain_seq, chain_head: the end of the row's journal chain.
     look_count: lookups made for the current unknown outcome.
     claim_count: counted separately from attempts, to detect a payload that crashes its worker.
@@ -127,6 +129,11 @@ class Command:
     def is_terminal(self) -> bool:
         """Whether the command has reached a final state."""
         return self.state in TERMINAL
+
+    @property
+    def is_pending(self) -> bool:
+        """Whether the last lookup found the step's work still running in the external system."""
+        return self.state in IN_DOUBT and self.error_code == PENDING and self.receipt is not None
 
     @property
     def blocked_by(self) -> frozenset[Blocker]:
@@ -258,6 +265,8 @@ class Saga:
     attempts: tuple[Attempt, ...] = ()
     approvals: tuple[Approval, ...] = ()
     reviews: tuple[Review, ...] = ()
+    sealed: Mapping[str, str] = field(default_factory=dict, compare=False, repr=False)
+    """The erasable documents that the rows refer to, by hash. See `_attachments`."""
 
     def member(self, command_id: str) -> Command:
         """The row with that id (the root included); KeyError when it is not of this saga."""

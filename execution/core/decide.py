@@ -12,20 +12,23 @@ from __future__ import annotations
 
 from collections.abc import Mapping
 from dataclasses import dataclass, field, replace
-from typing import Any, assert_never
+from typing import Any, Final, assert_never
 
 from execution.core.definition import OnRefused
 from execution.core.duplicates import counted
 from execution.core.frozen import fast_init
 from execution.core.outage import backoff_s, is_misconfigured, is_outage
 from execution.core.outcomes import (
+    PENDING,
     Absent,
     Answer,
     CannotTell,
+    Failed,
     FailureClass,
     Foreign,
     Landed,
     Lost,
+    Pending,
     Present,
     Receipt,
     Refused,
@@ -35,6 +38,9 @@ from execution.core.outcomes import (
 from execution.core.retry import RetryPolicy, bounded_retry_after_s
 from execution.core.states import EffectClass, Repeat, ReviewKind
 from execution.core.transitions import Trigger as T
+
+PENDING_POLL_MIN_S: Final = 1.0
+PENDING_POLL_MAX_S: Final = 300.0
 
 
 @fast_init
@@ -80,6 +86,16 @@ class StepState:
     """Whether reconciliation has just shown that the latest attempt had no effect."""
     lag_in_s: float = 0.0
     """Seconds until the declared lookup lag of the open attempts has passed."""
+    sent_s: float = 0.0
+    """Seconds since the latest attempt, or since the step started if it has made none."""
+    failed_before: bool = False
+    """Whether a `Failed` lookup result may describe earlier work instead of the current attempt."""
+    key_expired: bool = False
+    """Whether the step would be repeatable if the system still knew its idempotency key."""
+
+    def waits_for_lookup(self, failed: CannotTell) -> bool:
+        """Whether the step keeps waiting for a lookup that could not answer."""
+        return self.waits_for(failed.code) or (self.window_open and failed.outage)
 
     def waits_for(self, code: str) -> bool:
         """Whether the error is an outage that the step still waits out."""
@@ -114,6 +130,8 @@ class Decision:
     again: bool = False
     facts: Mapping[str, Any] = field(default_factory=dict)
     outage: bool = False
+    work_failed: bool = False
+    """The system accepted the write and then reported that it failed, so its receipt no longer counts."""
 
 
 def after_response(at: StepState, answer: Answer, jitter: float) -> Decision:
@@ -154,6 +172,8 @@ def before_fence(at: StepState, answer: Unsent | Refused, jitter: float) -> Deci
         return _waiting(at, unknown, jitter) if at.waits_for(answer.code) else unknown
     if isinstance(answer, Refused) and not at.is_transient(answer):
         unconfirmed = at.refusal is not None and at.refusal.failure is FailureClass.TRANSIENT and not at.found_absent
+        if at.unproven and at.unverified and answer.failure is FailureClass.BUSINESS:
+            return _resend_blocked(answer.code)
         if at.unproven or unconfirmed:
             return _doubt(answer.code)
         if answer.failure is FailureClass.CONFLICT:
@@ -162,10 +182,42 @@ def before_fence(at: StepState, answer: Unsent | Refused, jitter: float) -> Deci
     return _not_applied(at, answer.code, answer.retry_after_s, jitter, outage=True)
 
 
+def _resend_blocked(code: str) -> Decision:
+    """A precondition fails, possibly because of the lost write itself, and there is no lookup to find out."""
+    review = _review(T.PERSON_NEEDED, ReviewKind.OUTCOME_UNKNOWN, "resend_blocked")
+    return replace(review, moves=(T.NOT_APPLIED, T.DOUBT_REMAINS, T.PROBING, *review.moves), facts={"check": code})
+
+
+def _pending(at: StepState, seen: Pending, *moves: T) -> Decision:
+    """Poll unfinished work at a tenth of its age. The receipt rules out a resend, even if the work later vanishes."""
+    poll_s = min(max(at.sent_s / 10, PENDING_POLL_MIN_S), PENDING_POLL_MAX_S)
+    return Decision(
+        moves=moves,
+        receipt=at.landed or seen.receipt,
+        failure=FailureClass.UNKNOWN,
+        code=PENDING,
+        retry_in_s=max(poll_s, bounded_retry_after_s(seen.retry_after_s)),
+    )
+
+
+def _is_own_failure(at: StepState) -> bool:
+    """Whether a `Failed` lookup result describes this step's write. Otherwise it only means "absent"."""
+    sent = at.unproven > 0 or at.landed is not None
+    return sent and (not at.failed_before or (at.quiet_in_s == 0.0 and at.fresh_in_s <= 0))
+
+
 def after_pre_send_lookup(at: StepState, sighting: Sighting, jitter: float) -> Decision:
     """Decide for a DISPATCHING step after its lookup. Someone else's publication is adopted only if it is complete."""
+    if isinstance(sighting, Pending):
+        return _pending(at, sighting, T.NOT_APPLIED, T.DOUBT_REMAINS)
+    if isinstance(sighting, Failed) and _is_own_failure(at):
+        return _doubt(sighting.code)
     if at.landed is not None:
         return _after_lookup_with_receipt(at, sighting, jitter)
+    return _after_lookup_without_receipt(at, sighting, jitter)
+
+
+def _after_lookup_without_receipt(at: StepState, sighting: Sighting, jitter: float) -> Decision:
     pivot = at.effect is EffectClass.PIVOT
     adopts = at.adopts or at.refusal is not None
     match sighting:
@@ -192,7 +244,7 @@ def after_pre_send_lookup(at: StepState, sighting: Sighting, jitter: float) -> D
 
 
 def _pre_send_lookup_failed(at: StepState, failed: CannotTell, jitter: float) -> Decision:
-    outage = at.waits_for(failed.code)
+    outage = at.waits_for_lookup(failed)
     if not outage and at.unproven and at.repeat is not Repeat.NEVER and at.retry.allows(at.attempts):
         return Decision(proceed=True)
     return _not_applied(at, failed.code, failed.retry_after_s, jitter, outage=outage)
@@ -221,6 +273,10 @@ def _after_lookup_with_receipt(at: StepState, sighting: Sighting, jitter: float)
 def after_verify(at: StepState, sighting: Sighting, jitter: float) -> Decision:
     """Decide for a RUNNING step after reading its receipt back."""
     match sighting:
+        case Pending():
+            return _pending(at, sighting, T.OUTCOME_LOST)
+        case Failed(code=code):
+            return _outcome_lost(code)
         case Present(difference=difference) if _is_repairable(at, sighting):
             return _unseen(at, FailureClass.UNKNOWN, "incomplete", jitter, difference)
         case Present(receipt=receipt):
@@ -253,6 +309,11 @@ def after_lookup(at: StepState, sighting: Sighting | None, jitter: float, *, sec
 
     `second` marks the lookup that confirms a conclusive absence before the step is given up.
     """
+    if isinstance(sighting, Pending):
+        return _pending(at, sighting, T.STILL_UNKNOWN)
+    if isinstance(sighting, Failed) and _is_own_failure(at):
+        rejected = _failed(at, (T.ABANDONED,), FailureClass.BUSINESS, sighting.code, at.on_refused)
+        return replace(rejected, work_failed=True)
     decision = _reconciled(at, sighting, jitter, second)
     if at.refusal is not None and decision.moves == (T.STILL_UNKNOWN,) and _is_final(at.refusal):
         return replace(decision, failure=at.refusal.failure)  # the row keeps the class until a lookup confirms it
@@ -264,7 +325,7 @@ def _is_final(refusal: Refused) -> bool:
 
 
 def _reconciled(at: StepState, sighting: Sighting | None, jitter: float, second: bool) -> Decision:
-    if isinstance(sighting, CannotTell) and at.waits_for(sighting.code):
+    if isinstance(sighting, CannotTell) and at.waits_for_lookup(sighting):
         delay_s = at.looks_policy.delay_s(1, jitter, sighting.retry_after_s)
         return _waiting(at, _still_unknown(sighting.code, delay_s), jitter)
     if at.landed is not None and not isinstance(sighting, Present | Foreign):
@@ -273,7 +334,8 @@ def _reconciled(at: StepState, sighting: Sighting | None, jitter: float, second:
         case None if at.unproven == 0:
             return _absent(at, jitter, second)
         case None:
-            return _lookup_failed(at, "cannot_be_asked", hopeless=True, asked=None, jitter=jitter)
+            code = "idempotency_key_expired" if at.key_expired else "cannot_be_asked"
+            return _lookup_failed(at, code, hopeless=True, asked=None, jitter=jitter)
         case Present() if _should_repair(at, sighting):
             return _unfinished(at, sighting, jitter)
         case Present(complete=False) if at.quiet_in_s:  # our write may still be in flight

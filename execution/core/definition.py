@@ -11,6 +11,7 @@ fill all ten blocks of `remit card`, so that operators can look them up during a
 
 from __future__ import annotations
 
+import math
 import re
 from collections.abc import Awaitable, Callable, Mapping
 from dataclasses import dataclass, field
@@ -114,6 +115,10 @@ class Action(Generic[P]):
     """It has no lookup, and its success is reported as accepted. A pivot or compensation must opt in to that."""
     rechecked: bool = False
     """If it is the pivot and fails after being sent, it is looked up before each compensation and after the saga."""
+    key_lifetime_s: float = math.inf
+    """How long after the first attempt `repeat` applies. Afterwards the write counts as `Repeat.NEVER`."""
+    probe: Callable[[P, Context], Awaitable[None]] | None = None
+    """A harmless read that raises Unprepared while the system is down. It precedes the write after a lost one."""
 
     def read_back(self, ports: P, context: Context, receipt: Receipt) -> Awaitable[Sighting]:
         """Run the lookup that verifies the receipt."""

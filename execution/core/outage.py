@@ -26,7 +26,7 @@ _APPLICATION_CRASH: Final = frozenset({"http_500", "unreadable_answer"})
 _UNAVAILABLE: Final = re.compile(
     r"""
       (connect|connection|certificate|tls|dns|proxy)_\w+ | no_connection | no_answer\w* | (\w+_)?deadline
-    | (http|undocumented)_(408|425|429|5\d\d) | rate_limited | busy
+    | (http|undocumented)_(408|425|429|5\d\d) | rate_limited | busy | in_progress
     | unreadable_answer  # a maintenance page served with status 200
     | database_(unavailable|busy|read_only)
     """,

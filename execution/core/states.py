@@ -129,6 +129,8 @@ class Cause(StrEnum):
     REPEAT_BY_KEY = "REPEAT_BY_KEY"
     OPERATOR = "OPERATOR"
     RECOVERY = "RECOVERY"
+    AFTER_FAILURE = "AFTER_FAILURE"
+    """The lookup before it showed earlier work that had failed."""
 
 
 class ApprovalState(StrEnum):

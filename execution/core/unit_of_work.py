@@ -11,8 +11,9 @@ from dataclasses import dataclass
 from operator import attrgetter
 from typing import Any, Generic, TypeVar
 
+from execution.core._attachments import SALT, Attachment, AttachmentKind, digest, plan_of
 from execution.core.command import Approval, Attempt, Command, Review, Saga, blockers_text
-from execution.core.events import GENESIS, Event, EventType, Fact, link
+from execution.core.events import GENESIS, Event, EventType, Fact, canonical, link
 from execution.core.frozen import evolved, fast_init
 from execution.core.states import TERMINAL, Blocker, Phase, State
 from execution.core.transitions import Trigger, move
@@ -100,6 +101,8 @@ class Unit:
     locks_take: tuple[str, ...] = ()
     locks_free: bool = False
     fence: Fence | None = None
+    attachments: tuple[Attachment, ...] = ()
+    now_ms: int = 0
 
 
 class UnitOfWork:
@@ -122,6 +125,8 @@ class UnitOfWork:
         self._attempts = _Beside(saga.attempts, _ATTEMPT_ID)
         self._approvals = _Beside(saga.approvals, _APPROVAL_ID)
         self._reviews = _Beside(saga.reviews, _REVIEW_ID)
+        self._sealed = saga.sealed
+        self._attachments: dict[str, Attachment] = {}
         self._outbox: list[str] = []
         self._locks_take: tuple[str, ...] = ()
         self._locks_free = False
@@ -141,6 +146,7 @@ class UnitOfWork:
                 attempts=self._attempts.now,
                 approvals=self._approvals.now,
                 reviews=self._reviews.now,
+                sealed=self._sealed,
             )
         return self._saga
 
@@ -250,6 +256,17 @@ class UnitOfWork:
         self._reviews.put(review)
         self._saga = None
 
+    def attach(self, command_id: str, kind: AttachmentKind, body: dict[str, Any]) -> None:
+        """Store an erasable document that is only displayed."""
+        text = canonical({**body, "command_id": command_id, "kind": kind, SALT: plan_of(self.saga).get(SALT)})
+        seq = self._rows[command_id].chain_seq
+        self._attachments[text] = Attachment(command_id=command_id, kind=kind, text=text, seq=seq)
+
+    def attach_sealed(self, command_id: str, text: str) -> None:
+        """Store an erasable document that a row refers to by its hash."""
+        self._attachments[text] = Attachment(command_id=command_id, kind=AttachmentKind.SEALED, text=text)
+        self._sealed, self._saga = {**self._sealed, digest(text): text}, None
+
     def announce(self, topic: str = "run") -> None:
         """Add an outbox row that wakes the saga."""
         self._outbox.append(topic)
@@ -292,6 +309,8 @@ class UnitOfWork:
             locks_take=self._locks_take,
             locks_free=self._locks_free,
             fence=self.fence,
+            attachments=tuple(self._attachments.values()),
+            now_ms=self.now_ms,
         )
 
     def committed(self) -> Saga:

@@ -118,6 +118,14 @@ _ASKS_ABOUT: Final[Mapping[tuple[ReviewKind, str], str]] = MappingProxyType(
             "{source} reported that the result of step {step} exists, although the journal says it should not. "
             "Check the target system, then acknowledge."
         ),
+        (ReviewKind.OUTCOME_UNKNOWN, "resend_blocked"): (
+            'The response to step {step} was lost, and the check "{check}" now fails, so the step was not sent again. '
+            "The lost write may be why the check fails. Check the target system, then record what you found."
+        ),
+        (ReviewKind.OUTCOME_UNKNOWN, "idempotency_key_expired"): (
+            "The response to step {step} was lost, and its idempotency key is too old for a safe resend. Check the "
+            "target system, then record what you found."
+        ),
         (ReviewKind.CONFLICT, "pivot_landed_late"): (
             "The main step took effect after it was given up, so {step} was stopped. To keep its effect, abandon "
             "the rollback and do any later steps by hand. Otherwise remove the effect, then continue."
@@ -147,7 +155,12 @@ def asks(saga: Saga, review: Review) -> str:
         )
     cause, source = str(facts.get("code")), str(facts.get("source", "Someone")).removeprefix(PERSON)
     words = _ASKS_ABOUT.get((review.kind, cause)) or _ASKS[review.kind]
-    return words.format(source=source, child=facts.get("saga"), step=saga.member(review.command_id).command_type)
+    return words.format(
+        source=source,
+        child=facts.get("saga"),
+        check=facts.get("check"),
+        step=saga.member(review.command_id).command_type,
+    )
 
 
 def would(saga: Saga, review: Review, verdict: Verdict, *, has_lookup: bool = True) -> str:

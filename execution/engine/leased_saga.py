@@ -282,7 +282,7 @@ class LeasedSaga:
     def wait_out(self, draft: UnitOfWork, command_id: str, failed: CannotTell) -> int | None:
         """Return when to repeat a read that failed in an outage. None for other errors or after the retry window."""
         settings, waited_s = self.env.settings, outage_s(draft.row(command_id), draft.now_ms)
-        if not is_outage(failed.code) or waited_s >= settings.retry_window_s:
+        if not (failed.outage or is_outage(failed.code)) or waited_s >= settings.retry_window_s:
             return None
         draft.begin_outage(command_id)
         jitter = self.jitter()

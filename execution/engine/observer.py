@@ -10,6 +10,7 @@ from dataclasses import dataclass
 from typing import Any
 
 from execution.core import nested
+from execution.core._attachments import full_receipt, plan_of
 from execution.core.apply import action_of, landed_receipt, step_of
 from execution.core.command import Command, Context, Saga, receipt_of
 from execution.core.definition import Action, SagaDefinition
@@ -28,6 +29,8 @@ def context_of(
     """Return the frozen parameters and earlier receipts that the step's functions may read."""
     row = saga.member(command_id)
     receipts = _receipts(saga, row)
+    if saga.sealed:
+        plan, receipts = plan_of(saga), {name: full_receipt(saga, receipt) for name, receipt in receipts.items()}
     return Context(
         installation=installation,
         tenant=row.tenant,

@@ -25,6 +25,7 @@ from execution.core.outcomes import (
     Sighting,
     Unprepared,
     Unsent,
+    explanation,
 )
 from execution.core.request import Prepared
 from execution.ports import Ports, Probed, Severity, Symptom
@@ -69,11 +70,20 @@ class Performer:
         """Build the exact request. A failure here means that nothing was sent."""
         made = await _guarded("prepare", forward(self.ports, context), self.observe_deadline_s)
         if isinstance(made, Unprepared):
-            return Refused(failure=made.failure, code=made.code, retry_after_s=made.retry_after_s)
+            return Refused(failure=made.failure, code=made.code, retry_after_s=made.retry_after_s, **explanation(made))
         if isinstance(made, _Raised):
             failure = FailureClass.TRANSIENT if made.code == "deadline" else FailureClass.PERMANENT
             return Refused(failure=failure, code=f"prepare_{made.code}")
         return made
+
+    async def probe_before_write(self, action: Action[Ports], context: Context) -> Refused | None:
+        """Run the action's probe. Return None if the system is up."""
+        assert action.probe is not None
+        failed = await _guarded("probe", action.probe(self.ports, context), self.observe_deadline_s)
+        if isinstance(failed, Unprepared):
+            wait_s, said = failed.retry_after_s, explanation(failed)
+            return Refused(failure=FailureClass.TRANSIENT, code=failed.code, retry_after_s=wait_s, **said)
+        return None if failed is None else Refused(failure=FailureClass.TRANSIENT, code=f"probe_{failed.code}")
 
     async def connect(self, prepared: Prepared, deadline_s: float) -> Unsent | Refused | None:
         """Open the connection. Return None on success."""
@@ -141,6 +151,9 @@ class Performer:
 def _sighting(seen: Sighting | _Raised | Unprepared) -> Sighting:
     if isinstance(seen, Unprepared):
         return CannotTell(
-            code=seen.code, unasked=seen.failure is FailureClass.PERMANENT, retry_after_s=seen.retry_after_s
+            code=seen.code,
+            unasked=seen.failure is FailureClass.PERMANENT,
+            retry_after_s=seen.retry_after_s,
+            **explanation(seen),
         )
     return CannotTell(code=f"observe_{seen.code}") if isinstance(seen, _Raised) else seen

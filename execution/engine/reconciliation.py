@@ -7,13 +7,13 @@ from dataclasses import replace
 from typing import Any, Final
 
 from execution.core import decide
-from execution.core.apply import apply, landed_receipt, settle_found, sighting_body
+from execution.core.apply import apply, landed_receipt, record_message, settle_found, sighting_body
 from execution.core.command import Command, Saga
 from execution.core.decide import Decision
 from execution.core.duplicates import counted, stands, told
 from execution.core.events import Fact
 from execution.core.next_action import Next, open_review
-from execution.core.outcomes import Absent, CannotTell, FailureClass, Foreign, Present, Sighting
+from execution.core.outcomes import Absent, CannotTell, FailureClass, Foreign, Pending, Present, Sighting
 from execution.core.recheck import recount_ms, settle_quiet
 from execution.core.states import Blocker, CompensationState, Repeat, ReviewKind, State
 from execution.core.transitions import Trigger
@@ -42,6 +42,7 @@ async def verify(drive: LeasedSaga, command_id: str) -> Next:
 
     def change(draft: UnitOfWork) -> None:
         draft.note(command_id, Fact.VERIFIED, _body(sighting, action.system, asked, "verify"))
+        record_message(draft, command_id, sighting)
         at = drive.standing(draft.saga, command_id)
         decision = with_facts(decide.after_verify(at, sighting, drive.jitter()), texts)
         apply(draft, command_id, decision, drive.horizon(draft.saga))
@@ -67,12 +68,13 @@ async def reconcile(drive: LeasedSaga, command_id: str) -> Next:
         answered = landed_receipt(draft.saga, draft.row(command_id)) != known
         if sighting is not None:
             draft.note(command_id, Fact.OBSERVED, _body(sighting, system, asked, "reconcile"))
-            if isinstance(sighting, Present) and {Trigger.FOUND_PRESENT, Trigger.REPEATABLE} & set(decision.moves):
+            record_message(draft, command_id, sighting)
+            if isinstance(sighting, Pending) or {Trigger.FOUND_PRESENT, Trigger.REPEATABLE} & set(decision.moves):
                 settle_found(draft, command_id, sighting)
         apply(draft, command_id, ANSWERED if answered else decision, drive.horizon(draft.saga))
         row = draft.row(command_id)
         draft.set(command_id, claim_count=row.attempt_count)  # the worker survived, so reset the crash count
-        if row.state is not State.OUTCOME_UNKNOWN:
+        if row.state is not State.OUTCOME_UNKNOWN or row.is_pending:
             draft.set(command_id, look_count=0)
         elif decision.outage:
             draft.set(command_id, look_count=max(1, row.look_count - 1))

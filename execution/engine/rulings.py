@@ -28,7 +28,7 @@ from execution.core.definition import CheckGate
 from execution.core.duplicates import further, removable, removed_by, ruled_in, stands
 from execution.core.events import Fact
 from execution.core.next_action import Next, ended, open_review, reject_ruling, ruled
-from execution.core.outcomes import Absent, CannotTell, Foreign, Present, Receipt, Sighting
+from execution.core.outcomes import Absent, CannotTell, Foreign, Pending, Present, Receipt, Sighting
 from execution.core.stale_gates import pivot_done, tell_nobody
 from execution.core.states import (
     Blocker,
@@ -140,6 +140,8 @@ def objection(
         return "not_seen_gone" if review.verdict == Verdict.PRESENT and not isinstance(sighting, Absent) else None
     if row.state is not State.NEEDS_REVIEW:
         return "no_longer_in_review"
+    if isinstance(sighting, Pending):
+        return "still_pending"
     return _refusal_in_review(draft, review, sighting, quiet, observable=observable)
 
 

@@ -18,8 +18,19 @@ from dataclasses import dataclass, field
 from typing import Final
 
 from execution.bus.fair_queue import FairQueue
-from execution.core.outage import PROBE_INTERVAL_MAX_S, Pause, is_misconfigured
-from execution.core.outcomes import Absent, Answer, CannotTell, FailureClass, Lost, Refused, Sighting, Unsent
+from execution.core.outage import PROBE_INTERVAL_MAX_S, Pause, is_misconfigured, is_unavailable
+from execution.core.outcomes import (
+    IN_PROGRESS,
+    Absent,
+    Answer,
+    CannotTell,
+    FailureClass,
+    Lost,
+    Pending,
+    Refused,
+    Sighting,
+    Unsent,
+)
 from execution.ports import Clock
 from execution.store.rate_limits import Rate, SharedRates
 
@@ -225,6 +236,8 @@ class Throttle:
     def learn(self, system: str, seen: Answer | Sighting | None) -> None:
         """Update the circuit breaker with the result of a request."""
         at = self._system(system)
+        if isinstance(seen, Pending) or (isinstance(seen, Lost) and seen.code == IN_PROGRESS):
+            seen = Absent()  # the system responded, and only this command has to wait
         match seen:
             case Refused(code="rate_limited", retry_after_s=wait) | CannotTell(code="rate_limited", retry_after_s=wait):
                 at.writes_failing = isinstance(seen, Refused)
@@ -238,6 +251,8 @@ class Throttle:
             case Unsent(code=code) | Lost(code=code) | Refused(failure=FailureClass.TRANSIENT, code=code):
                 at.writes_failing = code not in _ONE_REQUEST
                 self._silent(at, system)
+            case CannotTell(code=code, outage=True) if not is_unavailable(code) and not is_misconfigured(code):
+                pass  # the cause may be this command's data, so it must not pause the others
             case CannotTell(code=code, hopeless=False) if code not in _ANSWERED and not is_misconfigured(code):
                 self._silent(at, system)
             case Absent() if at.writes_failing:
@@ -248,6 +263,10 @@ class Throttle:
                 pass
             case _:
                 self._answered(at)
+
+    def is_failing(self, system: str) -> bool:
+        """Whether the latest request to the system failed."""
+        return self._system(system).silent > 0
 
     def _answered(self, at: _System) -> None:
         at.silent, at.pauses, at.writes_failing = 0, 0, False

@@ -163,6 +163,7 @@ def _writer_pragmas(dbapi: sqlite3.Connection, _: Any) -> None:
     _switch_to_wal(dbapi)
     for setting in ("synchronous=FULL", "foreign_keys=ON", "trusted_schema=OFF", "temp_store=MEMORY"):
         dbapi.execute(f"PRAGMA {setting}").close()
+    dbapi.execute("PRAGMA secure_delete=ON").close()  # rows move between pages, and erasure must leave no old copy
 
 
 def _switch_to_wal(dbapi: sqlite3.Connection) -> None:

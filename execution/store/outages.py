@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from typing import NamedTuple
 
-from sqlalchemy import Connection, func, select
+from sqlalchemy import Connection, func, literal_column, select
 
 from execution.store import schema
 
@@ -15,6 +15,14 @@ class WaitingSteps(NamedTuple):
     example: str
     since_ms: int
     steps: int
+
+
+def has_lost_write(conn: Connection, system: str, site: str) -> bool:
+    """Whether a write to the system got no usable response and is still unresolved."""
+    attempt, step = schema.ATTEMPTS.c, schema.COMMANDS.c
+    lost = select(attempt.command_id).where(attempt.settlement == literal_column("'OPEN'"), attempt.code.is_not(None))
+    found = select(step.command_id).where(step.command_id.in_(lost), step.target_system == system, step.site == site)
+    return conn.scalar(found.limit(1)) is not None
 
 
 def waiting(conn: Connection, due_before_ms: int) -> tuple[WaitingSteps, ...]:

@@ -101,6 +101,13 @@ COMMANDS: Final = Table(
     Index("ix_commands_principal", "tenant", "principal", "created_at_ms", **_where("parent_id IS NULL")),
     Index("ix_commands_recent", "tenant", "created_at_ms", "command_id", **_where("parent_id IS NULL")),
     Index(
+        "ix_commands_target",
+        "tenant",
+        "external_resource_id",
+        "created_at_ms",
+        **_where("parent_id IS NULL AND external_resource_id IS NOT NULL"),
+    ),
+    Index(
         "ix_commands_message",
         "target_system",
         "external_resource_id",
@@ -387,6 +394,16 @@ ARTIFACT_NAMES: Final = Table(
     Column("sha256", Text, ForeignKey("artifacts.sha256"), nullable=False),
     _int("created_at_ms"),
 )
+
+ATTACHMENTS: Final = Table(
+    "attachments",
+    METADATA,
+    *map(_text, ("root_id", "sha256", "command_id", "kind")),
+    _int("seq"),
+    PrimaryKeyConstraint("root_id", "sha256"),
+    Index("ix_attachments_sha256", "sha256"),
+)
+"""The artifacts that hold a command's erasable arguments, results and messages."""
 
 STORE_META: Final = Table(
     "store_meta",

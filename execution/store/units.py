@@ -22,7 +22,7 @@ from capabilities.scope import still_permits
 from execution.core.command import Command
 from execution.core.states import ApprovalState
 from execution.core.unit_of_work import Fence, Unit
-from execution.store import acts, rows, schema, spacing, statements
+from execution.store import _attachments, acts, rows, schema, spacing, statements
 from execution.store.errors import Duplicate, FenceRefused, LocksHeld, Refusal, Stale, StoreError
 from execution.store.statements import Statements, fetch, fetch_in, write_all
 
@@ -224,6 +224,9 @@ def _write(conn: Connection, sql: Statements, units: Sequence[Unit], locks: Sequ
     ]
     if not write_all(conn, writes):
         raise Stale("a row was changed by another process")
+    for unit in units:
+        for attachment in unit.attachments:
+            _attachments.put(conn, unit.root_id, attachment, unit.now_ms)
 
 
 def _guarded_updates(

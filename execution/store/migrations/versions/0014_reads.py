@@ -14,6 +14,9 @@ down_revision = "0013"
 def upgrade() -> None:
     _adopt_tables()
     _add_reads()
+    _add_attachments()
+    targets = _where("parent_id IS NULL AND external_resource_id IS NOT NULL")
+    op.create_index("ix_commands_target", "commands", ["tenant", "external_resource_id", "created_at_ms"], **targets)
 
 
 def _texts(*names: str, nullable: bool = False) -> list[sa.Column[Any]]:
@@ -48,6 +51,16 @@ def _adopt_tables() -> None:
     adopt("host_marks", ["host"], *_texts("host"), *_numbers("serial", "worked_ms"))
     adopt("erasures", ["sha256", "at_ms"], *_texts("sha256", "by", "reason"), *_numbers("at_ms"))
     adopt("refresh_tokens", ["decision_id"], *_texts("decision_id", "sha256"))
+
+
+def _add_attachments() -> None:
+    op.create_table(
+        "attachments",
+        *_texts("root_id", "sha256", "command_id", "kind"),
+        *_numbers("seq"),
+        sa.PrimaryKeyConstraint("root_id", "sha256", name="pk_attachments"),
+    )
+    op.create_index("ix_attachments_sha256", "attachments", ["sha256"])
 
 
 def _add_reads() -> None:

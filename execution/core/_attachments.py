@@ -1,0 +1,155 @@
+"""Documents that belong to a command but are stored outside its rows and events, so that they can be erased.
+
+Every command can have a system's messages and outputs attached. A command of an erasable intent is also *sealed*: its
+plan, approval subject and receipts hold only the hash of a document with their values. The hash is what is signed and
+chained, and the document is checked against it on loading. Each document has a random salt, which is erased with it.
+"""
+
+from __future__ import annotations
+
+import hashlib
+import json
+from collections.abc import Iterator, Mapping
+from dataclasses import dataclass, replace
+from enum import StrEnum
+from functools import lru_cache
+from typing import Any, Final
+
+from execution.core.command import Approval, Command, Saga, params_of, receipt_from, receipt_json, receipt_of
+from execution.core.events import canonical
+from execution.core.outcomes import Receipt
+
+SEALED: Final = "sealed_sha256"
+"""The key under which a plan or receipt names its document."""
+SEALED_SUBJECT: Final = "sealed_subject_sha256"
+SALT: Final = "salt"
+_PLACEHOLDERS: Final[Mapping[str, Any]] = {"title": "", "arguments": {}, "key_label": ""}
+_ECHO_CHARS_MIN: Final = 4  # a shorter argument occurs in IDs by chance
+
+
+class AttachmentKind(StrEnum):
+    """SEALED documents are loaded with the saga. The others are only displayed."""
+
+    SEALED = "sealed"
+    OUTPUT = "output"
+    WRITE_MESSAGE = "write_message"
+    READ_MESSAGE = "read_message"
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class Attachment:
+    """A JSON document of one step. `seq` is the position in the step's events at which it was last attached."""
+
+    command_id: str
+    kind: AttachmentKind
+    text: str
+    seq: int = 0
+
+
+def digest(text: str) -> str:
+    """Return the hash under which a document is stored."""
+    return hashlib.sha256(text.encode()).hexdigest()
+
+
+def seal_params(params: Mapping[str, Any], salt: str) -> tuple[dict[str, Any], str]:
+    """Split a root's parameters into what the journal keeps and the erasable document."""
+    plan = params["plan"]
+    hidden = {name: plan[name] for name in _PLACEHOLDERS}
+    text = canonical({"arguments": params["arguments"], "plan": {**hidden, SALT: salt}})
+    return {**params, "arguments": {}, "plan": {**plan, **_PLACEHOLDERS, SEALED: digest(text)}}, text
+
+
+def seal_subject(saga: Saga, subject: Mapping[str, Any], planned: Mapping[str, Any]) -> tuple[dict[str, Any], str]:
+    """Split an approval's subject in the same way. `planned` holds the parts that the stored plan fixes."""
+    kept = {**planned, "steps": subject["steps"]}
+    hidden = {name: value for name, value in subject.items() if name not in kept}
+    text = canonical({SALT: plan_of(saga).get(SALT), "subject": hidden})
+    return {**kept, "facts": {}, SEALED_SUBJECT: digest(text)}, text
+
+
+def seal_receipt(receipt: Receipt, plan: Mapping[str, Any]) -> Receipt:
+    """Keep the object's version and ID. An ID that repeats an argument, such as an email address, is hashed."""
+    text, kept_id = canonical({SALT: plan[SALT], "receipt": receipt_json(receipt)}), receipt.resource_id
+    if any(len(each) >= _ECHO_CHARS_MIN and each.lower() in kept_id.lower() for each in _strings(plan["arguments"])):
+        kept_id = f"id--{digest(kept_id)[:24]}"
+    return replace(receipt, resource_id=kept_id, reference="", data={SEALED: digest(text)}, sealed=text)
+
+
+def _strings(value: object) -> Iterator[str]:
+    if isinstance(value, dict | list):
+        for each in value.values() if isinstance(value, dict) else value:
+            yield from _strings(each)
+    elif isinstance(value, str):
+        yield value
+
+
+def sealed_digest(params: str) -> str | None:
+    """Return the hash of the document that a root's parameters refer to, or None if the command is not sealed."""
+    return params_of(params)["plan"].get(SEALED) if SEALED in params else None
+
+
+def is_erased(saga: Saga) -> bool:
+    """Whether the command's arguments are no longer in the journal, because they were erased or archived."""
+    sha256 = sealed_digest(saga.root.params)
+    return sha256 is not None and sha256 not in saga.sealed
+
+
+def full_params(saga: Saga) -> dict[str, Any]:
+    """Return the root's parameters with their sealed values, unless those were erased. Do not modify the result."""
+    params = params_of(saga.root.params)
+    document = _document(saga, sealed_digest(saga.root.params))
+    return {**params, **document, "plan": {**params["plan"], **document["plan"]}} if document else params
+
+
+def plan_of(saga: Saga) -> dict[str, Any]:
+    """Return the frozen plan with its sealed values."""
+    plan: dict[str, Any] = full_params(saga)["plan"]
+    return plan
+
+
+def full_subject(saga: Saga, approval: Approval) -> dict[str, Any] | None:
+    """Return an approval's subject with its sealed values, or None if any of them is missing."""
+    subject: dict[str, Any] = json.loads(approval.subject)
+    if SEALED not in subject:
+        return subject
+    params, own = _document(saga, subject.pop(SEALED)), _document(saga, subject.pop(SEALED_SUBJECT, None))
+    if not params or not own:
+        return None
+    # What the fence verifies comes last, so that the subject's own document cannot override it.
+    planned = {name: params["plan"][name] for name in ("title", "arguments")}
+    return {**own["subject"], **subject, "facts": own["subject"]["facts"], **planned}
+
+
+def full_receipt(saga: Saga, receipt: Receipt) -> Receipt:
+    """Return a receipt with its sealed values. It still names its document if that was erased."""
+    document = _document(saga, receipt.data.get(SEALED))
+    return receipt_from(document["receipt"]) if document else receipt
+
+
+def revealed(saga: Saga) -> Saga:
+    """Return a copy of the saga whose rows hold their sealed values. It is for display and must never be committed."""
+    if not saga.sealed:
+        return saga
+    root = replace(saga.root, params=canonical(full_params(saga)))
+    return replace(saga, root=root, members=tuple(_revealed_row(saga, row) for row in saga.members))
+
+
+def _revealed_row(saga: Saga, row: Command) -> Command:
+    if not row.receipt:
+        return row
+    receipt = full_receipt(saga, receipt_of(row.receipt))
+    return replace(
+        row,
+        receipt=canonical(receipt_json(receipt)),
+        external_resource_id=receipt.resource_id,
+        result_reference=receipt.reference or None,
+    )
+
+
+def _document(saga: Saga, sha256: object) -> Mapping[str, Any]:
+    return _parsed(saga.sealed[sha256]) if isinstance(sha256, str) and sha256 in saga.sealed else {}
+
+
+@lru_cache(maxsize=64)
+def _parsed(text: str) -> Mapping[str, Any]:
+    return dict(json.loads(text))

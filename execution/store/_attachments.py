@@ -1,0 +1,55 @@
+"""Stores a command's erasable documents as artifacts, and lists which of them belong to which command."""
+
+from __future__ import annotations
+
+import hashlib
+from typing import Final
+
+from sqlalchemy import Connection, bindparam, select, update
+
+from execution.core._attachments import Attachment, AttachmentKind
+from execution.store import artifacts, schema
+from execution.store.statements import Query, insert_new
+
+_T: Final = schema.ATTACHMENTS.c
+_OF_ROOT: Final = Query(
+    select(_T.command_id, _T.kind, _T.sha256).where(_T.root_id == bindparam("root_")).order_by(_T.seq), "root_"
+)
+_OF_KIND: Final = Query(
+    select(schema.ARTIFACTS.c.content)
+    .join_from(schema.ATTACHMENTS, schema.ARTIFACTS, _T.sha256 == schema.ARTIFACTS.c.sha256)
+    .where(_T.root_id == bindparam("root_"), _T.kind == bindparam("kind_")),
+    "root_",
+    "kind_",
+)
+
+
+def put(conn: Connection, root_id: str, attachment: Attachment, now_ms: int) -> None:
+    """Store the document, or mark it as the newest of its kind if it is stored already."""
+    content = attachment.text.encode()
+    sha256 = artifacts.put(conn, content, media_type="application/json", now_ms=now_ms, bytes_max=len(content))
+    row = {"root_id": root_id, "sha256": sha256, "command_id": attachment.command_id, "kind": attachment.kind.value}
+    if not insert_new(conn, schema.ATTACHMENTS, {**row, "seq": attachment.seq}):
+        known = update(schema.ATTACHMENTS).where(_T.root_id == root_id, _T.sha256 == sha256)
+        conn.execute(known.values(seq=attachment.seq))
+
+
+def sealed(conn: Connection, root_id: str) -> dict[str, str]:
+    """Return the sealed documents by hash. The hash is computed here, so an altered document counts as missing."""
+    found = (bytes(content) for (content,) in _OF_KIND.rows(conn, root_id, AttachmentKind.SEALED.value) if content)
+    return {hashlib.sha256(content).hexdigest(): content.decode(errors="replace") for content in found}
+
+
+def newest(conn: Connection, root_id: str) -> dict[tuple[str, str], str]:
+    """Return the hash of the newest document, by step ID and kind."""
+    return {(command_id, kind): sha256 for command_id, kind, sha256 in _OF_ROOT.rows(conn, root_id)}
+
+
+def digests(conn: Connection, root_id: str) -> list[str]:
+    """Return the hashes of all of a command's documents, including erased ones."""
+    return [sha256 for _, _, sha256 in _OF_ROOT.rows(conn, root_id)]
+
+
+def owners(conn: Connection, sha256: str) -> list[str]:
+    """Return the IDs of the commands that the document is attached to."""
+    return list(conn.scalars(select(_T.root_id).where(_T.sha256 == sha256)))
