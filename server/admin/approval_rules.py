@@ -2,20 +2,20 @@
 
 from __future__ import annotations
 
-from collections.abc import Mapping, Sequence
+from collections.abc import Sequence
 from dataclasses import asdict, dataclass
 from typing import Any
 
 from capabilities.identifiers import is_segment
 from capabilities.issuer import RiskClass
 from execution.catalog import Intent
-from execution.core.definition import CheckGate
-from execution.policy.approval_rules import ADD, FACTS, REASONS, Rule, RuleState, Terms, Usage, parse_amount, rules_of
+from execution.policy.approval_rules import ADD, REASONS, Rule, RuleState, Terms, Usage, parse_amount, rules_of
 from execution.store import acts, rule_usage
 from execution.store.connection import Connection
+from server.admin._rule_fields import _usage, check_fields, currency_warnings
 from server.admin.signing import Acting
 from server.agent_api.results import moment
-from server.exits import CommandFailed, Exit
+from server.exits import CommandFailed
 from server.installation import Installation
 from server.operators import approvers_of
 
@@ -27,6 +27,7 @@ class RuleView:
     rule: Rule
     state: RuleState
     usage: Usage
+    warnings: tuple[str, ...] = ()
 
     def document(self) -> dict[str, Any]:
         """Return it as JSON data. Amounts are strings, so that they stay exact."""
@@ -38,6 +39,7 @@ class RuleView:
             "state": self.state.value,
             "places": sorted(terms.places),
             **{name: getattr(terms, name) for name in shown},
+            "warnings": list(self.warnings),
             "signed_by": act.by,
             "expires_at": moment(terms.until_ms),
             "used": {"count": usage.count, "amount": f"{usage.amount:f}", "reserved": f"{usage.reserved:f}"},
@@ -61,6 +63,7 @@ class RuleView:
             ("signed by", act.by),
             ("expires", moment(terms.until_ms)),
             ("reason", terms.reason),
+            *(("warning", warning) for warning in self.warnings),
         ]
         return [(label, text) for label, text in rows if text]
 
@@ -87,7 +90,8 @@ def _view(conn: Connection, at: Installation, rule: Rule) -> RuleView:
             or any(intent.policy({"place": place}) != signed for place, signed in rule.terms.places.items())
         ):
             state = RuleState.OUTDATED
-    return RuleView(rule, state, rule.usage(conn, at.clock.now_ms()))
+    warnings = currency_warnings(intent, rule.terms) if intent and state is RuleState.ACTIVE else ()
+    return RuleView(rule, state, rule.usage(conn, at.clock.now_ms()), warnings)
 
 
 def _intents(at: Installation) -> dict[str, Intent]:
@@ -157,40 +161,4 @@ def _check_terms(intent: Intent, terms: Terms) -> None:
     for option, text in (("--each", terms.each), ("--total", terms.total)):
         if text is not None and not parse_amount(text):
             raise _usage(f'{option} "{text}" is not a positive decimal number.', "Write it like 50 or 49.99.")
-    for field in terms.where:
-        _types_of(intent, field)
-    if terms.amount is not None and _types_of(intent, terms.amount).isdisjoint({"integer", "number", "string", None}):
-        raise _usage(f'"{terms.amount}" is not a number.', "Pass a numeric argument to --amount.")
-
-
-def _types_of(intent: Intent, field: str) -> set[str | None]:
-    """Return the field's JSON types, where None means any. Raises CommandFailed if the intent has no such field."""
-    if field.startswith(FACTS):
-        gates = (part.name.lower() for part in intent.definition.parts if isinstance(part, CheckGate))
-        checks = [name.removeprefix(f"{intent.grant}_") for name in gates]
-        check, _, key = field.removeprefix(FACTS).partition(".")
-        if check not in checks or not key:
-            fix = f"Write facts.CHECK.KEY. The checks of {intent.grant} are: {', '.join(checks) or 'none'}."
-            raise _usage(f'"{field}" does not name the result of a check.', fix)
-        return {None}
-    assert intent.tool is not None, "every custom intent has a tool"
-    schema = intent.tool.arguments.model_json_schema()
-    options = _alternatives(schema, schema)
-    for name in field.split("."):
-        known = {key: value for option in options for key, value in option.get("properties", {}).items()}
-        if name not in known:
-            if any(option.get("additionalProperties") for option in options):
-                return {None}
-            fix = f"Use one of: {', '.join(known)}." if known else "A path can lead into objects only."
-            raise _usage(f'{intent.grant} has no argument "{field}".', fix)
-        options = _alternatives(known[name], schema)
-    return {option.get("type") for option in options}
-
-
-def _alternatives(node: Mapping[str, Any], schema: Mapping[str, Any]) -> list[Mapping[str, Any]]:
-    options = node.get("anyOf") or node.get("oneOf") or [node]
-    return [schema["$defs"][each["$ref"].rpartition("/")[2]] if "$ref" in each else each for each in options]
-
-
-def _usage(problem: str, fix: str) -> CommandFailed:
-    return CommandFailed("usage", problem, fix, Exit.USAGE)
+    check_fields(intent, terms)

@@ -79,8 +79,8 @@ decision open --agent writer --site blog --days 30 --evidence "ticket OPS-142"
 decision ls
 decision show DECISION
 decision close DECISION
-rule add small --intent refund --amount cents --each 5000 --total 50000
-rule add few --intent refund --count 20 --per 1h --where currency=EUR
+rule add small --intent refund --amount cents --total 50000 --where currency=EUR
+rule add few --intent refund --count 20 --per 1h
 rule ls
 rule revoke small --reason "the campaign has ended"
 reauthorize COMMAND --for 12h --reason "the site was down all night"

@@ -1,0 +1,116 @@
+"""Checks the fields that an approval rule names against the intent's argument schema."""
+
+from __future__ import annotations
+
+import json
+import re
+from collections.abc import Iterator, Mapping
+from contextlib import suppress
+from typing import Any, Final
+
+from jsonschema import Draft202012Validator
+
+from execution.catalog import Intent
+from execution.core.definition import CheckGate
+from execution.core.events import canonical
+from execution.policy.approval_rules import FACTS, Terms
+from server.exits import CommandFailed, Exit
+
+_Schema = Mapping[str, Any]
+_VALUE_RULES: Final = (
+    *("type", "enum", "const", "pattern", "minLength", "maxLength"),
+    *("minimum", "maximum", "exclusiveMinimum", "exclusiveMaximum"),
+)
+_CURRENCY_DEPTH_MAX: Final = 4
+
+
+def check_fields(intent: Intent, terms: Terms) -> None:
+    """Raise CommandFailed if a field does not exist, or can never have the value or type that the rule needs."""
+    for field, values in terms.where.items():
+        options = _schemas_of(intent, field)
+        for value in values:
+            if not any(_accepts(option, value) for option in options):
+                choices = [str(choice) for option in options for choice in option.get("enum", ())]
+                rules = " or ".join(json.dumps(_value_rules(option)) for option in options)
+                fix = f"Use one of: {', '.join(choices)}." if choices else f"Use a value that matches {rules}."
+                raise _usage(f'"{field}" can never be "{value}", so the rule would approve nothing.', fix)
+    if terms.amount is not None:
+        types = [option.get("type", "number") for option in _schemas_of(intent, terms.amount)]
+        if not any(name in each for each in types for name in ("integer", "number", "string")):
+            raise _usage(f'"{terms.amount}" is not a number.', "Pass a numeric argument to --amount.")
+
+
+def currency_warnings(intent: Intent, terms: Terms) -> tuple[str, ...]:
+    """Warn about each currency argument that a rule with an amount does not limit to one value."""
+    if terms.amount is None:
+        return ()
+    schema = _argument_schema(intent)
+    return tuple(
+        f"This rule counts amounts in different currencies as equal. Revoke it and add one rule for each currency, "
+        f"with --where {field}=VALUE."
+        for field in dict.fromkeys(_currency_fields(schema, schema, ()))
+        if len(set(terms.where.get(field, ()))) != 1
+    )
+
+
+def _currency_fields(node: _Schema, root: _Schema, path: tuple[str, ...]) -> Iterator[str]:
+    name = path[-1].lower() if path else ""
+    for option in _alternatives(node, root):
+        if "properties" in option and len(path) < _CURRENCY_DEPTH_MAX:
+            for key, value in option["properties"].items():
+                yield from _currency_fields(value, root, (*path, key))
+        elif ("currency" in name or name == "ccy") and "const" not in option and len(option.get("enum", ())) != 1:
+            yield ".".join(path)
+
+
+def _accepts(option: _Schema, text: str) -> bool:
+    """Rules compare a string as it is, and any other value as canonical JSON."""
+    readings: list[Any] = [text]
+    with suppress(ValueError):
+        if not isinstance(value := json.loads(text), str) and canonical(value) == text:
+            readings.append(value)
+    try:
+        return any(map(Draft202012Validator(_value_rules(option)).is_valid, readings))
+    except re.error:  # the pattern is in a dialect that Python cannot evaluate
+        return True
+
+
+def _value_rules(option: _Schema) -> dict[str, Any]:
+    return {key: option[key] for key in _VALUE_RULES if key in option}
+
+
+def _argument_schema(intent: Intent) -> _Schema:
+    assert intent.tool is not None, "every custom intent has a tool"
+    return intent.tool.arguments.model_json_schema()
+
+
+def _schemas_of(intent: Intent, field: str) -> list[_Schema]:
+    """Return the field's alternative schemas. Raises CommandFailed if the intent has no such field."""
+    if field.startswith(FACTS):
+        gates = (part.name.lower() for part in intent.definition.parts if isinstance(part, CheckGate))
+        checks = [name.removeprefix(f"{intent.grant}_") for name in gates]
+        check, _, key = field.removeprefix(FACTS).partition(".")
+        if check not in checks or not key:
+            fix = f"Write facts.CHECK.KEY. The checks of {intent.grant} are: {', '.join(checks) or 'none'}."
+            raise _usage(f'"{field}" does not name the result of a check.', fix)
+        return [{}]
+    schema = _argument_schema(intent)
+    options = _alternatives(schema, schema)
+    for name in field.split("."):
+        known = {key: value for option in options for key, value in option.get("properties", {}).items()}
+        if name not in known:
+            if any(option.get("additionalProperties") for option in options):
+                return [{}]
+            fix = f"Use one of: {', '.join(known)}." if known else "A path can lead into objects only."
+            raise _usage(f'{intent.grant} has no argument "{field}".', fix)
+        options = _alternatives(known[name], schema)
+    return options
+
+
+def _alternatives(node: _Schema, schema: _Schema) -> list[_Schema]:
+    options = node.get("anyOf") or node.get("oneOf") or [node]
+    return [schema["$defs"][each["$ref"].rpartition("/")[2]] if "$ref" in each else each for each in options]
+
+
+def _usage(problem: str, fix: str) -> CommandFailed:
+    return CommandFailed("usage", problem, fix, Exit.USAGE)
