@@ -94,7 +94,9 @@ def _started(host: Host, words: tuple[str, ...]) -> Mapping[str, Any]:
     entry = {"command": command, "args": arguments}
     if host is Host.VSCODE:
         return {"servers": {SERVER: {"type": "stdio", **entry}}}
-    return {"mcp_servers" if host is Host.CODEX else "mcpServers": {SERVER: entry}}
+    if host is Host.CODEX:  # unless a server is required, Codex starts the first turn without waiting for its tools
+        return {"mcp_servers": {SERVER: {**entry, "required": True, "startup_timeout_sec": 60}}}
+    return {"mcpServers": {SERVER: entry}}
 
 
 def _called(host: Host, at: Reach) -> Mapping[str, Any]:

@@ -12,6 +12,7 @@ from server.exits import CommandFailed
 
 REACH = Reach(remit=("/opt/my tools/remit",), url="http://127.0.0.1:1/mcp", home=Path("/h"), token_file=Path("/h/é"))
 ENTRY = {"command": "/opt/my tools/remit", "args": ["connect", REACH.url, "--token-file", "/h/é"]}
+CODEX_ENTRY = ENTRY | {"required": True, "startup_timeout_sec": 60}
 
 
 def add(host, file):
@@ -60,7 +61,7 @@ def test_toml_keeps_its_text(tmp_path, saved):
     file.write_bytes(saved.encode())
     add(Host.CODEX, file)
     assert only_adds(saved.encode(), file.read_bytes())
-    assert tomllib.loads(file.read_text())["mcp_servers"]["remit"] == ENTRY
+    assert tomllib.loads(file.read_text())["mcp_servers"]["remit"] == CODEX_ENTRY
 
 
 def test_an_old_entry_is_updated_through_a_link_and_backups_are_kept(tmp_path):
@@ -77,7 +78,8 @@ def test_an_old_entry_is_updated_through_a_link_and_backups_are_kept(tmp_path):
         real.write_text(saved)
         real.chmod(0o640)
         backups[saved] = add(host, link).backup
-        assert list(parse(real.read_text()).values()) == [{"remit": ENTRY | {"env": {"A": "b"}}}]
+        entry = CODEX_ENTRY if host is Host.CODEX else ENTRY
+        assert list(parse(real.read_text()).values()) == [{"remit": entry | {"env": {"A": "b"}}}]
     assert (link.is_symlink(), real.stat().st_mode & 0o777) == (True, 0o640)
     assert [backup.read_text() for backup in backups.values()] == list(backups)
 
