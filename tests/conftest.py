@@ -9,7 +9,7 @@ from contextlib import nullcontext
 import pytest
 from hypothesis import HealthCheck, settings
 
-from tests import loop_clock, ports
+from tests import loop_clock, ports, result_schemas
 from tests.services import Mailbox, WordPress, missing_services, smtp_server, wordpress_for_run
 from tests.suites import ALSO_ON_POSTGRESQL, is_slow
 from tests.testbeds.fault_proxy import FaultProxy, fault_proxy_before
@@ -24,6 +24,7 @@ settings.load_profile("steady")
 for variable in ("REMIT_DATABASE_URL", "REMIT_DATABASE_URL_FILE"):
     os.environ.pop(variable, None)
 ports.use_for_new_homes()
+result_schemas.validate_everywhere()
 SHARED_SERVICES = ("wordpress", "github_emulator")
 
 

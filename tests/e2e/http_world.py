@@ -20,6 +20,7 @@ from mcp.client.stdio import stdio_client
 from mcp.client.streamable_http import streamable_http_client
 
 from tests.e2e.world import Agent, Home, environment
+from tests.result_schemas import check_result
 from tests.stage.starter import launching
 
 START_MAX_S: Final = 60.0
@@ -53,6 +54,7 @@ class Received:
         if "error" in found:
             data = found["error"].get("data")
             return str(data["code"] if isinstance(data, dict) and "code" in data else found["error"]["code"])
+        check_result("query_command_status", found["result"]["structuredContent"])
         return str(found["result"]["structuredContent"]["code"])
 
 

@@ -27,6 +27,7 @@ from mcp_types import CallToolResult
 
 from server.cli.main import main
 from tests.desk import Finished
+from tests.result_schemas import check_result
 from tests.stage.processes import commanded
 from tests.stage.starter import launching
 
@@ -211,6 +212,7 @@ class Served:
         self.request(number, "tools/call", name=tool, arguments=arguments)
         received = self.receive()
         assert received["id"] == number
+        check_result(tool, received["result"]["structuredContent"])
         return received["result"]
 
     def ended(self, within_s: float) -> tuple[int, str]:

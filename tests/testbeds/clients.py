@@ -19,7 +19,7 @@ def cache() -> Path:
 
 def missing_clients() -> tuple[str, ...]:
     """What `make services` would install, because it is absent or of another lock."""
-    wanted = {f"mcp-{version}": LOCKS / f"mcp-{version}.lock" for version in OLDER}
+    wanted = {lock.stem: lock for lock in LOCKS.glob("*.lock")}
     wanted["node"] = LOCKS / "package-lock.json"
     return tuple(name for name, lock in wanted.items() if not _same(lock, cache() / name / "installed"))
 

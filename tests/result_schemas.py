@@ -1,0 +1,34 @@
+"""Validates the tool results that tests receive, including refusals, against the published output schema."""
+
+import functools
+
+from jsonschema import Draft202012Validator
+from mcp.client.client import Client
+
+from server.agent_api.offers import PROPOSE, QUERY
+from server.agent_api.tools import Tools
+
+
+def check_result(tool, result, texts=(PROPOSE, QUERY)):
+    schema = next((text.output_schema for text in texts if text.name == tool), QUERY.output_schema)
+    Draft202012Validator(schema).validate(result)
+
+
+def validate_everywhere():
+    """Cover calls in this process and its forks, and calls through the Python SDK, which validates only successes."""
+    call, call_tool = Tools.call, Client.call_tool
+
+    @functools.wraps(call)
+    async def validated_call(self, given):
+        answer = await call(self, given)
+        check_result(given.name, answer.result.model_dump(mode="json", exclude_none=True), self.texts)
+        return answer
+
+    @functools.wraps(call_tool)
+    async def validated_call_tool(self, name, *arguments, **options):
+        result = await call_tool(self, name, *arguments, **options)
+        if result.is_error and name.startswith(("propose_", "query_")):
+            await self.session.validate_tool_result(name, result)
+        return result
+
+    Tools.call, Client.call_tool = validated_call, validated_call_tool
