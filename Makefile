@@ -20,13 +20,20 @@ SEEDS ?= 100000
 CHAOS_S ?= 600
 FUZZ_S ?= 360
 
-.PHONY: help demo cluster-demo test test-slow test-all check docs bench soak chaos services lock audit sbom wheel clean
+.PHONY: help demo demo-lowest cluster-demo test test-slow test-all check docs bench soak chaos services lock audit sbom wheel clean
 
 help: ## list the targets
 	@sed -n 's/^\([a-z-]*\):.*## /\1\t/p' Makefile | expand -t 12
 
 demo: $(VENV)/.run ## install Remit and publish an article in the sandbox
 	$(BIN)/remit demo
+
+demo-lowest: $(VENV)/.dev ## run the demo on the lowest dependency versions that pyproject.toml allows
+	$(BIN)/uv venv --quiet --clear --python $(BIN)/python build/lowest
+	$(BIN)/uv pip install --quiet --python build/lowest --resolution lowest-direct -r pyproject.toml
+	$(BIN)/uv pip install --quiet --python build/lowest --no-deps --reinstall .
+	build/lowest/bin/remit --help >/dev/null
+	build/lowest/bin/remit demo
 
 cluster-demo: $(VENV)/.dev ## run two gateways and two workers on PostgreSQL, and kill one of each
 	$(BIN)/python -u -m tests.cluster.demo
