@@ -77,6 +77,7 @@ class DecisionRecord:
     spent: Budget
     queries: tuple[QueryScope, ...] = ()
     closed_at_s: int | None = None
+    may_unpublish: bool = False
     reads: tuple[str, ...] = ()
 
 
@@ -87,6 +88,7 @@ class TokenRequest:
     `queries` defaults to the decision's own commands. `uses`, `content_bytes_max`, `open_commands_max`, `approvals`,
     `effect_not_after_s` (epoch seconds), `repeat` and `allow_rules` apply to each of `permissions`.
     `repeatable` names intents that may be repeated even without `repeat`.
+    `schedule_not_after_s` and `unpublish` apply to publishing. `unpublish` is granted only if the decision allows it.
     """
 
     client_id: str
@@ -102,6 +104,8 @@ class TokenRequest:
     repeat: bool = False
     allow_rules: bool = False
     repeatable: tuple[str, ...] = ()
+    schedule_not_after_s: int | None = None
+    unpublish: bool = True
     reads: tuple[str, ...] = ()
 
 
@@ -204,9 +208,15 @@ def _details(decision: DecisionRecord, request: TokenRequest, audience: str) -> 
         repeat=request.repeat,
         allow_rules=request.allow_rules and request.approvals == 1,
     )
+    unpublish = request.unpublish and decision.may_unpublish
+    publishing = replace(constraints, schedule_not_after_s=request.schedule_not_after_s, unpublish=unpublish)
     writes = tuple(
         AuthorizationDetail(
-            intent=item.intent, location=audience, resources=item.resources, limits=limits, constraints=constraints
+            intent=item.intent,
+            location=audience,
+            resources=item.resources,
+            limits=limits,
+            constraints=publishing if item.intent is Intent.PUBLISH else constraints,
         )
         for item in request.permissions
     )

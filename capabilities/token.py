@@ -16,7 +16,7 @@ from typing import Final, NoReturn
 from capabilities import strict_json
 from capabilities._grouped_details import group_details
 from capabilities._reads import read_details, split_reads
-from capabilities.details import DETAILS_MAX, AuthorizationDetail, Details, Intent, parse_details
+from capabilities.details import DETAILS_MAX, SCHEDULE_S_MAX, AuthorizationDetail, Details, Intent, parse_details
 from capabilities.errors import ClockSkewError, CredentialCode, CredentialError
 from capabilities.identifiers import IdPrefix, is_id, is_principal
 from capabilities.jwks import Keys
@@ -180,6 +180,9 @@ def _check_lifetime(claims: Claims) -> None:
         until = detail.constraints.effect_not_after_s
         if until is not None and not claims.iat < until <= claims.iat + EFFECT_S_MAX:
             raise CredentialError(CredentialCode.INVALID_DETAILS, field="effect_not_after")
+        latest = detail.constraints.schedule_not_after_s
+        if latest is not None and not claims.iat < latest <= claims.iat + SCHEDULE_S_MAX:
+            raise CredentialError(CredentialCode.INVALID_DETAILS, field="schedule_not_after")
 
 
 def _closed(payload: bytes) -> dict[str, JsonValue]:

@@ -33,6 +33,7 @@ from server.sandbox_process import running_sandbox
 if TYPE_CHECKING:
     from starlette.types import ASGIApp
 
+    from execution.engine.leased_saga import WorkerContext
     from execution.engine.throttle import Throttle
     from execution.ports import Ports
     from server.agent_api.tools import Tools
@@ -205,6 +206,7 @@ async def _work(at: Installation, stop: asyncio.Event, formatter: JsonFormatter,
         if at.config.uses_postgresql and at.config.settings.intent:
             duties["intent versions"] = partial(share_intent_versions, at)
         duties |= _watching(at, outside.ports, worker.env.pace) | _checkpoints(at)
+        duties |= _schedule_checks(at, outside.ports, worker.env)
         beside = [asyncio.create_task(kept_up(name, duty), name=name) for name, duty in duties.items()]
         try:
             log.info("worker is up")
@@ -247,6 +249,13 @@ def _watching(at: Installation, ports: Ports, pace: Throttle) -> dict[str, Duty]
     if (monitoring := at.config.settings.monitoring) is not None and monitoring.check_pages:
         watching["pages"] = partial(check_pages_periodically, at, ports, people, monitoring.every_min)
     return watching
+
+
+def _schedule_checks(at: Installation, ports: Ports, worker: WorkerContext) -> dict[str, Duty]:
+    """Return the daily check of scheduled articles, if a site is configured."""
+    from server.jobs._schedule_checks import check_schedules_daily
+
+    return {"schedules": partial(check_schedules_daily, at, ports, worker)} if at.config.settings.site else {}
 
 
 def _checkpoints(at: Installation) -> dict[str, Duty]:

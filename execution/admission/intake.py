@@ -22,6 +22,7 @@ from weakref import WeakValueDictionary
 
 from execution.admission._reads import with_base
 from execution.admission._repeat_advice import ADVISED_CODES, add_advice, advice_for_duplicate
+from execution.admission._schedules import check_approved_schedules, check_time
 from execution.admission.compat import Judged
 from execution.admission.history import History, history_of, standing_of
 from execution.admission.new_saga import (
@@ -30,7 +31,6 @@ from execution.admission.new_saga import (
     admission_unit,
     authority_of,
     grant_of,
-    grant_until_ms,
     new_saga,
 )
 from execution.admission.precedence import giving_way, next_version
@@ -41,7 +41,6 @@ from execution.core.events import Fact
 from execution.core.identity import BusinessKey, differing, fingerprint, generation_suffix, workflow_id
 from execution.core.states import Settlement
 from execution.core.unit_of_work import UnitOfWork
-from execution.core.windows import Closed
 from execution.policy import risk
 from execution.policy.fence import stop_scopes
 from execution.ports import Clock, Ids
@@ -54,7 +53,6 @@ from execution.store.incarnation import judged_ms
 from execution.store.locking import ADMISSION
 from execution.store.units import apply_unit
 from execution.store.writer import Store
-from execution.text.timestamps import spelt
 
 CONTENT_BYTES_MAX: Final = 8 * 1024 * 1024
 CONTENT_REFS_MAX: Final = 200
@@ -283,7 +281,8 @@ class Intake:
         if incoming.intent.admit is not None:
             incoming.intent.admit(conn, proposer.tenant, incoming.plan.params)
         superseded = giving_way(history, incoming.intent, proposal.version, self._catalog)
-        closed = self._check_schedule(incoming)
+        closed = check_time(incoming, self._clock.now_ms())
+        check_approved_schedules(conn, incoming, superseded)
         self._check_open(conn, proposer, superseded)
         decision = self._open_decision(conn, proposer)
         taken = None if self._quotas is None else check_quotas(conn, incoming, self._quotas, self._clock.now_ms())
@@ -325,25 +324,6 @@ class Intake:
             raise IntakeRefused("not_repeatable_yet", field="repeat_of", retryable=True)
         return "" if newest is None else generation_suffix(wanted)
 
-    def _check_schedule(self, incoming: PlannedProposal) -> Closed | None:
-        """Refuse a schedule that cannot be met. Returns the freeze window that would delay it, if any."""
-        scheduled, now = incoming.plan.not_before_ms or 0, self._clock.now_ms()
-        until = grant_until_ms(incoming, now)
-        if scheduled > until:
-            detail = (
-                f"`publish_at` must be before {spelt(until)}, when this token's authorization ends. For a later time, "
-                "ask the user for a token with a longer `--effects` (at most 7d)."
-            )
-            raise IntakeRefused("schedule_beyond_grant", field="publish_at", detail=detail)
-        if scheduled and incoming.windows.later(scheduled, incoming.intent.definition.max_lateness_s) < now:
-            detail = f"`publish_at` is in the past; it is now {spelt(now)}. Use a later time, or remove it."
-            raise IntakeRefused("schedule_missed", field="publish_at", detail=detail)
-        closed = incoming.windows.closed(max(now, scheduled))
-        if closed is not None and closed.until_ms >= until:
-            wait_s = (closed.until_ms - now) / 1000
-            raise IntakeRefused("window_beyond_grant", retryable=True, retry_after_s=wait_s)
-        return closed
-
     def _check_open(self, conn: Connection, proposer: Proposer, superseded: tuple[Command, ...]) -> None:
         """Enforce the token's limit of open commands. A revision takes the slot of the version it replaces."""
         limit = proposer.max_open_commands
@@ -354,6 +334,7 @@ class Intake:
             principal=proposer.principal,
             decision_id=proposer.decision_id,
             unfinished=True,
+            scheduled=False if proposer.schedule_until_s else None,
         )
         replaced = {root.command_id for root in superseded}
         roots, _ = registry.page(conn, wanted, limit=limit + 1 + len(replaced))

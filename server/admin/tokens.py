@@ -14,7 +14,7 @@ from dataclasses import dataclass, replace
 from pathlib import Path
 from typing import Any, Final
 
-from capabilities.details import Intent, IntentName, grant_named
+from capabilities.details import SCHEDULE_S_MAX, Intent, IntentName, grant_named
 from capabilities.errors import IssueCode, IssueError, KeyFileError
 from capabilities.identifiers import is_segment
 from capabilities.issuer import (
@@ -56,6 +56,8 @@ TOKENS_DEFAULT: Final = 1_000
 USES_DEFAULT: Final = 1_000
 EXECUTION_MARGIN_S: Final = 86_400
 """Default authorization beyond the approval period, for the steps before and after it and their retries."""
+UNPUBLISH: Final = "action:unpublish"
+"""Among a decision's resources, this lets the agent propose to unpublish wherever it may publish."""
 ISSUED_NAME: Final = "issued.jsonl"
 ISSUED_LINES_MAX: Final = 5_000
 
@@ -75,6 +77,7 @@ class Wanted:
     any_query: bool = False
     evidence: tuple[str, ...] = ()
     risk: RiskClass = RiskClass.MEDIUM
+    unpublish: bool = False
     read_scopes: tuple[str, ...] = (DEFAULT_SCOPE,)
 
     @property
@@ -97,6 +100,7 @@ def decided(at: Installation, wanted: Wanted, *, by: str, tokens: int, uses: int
     """Build a decision without recording it."""
     now_ms = at.clock.now_ms()
     resources = [f"command/by-agent/{wanted.agent}", *(["command/any"] if wanted.any_query else [])]
+    resources += [UNPUBLISH] if wanted.unpublish and Intent.PUBLISH in wanted.intents else []
     return authority.Decision(
         decision_id=at.ids.new("dec"),
         tenant=at.tenant,
@@ -235,6 +239,7 @@ def _record_of(decision: authority.Decision) -> DecisionRecord:
         budget=Budget(tokens=decision.tokens_max, uses=decision.uses_max),
         spent=Budget(tokens=decision.tokens_issued, uses=decision.uses),
         queries=queries,
+        may_unpublish=UNPUBLISH in listed,
         reads=listed_reads(listed),
         closed_at_s=None if decision.closed_at_ms is None else decision.closed_at_ms // 1000,
     )
@@ -258,7 +263,11 @@ async def issue(
     now_ms = await at.store.read(lambda conn: judged_ms(conn, at.clock.now_ms()))
     await _check_revoked(at, decision, request, issuer.key.kid)
     if request.effect_not_after_s is None:
-        request = replace(request, effect_not_after_s=_default_effects_until_s(at, request, now_ms))
+        request = replace(
+            request,
+            effect_not_after_s=_default_effects_until_s(at, request, now_ms),
+            schedule_not_after_s=request.schedule_not_after_s or now_ms // 1000 + SCHEDULE_S_MAX,
+        )
     raw, claims = issuer.issue(decision, request, now_s=now_ms // 1000, new_id=lambda: token_id)
 
     def count(conn: Connection) -> bool | None:

@@ -114,7 +114,11 @@ _FIXES: Final[Mapping[str, str]] = MappingProxyType(
         "schedule_missed": "`publish_at` is in the past. Use a future time, or remove it to publish on approval.",
         "too_many_webhooks": "`notify` may contain only one webhook list. Remove the others.",
         "schedule_beyond_grant": "`publish_at` is later than the token allows. Use an earlier time, or ask the user "
-        "for a token with a longer `--effects`.",
+        "for a token that is issued without `--effects`.",
+        "would_cancel_schedule": "This would cancel a version that is approved and scheduled. If the user wants that, "
+        "add `replace_scheduled: true`.",
+        "too_many_schedules": "You already have `limit` scheduled articles. Ask the user to cancel one, or propose "
+        "this one later.",
         "window_beyond_grant": "A freeze window lasts longer than this token's authorization. Retry with the same "
         "values after `retry_after_s` seconds.",
         "command_not_found": "The command does not exist, or this token cannot see it. Check the ID, or call without "

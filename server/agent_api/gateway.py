@@ -402,6 +402,7 @@ def proposer_of(capability: Capability, detail: AuthorizationDetail) -> Proposer
         details=tuple(item.to_json() for item in details),
         chain=(claims.sub, claims.client_id),
         grant_until_s=detail.constraints.effect_not_after_s,
+        schedule_until_s=detail.constraints.schedule_not_after_s,
         max_uses=detail.limits.max_uses,
         max_open_commands=detail.limits.max_open_commands,
         may_repeat=detail.constraints.repeat,

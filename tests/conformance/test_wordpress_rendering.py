@@ -77,7 +77,7 @@ def test_the_editor_opens_the_post_without_invalid_blocks(wordpress, tmp_path):
     with browser(tmp_path, *LOOPBACK_ONLY) as window:
         log_in(window, wordpress)
         window.open(f"{wordpress.url}/wp-admin/post.php?post={post['id']}&action=edit")
-        window.text(".wp-block-paragraph")
+        window.find("iframe[name=editor-canvas]")
         blocks = window.run(BLOCKS)
     assert [source for _, valid, source in blocks if not valid] == []
     assert [name for name, _, _ in blocks] == [f"core/{name}" for name in re.findall(r"<!-- wp:(\S+)", html)]
