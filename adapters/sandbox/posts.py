@@ -68,7 +68,8 @@ class Posts:
             and post.post_type == self._type
             and (wanted is None or post.slug in wanted)
             and (key is None or post.meta.get(KEY) == key)
-            and sought in f"{post.title} {post.excerpt} {post.content}".casefold()
+            and all(word in f"{post.title} {post.excerpt} {post.content}".casefold() for word in sought.split())
+            and ("include" not in request.query or str(post.post_id) in request.query["include"].split(","))
             and iso(post.modified) > request.query.get("modified_after", "")
             and may_read(account, post)
         ]

@@ -14,7 +14,7 @@ from html import escape, unescape
 from adapters.sandbox.accounts import CAPABILITIES, Account, RestError, need
 from adapters.sandbox.media import UPLOADS, Media
 from adapters.sandbox.posts import DESCRIPTION, Posts
-from adapters.sandbox.rest import API, Circumstances, answer_json, no_route
+from adapters.sandbox.rest import API, Circumstances, answer_json, no_route, page_of
 from adapters.sandbox.state import SandboxState
 from adapters.sandbox.terms import create_term, list_terms
 from adapters.sandbox.wire import Request, Response
@@ -60,8 +60,8 @@ class Site:
                 return self._media.list(request, account, at)
             case "POST" if path == "/media":
                 return self._media.upload(request, account, at)
-            case "GET" if path == "/users/me":
-                return _me(request, account)
+            case "GET" if path in ("/users", "/users/me"):
+                return self._users(request) if path == "/users" else _me(request, account)
             case "GET" if path in ("/categories", "/tags"):
                 return list_terms(self._state, path[1:], request)
             case "POST" if path in ("/categories", "/tags"):
@@ -87,6 +87,18 @@ class Site:
                 return served.delete(object_id, request, account)
             case _:
                 raise no_route()
+
+    def _users(self, request: Request) -> Response:
+        """List the accounts that can write posts, as `who=authors` does."""
+        query = request.query
+        rows: list[JsonValue] = [
+            {"id": each.user_id, "name": each.login, "slug": each.login}
+            for each in self._accounts
+            if each.may("edit_posts")
+            and query.get("search", "").casefold() in each.login
+            and ("include" not in query or str(each.user_id) in query["include"].split(","))
+        ]
+        return answer_json(200, list(page_of(rows, request)))
 
     def _account(self, request: Request) -> Account | None:
         """A wrong password makes a request anonymous, it does not refuse it."""

@@ -59,6 +59,15 @@ class TermLookup:
             await (self._read_tags(names) if tags else self._read_categories(names))
         return self._failure or tuple(self._tag(name) if tags else self._category(name, names) for name in names)
 
+    async def paths(self, ids: Iterable[int]) -> dict[int, str] | CannotTell:
+        """Return the names of those terms that exist. A subcategory is named by its path."""
+        wanted = sorted(set(ids))
+        for start in range(0, len(wanted), PER_PAGE):
+            await self._read_page({"include": ",".join(map(str, wanted[start : start + PER_PAGE]))})
+        found = [self._terms[term_id] for term_id in wanted if term_id in self._terms]
+        await self._read_ancestors(found)
+        return self._failure or {term.term_id: self._path(term) for term in found}
+
     async def _read_tags(self, names: tuple[str, ...]) -> None:
         slugs = ",".join(re.sub(r"[\s,]+", "-", _key(name)) for name in names)
         await self._read_page({"slug": slugs.encode()[:SLUG_QUERY_BYTES_MAX].decode(errors="ignore")})
@@ -67,7 +76,9 @@ class TermLookup:
     async def _read_categories(self, names: tuple[str, ...]) -> None:
         leaves = {_path_key(name)[-1] for name in names}
         await self._search(leaves)
-        matches = [term for term in self._terms.values() if _path_key(term.name)[-1] in leaves]
+        await self._read_ancestors([term for term in self._terms.values() if _path_key(term.name)[-1] in leaves])
+
+    async def _read_ancestors(self, matches: list[_Term]) -> None:
         for _ in range(DEPTH_MAX):
             unread = sorted({self._lineage(term)[0].parent for term in matches} - {0})
             if not unread:
@@ -112,6 +123,8 @@ class TermLookup:
         A leading `>` anchors the path at the top level.
         """
         found = self._ending_with(name)
+        if not found:
+            return TermMatch(name=name, existing=tuple(sorted(map(self._path, self._terms.values()))))
         if len(found) > 1:
             others = (self._ending_with(other) for other in listed if other != name)
             parents = {terms[0].term_id for terms in others if len(terms) == 1}
@@ -119,7 +132,7 @@ class TermLookup:
         paths = sorted({self._path(term) if term.parent else f"> {term.name}" for term in found})
         if len(paths) > 1:
             return TermMatch(name=name, candidates=tuple(paths))
-        return TermMatch(name=name, term_id=min((term.term_id for term in found), default=None))
+        return TermMatch(name=name, term_id=min(term.term_id for term in found))
 
     def _ending_with(self, name: str) -> list[_Term]:
         wanted = _path_key(name)

@@ -15,6 +15,7 @@ from dataclasses import dataclass, field
 from typing import Any
 
 from execution.core.outcomes import Receipt
+from execution.ports._site_browser import SiteBrowser
 from execution.ports.artifacts import Artifacts
 from execution.ports.cache import Cache
 from execution.ports.links import Links
@@ -35,12 +36,13 @@ from execution.ports.wordpress import Article, WordPress
 class Ports:
     """All adapters that sagas use.
 
-    wordpress, media, caches: by site name. services: by service name. recipients, webhooks: by notification list name.
+    wordpress, browsers, media, caches: by site name. services: by service name. recipients, webhooks: by list name.
     links: None if link checks are off. intents: what each `catalog.Intent.ports` opened, by intent name.
     """
 
     artifacts: Artifacts
     wordpress: Mapping[str, WordPress] = field(default_factory=dict)
+    browsers: Mapping[str, SiteBrowser] = field(default_factory=dict)
     caches: Mapping[str, Cache] = field(default_factory=dict)
     monitoring: Monitoring | None = None
     media: Mapping[str, MediaLibrary] = field(default_factory=dict)

@@ -14,11 +14,13 @@ class TermMatch:
     """The result of looking up one name.
 
     term_id: None if no term matches or several do. candidates: the full paths of the matches, if there are several.
+    existing: for an unknown category, the site's categories, or some of them if there are many.
     """
 
     name: str
     term_id: int | None = None
     candidates: tuple[str, ...] = ()
+    existing: tuple[str, ...] = ()
 
 
 class Terms(Protocol):
