@@ -1,0 +1,84 @@
+"""A home with the token that `remit up` issues. Its gateway and worker run in the test's process."""
+
+import asyncio
+import contextlib
+import re
+
+from execution.bus.memory import MemoryBus
+from server.agent_api.tools import Call
+from server.app import opened
+from server.cli.options import acting
+from server.cli.renewal import Renewal
+from server.configuration.loader import load_config
+from server.configuration.roles import Verb
+from server.intents.ports import adapters_of
+from tests.desk import furnish
+
+
+def home_with(folder, url="", **intents):
+    """Return the desk of a home that has only these declared intents."""
+    desk = furnish(folder, installation="test", url="", smtp_port=1)
+    text = desk.settings.read_text().partition("[site.blog]")[0] + "[engine]\nsweep_s = 0.05\n"
+    for name, declaration in intents.items():
+        (folder / f"{name}.toml").write_text(f'name = "{name}"\n{declaration}\n[systems.api]\nurl = "{url}"\n')
+        text += f'[intent.{name}]\nfile = "{name}.toml"\n'
+    desk.settings.write_text(text)
+    return desk
+
+
+def advised(answer):
+    """Return the arguments that a response says to add."""
+    found = re.findall(r'(\w+)="?(\w+)', answer.get("to_repeat") or answer["fix"])
+    return {name: int(value) if value.isdigit() else value for name, value in found}
+
+
+class Session:
+    def __init__(self, desk, at):
+        self.desk, self.at, self.tools = desk, at, at.tools()
+
+    async def become(self, agent, **options):
+        renewal = Renewal(who=acting(self.at, None, Verb.TOKEN_ISSUE), agent=agent, ttl_s=900, **options)
+        await renewal.choose_decision(None, new=False, days=1)
+        await renewal.check()
+        assert renewal.problem is None
+        renewal.file.replace(self.desk.home / "tokens/current")
+
+    async def call(self, tool, /, **arguments):
+        waits = tool.startswith("propose_") or "command_id" in arguments
+        given = {"wait_seconds": 20, **arguments} if waits else arguments
+        done = await self.tools.call(Call(name=tool, arguments=given, caller=self.at.token_file(), envelope=given))
+        return done.result.model_dump(exclude_none=True)
+
+    async def remit(self, *words):
+        done = await self.desk.asks(*words)
+        assert done.code == 0, done.stdout
+        return done.document
+
+    async def approve(self, command, wait_seconds=20):
+        shown, key = await self.remit("approve", command, "--show"), str(self.desk.home / "operators/olivia.pem")
+        await self.remit("approve", command, "--hash", shown["content_hash"], "--operator-key", key)
+        return await self.call("query_command_status", command_id=command, wait_seconds=wait_seconds)
+
+    async def run(self, tool, /, **arguments):
+        """Propose, approve, and return the final status."""
+        proposed = await self.call(tool, **arguments)
+        assert proposed.get("state") == "AWAITING_APPROVAL", proposed
+        return await self.approve(proposed["command_id"])
+
+
+@contextlib.asynccontextmanager
+async def session(desk, worker=True, **options):
+    migrated = await desk.asks("migrate")
+    assert migrated.code == 0, migrated.stdout
+    async with opened(load_config(desk.home, token_file=desk.home / "tokens/current")) as at:
+        made, outside, stop = Session(desk, at), adapters_of(at), asyncio.Event()
+        await made.become("writer", **options)
+        task = asyncio.create_task(
+            at.worker(outside.ports, MemoryBus()).run(stop, grace_s=1) if worker else stop.wait()
+        )
+        try:
+            yield made
+        finally:
+            stop.set()
+            await task
+            await outside.aclose()

@@ -1,0 +1,125 @@
+"""An agent with the default token gets updates and recurring actions done by following the advice in responses."""
+
+import asyncio
+import json
+import shutil
+
+import pytest
+
+from execution.store import registry
+from tests.e2e.agent_home import advised, home_with, session
+from tests.repo.tree import ROOT
+
+SET = """summary = "Set a value"
+key = %s
+arguments = { name = "string", value = "string" }
+[[steps]]
+name = "put"
+request = "PUT /keys/${args.name}"
+json = { value = "${args.value}" }
+lookup = { request = "GET /keys/${args.name}", match = "item.value == args.value" }"""
+RESTART = """summary = "Restart a service"
+key = "service"
+arguments = { service = "string" }
+[[steps]]
+name = "send"
+request = "POST /restart\""""
+
+
+@pytest.fixture
+def desk(api, tmp_path):
+    api.routes["POST /restart"] = 200, {}
+    return home_with(tmp_path, api.url, restart=RESTART)
+
+
+@pytest.mark.parametrize("key", ['["name", "value"]', '"name"'])
+async def test_a_b_a_works_and_no_late_retry_runs(api, tmp_path, key):
+    written, calls = [], []
+    api.routes["PUT /keys/mode"] = lambda request: (200, written.append(json.loads(request.body)["value"]) or {})
+    api.routes["GET /keys/mode"] = lambda _: (200, {"value": written[-1]}) if written else (404, {})
+    async with session(home_with(tmp_path, api.url, set=SET % key)) as s:
+        for value in "ABABA":
+            calls.append({"name": "mode", "value": value})
+            answer = await s.call("propose_set", **calls[-1])
+            if answer.get("state") != "AWAITING_APPROVAL":
+                assert answer.get("say_to_user", answer.get("fix")).startswith("Nothing was done now")
+                assert not answer.get("live")
+                assert not answer.get("verified")
+                calls.append(calls[-1] | advised(answer))
+            assert (await s.run("propose_set", **calls[-1]))["live"]
+        for call in calls:
+            retry = await s.call("propose_set", **call)
+            assert retry.get("deduplicated") or "code" in retry
+    assert written == list("ABABA")
+
+
+async def test_a_restart_recurs_and_parallel_retries_of_it_are_one_command(api, desk, monkeypatch):
+    monkeypatch.setattr(registry, "GENERATIONS_MAX", 2)  # finding the newest must not follow every repeat
+    async with session(desk) as s:
+        first = await s.run("propose_restart", service="web")
+        for _ in range(4):
+            again = advised(await s.call("propose_restart", service="web"))
+            answers = await asyncio.gather(*(s.call("propose_restart", service="web", **again) for _ in range(3)))
+            (command,) = {answer["command_id"] for answer in answers}
+            await s.approve(command)
+        stale = await s.call("propose_restart", service="web", repeat_of=first["command_id"])
+    assert (stale["code"], advised(stale)) == ("repeat_of_not_newest", {"repeat_of": command})
+    assert len(api.sent("POST /restart")) == 5
+
+
+async def test_an_unknown_outcome_cannot_be_repeated(api, desk):
+    api.routes["POST /restart"] = 500, {}
+    async with session(desk) as s:
+        command = (await s.run("propose_restart", service="web"))["command_id"]
+        assert "to_repeat" not in await s.call("propose_restart", service="web")
+        for revision in (1, 2):
+            assert "code" in await s.call("propose_restart", service="web", repeat_of=command, revision=revision)
+    assert len(api.sent("POST /restart")) == 1
+
+
+async def test_a_second_agent_gets_the_id_only_if_its_token_may_repeat(api, desk):
+    async with session(desk) as s:
+        await s.run("propose_restart", service="web")
+        await s.remit("token", "issue", "--agent", "other", "--out", str(desk.home / "tokens/current"))
+        refused = await s.call("propose_restart", service="web")
+        assert "cmd_" not in str(refused)
+        assert "--repeat" in refused["fix"]
+        await s.become("other")
+        await s.run("propose_restart", service="web", **advised(await s.call("propose_restart", service="web")))
+    assert len(api.sent("POST /restart")) == 2
+
+
+@pytest.mark.parametrize(("options", "state"), [((), "AWAITING_APPROVAL"), (("--repeats",), "SUCCESS")])
+async def test_a_rule_approves_repeats_only_if_that_was_signed(desk, options, state):
+    async with session(desk, allow_rules=True) as s:
+        await s.remit("rule", "add", "routine", "--intent", "restart", "--count", "9", *options)
+        first = await s.call("propose_restart", service="web")
+        second = await s.call("propose_restart", service="web", repeat_of=first["command_id"])
+    assert (first["state"], second["state"]) == ("SUCCESS", state)
+
+
+async def test_a_python_intent_runs_again_with_other_values(tmp_path):
+    desk = home_with(tmp_path)
+    shutil.copy(ROOT / "tests/testbeds/wallet_intent.py", tmp_path)
+    desk.rewrite("[engine]", '[intent.refund]\nfile = "wallet_intent.py"\nledger = "ledger"\n[engine]')
+    (tmp_path / "ledger").touch()
+    async with session(desk) as s:
+        await s.run("propose_refund", order_id="a", amount=1)
+        again = advised(await s.call("propose_refund", order_id="a", amount=2))
+        assert (await s.call("propose_refund", order_id="a", amount=2, revision=2))["code"] == "already_done"
+        await s.run("propose_refund", order_id="a", amount=2, **again)
+        assert (await s.call("propose_refund", order_id="a", amount=2, **again))["deduplicated"]
+    assert (tmp_path / "ledger").read_text().count("pay a") == 2
+
+
+async def test_one_token_covers_sixty_intents(api, tmp_path):
+    api.routes["POST /restart"] = 200, {}
+    names = [f"restart_service_{number}" for number in range(60)]
+    async with session(home_with(tmp_path, api.url, **dict.fromkeys(names, RESTART))) as s:
+        for name in names[-3:]:
+            assert (await s.run(f"propose_{name}", service="web"))["state"] == "SUCCESS"
+        options = ("--intent", ",".join(names[:21]), "--uses", "500", "--out", str(tmp_path / "tokens/current"))
+        await s.remit("token", "issue", "--agent", "writer", *options)
+        assert (await s.call(f"propose_{names[20]}", service="web"))["state"] == "AWAITING_APPROVAL"
+        assert (await s.call(f"propose_{names[21]}", service="web"))["code"] == "intent_not_granted"
+    assert len(api.sent("POST /restart")) == 3
