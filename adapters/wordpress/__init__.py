@@ -18,12 +18,13 @@ import re
 from collections.abc import Callable, Mapping
 from dataclasses import replace
 from functools import partial
-from typing import Final
+from typing import Any, Final
 
 from adapters.transport.http import CONNECT_S, READ_S
 from adapters.transport.network import DIRECT, Network
 from adapters.transport.responses import Reply, Unreadable
 from adapters.wordpress import responses as answers
+from adapters.wordpress._named_fields import has_status, observe_edit, request_body, unmet_fields
 from adapters.wordpress.diagnostics import diagnose
 from adapters.wordpress.media import WordPressMedia
 from adapters.wordpress.posts import (
@@ -52,12 +53,14 @@ from execution.core.outcomes import (
     FailureClass,
     Foreign,
     Present,
+    Receipt,
     Sighting,
     Unprepared,
 )
 from execution.core.quiescence import Bounds
 from execution.core.request import Prepared
 from execution.ports import Article, Listing, Symptom
+from execution.ports._post_fields import TEXTS
 from execution.ports.wordpress import PublicPage, Rendering
 
 _MARKER: Final = re.compile(r"[a-z2-7]{16,52}")
@@ -133,18 +136,17 @@ class WordPressSite:
         if not _MARKER.fullmatch(marker):
             raise Unprepared(FailureClass.PERMANENT, "malformed_marker")
         own = {"slug": marker_slug(marker), "status": "draft", **self._meta(article, marker)}
-        return self._write(
-            f"/{self._kind}", {**await self._fields(article), **own}, partial(answers.created, article=article)
-        )
+        body = request_body({**await self._fields(article), **own}, article, always=(*TEXTS, "slug", "status"))
+        return self._write(f"/{self._kind}", body, partial(answers.created, article=article))
 
     async def complete_draft(self, *, post_id: str, expected_version: str, article: Article) -> Prepared:
         _checked(post_id)
-        fields = {**await self._after_row(article), **self._meta(article)}
+        fields = request_body({**await self._after_row(article), **self._meta(article)}, article)
         return self._write(
             f"/{self._kind}/{post_id}",
             fields,
             lambda reply: answers.kept(reply, article),
-            await self._if_current(post_id, expected_version),
+            await self._if_current(post_id, expected_version, article),
         )
 
     async def publish(self, *, post_id: str, expected_version: str, article: Article) -> Prepared:
@@ -179,7 +181,7 @@ class WordPressSite:
             return replace(seen, unedited=unedited) if isinstance(seen, Present) else seen
         if ours:
             return Foreign(code="trashed", receipt=next(iter(ours.values())).receipt())
-        if holder := _holder(tuple(row for row in rows if not row.parent), article.slug):
+        if article.only is None and (holder := _holder(tuple(row for row in rows if not row.parent), article.slug)):
             return Foreign(code="slug_taken", receipt=holder.receipt())
         return await self._absent()
 
@@ -191,8 +193,11 @@ class WordPressSite:
             return post
         if isinstance(post, Gone) or post.is_trashed:
             return Foreign(code="gone", receipt=None if isinstance(post, Gone) else post.receipt())
+        if article.only is not None:
+            return await self._observe_edit(post, article, baseline_hash, expected_version)
+        unchanged = post.is_at(expected_version, ignore_time=article.ignore_time)
         approved = {article_hash(article), baseline_hash or baseline_part(expected_version)}
-        if post.status == "publish" and post.raw_hash in approved:
+        if has_status(post, article) and post.raw_hash in approved:
             missing = await self._missing(post, article, leftovers=article.exact)
             if isinstance(missing, CannotTell):
                 return missing
@@ -201,11 +206,25 @@ class WordPressSite:
             seen = answers.live(
                 post, article, missing, self._unkept(post, article), mendable=bool(missing) and untouched
             )
-            if seen.complete or not post.is_at(expected_version):
+            if seen.complete or not unchanged:
                 return seen
-        if not post.is_at(expected_version):
+        if not unchanged:
             return Foreign(code="changed", receipt=post.receipt(), difference=differing(post, article))
-        rows = await self._read.by_slugs((article.slug,), self._kind)
+        return await self._unwritten(post, article)
+
+    async def _observe_edit(self, post: Post, article: Article, baseline_hash: str, version: str) -> Sighting:
+        missing = await self._missing(post, article, leftovers=True)
+        if isinstance(missing, CannotTell):
+            return missing
+        seen = observe_edit(post, article, missing, baseline_hash, version)
+        if isinstance(seen, Present):
+            return replace(seen, difference=(*seen.difference, *self._unkept(post, article)))
+        return await self._unwritten(post, article) if isinstance(seen, Absent) else seen
+
+    async def _unwritten(self, post: Post, article: Article) -> Sighting:
+        """Report that the article can be written to this post, unless another post has its slug."""
+        claims_slug = article.writes("slug") or article.writes("status")
+        rows = await self._read.by_slugs((article.slug,), self._kind) if claims_slug else ()
         if isinstance(rows, CannotTell):
             return rows
         siblings = tuple(row for row in rows if row.post_id != post.post_id and row.parent == post.parent)
@@ -255,6 +274,18 @@ class WordPressSite:
         if isinstance(post, CannotTell):
             return post
         return {} if isinstance(post, Gone) else {"title": post.title, "content": post.content, "excerpt": post.excerpt}
+
+    async def field_values(self, *, post_id: str) -> Mapping[str, Any] | CannotTell:
+        post = await self._read.by_id(post_id, self._kind)
+        if not isinstance(post, Post):
+            return CannotTell(code="gone") if isinstance(post, Gone) else post
+        return {**post.values, "url": post.link, "version": post.version, "raw_hash": post.raw_hash}
+
+    async def with_slug(self, *, slug: str) -> tuple[Receipt, ...] | CannotTell:
+        rows = await self._read.by_slugs((slug,), self._kind)
+        if isinstance(rows, CannotTell):
+            return rows
+        return tuple(row.receipt() for row in rows if same_slug(row.slug, slug) and not row.is_trashed)
 
     async def find_public(self, *, slug: str) -> Sighting:
         rows = await self._read.by_slugs((slug,), self._kind)
@@ -336,12 +367,13 @@ class WordPressSite:
 
     async def _put_live(self, post_id: str, expected_version: str, article: Article) -> Prepared:
         _checked(post_id)
-        fields = {**await self._fields(article), "slug": article.slug, "status": "publish", **self._meta(article)}
+        fields = {**await self._fields(article), "slug": article.slug, "status": article.status, **self._meta(article)}
         if article.exact:
             fields = {**self._cleared(article), **fields}
+        fields = {**({"date_gmt": None} if article.publish_now else {}), **request_body(fields, article)}
         judge, headers = (
             partial(answers.put, post_id=post_id, article=article),
-            await self._if_current(post_id, expected_version),
+            await self._if_current(post_id, expected_version, article),
         )
         return self._write(f"/{self._kind}/{post_id}", fields, judge, headers)
 
@@ -356,11 +388,16 @@ class WordPressSite:
         expected = expected_part(expected_version) if self._plugin else ""
         return {"If-Match": f'"{expected}"'} if expected else {}
 
-    async def _if_current(self, post_id: str, expected_version: str) -> dict[str, str]:
-        """Return the precondition header as the site spells that version today (see `Post.is_at`)."""
-        if self._plugin and baseline_part(expected_version):
+    async def _if_current(self, post_id: str, expected_version: str, article: Article) -> dict[str, str]:
+        """Return the precondition header as the site spells that version today (see `Post.is_at`).
+
+        An edit takes the current version, because the lookup that follows compares the fields that matter to it.
+        """
+        if self._plugin and (baseline_part(expected_version) or article.ignore_time):
             post = await self._read.by_id(post_id, self._kind)
-            if isinstance(post, Post) and post.is_at(expected_version):
+            if isinstance(post, Post) and (
+                article.only is not None or post.is_at(expected_version, ignore_time=article.ignore_time)
+            ):
                 return self._if(post.version)
         return self._if(expected_version)
 
@@ -449,7 +486,7 @@ class WordPressSite:
         seo_differs = article.exact and not all_match(post.seo_descriptions, article.meta_description)
         if seo_differs or (self._plugin and post.description != article.meta_description):
             missing.append("meta_description")
-        return tuple(missing)
+        return unmet_fields(post, article, missing)
 
     def _unkept(self, post: Post, article: Article) -> tuple[str, ...]:
         """Name the fields that this site cannot store: a meta description needs a plugin."""

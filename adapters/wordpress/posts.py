@@ -10,9 +10,10 @@ from __future__ import annotations
 
 import hashlib
 import re
-from dataclasses import dataclass
+from collections.abc import Mapping
+from dataclasses import dataclass, field
 from datetime import datetime, timedelta
-from typing import Final
+from typing import Any, Final
 from urllib.parse import unquote
 
 from adapters.transport.responses import JsonObject, Unreadable, integer, parse, text
@@ -20,6 +21,7 @@ from adapters.wordpress.seo import stored_descriptions
 from capabilities.strict_json import JsonValue
 from execution.core.outcomes import Receipt
 from execution.ports import Article, Marked
+from execution.ports._post_fields import META, TEXTS, VISIBILITY
 from execution.ports.wordpress import Rendering
 
 TRASHED: Final = "__trashed"
@@ -62,6 +64,20 @@ class Post:
     description: str = ""
     seo_descriptions: tuple[str, ...] = ()
     parent: int = 0
+    protected: bool = False
+    other: Mapping[str, Any] = field(default_factory=dict, hash=False)
+
+    @property
+    def values(self) -> dict[str, Any]:
+        """The fields by the names in `execution.ports._post_fields`."""
+        names = (*TEXTS, *VISIBILITY, "featured_media", "parent", "date_gmt")
+        return {
+            **self.other,
+            **{name: getattr(self, name) for name in names},
+            "categories": list(self.categories),
+            "tags": list(self.tags),
+            "meta_description": self.description or max(self.seo_descriptions, default=""),
+        }
 
     @property
     def raw_hash(self) -> str:
@@ -73,13 +89,15 @@ class Post:
         """The version to expect at our next write."""
         return f"1.{self.status}.{self.modified_gmt}.{self._state(self.raw_hash, self.status)}.{self.raw_hash}"
 
-    def is_at(self, version: str) -> bool:
+    def is_at(self, version: str, *, ignore_time: bool = False) -> bool:
         """Return whether the post is unchanged since that version.
 
         WordPress stores no UTC time for a new draft. It derives one from the local time and today's UTC offset, so the
         time of an untouched draft moves when daylight saving begins or ends.
         """
         now, then = self.version.split("."), version.split(".")
+        if ignore_time:
+            return now[:2] + now[3:] == then[:2] + then[3:]
         if self.status != "draft" or now[:2] + now[3:] != then[:2] + then[3:]:
             return now == then
         try:
@@ -117,6 +135,10 @@ class Post:
         }
         if self.status == "publish":
             data["published_at"] = self.date_gmt
+        elif self.status == "future" or self.date_gmt > self.modified_gmt:
+            data["scheduled_at"] = self.date_gmt
+        if self.protected:
+            data["protected"] = True
         if self.parent:
             data["parent"] = self.parent
         if difference:
@@ -171,9 +193,9 @@ def article_hash(article: Article) -> str:
 def differing(post: Post, article: Article) -> tuple[str, ...]:
     """Fields of the content that the site stores differently, byte for byte; and structured data that it took out."""
     stored = (("title", post.title), ("content", post.content), ("excerpt", post.excerpt))
-    named = tuple(name for name, value in stored if value != getattr(article, name))
+    named = tuple(name for name, value in stored if value != getattr(article, name) and article.writes(name))
     kept = set(_STRUCTURED.findall(article.content)) <= set(_STRUCTURED.findall(post.content))
-    return named if kept else (*named, "structured_data")
+    return named if kept or not article.writes("content") else (*named, "structured_data")
 
 
 def parse_answer(body: bytes) -> JsonValue:
@@ -206,6 +228,12 @@ def parse_post(value: JsonValue) -> Post:
         description=_text_or_empty(meta, DESCRIPTION),
         seo_descriptions=stored_descriptions(value),
         parent=integer(value, "parent") if "parent" in value else 0,
+        protected=bool(value.get("password")),
+        other={
+            "author": value.get("author", 0),
+            "comment_status": value.get("comment_status", ""),
+            **({META + key: each for key, each in meta.items()} if isinstance(meta, dict) else {}),
+        },
     )
 
 

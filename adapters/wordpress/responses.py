@@ -9,7 +9,7 @@ from __future__ import annotations
 from adapters.transport.responses import Reply, Unreadable
 from adapters.wordpress.posts import Post, differing, error_code, parse_answer, parse_post, same_slug
 from adapters.wordpress.refusals import CREATE, TRASH, UPDATE, refusal
-from execution.core.outcomes import Answer, Landed, Lost, Present, Receipt
+from execution.core.outcomes import BASE_CHANGED, Answer, FailureClass, Landed, Lost, Present, Receipt, Refused
 from execution.ports import Article
 
 
@@ -17,7 +17,7 @@ def live(
     post: Post, article: Article, missing: tuple[str, ...] = (), unkept: tuple[str, ...] = (), *, mendable: bool = False
 ) -> Present:
     """Describe a live post, including any parts of the article it lacks."""
-    lacking = missing if same_slug(post.slug, article.slug) else ("slug", *missing)
+    lacking = missing if same_slug(post.slug, article.slug) or not article.writes("slug") else ("slug", *missing)
     difference = (*differing(post, article), *unkept, *lacking)
     receipt = post.receipt(difference)
     return Present(receipt=receipt, complete=not lacking, mendable=mendable, difference=difference)
@@ -35,12 +35,16 @@ def created(reply: Reply, article: Article) -> Answer:
 
 def put(reply: Reply, post_id: str, article: Article) -> Answer:
     """Classify the response to publishing or updating a post."""
+    if article.only is not None and (reply.status, error_code(reply.body, reply.status)) == (412, "remit_stale"):
+        # Someone saved the post just now. The next lookup shows whether that concerns the edited fields.
+        return Refused(failure=FailureClass.TRANSIENT, code=BASE_CHANGED)
     if reply.status != 200:
         return refusal(reply, UPDATE)
     post = parse_post(parse_answer(reply.body))
     if str(post.post_id) != post_id:
         raise Unreadable
-    return Landed(receipt=live(post, article).receipt) if post.status == "publish" else Lost(code="not_published")
+    stored = post.status == article.status
+    return Landed(receipt=live(post, article).receipt) if stored else Lost(code="not_published")
 
 
 def kept(reply: Reply, article: Article) -> Answer:

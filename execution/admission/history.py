@@ -38,6 +38,8 @@ class Standing:
     version: int
     live: bool
     since_ms: int
+    saved_as: str = ""
+    """The status of an article that was written but is not public."""
 
 
 def history_of(conn: Connection, tenant: str, workflow: str, *, whole: bool = False, lock: bool = False) -> History:
@@ -72,6 +74,7 @@ def standing_of(conn: Connection, tenant: str, workflow: str) -> Standing | None
         root_id=newest.root_id,
         version=newest.object_version,
         live=_is_live(newest),
+        saved_as=_status(newest) if _is_saved(newest) else "",
         since_ms=newest.completed_at_ms or newest.created_at_ms,
     )
 
@@ -90,10 +93,15 @@ def _is_live(pivot: Command) -> bool:
     return live is None or _status(pivot) in ("", live)
 
 
+def _is_saved(pivot: Command) -> bool:
+    """Whether the pivot wrote an article that readers cannot see, such as a draft, as opposed to withdrawing one."""
+    return pivot.command_type == "PUBLISH_WORDPRESS_POST" and not _is_live(pivot)
+
+
 def _previous(pivots: Iterable[Command], roots: Iterable[Command]) -> Previous:
     """Return the latest publication, updated with the result of any later withdrawal."""
     ordered = sorted(pivots, key=_order)
-    published = next((pivot for pivot in reversed(ordered) if _is_live(pivot)), None)
+    published = next((pivot for pivot in reversed(ordered) if _is_live(pivot) or _is_saved(pivot)), None)
     if published is None:
         return Previous()
     newest = ordered[-1]
@@ -105,7 +113,7 @@ def _previous(pivots: Iterable[Command], roots: Iterable[Command]) -> Previous:
         external_version=newest.external_version,
         url=receipt.get("reference") or None,
         slug=receipt.get("data", {}).get("slug") or None,
-        live=newest is published,
+        live=newest is published and _is_live(newest),
         command_id=published.root_id,
         plan=next(json.loads(root.params)["plan"] for root in roots if root.command_id == published.root_id),
     )

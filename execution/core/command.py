@@ -397,3 +397,5 @@ class Context:
     """The key suffix of a deliberate repeat."""
     failed_sagas: frozenset[str] = frozenset()
     """The nested sagas that the command continues without."""
+    revision: Mapping[str, Any] = field(default_factory=dict)
+    """The `revision` in the latest approval request (see `ApprovalGate.revision`)."""

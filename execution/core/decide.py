@@ -19,6 +19,7 @@ from execution.core.duplicates import counted
 from execution.core.frozen import fast_init
 from execution.core.outage import backoff_s, is_misconfigured, is_outage
 from execution.core.outcomes import (
+    BASE_CHANGED,
     PENDING,
     Absent,
     Answer,
@@ -229,6 +230,8 @@ def _after_lookup_without_receipt(at: StepState, sighting: Sighting, jitter: flo
             return _conflict(T.FOUND_FOREIGN, "marker_without_attempt", difference)
         case Foreign(code=code) if at.fresh_in_s > 0:  # the read may predate our own last write
             return replace(_retry(T.NOT_APPLIED, at, code, jitter), retry_in_s=at.fresh_in_s)
+        case Foreign(code=code) if code == BASE_CHANGED and _nothing_applied(at):
+            return _failed(at, (T.NOT_APPLIED, T.GIVEN_UP), FailureClass.BUSINESS, code, at.on_refused)
         case Foreign(code="gone", receipt=None) if at.retry.allows(at.attempts):
             return _not_applied(at, "gone", None, jitter)
         case Foreign(code=code, difference=difference):
@@ -241,6 +244,11 @@ def _after_lookup_without_receipt(at: StepState, sighting: Sighting, jitter: flo
             return _pre_send_lookup_failed(at, sighting, jitter)
         case _:
             assert_never(sighting)
+
+
+def _nothing_applied(at: StepState) -> bool:
+    """Whether no attempt can have had an effect. A failed precondition is the only error response that proves it."""
+    return not at.unproven and (at.refusal is None or at.refusal.code == BASE_CHANGED)
 
 
 def _pre_send_lookup_failed(at: StepState, failed: CannotTell, jitter: float) -> Decision:

@@ -224,6 +224,9 @@ class ApprovalGate(Generic[P]):
     summary: str = ""
     covers: tuple[str, ...] = ()
     """If set, the approval binds the frozen plan instead of one request, and must be valid for each of these steps."""
+    revision: Callable[[P, Context], Awaitable[Mapping[str, Any] | CannotTell]] | None = None
+    """Reads what people have changed in the prepared object. The result is signed with the subject and passed to the
+    steps as `Context.revision`. If it changes before the guarded step is sent, approval is requested again."""
     when = staticmethod(lambda params: True)  # applies to every proposal
 
 

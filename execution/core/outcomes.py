@@ -139,7 +139,10 @@ class Absent(Explained):
     receipt: Receipt | None = None
 
 
-NO_BASE: Final = frozenset({"gone", "trashed", "slug_taken", "marker_without_attempt"})
+BASE_CHANGED: Final = "base_changed"
+"""The conflict code of a change that was derived from an earlier state of its object. Only a new proposal can apply it
+to the current state, so the step fails without a review unless one of its own attempts may have caused the change."""
+NO_BASE: Final = frozenset({BASE_CHANGED, "gone", "trashed", "slug_taken", "marker_without_attempt"})
 """Conflict codes for which there is no object of ours to rebase on."""
 
 

@@ -37,6 +37,7 @@ from execution.core.request import Prepared, asks_to_write, tells_writing
 from execution.core.states import Blocker, Cause, EffectClass, Phase, Repeat, Settlement, State
 from execution.core.transitions import Trigger
 from execution.core.unit_of_work import Authorization, UnitOfWork
+from execution.engine._revisions import void_if_revised
 from execution.engine.conflict_diff import conflict_facts, with_facts
 from execution.engine.gates import check_not_taken_back, fence_refused
 from execution.engine.late_results import current_attempt, record_late_result
@@ -112,7 +113,7 @@ async def execute(drive: LeasedSaga, command_id: str) -> Next:
     if _to_send(drive, command_id) is None:
         return await _record_decision(drive, command_id, _reconcile_again("receipt_on_record"), None)
     async with drive.turn(command_id, urgent=False):
-        return await _prepare_and_send(drive, command_id)
+        return await void_if_revised(drive, command_id) or await _prepare_and_send(drive, command_id)
 
 
 async def _prepare_and_send(drive: LeasedSaga, command_id: str) -> Next:

@@ -6,12 +6,13 @@ import hashlib
 import json
 import logging
 from collections.abc import Mapping
+from dataclasses import replace
 from functools import partial
 from typing import Any, Final
 
 from execution.core import decide
 from execution.core.apply import apply, gate_of, landed_receipt, record_receipt, void_approvals
-from execution.core.command import Approval, plan_hash, receipt_json
+from execution.core.command import Approval, Context, plan_hash, receipt_json
 from execution.core.decide import Decision
 from execution.core.definition import CheckGate, Finding
 from execution.core.events import Fact, canonical
@@ -21,6 +22,7 @@ from execution.core.outcomes import Absent, CannotTell, FailureClass, Receipt, R
 from execution.core.states import ApprovalState, Blocker, Kind, Phase, ReviewKind, State
 from execution.core.transitions import Trigger
 from execution.core.unit_of_work import UnitOfWork
+from execution.engine._revisions import read_revision
 from execution.engine.conflict_diff import TEXT_BYTES_MAX, compared
 from execution.engine.leased_saga import LeasedSaga
 from execution.engine.rule_approval import request_approval
@@ -142,21 +144,31 @@ async def _asked(drive: LeasedSaga, command_id: str) -> Next:
     guarded = None if gate is None else drive.saga.named(gate.guards)
     assert gate is not None and guarded is not None
     context = drive.context(guarded.command_id)
-    digest = plan_hash(drive.saga.root) if gate.covers else await _request_digest(drive, guarded.command_id)
+    revision = await drive.with_heartbeat(read_revision(drive.env.performer, drive.saga, gate, context))
+    if isinstance(revision, CannotTell):
+        return await _cannot_ask(drive, command_id, revision)
+    await _store_attached(drive, revision)
+    context = replace(context, revision=revision)
+    digest = plan_hash(drive.saga.root) if gate.covers else await _request_digest(drive, context)
     if isinstance(digest, CannotTell):
         return await _cannot_ask(drive, command_id, digest)
     subject = await drive.with_heartbeat(drive.env.performer.subject(gate, context))
     if isinstance(subject, CannotTell):
         return await _cannot_ask(drive, command_id, subject)
     _report_read(drive, command_id, subject)
-    # Attached texts go to the content store, where they can be erased. The subject names them by hash only.
-    put = partial(artifacts.put, media_type="text/html", now_ms=drive.env.clock.now_ms(), bytes_max=TEXT_BYTES_MAX)
-    for attached in subject.pop("attached", ()):
-        await drive.env.store.transact(partial(put, content=attached.encode()), locks=ADMISSION)
+    await _store_attached(drive, subject)
+    subject |= {"revision": revision} if revision else {}
     request = _new_request(drive, command_id, subject, digest)
     if gate.covers:
         return await request_approval(drive, request, _record_request)
     return await drive.commit(lambda draft: _record_request(draft, request))
+
+
+async def _store_attached(drive: LeasedSaga, subject: dict[str, Any]) -> None:
+    """Move attached texts to the content store, where they can be erased. The subject names them by hash only."""
+    put = partial(artifacts.put, media_type="text/html", now_ms=drive.env.clock.now_ms(), bytes_max=TEXT_BYTES_MAX)
+    for attached in subject.pop("attached", ()):
+        await drive.env.store.transact(partial(put, content=attached.encode()), locks=ADMISSION)
 
 
 def _new_request(drive: LeasedSaga, command_id: str, subject: Mapping[str, Any], digest: str) -> Approval:
@@ -202,9 +214,9 @@ def _record_request(draft: UnitOfWork, request: Approval) -> None:
         draft.block(Blocker.AWAITING_APPROVAL)
 
 
-async def _request_digest(drive: LeasedSaga, command_id: str) -> str | CannotTell:
-    performer, forward = drive.env.performer, drive.action(command_id).forward
-    prepared = await drive.with_heartbeat(performer.prepare(forward, drive.context(command_id)))
+async def _request_digest(drive: LeasedSaga, context: Context) -> str | CannotTell:
+    performer, forward = drive.env.performer, drive.action(context.command_id).forward
+    prepared = await drive.with_heartbeat(performer.prepare(forward, context))
     if isinstance(prepared, Refused):
         return CannotTell(code=prepared.code, retry_after_s=prepared.retry_after_s)
     digest = prepared.request_digest

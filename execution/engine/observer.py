@@ -6,6 +6,7 @@ Audits and reviews use `Observer`. It runs the same lookup as the engine and cha
 from __future__ import annotations
 
 import asyncio
+import json
 from dataclasses import dataclass
 from typing import Any
 
@@ -44,6 +45,7 @@ def context_of(
         generation=row.generation,
         accepted_at_ms=saga.root.created_at_ms,
         receipts=receipts,
+        revision=_revision(saga),
         failed_sagas=nested.failed_names(saga),
         expected_version=row.expected_version,
         attempt_number=row.attempt_count + 1,
@@ -53,6 +55,15 @@ def context_of(
         ),
         attempt_digests=tuple(attempt.request_digest for attempt in saga.attempts_of(command_id)),
     )
+
+
+def _revision(saga: Saga) -> dict[str, Any]:
+    """Take it from the request that the fence verifies, so that the steps use exactly what was shown."""
+    request = saga.approval_pending_or_given() or next(reversed(saga.approvals), None)
+    try:
+        return dict(json.loads(request.subject).get("revision", {})) if request else {}
+    except (ValueError, AttributeError, TypeError):  # the fence refuses an altered request
+        return {}
 
 
 def _receipts(saga: Saga, row: Command) -> dict[str, Receipt]:

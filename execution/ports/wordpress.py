@@ -3,10 +3,10 @@
 from __future__ import annotations
 
 from collections.abc import Mapping
-from dataclasses import dataclass
-from typing import Protocol
+from dataclasses import dataclass, field
+from typing import Any, Protocol
 
-from execution.core.outcomes import CannotTell, Sighting
+from execution.core.outcomes import CannotTell, Receipt, Sighting
 from execution.core.quiescence import Bounds
 from execution.core.request import Prepared
 from execution.ports.terms import Terms
@@ -22,6 +22,11 @@ class Article:
     exact: empty terms and an empty image clear those of the post, and verification reports leftovers. Otherwise the
     post keeps what it has.
     default_categories: the ids that the site gives a post without categories; None if not known.
+    status: the post's status afterwards. publish_now: discard a future date, which would keep the post scheduled.
+    fields: further fields to write and verify, by the names in `execution.ports._post_fields`.
+    only: for an edit, the fields to write besides `fields`; None writes all. A draft always gets the three texts.
+    expected: for an edit, the stamps that the post must still have. They take the place of the expected version.
+    ignore_time: a save that changed no text, term, image, slug or status does not count as a change.
     """
 
     title: str
@@ -35,6 +40,16 @@ class Article:
     pending_tags: tuple[str, ...] = ()
     exact: bool = False
     default_categories: tuple[int, ...] | None = None
+    status: str = "publish"
+    publish_now: bool = False
+    fields: Mapping[str, Any] = field(default_factory=dict, hash=False)
+    only: tuple[str, ...] | None = None
+    expected: Mapping[str, str] = field(default_factory=dict, hash=False)
+    ignore_time: bool = False
+
+    def writes(self, name: str) -> bool:
+        """Return whether publishing the article writes this field."""
+        return self.only is None or name in self.only
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -161,6 +176,14 @@ class WordPress(Protocol):
 
     async def texts(self, *, post_id: str) -> Mapping[str, str] | CannotTell:
         """Title, content and excerpt as they stand now, for a person to compare; empty when there is no such post."""
+        ...
+
+    async def field_values(self, *, post_id: str) -> Mapping[str, Any] | CannotTell:
+        """Return a post's fields with its `url`, `version` and `raw_hash`; CannotTell `gone` if it does not exist."""
+        ...
+
+    async def with_slug(self, *, slug: str) -> tuple[Receipt, ...] | CannotTell:
+        """Return every post outside the trash that has the slug. Pages under different parents can share one."""
         ...
 
     async def find_public(self, *, slug: str) -> Sighting:

@@ -333,6 +333,13 @@ def workflows_with_slug(conn: Connection, tenant: str, site: str, slug: str) -> 
     return tuple(conn.execute(wanted).scalars())
 
 
+def workflows_with_post(conn: Connection, tenant: str, site: str, post_id: str) -> tuple[str, ...]:
+    """Return the workflows whose pivot ever wrote to the external object with this ID on the site."""
+    landed = (C.effect_class == EffectClass.PIVOT.value, C.external_resource_id == post_id)
+    wanted = select(C.workflow_id).where(C.tenant == tenant, C.site == site, *landed).distinct()
+    return tuple(conn.execute(wanted).scalars())
+
+
 def mentioning(conn: Connection, sha256: str, limit: int = PAGE_MAX) -> tuple[Command, ...]:
     """Roots whose frozen parameters name that content."""
     return _many(conn, COMMAND, and_(ROOTS, C.params.contains(sha256, autoescape=True)), C.created_at_ms, limit)

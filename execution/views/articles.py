@@ -42,16 +42,21 @@ _PROBLEMS: Final = {
     "required_field_missing": "This site requires {where}. Add it.",
     "not_stored": "The site did not store {where}. Remove it, or ask an operator to check the WordPress "
     "account's role.",
+    "live_changed": "Someone changed the post in WordPress. To keep their work, read the post (query_command_status "
+    "with for_edit) and send your change as an edit.",
+    "base_changed": "Someone changed the post in WordPress after it was read, and nothing was overwritten. Read the "
+    "post again and send the same change with the new arguments.",
     "live_gone": "The post of the previous version was deleted in WordPress. Propose the article again to recreate it.",
 }
 """Used when a code comes without a sentence of its own."""
 
-_NOT_INPUT_ERRORS: Final = frozenset({"cannot_edit_pages", "still_published"})
+_NOT_INPUT_ERRORS: Final = frozenset({"cannot_edit_pages", "still_published", "markup_stripped"})
 CORRECTABLE: Final = frozenset(_PROBLEMS)
 PAGE_VERIFIED: Final = "verified"
 _PAGE_GAPS: Final = {
     "unchecked": "its public page was not checked",
     "unreachable": "its public page could not be reached to check it",
+    "protected": "its page is protected by a password, so its text was not checked there",
     "cached": "a cache still served an old copy of its page",
     "differs": "its public page differs from the approved article",
 }
@@ -61,7 +66,15 @@ _LOSSES: Final = "the site drops or changes part of it (see the warnings)"
 _DESCRIPTION_LOST: Final = (
     "The site does not store meta_description. It needs Remit's WordPress plugin or an SEO plugin that accepts it."
 )
+_SAVED: Final = {
+    "draft": "saved as a draft",
+    "pending": "saved as pending review",
+    "private": "saved as a private post",
+    "future": "saved as a scheduled post",
+}
 _FAILURES: Final = {
+    "markup_stripped": "Saving the post would make WordPress remove markup that the edit does not touch, such as an "
+    "embed. An operator must give Remit's account the unfiltered_html capability, or make this change by hand.",
     "cannot_edit_pages": "The WordPress account may not edit pages. An operator must give it the Editor role.",
 }
 
@@ -82,6 +95,14 @@ class ArticlePresenter(Presenter):
     past = "published"
     suggests_version = True
 
+    def name(self) -> str:
+        root = self.saga.root
+        is_edit = _plan(self.saga).get("edit")
+        return f"The edit of {root.object_id} (version {root.object_version})" if is_edit else super().name()
+
+    def verb(self, past: str) -> str:
+        return _SAVED.get(saved_as(self.saga), past)
+
     def explain(self, code: str | None) -> str:
         return _FAILURES.get(code or "", "")
 
@@ -96,10 +117,16 @@ class ArticlePresenter(Presenter):
         return f", but {' and '.join(clauses)}" if clauses else ""
 
     def approval_note(self) -> str:
-        return f"{_LOSSES.capitalize()}." if losses(self.saga) else ""
+        lost = (f"{_LOSSES.capitalize()}.",) if losses(self.saga) else ()
+        return " ".join((*_people_notes(self.saga), *lost))
 
     def special_case(self, past: str) -> str:
         root, rows, what = self.saga.root, self.saga.members, self.name()
+        if root.phase is Phase.PRE_PIVOT and "public_at" in _shown_to_approver(self.saga, "revision"):
+            waits = f" Approval moves it to the proposed URL: `remit approve {root.command_id}`."
+            review = " An operator must review this: `remit review ls`." if root.human_review_required else ""
+            after = review or ("" if root.ending else waits)
+            return f"{what} was made public by someone who published its draft in WordPress.{after}"
         if not root.is_terminal:
             incomplete = any(row.effect_class is EffectClass.PIVOT and row.error_code == "incomplete" for row in rows)
             return f"{what} is on the site, but some fields are missing. Remit is adding them." if incomplete else ""
@@ -125,6 +152,22 @@ class ArticlePresenter(Presenter):
     def page_verified(self) -> bool | None:
         result = page_check(self.saga)
         return None if result is None else result == PAGE_VERIFIED
+
+
+def saved_as(saga: Saga) -> str:
+    """Return the status that a publication gives its post if readers cannot see it, otherwise an empty string."""
+    pivot = saga.named("PUBLISH_WORDPRESS_POST")
+    if pivot is None or not _plan(saga).get("shared"):
+        return ""
+    written = pivot.state is State.SUCCESS and pivot.receipt
+    status = receipt_of(written).data.get("status") if written else _plan(saga).get("status")
+    return str(status) if status in _SAVED else ""
+
+
+def _people_notes(saga: Saga) -> tuple[str, ...]:
+    """Return what the approver is told about visibility and about an editor's changes."""
+    revised = ("It includes changes that an editor made to the draft.",) if _shown_to_approver(saga, "revision") else ()
+    return (*_shown_to_approver(saga, "visibility_change"), *_shown_to_approver(saga, "visibility"), *revised)
 
 
 def gaps(saga: Saga) -> tuple[str, ...]:
@@ -221,13 +264,17 @@ def warnings(saga: Saga) -> tuple[str, ...]:
     """Return the warnings from the public page check, the site's rendering and Remit's renderer, in that order."""
     page = _page_receipt(saga).get("page_detail") if page_gap(saga) else None
     description = _DESCRIPTION_LOST if "meta_description" in _shown_to_approver(saga, "difference") else None
-    return tuple(dict.fromkeys(filter(None, (page, *losses(saga), description, *_plan(saga).get("warnings", ())))))
+    return tuple(
+        dict.fromkeys(
+            filter(None, (page, *_people_notes(saga), *losses(saga), description, *_plan(saga).get("warnings", ())))
+        )
+    )
 
 
 def page_check(saga: Saga) -> str | None:
     """Return the result of checking the public page, or None if the saga has not published a page."""
     pivot = saga.named("PUBLISH_WORDPRESS_POST")
-    if pivot is None or pivot.state is not State.SUCCESS:
+    if pivot is None or pivot.state is not State.SUCCESS or saved_as(saga):
         return None
     result = str(_page_receipt(saga).get("page", "unchecked"))
     purges = [row for row in saga.members if row.command_type.startswith("PURGE_CLOUDFLARE_CACHE")]

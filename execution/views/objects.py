@@ -112,7 +112,7 @@ def _under_way(conn: Connection, catalog: Catalog, root: Command) -> UnderWay:
 
 def _standing(standing: Standing, saga: Saga) -> Content:
     if not standing.live:
-        return Content.WITHDRAWN
+        return {"": Content.WITHDRAWN, "future": Content.SCHEDULED}.get(standing.saved_as, Content.DRAFTED)
     seen = fold(saga, None, standing).proven and CACHE_UNKNOWN not in gaps(saga)
     return Content.LIVE if seen else Content.STALE
 

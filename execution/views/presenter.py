@@ -34,6 +34,10 @@ class Presenter:
         label = json.loads(root.params or "{}").get("plan", {}).get("key_label")
         return f"{noun[:1].upper()}{noun[1:]} {label or root.object_id}{version}"
 
+    def verb(self, past: str) -> str:
+        """Return the verb for this command's success, given that of its definition."""
+        return past
+
     def explain(self, code: str | None) -> str:
         """Return the intent's sentence for an error code, or an empty string."""
         return self.wording.messages.get(code or "", "") if self.wording else ""

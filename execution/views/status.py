@@ -213,7 +213,7 @@ def view_of(
         if folded.proven and pivot and not is_replaced(saga, standing)
         else None,
         reference=pivot.result_reference if pivot and (folded.live or presenter.is_only_accepted()) else None,
-        error_code=root.error_code or next((row.error_code for row in saga.members if row.error_code), None),
+        error_code=_error_code(saga),
         blockers=tuple(sorted(root.blocked_by)),
         approval=approval_of(saga),
         steps=tuple(_step(saga.root, row) for row in saga.members),
@@ -240,7 +240,7 @@ def _told(
         word=folded.word,
         awaited="" if waiting is None else waiting.what,
         outage=f"Remit is waiting for {waiting.what}. {waiting.advice}" if waiting and waiting.system else "",
-        past=past,
+        past=presenter_of(saga).verb(past),
         proven=folded.proven,
         live=folded.live,
         later=later(saga, standing, presenter_of(saga).past if definition and definition.takes_down else past),
@@ -251,6 +251,12 @@ def _told(
         overtaken=folded.overtaken,
         problems=problems,
     )
+
+
+def _error_code(saga: Saga) -> str | None:
+    """A gate keeps the code of a finding that an operator accepted, but that is no error of the command."""
+    rows = (row for row in saga.members if row.kind is not Kind.GATE or row.state is not State.SUCCESS)
+    return saga.root.error_code or next((row.error_code for row in rows if row.error_code), None)
 
 
 def _duties(saga: Saga, definition: SagaDefinition[Ports] | None) -> tuple[DutyView, ...]:

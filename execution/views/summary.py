@@ -14,6 +14,7 @@ from execution.core.definition import SagaDefinition
 from execution.core.stale_gates import is_overtaken
 from execution.core.states import IN_DOUBT, ApprovalState, Blocker, EffectClass, Kind, ReviewKind, State
 from execution.ports import Ports
+from execution.views.articles import saved_as
 
 _BLOCKING: Final = (
     Blocker.HELD,
@@ -68,7 +69,7 @@ def fold(saga: Saga, definition: SagaDefinition[Ports] | None, standing: Standin
     return Folded(
         word=_word(saga),
         proven=proven,
-        live=proven and not takes_down and not is_replaced(saga, standing),
+        live=proven and not takes_down and not saved_as(saga) and not is_replaced(saga, standing),
         done=saga.root.is_terminal and not open_reviews and not saga.removing,
         unknown=_names(own, lambda row: row.state in IN_DOUBT),
         review=_names(own, lambda row: _in_review(saga, row)),
@@ -100,8 +101,11 @@ def later(saga: Saga, standing: Standing | None, past: str = "published") -> str
     """Describe what another command has since done to the object."""
     if standing is None or not is_replaced(saga, standing):
         return None
+    if standing.saved_as:
+        return f"Version {standing.version} was saved since, and is not public."
     if not standing.live:
         return "It was withdrawn since."
+    past = "published" if saved_as(saga) else past
     again = standing.version == saga.root.object_version
     return f"It was {past} again since." if again else f"Version {standing.version} was {past} since."
 

@@ -76,10 +76,10 @@ async def test_what_began_on_a_version_finishes_on_it_wherever_it_stood_and_what
     assert await world.saga(latest) == before
     waits = (await world.view(latest)).waiting_for
     assert waits is not None
-    assert waits.what == "a worker whose release has SEO_ARTICLE_PUBLISH v3"
+    assert waits.what == "a worker whose release has SEO_ARTICLE_PUBLISH v4"
     ended = [await finished(world, command_id, new) for command_id in (*begun, latest)]
     assert [(view.state, view.live) for view, _ in ended] == [("SUCCESS", True)] * 5
-    assert [saga.root.definition_version for _, saga in ended] == [2, 2, 2, 2, 3]
+    assert [saga.root.definition_version for _, saga in ended] == [3, 3, 3, 3, 4]
     assert [saga.named(RESERVE) is not None for _, saga in ended] == [False, False, False, False, True]
     assert len(world.reality().posts) == 5
     assert world.passage.sent.count(CREATE) == world.passage.sent.count(PUBLISH) == 5

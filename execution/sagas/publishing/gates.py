@@ -7,17 +7,29 @@ import re
 from collections.abc import Mapping
 from html import unescape
 from typing import Any, Final
-from urllib.parse import quote
+from urllib.parse import quote, unquote
 
 from execution.core.command import Context
 from execution.core.definition import ApprovalGate, CheckGate, Finding
 from execution.core.outcomes import Absent, CannotTell, Present, Receipt
 from execution.ports import Ports
 from execution.ports.wordpress import Rendering
+from execution.sagas.publishing._edit_checks import check_base, introduced
+from execution.sagas.publishing._visibility import visibility_notes
 from execution.sagas.publishing.checks import LISTED_MAX, addresses, findings
 from execution.sagas.publishing.deleted_posts import nowhere
 from execution.sagas.publishing.featured_image import look_at_image
-from execution.sagas.publishing.params import IMAGE, Mode, PublishParams, article_of, artifact_ref, content_of, new_tags
+from execution.sagas.publishing.params import (
+    IMAGE,
+    Mode,
+    PublishParams,
+    article_of,
+    artifact_ref,
+    base_content,
+    content_of,
+    new_tags,
+    status_of,
+)
 from execution.sagas.publishing.purge_urls import live_address
 from execution.sagas.publishing.target import rebased_version, resolved
 from execution.sagas.publishing.verification import rendering_changes
@@ -28,6 +40,7 @@ from execution.sagas.publishing.wordpress import (
     draft_marker,
     draft_of,
     look_at_draft,
+    revised_draft,
     site_of,
     target_of,
 )
@@ -48,7 +61,10 @@ async def validate(ports: Ports, context: Context) -> tuple[Finding, ...] | Cann
     params = resolved(context)
     html = await content_of(ports.artifacts, params)
     found = list(findings(params, html, with_lint=params.exact))
-    for look in (_draft_unchanged, _image_unchanged, _place_free, _url_free):
+    if params.edit is not None:
+        found = introduced(found, params, await base_content(ports, params))
+    moves = params.edit is None or {"slug", "status"} & set(params.named)
+    for look in (_draft_unchanged, _image_unchanged, check_base, *((_place_free, _url_free) if moves else ())):
         seen = await look(ports, context, params)
         if isinstance(seen, CannotTell):
             return seen
@@ -60,7 +76,8 @@ async def _links_gone(ports: Ports, params: PublishParams, html: str) -> tuple[F
     """Report links that are known to be broken. A link that cannot be checked is not a finding."""
     if ports.links is None:
         return ()
-    named = addresses(params, html)
+    known = addresses(params, await base_content(ports, params)) if params.edit else {}
+    named = {link: where for link, where in addresses(params, html).items() if known.get(link) != "content"}
     gone = await ports.links.gone(tuple(named))
     found = [Finding(code="link_gone", where=where, detail=link[:200]) for link, where in named.items() if link in gone]
     return tuple(found[:LISTED_MAX])
@@ -104,17 +121,27 @@ async def _place_free(ports: Ports, context: Context, params: PublishParams) -> 
     holder = await site.find_public(slug=params.slug)
     if isinstance(holder, CannotTell):
         return holder
-    if isinstance(holder, Present) and holder.receipt.resource_id not in own and "parent" not in holder.receipt.data:
+    if (
+        isinstance(holder, Present)
+        and holder.receipt.resource_id not in own
+        and "parent" not in holder.receipt.data
+        and "/" not in params.path
+    ):
         option = "" if params.post_id else f", or set take_over=true to take over and replace that {params.post_type}"
         detail = f'The slug "{params.slug}" belongs to another {params.post_type}. Use a different slug{option}.'
         return (Finding(code="slug_taken", where="slug", detail=detail),)
-    if params.post_id is None:
+    if params.post_id is None or params.edit is not None:
         return ()
     live = await site.read(post_id=params.post_id)
     if isinstance(live, CannotTell):
         return live
     if isinstance(live, Present) and live.receipt.version == params.base_version:
         return ()
+    if isinstance(live, Present) and params.shared:
+        article, expected = await article_of(ports, context), params.base_version or ""
+        seen = await site.observe_publication(post_id=params.post_id, expected_version=expected, article=article)
+        if isinstance(seen, Absent | CannotTell):
+            return () if isinstance(seen, Absent) else seen
     return (Finding(code="live_changed" if isinstance(live, Present) else "live_gone", where="base_version"),)
 
 
@@ -149,7 +176,7 @@ async def subject(ports: Ports, context: Context) -> Mapping[str, Any] | CannotT
     Returns CannotTell if the draft has changed and no ruling accepted the change, so that the preview is never
     misleading.
     """
-    draft = draft_of(context)
+    draft = revised_draft(context)
     seen = await look_at_draft(ports, context, draft_marker(context), draft.resource_id)
     if isinstance(seen, CannotTell):
         return seen
@@ -176,19 +203,29 @@ async def subject(ports: Ports, context: Context) -> Mapping[str, Any] | CannotT
         "difference": list(seen.difference),
         **({"new_tags": list(new_tags(context))} if new_tags(context) else {}),
     }
+    if params.shared:
+        post = await site_of(ports, context).field_values(post_id=target.post_id)
+        if isinstance(post, CannotTell):
+            return post
+        shown |= visibility_notes(post, status_of(context), is_new=target.post_id == draft.resource_id)
+        shown["difference"] = [name for name in seen.difference if name != "status" or not context.revision]
+        changed = post["version"] != target.expected_version
+        return await _as_rendered(ports, context, shown, changed=changed or params.edit is not None)
     return await _as_rendered(ports, context, shown) if params.exact else shown
 
 
-async def _as_rendered(ports: Ports, context: Context, shown: Mapping[str, Any]) -> Mapping[str, Any] | CannotTell:
+async def _as_rendered(
+    ports: Ports, context: Context, shown: Mapping[str, Any], *, changed: bool = False
+) -> Mapping[str, Any] | CannotTell:
     """Add what only the site knows: the losses in its rendering, the permalink, and the post being replaced."""
-    site, params, draft = site_of(ports, context), resolved(context), draft_of(context)
+    site, params, draft = site_of(ports, context), resolved(context), revised_draft(context)
     rendering = await site.rendering(post_id=draft.resource_id)
     if isinstance(rendering, CannotTell):
         return rendering
     permalink = await _permalink(ports, context, rendering)
     if isinstance(permalink, CannotTell):
         return permalink
-    unknown = params.mode is Mode.TAKE_OVER or params.base_edited or rebased_version(context)
+    unknown = changed or params.mode is Mode.TAKE_OVER or params.base_edited or rebased_version(context)
     replaced = await _replaced(ports, context, params.post_id) if params.post_id and unknown else {}
     if isinstance(replaced, CannotTell):
         return replaced
@@ -196,7 +233,9 @@ async def _as_rendered(ports: Ports, context: Context, shown: Mapping[str, Any])
         # Someone edited the draft. The pivot overwrites that edit, so this rendering is not what readers will get.
         edited = {"losses": [_LOST_BEFORE_EDIT]} if draft.data.get("losses") else {}
         return {**shown, **replaced, **edited, "target": {**shown["target"], **permalink}}
-    losses, additions = rendering_changes(await article_of(ports, context), rendering)
+    losses, additions = rendering_changes(
+        await article_of(ports, context), rendering, await base_content(ports, params)
+    )
     return {
         **shown,
         **replaced,
@@ -212,8 +251,12 @@ async def _permalink(ports: Ports, context: Context, draft: Rendering) -> dict[s
     The draft has the new slug and categories, but an existing post keeps its own id, date and parent page.
     """
     params, source = resolved(context), draft
+    if params.edit is not None and not {"slug", "status", "categories"} & set(params.named) and not params.fields:
+        return {"url": live_address(params.edit["url"], params.url)}
     has_id = re.search(rf"(?<![\d.:]){draft_of(context).resource_id}(?!\d)", draft.permalink)
-    if params.post_id is not None and (draft.dated or has_id or params.post_type == "page"):
+    if params.post_id is not None and (
+        draft.dated or (params.edit and "categories" not in params.named) or has_id or params.post_type == "page"
+    ):
         existing = await site_of(ports, context).rendering(post_id=params.post_id)
         if isinstance(existing, CannotTell):
             return existing
@@ -236,6 +279,14 @@ async def _replaced(ports: Ports, context: Context, post_id: str) -> dict[str, A
         "featured_image": f"media library item {post.featured_media}" if post.featured_media else None,
         "content_ref": artifact_ref(hashlib.sha256(post.content.encode()).hexdigest()),
     }
+    if context.params.get("edit"):
+        article = await article_of(ports, context)
+        written = {
+            name.replace("featured_media", "featured_image") for name in (*(article.only or ()), *article.fields)
+        }
+        fields = {name: value for name, value in fields.items() if name in written}
+        base = {"content_ref": artifact_ref(context.params["base"]["content_sha256"])}
+        return {"replaces": fields | base | ({"slug": unquote(post.slug)} if "slug" in written else {})}
     return {"replaces": fields, "attached": [post.content]}
 
 
@@ -256,7 +307,11 @@ def planned(plan: Mapping[str, Any]) -> Mapping[str, Any]:
         del place["url"]  # reported by the site
         if params.post_id is not None:
             del place["mode"]  # the post may turn out to be deleted
-    return _proposed(params) | {f"target.{name}": value for name, value in place.items()}
+    return (
+        dict.fromkeys(("edits", "status"))
+        | _proposed(params)
+        | {f"target.{name}": value for name, value in place.items()}
+    )
 
 
 def _proposed(params: PublishParams) -> dict[str, Any]:
@@ -288,6 +343,10 @@ def _proposed(params: PublishParams) -> dict[str, Any]:
         "hidden": list(params.hidden),
         "policy_version": params.policy_version,
         **({"warnings": list(params.warnings)} if params.warnings else {}),
+        **({"fields": dict(params.fields)} if params.fields else {}),
+        **({"edits": [*params.named, *(params.fields or ())]} if params.edit else {}),
+        **({"slug": params.slug} if "slug" in params.named else {}),
+        **({"status": params.status} if params.status and (not params.edit or "status" in params.named) else {}),
         **({"post_type": params.post_type} if params.post_type != "post" else {}),
     }
 

@@ -7,9 +7,10 @@ are kept in the content store and referenced by hash.
 from __future__ import annotations
 
 import hashlib
+import json
 import re
 from collections.abc import Mapping
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from enum import StrEnum
 from typing import Any, Final
 
@@ -18,6 +19,7 @@ from execution.core.frozen import fast_init
 from execution.core.identity import BusinessKey, marker
 from execution.core.outcomes import REPLACES_VERSION, FailureClass, Unprepared
 from execution.ports import Article, Artifacts, Ports
+from execution.ports._post_fields import VISIBILITY
 from execution.sagas.frozen_params import digest_of, frozen_fields, frozen_json
 from execution.sagas.publishing.inline_images import UploadedImage, with_uploaded_images
 from execution.text.escaping import escape_text
@@ -28,6 +30,9 @@ IMAGE: Final = "UPLOAD_FEATURED_IMAGE"
 INLINE_IMAGE: Final = "UPLOAD_INLINE_IMAGE"
 TERMS: Final = "CHECK_TERMS"
 ATTACH_TAGS: Final = "ATTACH_NEW_TAGS"
+FIND_POST: Final = "FIND_EXISTING_POST"
+SITE_FIELDS: Final = "site_fields"
+"""A key in the `Receipt.data` of a gate that resolves proposed values. It holds `Article.fields` as JSON text."""
 _GENERATION: Final = re.compile(r"#[a-z2-7]{16}")
 
 
@@ -68,6 +73,14 @@ class PublishParams:
     verify_page: check the public page. take_over: if the article has no post, replace the one that has its slug.
     create_tags: missing tags may be created. inline_images: the `Image` fields of each artifact in the content.
     only_if_deleted: this version is already published, so the command proceeds only if its post was deleted.
+
+    Saga version 3 adds these:
+    shared: people also work on the site, so the approval shows the post's visibility and unrelated saves are ignored.
+    keep_draft_edits: an editor's changes to the waiting draft become part of the approval request.
+    status: the post's status afterwards; empty means published, except that a scheduled post stays scheduled.
+    path: the full path of the page to take over. fields: further proposed values, as the approver sees them.
+    edit: for an edit, the base's raw `title` and `excerpt`, its `url`, the `stamps` of its fields and the spans of its
+    content that are `kept`. named: the fields that the edit writes.
     """
 
     site: str
@@ -120,6 +133,13 @@ class PublishParams:
     warnings: tuple[str, ...] = ()
     create_tags: bool = False
     inline_images: tuple[Mapping[str, str], ...] = ()
+    shared: bool = False
+    keep_draft_edits: bool = False
+    status: str = ""
+    path: str = ""
+    fields: Mapping[str, Any] | None = None
+    edit: Mapping[str, Any] | None = None
+    named: tuple[str, ...] = ()
 
     @property
     def proposal_hash(self) -> str:
@@ -157,6 +177,7 @@ _TUPLES: Final = frozenset(
         "require",
         "warnings",
         "inline_images",
+        "named",
     }
 )
 
@@ -179,8 +200,17 @@ def artifact_ref(sha256: str) -> str:
 
 async def content_of(artifacts: Artifacts, params: PublishParams) -> str:
     """The content to be stored, exactly as it was frozen. Raises Unprepared when those bytes are missing."""
-    content = await artifacts.get(artifact_ref(params.content_sha256))
-    if hashlib.sha256(content).hexdigest() != params.content_sha256:
+    return await _stored_text(artifacts, params.content_sha256)
+
+
+async def base_content(ports: Ports, params: PublishParams) -> str:
+    """Return the content that an edit started from, or an empty string for a whole article."""
+    return await _stored_text(ports.artifacts, params.base["content_sha256"]) if params.edit else ""
+
+
+async def _stored_text(artifacts: Artifacts, sha256: str) -> str:
+    content = await artifacts.get(artifact_ref(sha256))
+    if hashlib.sha256(content).hexdigest() != sha256:
         raise Unprepared(FailureClass.PERMANENT, "artifact_altered")
     return content.decode()
 
@@ -191,7 +221,7 @@ async def article_of(ports: Ports, context: Context) -> Article:
     image = context.receipts.get(IMAGE)
     attached = context.receipts.get(ATTACH_TAGS)
     pending = () if attached is not None and REPLACES_VERSION in attached.data else new_tags(context)
-    return Article(
+    article = Article(
         title=escape_text(params.title) if params.exact else params.title,
         content=with_uploaded_images(await content_of(ports.artifacts, params), _uploads(context, params)),
         slug=params.slug,
@@ -203,7 +233,51 @@ async def article_of(ports: Ports, context: Context) -> Article:
         featured_media=image.resource_id if image is not None else "",
         exact=params.exact,
         default_categories=None if params.categories else _draft_categories(context),
+        status=status_of(context),
+        publish_now=params.shared and status_of(context) == "publish" and "scheduled_at" in _existing(context),
+        fields=site_fields(context),
+        ignore_time=params.shared,
     )
+    if params.edit is not None:
+        kept = {name: params.edit[name] for name in ("title", "excerpt") if name not in params.named}
+        article = replace(article, **kept, only=params.named)
+    if context.revision:
+        article = await _revised(ports, context, article)
+    if params.edit is None:
+        return article
+    guarded = {*VISIBILITY, *(article.only or ()), *article.fields}
+    return replace(article, expected={name: value for name, value in params.edit["stamps"].items() if name in guarded})
+
+
+def status_of(context: Context) -> str:
+    """Return the status that the post has after the pivot."""
+    stays_scheduled = context.params.get("shared") and _existing(context).get("status") == "future"
+    return context.params.get("status") or ("future" if stays_scheduled else "publish")
+
+
+def site_fields(context: Context) -> dict[str, Any]:
+    """Return the further fields that the gates resolved."""
+    resolved = (json.loads(str(receipt.data.get(SITE_FIELDS, "{}"))) for receipt in context.receipts.values())
+    return {name: value for fields in resolved for name, value in fields.items()}
+
+
+def _existing(context: Context) -> Mapping[str, Any]:
+    found = context.receipts.get(FIND_POST)
+    return {} if found is None else found.data
+
+
+async def _revised(ports: Ports, context: Context, article: Article) -> Article:
+    """Apply an editor's changes to the waiting draft."""
+    values = dict(context.revision["values"])
+    own = {name: values.pop(name) for name in ("title", "excerpt", "meta_description") if name in values}
+    if ref := context.revision.get("content_ref"):
+        own["content"] = await _stored_text(ports.artifacts, ref.removeprefix(REF))
+    if "featured_media" in values:
+        own["featured_media"] = str(values.pop("featured_media") or "")
+    if "tags" in values:
+        own["tags"] = (*values.pop("tags"), *(tag for tag in new_tags(context) if tag in article.tags))
+    only = None if article.only is None else (*article.only, *own)
+    return replace(article, **own, fields={**article.fields, **values}, only=only)
 
 
 def new_tags(context: Context) -> tuple[str, ...]:

@@ -11,8 +11,9 @@ import hashlib
 import re
 import unicodedata
 from collections.abc import Iterable, Mapping
-from dataclasses import dataclass, field
+from dataclasses import dataclass, field, replace
 from datetime import UTC, datetime
+from functools import partial
 from typing import Any, Final
 from urllib.parse import unquote, urlsplit
 
@@ -21,6 +22,8 @@ from execution.catalog import Plan, Previous
 from execution.core.events import canonical
 from execution.policy.risk import NOTHING, Least
 from execution.proposal import IntakeRefused, Proposal, Stored
+from execution.sagas.publishing._edit_plan import CHANGES, plan_edit
+from execution.sagas.publishing._visibility import NOT_A_DRAFT
 from execution.sagas.publishing.content import FORMATS, ContentRefused, Rendered, render, with_structured_data
 from execution.sagas.publishing.images import IMAGE_BYTES_MAX, INLINE_IMAGES_MAX, image_type
 from execution.sagas.publishing.inline_images import inline_images
@@ -72,6 +75,7 @@ class SiteRules:
     least: Least = NOTHING
     verify_page: bool = True
     create_tags: bool = True
+    keep_draft_edits: bool = False
 
     def __post_init__(self) -> None:
         if self.require - REQUIRABLE:
@@ -136,6 +140,14 @@ def least(settings: PublishSettings, params: Mapping[str, Any]) -> Least:
 
 def plan(settings: PublishSettings, proposal: Proposal, content_sha256: str, previous: Previous) -> Plan:
     """The plan of one publication. `proposal.content` holds the bytes, of a `payload_ref` too. Raises IntakeRefused."""
+    if proposal.base is not None:
+        return plan_edit(partial(_plan_whole, settings), proposal, previous)
+    if proposal.arguments.get(CHANGES):
+        raise IntakeRefused("base_version_unknown", field="base_version", detail="Read the post again to edit it.")
+    return _plan_whole(settings, proposal, content_sha256, previous)
+
+
+def _plan_whole(settings: PublishSettings, proposal: Proposal, content_sha256: str, previous: Previous) -> Plan:
     arguments = proposal.arguments
     rules = _rules(settings, proposal)
     _check_text(arguments)
@@ -194,12 +206,32 @@ def plan(settings: PublishSettings, proposal: Proposal, content_sha256: str, pre
         post_type=_post_type(arguments, previous),
         only_if_deleted=previous.live and proposal.version == previous.version,
         base_edited=base_version not in (None, previous.external_version),
+        shared=True,
+        keep_draft_edits=rules.keep_draft_edits,
+        path=unquote(_text(arguments, "slug")).strip("/") if "/" in _text(arguments, "slug") else "",
     )
+    return _as_plan(_with_status(frozen, _text(arguments, "status")), content, publish_at, rules)
+
+
+def _with_status(params: PublishParams, status: str) -> PublishParams:
+    """A post that readers cannot see is not announced, monitored or recorded as published."""
+    if status in ("", "publish"):
+        return replace(params, status=status)
+    if status == "draft" and params.mode is Mode.UPDATE:
+        raise IntakeRefused("not_a_draft", field="status", detail=NOT_A_DRAFT)
+    for name in ("notify", "publish_at"):
+        if getattr(params, name):
+            detail = f'The post will not be public. Remove `{name}`, or set status "publish".'
+            raise IntakeRefused("invalid_argument", field=name, detail=detail)
+    return replace(params, status=status, publications=False, monitoring=False, purge=(), verify_page=False)
+
+
+def _as_plan(frozen: PublishParams, content: bytes, publish_at: datetime | None, rules: SiteRules) -> Plan:
     return Plan(
         params=frozen.to_json(),
         resources=(frozen.resource, f"slug/{frozen.site}/{frozen.slug}"),
         not_before_ms=None if publish_at is None else _milliseconds(publish_at),
-        base_version=base_version,
+        base_version=frozen.base_version,
         artifacts={artifact_ref(frozen.content_sha256): content},
         notes=frozen.warnings + (_DESCRIPTION_LOST if frozen.meta_description and not rules.keeps_description else ()),
     )
@@ -300,7 +332,7 @@ def _title(arguments: Mapping[str, Any]) -> str:
 
 def _slug(arguments: Mapping[str, Any], previous: Previous, mode: Mode) -> str:
     given = _text(arguments, "slug")
-    existing = unquote(given)
+    existing = unquote(given).strip("/").rpartition("/")[2]
     if _EXISTING_SLUG.fullmatch(existing) and (mode is Mode.TAKE_OVER or existing == _live_slug(previous)):
         return existing
     if given and not is_slug(given):

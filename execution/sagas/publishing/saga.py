@@ -5,8 +5,8 @@ archive branch are deleted. The pivot publishes the approved content. After it, 
 cache, register monitoring, complete the record, trash the staged draft, and last send the notifications, which cannot
 be recalled. A step is left out if its system is not configured or the proposal does not need it.
 
-New proposals use version 2. Version 1 finishes the commands that started on it. The steps that both versions share tell
-them apart by `PublishParams.exact`.
+New proposals use version 3, which adds edits and drafts. Versions 1 and 2 finish the commands that started on them. The
+shared steps tell them apart by `PublishParams.exact` (from version 2) and `PublishParams.shared` (from version 3).
 """
 
 from __future__ import annotations
@@ -17,8 +17,11 @@ from typing import Final
 
 from execution.catalog import Intent
 from execution.core.definition import SagaDefinition
+from execution.core.outcomes import BASE_CHANGED
 from execution.ports import Ports
 from execution.sagas.follow_ups import FINISH_BY_HAND, TAKE_AWAY_BY_HAND
+from execution.sagas.publishing._draft_revision import draft_revision
+from execution.sagas.publishing._edit_checks import MARKUP_STRIPPED
 from execution.sagas.publishing.cache_purge import PURGE_STEPS
 from execution.sagas.publishing.featured_image import UPLOAD_FEATURED_IMAGE
 from execution.sagas.publishing.gates import HUMAN_APPROVAL, VALIDATE_PUBLICATION
@@ -86,17 +89,42 @@ SEO_ARTICLE_PUBLISH_V2: Final[SagaDefinition[Ports]] = replace(
     ),
 )
 
+SEO_ARTICLE_PUBLISH_V3: Final[SagaDefinition[Ports]] = replace(
+    SEO_ARTICLE_PUBLISH_V1,
+    version=3,
+    parts=(
+        FIND_EXISTING_POST,
+        CHECK_TERMS,
+        ARCHIVE_CONTENT_VERSION,
+        OPEN_ARCHIVE_PULL_REQUEST,
+        UPLOAD_FEATURED_IMAGE,
+        *INLINE_IMAGE_STEPS,
+        CREATE_WORDPRESS_DRAFT,
+        STAGE_PUBLICATION_RECORD,
+        replace(VALIDATE_PUBLICATION, ends=frozenset({"slug_taken", BASE_CHANGED, MARKUP_STRIPPED})),
+        replace(HUMAN_APPROVAL, revision=draft_revision),
+        PUBLISH_WORDPRESS_POST,
+        *TAG_STEPS,
+        *PURGE_STEPS,
+        REGISTER_MONITORING,
+        RECORD_PUBLICATION,
+        TRASH_STAGED_DRAFT,
+        SEND_NOTIFICATION,
+        SEND_WEBHOOK,
+    ),
+)
+
 
 def intent(settings: PublishSettings) -> Intent:
     """Return the `propose_publish` intent for this configuration."""
-    older, current = (
+    *older, current = (
         replace(
             definition,
             deadline_s=settings.deadline_s,
             approval_ttl_s=settings.approval_ttl_s,
             max_lateness_s=settings.max_lateness_s,
         )
-        for definition in (SEO_ARTICLE_PUBLISH_V1, SEO_ARTICLE_PUBLISH_V2)
+        for definition in (SEO_ARTICLE_PUBLISH_V1, SEO_ARTICLE_PUBLISH_V2, SEO_ARTICLE_PUBLISH_V3)
     )
     return Intent(
         name=current.intent,
@@ -107,7 +135,7 @@ def intent(settings: PublishSettings) -> Intent:
         revised_by="version",
         stored=("featured_image",),
         definition=current,
-        older=(older,),
+        older=tuple(older),
         plan=partial(plan, settings),
         policy=partial(policy, settings),
         least=partial(least, settings),

@@ -9,14 +9,17 @@ from __future__ import annotations
 
 from dataclasses import replace
 from typing import Final
+from urllib.parse import unquote, urlsplit
 
 from execution.core.command import Context
 from execution.core.definition import CheckGate, Finding
-from execution.core.outcomes import CannotTell, Present, Receipt, needed
+from execution.core.outcomes import BASE_CHANGED, CannotTell, Present, Receipt, needed
 from execution.ports import Ports, WordPress
+from execution.sagas.publishing._visibility import NOT_A_DRAFT
+from execution.sagas.publishing.params import FIND_POST as FIND_POST
 from execution.sagas.publishing.params import Mode, PublishParams
+from execution.sagas.publishing.take_over import has_path
 
-FIND_POST: Final = "FIND_EXISTING_POST"
 PUBLISH: Final = "PUBLISH_WORDPRESS_POST"
 NEW_POST: Final = frozenset({Mode.FIRST, Mode.RECREATE})
 """The modes in which the draft itself becomes the public post."""
@@ -31,7 +34,7 @@ def site_of(ports: Ports, context: Context) -> WordPress:
 def resolved(context: Context) -> PublishParams:
     """Return the parameters with the mode and post that the gate found. Take the proposal hash from the frozen ones."""
     params, found = PublishParams.of(context.params), context.receipts.get(FIND_POST)
-    if found is None:
+    if found is None or found.data.get("planned"):
         return params
     if found.data.get("status") == "gone":
         return replace(params, mode=Mode.RECREATE, post_id=None, base_version=None)
@@ -66,6 +69,8 @@ async def _find(ports: Ports, context: Context) -> Receipt | tuple[Finding, ...]
     stale_s = site.bounds.stale_s
     if deleted and stale_s and context.attempt_number == 1:  # a lagging replica does not have a new post yet
         return CannotTell(code="gone", retry_after_s=stale_s)
+    if deleted and params.edit is not None:
+        return (Finding(code=BASE_CHANGED, where="base_version", detail="The post was deleted in WordPress."),)
     if deleted:
         other = await _find_by_slug(site, params) if params.take_over else ()
         return Receipt(resource_id=params.post_id, data={"status": "gone"}) if isinstance(other, tuple) else other
@@ -75,7 +80,34 @@ async def _find(ports: Ports, context: Context) -> Receipt | tuple[Finding, ...]
             f"To change it, propose version {params.version + 1}."
         )
         return (Finding(code="still_published", where="repeat_of", detail=detail),)
-    return ()
+    return await _schedule_of(site, params.post_id) if params.shared else ()
+
+
+async def _schedule_of(site: WordPress, post_id: str) -> Receipt | tuple[Finding, ...] | CannotTell:
+    """Record a future date of the planned post, because it decides what the pivot sends."""
+    seen = await site.read(post_id=post_id)
+    if isinstance(seen, Present) and "scheduled_at" in seen.receipt.data:
+        return replace(seen.receipt, data={**seen.receipt.data, "planned": True})
+    return seen if isinstance(seen, CannotTell) else ()
+
+
+async def _choose(site: WordPress, params: PublishParams, first: Receipt) -> Receipt | tuple[Finding, ...] | CannotTell:
+    """Select among the pages that share a slug. A slug without a path means the top-level page, if there is one."""
+    every = await site.with_slug(slug=params.slug) if "/" in params.path or "parent" in first.data else (first,)
+    if isinstance(every, CannotTell):
+        return every
+    matching = [each for each in every if has_path(each.reference, params.path)]
+    if len(matching) != 1:
+        paths = ", ".join(sorted(f'"{unquote(urlsplit(each.reference).path).strip("/")}"' for each in every)[:10])
+        detail = f'The slug "{params.slug}" is used at these paths: {paths}. Set slug to the full path of one.'
+        return (Finding(code="ambiguous_slug", where="slug", detail=detail),)
+    (chosen,) = matching
+    if params.status == "draft" and chosen.data.get("status") not in ("draft", "pending"):
+        return (Finding(code="not_a_draft", where="status", detail=NOT_A_DRAFT),)
+    if chosen.data.get("status") == "future" and not params.status and params.notify:
+        detail = 'The post is scheduled. Remove notify, or set status "publish" to publish it now.'
+        return (Finding(code="post_scheduled", where="notify", detail=detail),)
+    return chosen
 
 
 async def _find_by_slug(site: WordPress, params: PublishParams) -> Receipt | tuple[Finding, ...] | CannotTell:
@@ -83,7 +115,7 @@ async def _find_by_slug(site: WordPress, params: PublishParams) -> Receipt | tup
     if isinstance(holder, CannotTell):
         return holder
     if isinstance(holder, Present):
-        return holder.receipt
+        return await _choose(site, params, holder.receipt) if params.shared else holder.receipt
     detail = (
         f'No {params.post_type} on site "{params.site}" has the slug "{params.slug}". Correct slug or post_type, '
         f"or leave out take_over to publish a new {params.post_type}."
@@ -96,6 +128,16 @@ FIND_EXISTING_POST: Final[CheckGate[Ports]] = CheckGate(
     check=_find,
     reads=PUBLISH,
     when=lambda params: params["mode"] != Mode.FIRST or params.get("post_type") == "page",
-    ends=frozenset({"cannot_edit_pages", "nothing_to_take_over", "still_published"}),
+    ends=frozenset(
+        {
+            "cannot_edit_pages",
+            "nothing_to_take_over",
+            "still_published",
+            "ambiguous_slug",
+            "not_a_draft",
+            "post_scheduled",
+            BASE_CHANGED,
+        }
+    ),
     summary="find the post or page that this version replaces, if any",
 )

@@ -133,7 +133,8 @@ def _ensure_step(number: int) -> Step[Ports]:
 
 
 async def _with_all_tags(ports: Ports, context: Context) -> Article:
-    return replace(await article_of(ports, context), tags=tuple(context.params["tags"]), pending_tags=())
+    tags = context.revision.get("tags", context.params["tags"])
+    return replace(await article_of(ports, context), tags=tuple(tags), pending_tags=())
 
 
 async def _find_post(ports: Ports, context: Context) -> Sighting:

@@ -7,12 +7,14 @@ publication, and in every audit, the public page is fetched and compared again. 
     verified      the URL serves this post, with nothing missing but the losses that the approver saw
     cached        the site serves the right page, but a cache still serves an older copy
     unreachable   the page could not be fetched, so nothing is claimed about it
+    protected     the page asks for a password, so its text was not compared
     differs       readers get something else, which opens a review
 """
 
 from __future__ import annotations
 
 import hashlib
+import json
 from dataclasses import dataclass, replace
 from html import escape, unescape
 from typing import Final
@@ -20,8 +22,9 @@ from typing import Final
 from execution.core.command import Context
 from execution.core.outcomes import CannotTell, Present, Receipt, Sighting, Unprepared
 from execution.ports import Article, Ports
+from execution.ports._post_fields import SETTINGS, TEXTS, VISIBILITY, stamp
 from execution.ports.wordpress import PublicPage, Rendering
-from execution.sagas.publishing.params import DRAFT, PublishParams, article_of, artifact_ref
+from execution.sagas.publishing.params import DRAFT, PublishParams, article_of, artifact_ref, base_content, site_fields
 from execution.sagas.publishing.purge_urls import live_address
 from execution.sagas.publishing.target import PUBLISH, site_of
 from execution.text.comparison import compare, leftovers, same_text, shows_text
@@ -39,14 +42,15 @@ _CAUSES: Final = {
 }
 
 
-def rendering_changes(article: Article, rendering: Rendering) -> tuple[list[str], list[str]]:
-    """Return what the site's rendering loses and what it adds, as sentences."""
-    found = compare(article.content, rendering.content)
+def rendering_changes(article: Article, rendering: Rendering, base: str = "") -> tuple[list[str], list[str]]:
+    """Return what the site's rendering loses and what it adds, as sentences, except where it does so to `base` too."""
+    known = {difference.message for difference in compare(base, rendering.content)} if base else set()
+    found = [each for each in compare(article.content, rendering.content) if each.message not in known]
     losses = [difference.message for difference in found if difference.lost]
     title, excerpt = unescape(article.title), unescape(article.excerpt)
-    if not same_text(title, rendering.title):
+    if article.writes("title") and not same_text(title, rendering.title):
         losses.append(f'The site does not show the title "{title}" as written.')
-    if excerpt.strip() and not shows_text(excerpt, rendering.excerpt):
+    if article.writes("excerpt") and excerpt.strip() and not shows_text(excerpt, rendering.excerpt):
         losses.append("The site does not show the excerpt as written.")
     return losses, [difference.message for difference in found if not difference.lost]
 
@@ -62,11 +66,21 @@ async def with_rendering(ports: Ports, context: Context, seen: Sighting) -> Sigh
         return seen
     known = context.receipts.get(DRAFT)
     if known is not None and "losses" in known.data:
-        return _noting(seen, losses=str(known.data["losses"]), categories=str(known.data["categories"]))
+        return _noting(
+            seen, **{name: str(known.data[name]) for name in ("losses", "categories", "stamps") if name in known.data}
+        )
     rendering = await site_of(ports, context).rendering(post_id=seen.receipt.resource_id)
     if isinstance(rendering, CannotTell):
         return rendering
     losses = _losses_digest(await article_of(ports, context), rendering)
+    if context.params.get("keep_draft_edits"):
+        values = await site_of(ports, context).field_values(post_id=seen.receipt.resource_id)
+        if isinstance(values, CannotTell):
+            return values
+        # A draft's date moves with every save, unless it was set.
+        names = {*TEXTS, *VISIBILITY, *SETTINGS, "categories", "tags"} - {"date_gmt"} | set(site_fields(context))
+        if seen.complete and values["raw_hash"] == seen.receipt.data.get("raw_hash"):
+            seen = _noting(seen, stamps=json.dumps({name: stamp(name, values.get(name)) for name in sorted(names)}))
     return _noting(seen, losses=losses, categories=",".join(map(str, rendering.categories)))
 
 
@@ -77,6 +91,7 @@ class _Expected:
     title, description: plain text; empty if the page need not show it. previous: the content of the replaced version.
     header: the title and excerpt as HTML. They may repeat text that was removed from the content.
     accepted: the site's rendering, if it loses exactly what the approver saw it lose.
+    base: the content before an edit. What the page does not show of that is not the edit's fault.
     """
 
     post_id: str
@@ -86,6 +101,7 @@ class _Expected:
     previous: str
     header: str
     accepted: Rendering | None
+    base: str = ""
 
     def problems(self, page: PublicPage) -> list[str]:
         if page.post_id not in ("", self.post_id):
@@ -93,6 +109,9 @@ class _Expected:
         if not page.html.strip():
             return ["It is blank. Check the site's theme and its PHP error log."]
         found = _missing(self.content, page)
+        if found and self.base:
+            known = _missing(self.base, page)
+            found = [message for message in found if message not in known]
         if found and self.accepted is not None:
             found = _missing(self.accepted.content, page)
         if self.title and not _has_title(page, self.title):
@@ -123,6 +142,10 @@ async def with_public_page(ports: Ports, context: Context, seen: Sighting) -> Si
     """Check the public page of a post that is stored as approved, and add the result to its receipt."""
     if not isinstance(seen, Present) or not seen.complete or not context.params.get("verify_page"):
         return seen
+    if seen.receipt.data.get("status") == "future":
+        return seen
+    if seen.receipt.data.get("protected"):
+        return _noting(seen, page="protected")
     expected = await _expected(ports, context, seen)
     if isinstance(expected, CannotTell):
         return expected
@@ -147,19 +170,21 @@ async def with_public_page(ports: Ports, context: Context, seen: Sighting) -> Si
 async def _expected(ports: Ports, context: Context, seen: Present) -> _Expected | CannotTell:
     params, article = PublishParams.of(context.params), await article_of(ports, context)
     draft, accepted = context.receipts.get(DRAFT), None
-    if draft is not None and draft.data.get("losses"):
+    if draft is not None and (draft.data.get("losses") or context.revision):
         rendering = await site_of(ports, context).rendering(post_id=seen.receipt.resource_id)
         if isinstance(rendering, CannotTell):
             return rendering
-        accepted = rendering if _losses_digest(article, rendering) == draft.data["losses"] else None
+        accepted = rendering if context.revision or _losses_digest(article, rendering) == draft.data["losses"] else None
+    title = unescape(article.title) if context.revision else params.title
     # Themes often hide the title of a page, such as the front page.
-    titled = params.post_type == "post" and (accepted is None or same_text(params.title, accepted.title))
+    titled = params.post_type == "post" and (accepted is None or same_text(title, accepted.title))
     return _Expected(
         post_id=seen.receipt.resource_id,
-        title=params.title if titled else "",
-        content=article.content,
-        description="" if "meta_description" in seen.difference else params.meta_description.strip(),
-        previous=await _previous_content(ports, params),
+        title=title if titled and article.writes("title") else "",
+        content=article.content if article.writes("content") else "",
+        base=await base_content(ports, params),
+        description="" if "meta_description" in seen.difference else article.meta_description.strip(),
+        previous=await _previous_content(ports, params) if article.writes("content") else "",
         header=f"<h1>{article.title}</h1><p>{article.excerpt}</p>",
         accepted=accepted,
     )

@@ -8,13 +8,14 @@ sends every approved byte, not just a status, so an edit made in between cannot 
 from __future__ import annotations
 
 from collections.abc import Mapping
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from html import unescape
 from typing import Final
 
 from execution.core.command import Context
 from execution.core.definition import Action, LookupContract, OnRefused, Step, ThreeWay
 from execution.core.outcomes import (
+    BASE_CHANGED,
     Absent,
     CannotTell,
     FailureClass,
@@ -71,6 +72,14 @@ def publication_of(context: Context) -> Receipt:
 def draft_marker(context: Context) -> str:
     """The marker that our draft carries."""
     return step_marker(context, SYSTEM, DRAFT_OPERATION)
+
+
+def revised_draft(context: Context) -> Receipt:
+    """Return the draft's receipt as of the latest approval request, which may include an editor's changes."""
+    draft, revision = draft_of(context), context.revision
+    if not revision:
+        return draft
+    return replace(draft, version=revision["version"], data={**draft.data, "raw_hash": revision["raw_hash"]})
 
 
 async def look_at_draft(ports: Ports, context: Context, marker_: str, known_id: str | None) -> Sighting:
@@ -181,14 +190,19 @@ async def _verify_draft(ports: Ports, context: Context, receipt: Receipt) -> Sig
     return await with_rendering(ports, context, seen)
 
 
+def _disposable_draft(context: Context) -> Receipt:
+    """An editor's changes may be trashed only after they were published."""
+    return revised_draft(context) if PUBLISH in context.receipts else draft_of(context)
+
+
 async def _trash(ports: Ports, context: Context) -> Prepared:
-    draft = draft_of(context)
+    draft = _disposable_draft(context)
     expected = context.expected_version or draft.version
     return site_of(ports, context).trash(post_id=draft.resource_id, expected_version=expected)
 
 
 async def _find_trashed(ports: Ports, context: Context) -> Sighting:
-    draft = draft_of(context)
+    draft = _disposable_draft(context)
     expected = context.expected_version or draft.version
     seen = await site_of(ports, context).observe_trashed(post_id=draft.resource_id, expected_version=expected)
     return once_told(seen, context, TRASH_DRAFT, TRASH_STAGED)
@@ -212,7 +226,7 @@ class Target:
 def target_of(context: Context, params: PublishParams) -> Target:
     """Return the draft itself for a new post, otherwise the existing post. A ruling may change the expected version."""
     if params.mode in NEW_POST:
-        draft = draft_of(context)
+        draft = revised_draft(context)
         return Target(post_id=draft.resource_id, expected_version=rebased_version(context) or draft.version)
     expected = rebased_version(context) or params.base_version
     if params.post_id is None or not expected:
@@ -224,7 +238,7 @@ async def staged_drift(ports: Ports, context: Context) -> str | CannotTell | Non
     """Return how an update's preview draft has changed, or None. A new post's draft is checked by the pivot itself."""
     if resolved(context).mode in NEW_POST:
         return None
-    draft = draft_of(context)
+    draft = revised_draft(context)
     seen = await look_at_draft(ports, context, draft_marker(context), draft.resource_id)
     if isinstance(seen, CannotTell):
         return seen
@@ -257,6 +271,11 @@ async def _publish_again(ports: Ports, context: Context) -> Prepared:
 async def _find_publication(ports: Ports, context: Context) -> Sighting:
     """Look up the post and, if it is published, its public page."""
     seen = await _find_stored(ports, context)
+    if context.params.get("edit") and PUBLISH not in context.receipts:
+        if isinstance(seen, Foreign):
+            return replace(seen, code=BASE_CHANGED)
+        if isinstance(seen, Present) and not seen.complete and not context.attempt_digests:
+            return Foreign(code=BASE_CHANGED, receipt=seen.receipt, difference=seen.difference)
     if isinstance(seen, Absent) and resolved(context).mode is Mode.RECREATE and not context.unproven:
         deleted = await is_deleted(ports, context)
         if deleted is not True:  # restored from the trash: publishing would make a second post
@@ -269,7 +288,7 @@ async def _find_stored(ports: Ports, context: Context) -> Sighting:
     params = resolved(context)
     if params.post_id is None and (DRAFT not in context.receipts or params.mode is Mode.TAKE_OVER):
         return await _find_by_address(ports, context)
-    target, draft = target_of(context, params), context.receipts.get(DRAFT)
+    target, draft = target_of(context, params), revised_draft(context) if DRAFT in context.receipts else None
     baseline = draft.data.get("raw_hash") if draft is not None else None
     expected = target.expected_version
     if draft is not None and params.mode in NEW_POST and not rebased_version(context):

@@ -10,7 +10,7 @@ from __future__ import annotations
 import hashlib
 from collections.abc import Mapping
 from dataclasses import asdict, dataclass, replace
-from typing import Final
+from typing import Any, Final
 
 from execution.core.outcomes import (
     Absent,
@@ -28,6 +28,7 @@ from execution.core.outcomes import (
 from execution.core.quiescence import Bounds
 from execution.core.request import Prepared
 from execution.ports import Article
+from execution.ports._post_fields import TEXTS, changed_fields
 from execution.ports.wordpress import PublicPage, Rendering
 from execution.simulation.fakes.history import Past
 from execution.simulation.fakes.terms import Taxonomies
@@ -54,6 +55,13 @@ class Post:
     whole: bool = True
     image: str = ""
     tags: tuple[str, ...] = ()
+    fields: tuple[tuple[str, Any], ...] = ()
+
+    @property
+    def values(self) -> dict[str, Any]:
+        """The fields by the names in `execution.ports._post_fields`."""
+        own = {name: getattr(self, name) for name in (*TEXTS, "status", "slug", "tags")}
+        return {"protected": False, "date_gmt": "", "featured_media": int(self.image or 0), **own, **dict(self.fields)}
 
     @property
     def raw_hash(self) -> str:
@@ -159,17 +167,18 @@ class Site:
             post = posts.get(int(post_id))
             if post is None or post.status == "trash":
                 return Foreign(code="gone", receipt=None if post is None else post.receipt())
-            approved = {raw_hash(article.title, article.content, article.excerpt), baseline_hash}
-            if post.status == "publish" and post.raw_hash in approved:
+            wanted = _applied(post, article)
+            approved = {raw_hash(wanted.title, wanted.content, wanted.excerpt), baseline_hash}
+            if post.status == article.status and post.raw_hash in approved:
                 lacking = (*(() if post.slug == article.slug else ("slug",)), *_lacking(post, article))
-                if not lacking or post.version != expected_version:
+                if not lacking or _changed(post, expected_version, article):
                     return Present(
                         receipt=post.receipt(),
                         complete=not lacking,
                         mendable=not post.whole,
                         difference=(*self._differing(post, article), *lacking),
                     )
-            if post.version != expected_version:
+            if _changed(post, expected_version, article):
                 return Foreign(code="changed", receipt=post.receipt(), difference=self._differing(post, article))
             holder = _holder(posts, article.slug, but=post.post_id)
             if holder is not None:
@@ -222,6 +231,15 @@ class Site:
     async def texts(self, *, post_id: str) -> Mapping[str, str] | CannotTell:
         post = self.posts.get(int(post_id))
         return {} if post is None else {"title": post.title, "content": post.content, "excerpt": post.excerpt}
+
+    async def field_values(self, *, post_id: str) -> Mapping[str, Any] | CannotTell:
+        post = self.posts.get(int(post_id))
+        if post is None:
+            return CannotTell(code="gone")
+        return {**post.values, "url": post.receipt().reference, "version": post.version, "raw_hash": post.raw_hash}
+
+    async def with_slug(self, *, slug: str) -> tuple[Receipt, ...] | CannotTell:
+        return tuple(post.receipt() for post in self.posts.values() if post.slug == slug and post.status != "trash")
 
     async def find_public(self, *, slug: str) -> Sighting:
         def look(at_s: float) -> Sighting:
@@ -316,6 +334,7 @@ class Site:
             title=article.title,
             content=self._stored(article),
             excerpt=article.excerpt,
+            fields=tuple(article.fields.items()),
             key=marker if self.plugin else "",
             whole=not request.half,
             tags=() if request.half else article.tags,
@@ -329,11 +348,13 @@ class Site:
         post = self.posts.get(number)
         if post is None:
             return Refused(failure=FailureClass.CONFLICT, code="gone")
-        if self.plugin and post.version != expected_version:
+        if self.plugin and _changed(post, expected_version, article):
             return Refused(failure=FailureClass.CONFLICT, code="changed")
+        article = _applied(post, article)
         new = replace(
             post,
-            status="publish",
+            status=article.status,
+            fields=tuple({**dict(post.fields), **article.fields}.items()),
             slug=self._unique(article.slug, number),
             title=article.title,
             content=self._stored(article),
@@ -410,13 +431,26 @@ class Site:
         return tuple(name for name, value in stored if value != getattr(article, name))
 
 
+def _applied(post: Post, article: Article) -> Article:
+    """Return the article with the post's values in the fields that it does not write."""
+    kept = {name: getattr(post, name) for name in (*TEXTS, "slug", "status", "tags")} | {"featured_media": post.image}
+    return replace(article, **{name: value for name, value in kept.items() if not article.writes(name)})
+
+
+def _changed(post: Post, expected_version: str, article: Article) -> bool:
+    if article.only is None:
+        return post.version != expected_version
+    return bool(changed_fields(post.values, article.expected))
+
+
 def _image(request: Request, post: Post, article: Article) -> str:
     """Return the post's image after that request."""
     return post.image if request.half or not (article.featured_media or article.exact) else article.featured_media
 
 
 def _lacking(post: Post, article: Article) -> tuple[str, ...]:
-    return () if post.whole and set(article.tags) <= set(post.tags) else ("tags",)
+    others = tuple(name for name, value in article.fields.items() if post.values.get(name) != value)
+    return others if post.whole and set(article.tags) <= set(post.tags) else ("tags", *others)
 
 
 def _trashed(post: Post) -> Post:

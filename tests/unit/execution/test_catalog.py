@@ -7,32 +7,32 @@ import pytest
 from execution.catalog import Catalog
 from execution.core.definition import UnsafeDefinition
 from execution.sagas.publishing.params import PublishParams
-from execution.sagas.publishing.saga import SEO_ARTICLE_PUBLISH_V2, intent
+from execution.sagas.publishing.saga import SEO_ARTICLE_PUBLISH_V3, intent
 from execution.simulation.next_release import changed, next_release
 from tests.unit.execution.sagas.world import SETTINGS, planned
 
-NAME = SEO_ARTICLE_PUBLISH_V2.name
+NAME = SEO_ARTICLE_PUBLISH_V3.name
 
 
 def test_a_release_offers_the_newest_version_and_can_finish_the_one_before() -> None:
     catalog = next_release(intent(SETTINGS))
-    assert catalog.known == {(NAME, 2), (NAME, 3)}
-    assert catalog.intents["propose_publish"].definition.version == 3
-    old = catalog.definition(NAME, 2)
-    assert old.parts == SEO_ARTICLE_PUBLISH_V2.parts
+    assert catalog.known == {(NAME, 3), (NAME, 4)}
+    assert catalog.intents["propose_publish"].definition.version == 4
+    old = catalog.definition(NAME, 3)
+    assert old.parts == SEO_ARTICLE_PUBLISH_V3.parts
 
 
 def test_a_definition_that_changed_without_a_version_of_its_own_is_refused() -> None:
     today = intent(SETTINGS)
-    careless = replace(changed(today.definition), version=2)
+    careless = replace(changed(today.definition), version=3)
     with pytest.raises(UnsafeDefinition, match="version of its own"):
         Catalog([replace(today, definition=careless, older=(today.definition,))])
 
 
 def test_a_command_of_another_release_is_known_for_what_it_is_and_not_gone_on_with() -> None:
     catalog = Catalog([intent(SETTINGS)])
-    assert catalog.find(NAME, 3) is None
-    assert (catalog.like(NAME, 3), catalog.like(NAME, 2)) == (catalog.find(NAME, 2),) * 2
+    assert catalog.find(NAME, 4) is None
+    assert (catalog.like(NAME, 4), catalog.like(NAME, 3)) == (catalog.find(NAME, 3),) * 2
     assert catalog.like("ANOTHER", 1) is None
 
 

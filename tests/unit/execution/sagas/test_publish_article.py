@@ -37,6 +37,7 @@ from tests.unit.execution.sagas.world import (
 
 ARTICLE = Article(
     exact=True,
+    ignore_time=True,
     title="How to brew",
     content=(
         '<!-- wp:heading {"level":1} -->\n<h1 id="hello">Hello</h1>\n<!-- /wp:heading -->\n\n'

@@ -1,0 +1,54 @@
+"""Write and verify only the fields that an article names. No I/O."""
+
+from __future__ import annotations
+
+from collections.abc import Mapping
+from dataclasses import replace
+from typing import Any
+
+from adapters.wordpress import responses
+from adapters.wordpress.posts import KEY, Post, article_hash
+from execution.core.outcomes import Absent, Foreign, Sighting
+from execution.ports import Article
+from execution.ports._post_fields import META, TEXTS, changed_fields, stamp
+
+
+def request_body(fields: Mapping[str, Any], article: Article, *, always: tuple[str, ...] = ()) -> dict[str, object]:
+    """Drop the fields that the article leaves alone, except those in `always`, and add its further fields."""
+    body = {name: value for name, value in fields.items() if name in always or article.writes(name)}
+    described = article.writes("meta_description")
+    meta = {key: value for key, value in fields.get("meta", {}).items() if described or key == KEY}
+    for name, value in article.fields.items():
+        (meta if name.startswith(META) else body)[name.removeprefix(META)] = value
+    return body | {"meta": meta} if meta else body
+
+
+def unmet_fields(post: Post, article: Article, missing: list[str]) -> tuple[str, ...]:
+    """Reduce `missing` to the fields that the article writes, and add those of its further fields that differ."""
+    named = [name for name in missing if article.writes(_site_name(name)) and name not in article.fields]
+    return (*named, *changed_fields(post.values, {name: stamp(name, value) for name, value in article.fields.items()}))
+
+
+def has_status(post: Post, article: Article) -> bool:
+    """Return whether the post has the article's status. WordPress publishes a scheduled post by itself."""
+    return post.status == article.status or (article.status, post.status) == ("future", "publish")
+
+
+def observe_edit(post: Post, article: Article, missing: tuple[str, ...], baseline_hash: str, version: str) -> Sighting:
+    """Compare a post with an edit. Fields that the edit neither writes nor depends on are ignored."""
+    changed = changed_fields(post.values, article.expected)
+    unwritten = {name: getattr(article, name) for name in TEXTS if not article.writes(name)}
+    if has_status(post, article) and replace(post, **unwritten).raw_hash in (article_hash(article), baseline_hash):
+        overwritten = set(changed) & set(map(_site_name, missing))
+        if post.kept_beside(version):
+            overwritten.discard("tags")  # the pivot wrote them, and the new ones are still to be attached
+        seen = responses.live(post, article, missing, mendable=bool(missing) and not overwritten)
+        if seen.complete or (set(changed) - overwritten) & {*(article.only or ()), *article.fields}:
+            return seen
+    if changed:
+        return Foreign(code="changed", receipt=post.receipt(), difference=changed)
+    return Absent(receipt=post.receipt())
+
+
+def _site_name(name: str) -> str:
+    return "featured_media" if name == "featured_image" else name

@@ -1,0 +1,58 @@
+"""Ask for approval again when a person has changed the object that a request was prepared from."""
+
+from __future__ import annotations
+
+from collections.abc import Mapping
+from dataclasses import replace
+from typing import Any, Final
+
+from execution.core.apply import gate_of, void_approvals
+from execution.core.command import Context, Saga
+from execution.core.definition import ApprovalGate
+from execution.core.next_action import Next
+from execution.core.outcomes import CannotTell
+from execution.core.transitions import Trigger
+from execution.core.unit_of_work import UnitOfWork
+from execution.engine.leased_saga import LeasedSaga
+from execution.engine.performer import Performer
+from execution.ports import Ports
+
+REVISED: Final = "draft_edited"
+"""The reason recorded when an approval is voided."""
+
+
+async def read_revision(
+    performer: Performer, saga: Saga, gate: ApprovalGate[Ports], context: Context
+) -> dict[str, Any] | CannotTell:
+    """Return the current revision. It is fixed after the first attempt, whose own write would look like a change."""
+    if gate.revision is None or saga.attempts_of(context.command_id):
+        return dict(context.revision)
+    return await performer.subject(replace(gate, subject=gate.revision), context)
+
+
+def is_revised(found: Mapping[str, Any] | CannotTell, context: Context) -> bool:
+    """Return whether a revision differs from the one in the latest approval request."""
+    if isinstance(found, CannotTell):
+        return False
+    return {name: value for name, value in found.items() if name != "attached"} != context.revision
+
+
+async def void_if_revised(drive: LeasedSaga, command_id: str) -> Next | None:
+    """Before a guarded step is sent, void an outdated approval. Return None if the step can go ahead.
+
+    If the read fails, the step's own lookup still prevents an overwrite.
+    """
+    gate = gate_of(drive.definition, drive.saga.member(command_id).command_type)
+    if gate is None or gate.revision is None:
+        return None
+    context = drive.context(command_id)
+    found = await drive.with_heartbeat(read_revision(drive.env.performer, drive.saga, gate, context))
+    if not is_revised(found, context):
+        return None
+
+    def change(draft: UnitOfWork) -> None:
+        void_approvals(draft, REVISED)
+        draft.move(command_id, Trigger.FENCE_REFUSED, {"reason": REVISED, "scopes": []})
+        draft.set(command_id, claim_count=draft.row(command_id).claim_count - 1)
+
+    return await drive.commit(change)

@@ -1,0 +1,77 @@
+"""Keep the changes that an editor makes to the draft of a waiting proposal.
+
+The changes are recorded as the `revision` of a new approval request, and `article_of` applies them to the frozen
+article. The approver therefore sees and signs the editor's version, and an approval given before the change is void.
+"""
+
+from __future__ import annotations
+
+import hashlib
+import json
+from collections.abc import Mapping
+from html import unescape
+from typing import Any, Final
+
+from execution.core.command import Context
+from execution.core.outcomes import CannotTell
+from execution.ports import Ports
+from execution.ports._post_fields import changed_fields
+from execution.sagas.publishing.params import DRAFT, artifact_ref, new_tags, status_of
+from execution.sagas.publishing.target import NEW_POST, rebased_version, resolved, site_of
+
+_NOT_COPIED: Final = frozenset({"status", "protected", "slug", "content", "tags"})
+"""The status and slug stay as proposed. The content is stored by hash, and tags by name."""
+
+
+async def draft_revision(ports: Ports, context: Context) -> Mapping[str, Any] | CannotTell:
+    """Return how the draft differs from what Remit saved; empty if it does not.
+
+    A draft that was deleted, scheduled or made private keeps its last revision, and the pivot opens a review.
+    """
+    draft, params, site = context.receipts.get(DRAFT), resolved(context), site_of(ports, context)
+    if draft is None or "stamps" not in draft.data or (rebased_version(context) and params.mode in NEW_POST):
+        return context.revision
+    values = await site.field_values(post_id=draft.resource_id)
+    if isinstance(values, CannotTell):
+        return context.revision if values.code == "gone" else values
+    if values["status"] not in ("draft", "pending", status_of(context) if params.mode in NEW_POST else "draft"):
+        return context.revision
+    changed = changed_fields(values, json.loads(str(draft.data["stamps"])))
+    if not changed:
+        return {}
+    post = await site.article(post_id=draft.resource_id)
+    if isinstance(post, CannotTell):
+        return post
+    revision: dict[str, Any] = {
+        "changed": list(changed),
+        "version": values["version"],
+        "raw_hash": values["raw_hash"],
+        "values": {name: values.get(name) for name in changed if name not in _NOT_COPIED},
+    }
+    if "tags" in changed:
+        revision["values"]["tags"] = list(post.tags)
+        revision["tags"] = list(dict.fromkeys((*post.tags, *new_tags(context))))
+    if "categories" in changed:
+        revision["categories"] = list(post.categories)
+    if "content" in changed:
+        revision["content_ref"] = artifact_ref(hashlib.sha256(values["content"].encode()).hexdigest())
+        revision["attached"] = [values["content"]]
+    if values["status"] == "publish":
+        revision["public_at"] = values["url"]
+    return revision
+
+
+def revised_subject(subject: Mapping[str, Any]) -> dict[str, Any]:
+    """Return an approval's subject with the editor's values in place of the proposed ones, for display."""
+    revision = subject.get("revision") or {}
+    values = dict(revision.get("values", {}))
+    shown = {name: revision[name] for name in ("content_ref", "categories", "tags") if name in revision}
+    shown |= {name: unescape(values.pop(name)) for name in ("title", "excerpt") if name in values}
+    if "meta_description" in values:
+        shown["meta_description"] = values.pop("meta_description")
+    if "featured_media" in values:
+        media_id = values.pop("featured_media")
+        shown |= {"featured_image": f"media library item {media_id}" if media_id else None, "image": None}
+    if others := {name: value for name, value in values.items() if name not in shown}:
+        shown["fields"] = {**subject.get("fields", {}), **others}
+    return {**subject, **shown}

@@ -1,0 +1,56 @@
+"""Validation of an edit. It is judged by what it changes, not by what the post already contained."""
+
+from __future__ import annotations
+
+from dataclasses import replace
+from typing import Final
+
+from execution.core.command import Context
+from execution.core.definition import Finding
+from execution.core.outcomes import BASE_CHANGED, CannotTell
+from execution.ports import Ports
+from execution.ports._post_fields import changed_fields
+from execution.sagas.publishing.checks import findings
+from execution.sagas.publishing.params import PublishParams, article_of, base_content
+from execution.sagas.publishing.wordpress import draft_of, site_of
+from execution.text._replacements import keeps
+from execution.text.lint import lint
+
+MARKUP_STRIPPED: Final = "markup_stripped"
+
+
+def introduced(found: list[Finding], params: PublishParams, base: str) -> list[Finding]:
+    """Return the findings that the edit causes. A content warning lists all its examples, so only its kind counts."""
+    before = findings(replace(params, title=params.base["title"], sources=(), structured_data=None, require=()), base)
+    insecure = [each for each in findings(replace(params, sources=()), base) if each.code == "link_not_https"]
+    kinds = {notice.code for notice in lint(base, params.content_format) if notice.blocking}
+    written = {name.replace("featured_media", "featured_image") for name in params.named}
+    return [
+        each
+        for each in found
+        if each not in (*before, *insecure)
+        and each.code not in kinds
+        and (each.code != "required_field_missing" or each.where in written)
+    ]
+
+
+async def check_base(ports: Ports, context: Context, params: PublishParams) -> tuple[Finding, ...] | CannotTell:
+    """Check that the edit still applies, and that saving the post would not damage the rest of it.
+
+    WordPress filters all three texts on every save, even those that a request omits. The staged draft shows the result.
+    """
+    if params.edit is None:
+        return ()
+    site, article = site_of(ports, context), await article_of(ports, context)
+    live = await site.field_values(post_id=params.post_id or "")
+    if isinstance(live, CannotTell):
+        return live
+    if changed_fields(live, article.expected):
+        return (Finding(code=BASE_CHANGED, where="base_version"),)
+    stored = await site.texts(post_id=draft_of(context).resource_id)
+    if isinstance(stored, CannotTell) or not stored:
+        return stored if isinstance(stored, CannotTell) else ()
+    lost = [name for name in ("title", "excerpt") if name not in params.named and stored[name] != params.edit[name]]
+    if not keeps(await base_content(ports, params), params.edit["kept"], stored["content"]):
+        lost.append("content")
+    return tuple(Finding(code=MARKUP_STRIPPED, where=name) for name in lost)
