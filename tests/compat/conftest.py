@@ -1,4 +1,4 @@
-"""Provides the source of the last release, so that tests compare with what it really does."""
+"""Provides the source of each release, so that tests compare with what it really does."""
 
 import subprocess
 
@@ -7,15 +7,18 @@ import pytest
 from tests.conftest import unavailable
 from tests.repo.tree import ROOT
 
-RELEASE = "becd991"
 PACKAGES = ("server", "capabilities", "execution", "adapters")
+RELEASES = {"becd991": PACKAGES, "f4ef66b": (*PACKAGES, "remit")}
 
 
-@pytest.fixture(scope="session")
-def release(tmp_path_factory):
-    archive = subprocess.run(["git", "archive", RELEASE, *PACKAGES], cwd=ROOT, capture_output=True)
+@pytest.fixture(scope="session", params=RELEASES)
+def release(request, tmp_path_factory):
+    """A folder with a release's packages, named after its commit."""
+    commit = request.param
+    archive = subprocess.run(["git", "archive", commit, *RELEASES[commit]], cwd=ROOT, capture_output=True)
     if archive.returncode:
-        unavailable(f"commit {RELEASE} is not in this clone; run `git fetch --unshallow`")
-    folder = tmp_path_factory.mktemp("release")
+        unavailable(f"commit {commit} is not in this clone; run `git fetch --unshallow`")
+    folder = tmp_path_factory.mktemp("release") / commit
+    folder.mkdir()
     subprocess.run(["tar", "-x"], input=archive.stdout, cwd=folder, check=True)
     return folder

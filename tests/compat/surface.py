@@ -38,7 +38,7 @@ def parameters(value):
     return {
         one.name: {"position": None if one.kind is one.KEYWORD_ONLY else index, "required": one.default is one.empty}
         for index, one in enumerate(found)
-        if one.kind not in (one.VAR_POSITIONAL, one.VAR_KEYWORD)
+        if one.kind not in (one.VAR_POSITIONAL, one.VAR_KEYWORD) and not one.name.startswith("_")
     }
 
 
@@ -82,7 +82,7 @@ def surface(release):
             fields += [f"{name}.{field.alias or key}" for key, field in cls.model_fields.items()]
     routes = [*values["server.console.pages:PAGES"], *values["server.console.signing:DEEDS"]]
     routes += [value for name, value in values.items() if name.startswith("server.") and name.endswith("PATH")]
-    command = typer.main.get_command(values["server.cli.main:app"])
+    command = typer.main.get_command(importlib.import_module("server.cli.main").app)
     return {"names": names, "codes": codes, "fields": fields, "routes": routes, "flags": [*flags(command, "remit")]}
 
 

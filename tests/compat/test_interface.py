@@ -1,4 +1,4 @@
-"""Programs written for the last release keep working."""
+"""Programs written for an earlier release keep working."""
 
 import importlib
 import json
