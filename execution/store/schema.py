@@ -460,6 +460,14 @@ REFRESH_TOKENS: Final = Table(
     "refresh_tokens", METADATA, Column("decision_id", Text, primary_key=True), _text("sha256")
 )
 
+REFRESH_ROTATIONS: Final = Table(
+    "refresh_rotations",
+    METADATA,
+    Column("old_sha256", Text, primary_key=True),
+    *map(_text, ("new_sha256", "decision_id", "body")),
+    *map(_int, ("uses_spent", "at_ms")),
+)
+
 READS: Final = Table(
     "reads",
     METADATA,

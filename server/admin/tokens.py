@@ -253,11 +253,12 @@ async def issue(
     token_id: str,
     by: str,
     once: Callable[[Connection], bool] = lambda _: True,
+    already_counted: bool = False,
 ) -> tuple[str, Claims]:
     """Sign a token for operator `by` and count it against `decision`, which must come from `believed`.
 
     `once` runs in the counting transaction; if it returns False, AskedTwice is raised. Also raises IssueError,
-    ConfigError, KeyFileError.
+    ConfigError, KeyFileError. With `already_counted`, `token_id` is that of an earlier token, whose uses it shares.
     """
     issuer = issuer_of(at)
     now_ms = await at.store.read(lambda conn: judged_ms(conn, at.clock.now_ms()))
@@ -273,7 +274,7 @@ async def issue(
     def count(conn: Connection) -> bool | None:
         return authority.spend_token(conn, decision.dec, now_ms) if once(conn) else None
 
-    spent = await at.store.transact(count)
+    spent = already_counted or await at.store.transact(count)
     if spent is None:
         raise AskedTwice
     if not spent:

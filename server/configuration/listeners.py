@@ -128,8 +128,12 @@ class ConnectorsSection(Section):
         "https://claude.ai",
         "https://claude.com",
         "https://chatgpt.com",
+        "https://www.cursor.com",
+        "cursor://anysphere.cursor-mcp",
     )
     """Origins that may receive authorization codes. Loopback addresses are always allowed."""
+    refresh_grace_s: int = Field(default=300, ge=0, le=900)
+    """Seconds for which a used refresh token is still accepted, because clients refresh in parallel."""
     uses: int = Field(default=20, ge=1, le=1_000_000)
     """Maximum number of proposals per access token."""
     open: int = Field(default=10, ge=1, le=1_000_000)

@@ -2,6 +2,9 @@
 
 A refresh token is valid only if it has the issuer's HMAC and its hash is the current one in the journal. Neither write
 access to the database nor a copy of the HMAC secret is therefore enough to create one.
+
+Clients refresh in parallel. During a grace period, a used refresh token therefore gets the current refresh token and an
+access token with the current ID, which shares that token's uses. All copies of the client end up on one chain.
 """
 
 from __future__ import annotations
@@ -9,6 +12,7 @@ from __future__ import annotations
 import hmac
 import logging
 from contextlib import suppress
+from dataclasses import replace
 from functools import partial
 from typing import Final
 from urllib.parse import urlencode
@@ -31,7 +35,8 @@ from capabilities.identifiers import is_id
 from capabilities.issuer import DecisionRecord, TokenRequest
 from capabilities.keyfile import read_private_file
 from capabilities.revocation import RevocationKind, RevocationScope, token_scope
-from execution.store import authority, refresh_tokens
+from execution.admin.operations import OperationRefused
+from execution.store import _refresh_rotations, authority, refresh_tokens
 from execution.store.connection import Connection
 from server.admin import connectors, tokens
 from server.admin.connectors import ConsentRequest, Registration, principal_of, sha256
@@ -160,12 +165,15 @@ class Provider(OAuthAuthorizationServerProvider[AuthorizationCode, Refresh, Acce
         body, _, mac = refresh_token.rpartition(".")
         if not hmac.compare_digest(mac.encode(), self._mac("refresh", client.client_id, body).encode()):
             return None
+        return self._refresh_token(client.client_id, body)
+
+    def _refresh_token(self, client_id: str, body: str) -> Refresh:
         decision_id, token_id, issued_s, _ = body.split(".")
         return Refresh(
-            token=refresh_token,
+            token=f"{body}.{self._mac('refresh', client_id, body)}",
             subject=decision_id,
             scopes=[],
-            client_id=client.client_id,
+            client_id=client_id,
             token_id=token_id,
             issued_s=int(issued_s),
         )
@@ -191,33 +199,82 @@ class Provider(OAuthAuthorizationServerProvider[AuthorizationCode, Refresh, Acce
 
     async def revoke_token(self, token: AccessToken | Refresh) -> None:
         """End the client's access and refresh. Its accepted commands continue."""
-        decision_id, now_ms = token.subject or "", self._at.clock.now_ms()
+        await self._disconnect(token.subject or "")
+        log.info("decision %s is closed: the connector disconnected", token.subject)
+
+    async def _disconnect(self, decision_id: str) -> None:
+        now_ms = self._at.clock.now_ms()
 
         def disconnect(conn: Connection) -> None:
             authority.close_decision(conn, decision_id, by="issuer", now_ms=now_ms)
             refresh_tokens.disconnect(conn, decision_id)
 
         await self._at.store.transact(disconnect)
-        log.info("decision %s is closed: the connector disconnected", decision_id)
 
     async def _exchange(self, grant: AuthorizationCode | Refresh) -> OAuthToken:
-        """Spend a code or refresh token. A second use means that it may be stolen, and ends the connection."""
-        at, decision_id, token_id = self._at, grant.subject or "", self._at.ids.new("tok")
-        body = f"{decision_id}.{token_id}.{at.clock.now_ms() // 1000}.{new_secret()}"
-        refresh = f"{body}.{self._mac('refresh', grant.client_id, body)}"
-        old = sha256(grant.token) if isinstance(grant, Refresh) else None
-        rotate = partial(refresh_tokens.rotate, decision_id=decision_id, old_sha256=old, new_sha256=sha256(refresh))
+        """Spend a code or refresh token. Reuse outside the grace period may be theft, and ends the connection."""
         try:
-            decision = await tokens.believed(at, decision_id)
+            decision = await tokens.believed(self._at, grant.subject or "")
             await self._check_not_invalidated(grant, decision)
-            request = self._request(grant.client_id, decision)
-            raw, claims = await tokens.issue(at, decision, request, token_id=token_id, by=decision.who, once=rotate)
+            try:
+                return await self._rotate(grant, decision)
+            except (tokens.AskedTwice, IssueError):  # the first refresh may have spent the rest of the budget
+                if isinstance(grant, Refresh) and (repeated := await self._repeat(grant, decision)):
+                    return repeated
+                raise
         except tokens.AskedTwice:
-            await self._revoke_decision(decision_id, "an authorization code or refresh token was used twice")
+            await self._end_after_reuse(grant.subject or "")
             raise TokenError("invalid_grant", "already_used") from None
         except IssueError as error:
             raise TokenError("invalid_grant", error.code) from None
-        return OAuthToken(access_token=raw, expires_in=claims.exp - claims.iat, refresh_token=refresh)
+
+    async def _rotate(self, grant: AuthorizationCode | Refresh, decision: DecisionRecord) -> OAuthToken:
+        now_ms = self._at.clock.now_ms()
+        body = f"{decision.dec}.{self._at.ids.new('tok')}.{now_ms // 1000}.{new_secret()}"
+        refresh = self._refresh_token(grant.client_id, body)
+        old, new = sha256(grant.token) if isinstance(grant, Refresh) else None, sha256(refresh.token)
+
+        def rotate(conn: Connection) -> bool:
+            rotated = refresh_tokens.rotate(conn, decision.dec, old_sha256=old, new_sha256=new)
+            if rotated and old is not None:
+                rotation = _refresh_rotations.Rotation(
+                    old_sha256=old,
+                    new_sha256=new,
+                    decision_id=decision.dec,
+                    body=body,
+                    uses_spent=decision.spent.uses,
+                    at_ms=now_ms,
+                )
+                _refresh_rotations.record(conn, rotation, keep_since_ms=self._grace_start_ms())
+            return rotated
+
+        request = self._request(grant.client_id, decision)
+        raw, claims = await tokens.issue(
+            self._at, decision, request, token_id=refresh.token_id, by=decision.who, once=rotate
+        )
+        return OAuthToken(access_token=raw, expires_in=claims.exp - claims.iat, refresh_token=refresh.token)
+
+    async def _repeat(self, grant: Refresh, decision: DecisionRecord) -> OAuthToken | None:
+        """Return the current tokens without counting them again, or None if the grant's grace period has ended."""
+        since_ms = self._grace_start_ms()
+        rotation = await self._at.store.read(
+            lambda conn: _refresh_rotations.current_after(conn, decision.dec, sha256(grant.token), since_ms=since_ms)
+        )
+        if rotation is None:
+            return None
+        current = self._refresh_token(grant.client_id, rotation.body)
+        if sha256(current.token) != rotation.new_sha256:  # only an issuer can have computed that hash
+            return None
+        await self._check_not_invalidated(current, decision)
+        before = replace(decision, spent=replace(decision.spent, tokens=0, uses=rotation.uses_spent))
+        request = self._request(grant.client_id, before)
+        raw, claims = await tokens.issue(
+            self._at, before, request, token_id=current.token_id, by=decision.who, already_counted=True
+        )
+        return OAuthToken(access_token=raw, expires_in=claims.exp - claims.iat, refresh_token=current.token)
+
+    def _grace_start_ms(self) -> int:
+        return self._at.clock.now_ms() - self._settings.connectors.refresh_grace_s * 1000
 
     async def _check_not_invalidated(self, grant: AuthorizationCode | Refresh, decision: DecisionRecord) -> None:
         """Refuse a grant that predates a restore of the journal, or whose access token was revoked."""
@@ -235,18 +292,16 @@ class Provider(OAuthAuthorizationServerProvider[AuthorizationCode, Refresh, Acce
         limits = {"ttl_s": issuer.token_ttl_s, "uses": section.uses, "open_commands_max": section.open}
         return tokens.renewal_request(self._settings, decision, principal_of(client_id), **limits)
 
-    async def _revoke_decision(self, decision_id: str, reason: str) -> None:
-        """Revoke and close the decision. If it is already closed, its accepted commands continue."""
-        at = self._at
-        scope = RevocationScope(tenant=at.tenant, kind=RevocationKind.DECISION, value=decision_id)
-        decision = await at.store.read(lambda conn: authority.find_decision(conn, decision_id))
-        if decision is None or decision.closed_at_ms is not None:
-            return
-        await at.operations().revoke(scope, operator="issuer", reason=reason)
-        await at.store.transact(
-            partial(authority.close_decision, decision_id=decision_id, by="issuer", now_ms=at.clock.now_ms())
-        )
-        log.warning("decision %s is revoked: %s", decision_id, reason)
+    async def _end_after_reuse(self, decision_id: str) -> None:
+        """End the connector's access, and hold its unfinished commands for an operator to resume or cancel."""
+        await self._disconnect(decision_id)
+        scope = RevocationScope(tenant=self._at.tenant, kind=RevocationKind.DECISION, value=decision_id)
+        unfinished = await self._at.store.read(lambda conn: authority.roots_under(conn, scope))
+        reason = "the connector's authorization code or refresh token was reused and may be stolen"
+        for command_id in unfinished:
+            with suppress(OperationRefused):  # it has just ended
+                await self._at.operations().hold(command_id, operator="issuer", reason=reason)
+        log.warning("decision %s is closed and %d commands are on hold: %s", decision_id, len(unfinished), reason)
 
     def _mac(self, *parts: str) -> str:
         return hmac.new(self._secret, " ".join(parts).encode(), "sha256").hexdigest()

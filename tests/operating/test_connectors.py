@@ -182,13 +182,54 @@ async def test_a_wrong_token_request_is_refused_without_spending_the_grant(flow)
 
 
 @pytest.mark.parametrize("enabled", ["sqlite", pytest.param("postgresql", marks=pytest.mark.services)], indirect=True)
-async def test_one_of_many_concurrent_uses_succeeds_and_the_reuse_ends_the_connection(flow):
+async def test_parallel_refreshes_all_get_working_tokens_and_count_once(flow):
+    first = await flow.exchange(await flow.code())
+    async with issuer(flow.desk, flow.client_id) as second:
+        results = await asyncio.gather(*(each.refresh(first) for each in (flow, second) * 4))
+    ((decision_id, _),) = {(claims.dec, claims.jti) for claims in [await flow.claims(each) for each in results]}
+    assert (await flow.at.store.read(lambda conn: authority.find_decision(conn, decision_id))).tokens_issued == 2
+    assert len({each["refresh_token"] for each in results}) == 1
+    newest = await flow.refresh(results[0])
+    await flow.write("UPDATE decisions SET tokens_issued = tokens_max")
+    assert (await flow.refresh(first))["refresh_token"] == newest["refresh_token"]
+    await flow.desk.asks("revoke", "token", (await flow.claims(newest)).jti, "--reason", "test")
+    assert (await flow.refresh(first))["error_description"] == "revoked"
+
+
+@pytest.mark.parametrize("enabled", ["sqlite", pytest.param("postgresql", marks=pytest.mark.services)], indirect=True)
+async def test_without_a_grace_period_one_concurrent_use_succeeds_and_the_connection_ends(flow):
+    flow.desk.rewrite("[connectors]\n", "[connectors]\nrefresh_grace_s = 0\n")
     code, tokens = await flow.code(), await flow.exchange(await flow.code())
     async with issuer(flow.desk, flow.client_id) as second:
         for use, grant in ((Flow.exchange, code), (Flow.refresh, tokens)):
             results = await asyncio.gather(*(use(each, grant) for each in (flow, second) * 4))
             assert sorted(result.get("error", "") for result in results) == ["", *["invalid_grant"] * 7]
             await flow.assert_cut_off(next(result for result in results if "error" not in result))
+
+
+async def test_reuse_after_the_grace_period_ends_access_and_holds_the_commands(flow):
+    first, tools = await flow.exchange(await flow.code()), flow.at.tools()
+    second = await flow.refresh(first)
+    capability = await tools.gateway.authenticate(second["access_token"])
+    article = {"article_id": "a", "version": 1, "site": "blog", "title": "T", "content": "C", "wait_seconds": 0}
+    call = Call(name="propose_publish", arguments=article, caller=lambda: capability, envelope={})
+    command_id = (await tools.call(call)).result.command_id
+    await flow.write("UPDATE refresh_rotations SET at_ms = at_ms - 301000")
+    assert (await flow.refresh(first))["error_description"] == "already_used"
+    await flow.assert_cut_off(second)
+    assert [each.scope for each in await flow.at.store.read(authority.restrictions)] == [f"freeze:command:{command_id}"]
+    assert (await flow.desk.asks("resume", command_id)).code == 0
+    assert (await flow.refresh(first))["error"] == "invalid_grant"
+    root = await flow.at.store.read(lambda conn: registry.find(conn, command_id))
+    assert (root.ending, await flow.at.store.read(authority.restrictions)) == (None, ())
+
+
+@pytest.mark.parametrize(
+    "uri", ["cursor://anysphere.cursor-mcp/oauth/callback", "https://www.cursor.com/agents/mcp/oauth/callback"]
+)
+async def test_the_callbacks_of_cursor_are_allowed_by_default(flow, uri):
+    assert (await flow.register(redirect_uris=[uri]))["redirect_uris"] == [uri]
+    assert "/connect?" in (await flow.authorize(redirect_uri=uri)).headers["location"]
 
 
 async def test_closing_or_revoking_ends_refresh(flow):

@@ -14,6 +14,7 @@ down_revision = "0013"
 def upgrade() -> None:
     _adopt_tables()
     _add_reads()
+    _add_refresh_rotations()
     _add_attachments()
     targets = _where("parent_id IS NULL AND external_resource_id IS NOT NULL")
     op.create_index("ix_commands_target", "commands", ["tenant", "external_resource_id", "created_at_ms"], **targets)
@@ -61,6 +62,15 @@ def _add_attachments() -> None:
         sa.PrimaryKeyConstraint("root_id", "sha256", name="pk_attachments"),
     )
     op.create_index("ix_attachments_sha256", "attachments", ["sha256"])
+
+
+def _add_refresh_rotations() -> None:
+    op.create_table(
+        "refresh_rotations",
+        *_texts("old_sha256", "new_sha256", "decision_id", "body"),
+        *_numbers("uses_spent", "at_ms"),
+        sa.PrimaryKeyConstraint("old_sha256", name="pk_refresh_rotations"),
+    )
 
 
 def _add_reads() -> None:
