@@ -59,6 +59,8 @@ class Plan:
     base_version: str | None = None
     artifacts: Mapping[str, bytes] = field(default_factory=dict)
     notes: tuple[str, ...] = ()
+    media_types: Mapping[str, str] = field(default_factory=dict)
+    """The types of the `artifacts` that are not HTML."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)

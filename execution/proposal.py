@@ -30,6 +30,7 @@ class Proposal:
     arguments: the JSON values that are fingerprinted. Content appears as `content_sha256`; `wait_seconds`,
         `preview` and `repeat_of` are excluded.
     content: the bytes, if sent inline. Otherwise `payload_ref` refers to stored bytes.
+    files: images that were sent in an argument, by the reference that replaces them there.
     stored: the other artifacts that it refers to, filled in by admission.
     base: the result of the read that the argument `base_version` names, filled in by admission.
     generation: the generation of the effect that it targets, if that was a deliberate repeat.
@@ -46,6 +47,7 @@ class Proposal:
     payload_ref: str | None = None
     stored: Mapping[str, Stored] = field(default_factory=dict)
     base: Mapping[str, Any] | None = None
+    files: Mapping[str, bytes] = field(default_factory=dict)
     repeat_of: str | None = None
     generation: str = ""
     reason: str = ""

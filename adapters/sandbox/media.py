@@ -52,6 +52,7 @@ class Media:
             for image in self._state.images(at.as_of(self._now()))
             if image.status in statuses
             and (wanted is None or image.slug in wanted)
+            and _matches(image, request)
             and (not editing or may_edit_image(account, image))
         ]
         if request.query.get("order", "desc") == "desc":
@@ -92,7 +93,7 @@ class Media:
             media_id=self._state.next_id(),
             author=writer.login,
             slug=unique_slug(slug, taken | {slug} if rename else taken),
-            title=stem,
+            title=stored_line(request.query.get("title", "")) or stem,
             file=f"{folder}{stem}.{extension}",
             media_type=media_type,
             sha256=hashlib.sha256(request.body).hexdigest(),
@@ -172,6 +173,13 @@ class Media:
         }
         missing: Mapping[str, JsonValue] = {"missing_image_sizes": [] if image.processed else ["thumbnail"]}
         return {**row, **missing} if editing else row
+
+
+def _matches(image: StoredImage, request: Request) -> bool:
+    """Apply `include` and `search`, which also covers the file's path."""
+    ids, words = request.query.get("include"), request.query.get("search", "").casefold().split()
+    searched = f"{image.title} {image.file}".casefold()
+    return (not ids or str(image.media_id) in ids.split(",")) and all(word in searched for word in words)
 
 
 def _file(request: Request) -> tuple[str, str]:

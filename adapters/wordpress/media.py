@@ -1,8 +1,8 @@
 """The media library of a WordPress site: `execution.ports.MediaLibrary` over the REST API.
 
-An upload's file name and slug are `remit-<marker>-<hash>`; WordPress appends `-2` to a duplicate. The request has an
-MD5 checksum, which WordPress checks before storing anything. It then writes the row, the alt text and the resized
-copies, in that order.
+An upload's slug is `remit-<marker>-<hash>`; WordPress appends `-2` to a duplicate. Its file has a readable name that
+ends with part of the marker, so that a search finds the posts that show it. The request has an MD5 checksum, which
+WordPress checks before storing anything. It then writes the row, the alt text and the resized copies, in that order.
 
 An image is deleted only if no post or page outside the trash is its parent, embeds it or features it. The API cannot
 filter by featured image, so every post modified since the upload is read. A featured image that a program sets without
@@ -19,9 +19,11 @@ from datetime import datetime, timedelta
 from typing import Final, Literal
 from urllib.parse import urlencode
 
+from adapters._image_downloads import ImageDownloads
 from adapters.transport.http import HttpSystem
 from adapters.transport.responses import Reply, Unreadable, integer, parse_object, text
-from adapters.wordpress.posts import TRASHED, candidates, digest, error_code, parse_answer
+from adapters.wordpress import _media_lookup
+from adapters.wordpress.posts import candidates, digest, error_code, parse_answer
 from adapters.wordpress.refusals import DELETE, UPDATE, UPLOAD, refusal
 from adapters.wordpress.rest import API, PER_PAGE, Gone, WordPressReader
 from capabilities.strict_json import JsonValue
@@ -40,11 +42,13 @@ from execution.core.outcomes import (
 )
 from execution.core.request import Prepared
 from execution.ports import Image, Listing
+from execution.ports.media import DownloadFailed, LibraryImage
 from execution.sagas.publishing.images import EXTENSIONS
 
 WRITE_S: Final = 2.0
 BYTES_PER_S: Final = 256 * 1024
 """The slowest upload speed allowed for."""
+TITLE_CHARS_MAX: Final = 100
 PAGES_MAX: Final = 20
 _MARKER: Final = re.compile(r"[a-z2-7]{16,52}")
 _TAG: Final = re.compile(r"<[^>]*>")
@@ -90,6 +94,7 @@ class Attachment:
     parent: int
     processed: bool
     missing: bool
+    large_url: str = ""
 
     @property
     def version(self) -> str:
@@ -108,13 +113,15 @@ class Attachment:
             "slug": self.slug,
             "media_type": self.media_type,
         }
+        if self.large_url:
+            data["large_url"] = self.large_url
         if difference:
             data["differs"] = ",".join(difference)
         return Receipt(resource_id=str(self.media_id), version=self.version, reference=self.url, data=data)
 
 
 def image_name(marker: str, sha256: str) -> str:
-    """File name and slug of an image of ours, without extension."""
+    """Return the slug of an uploaded image."""
     return f"remit-{marker}-{sha256[:16]}"
 
 
@@ -126,19 +133,35 @@ def alternative(text_: str) -> str:
 class WordPressMedia:
     """The media library adapter. Shares connections and account with the site's posts."""
 
-    def __init__(self, system: HttpSystem, *, own_posts_only: bool) -> None:
+    def __init__(self, system: HttpSystem, *, own_posts_only: bool, downloads: ImageDownloads | None = None) -> None:
+        self._downloads = downloads or ImageDownloads((system.url,))
         self._system = system
         self._read = WordPressReader(system)
         self._own_posts_only = own_posts_only
 
+    async def image(self, media_id: str) -> LibraryImage | CannotTell | None:
+        return await _media_lookup.by_id(self._read, media_id)
+
+    async def image_at(self, url: str) -> LibraryImage | CannotTell | None:
+        return await _media_lookup.by_url(self._read, url)
+
+    async def copy_in_post(self, sha256: str, featured_media: str, content: str) -> LibraryImage | CannotTell | None:
+        return await _media_lookup.copy_in_post(self._read, sha256, featured_media, content)
+
+    async def download(self, url: str) -> bytes | DownloadFailed:
+        return await self._downloads.download(url)
+
     def upload(self, *, marker: str, image: Image, content: bytes) -> Prepared:
         extension = EXTENSIONS.get(image.media_type)
-        if not _MARKER.fullmatch(marker) or extension is None:
+        if not _MARKER.fullmatch(marker) or extension is None or not re.fullmatch(r"[a-z0-9-]*", image.name):
             raise Unprepared(FailureClass.PERMANENT, "malformed_image")
         if hashlib.sha256(content).hexdigest() != image.sha256:
             raise Unprepared(FailureClass.PERMANENT, "artifact_altered")
         name, alt = image_name(marker, image.sha256), alternative(image.alt)
         query = urlencode({"slug": name, **({"alt_text": alt} if alt else {})})
+        if image.name:
+            name = f"{image.name}-{marker[:6]}"
+            query += "&" + urlencode({"title": alt[:TITLE_CHARS_MAX] or image.name})
         headers = {
             "Content-Disposition": f'attachment; filename="{name}.{extension}"',
             "Content-MD5": hashlib.md5(content, usedforsecurity=False).hexdigest(),
@@ -239,7 +262,7 @@ class WordPressMedia:
                 return parent
             if isinstance(parent, Gone) or not parent.is_trashed:
                 return True  # the parent is not a post, but it exists, or WordPress would not name it
-        name = found.slug.removesuffix(TRASHED)
+        name = _media_lookup.file_stem(found.url)
         for where in _OWN_AND_PUBLIC if self._own_posts_only else _EVERYWHERE:
             shown = await self._read.listed(where.kind, {"search": name, "_fields": "id", **where.query})
             if isinstance(shown, CannotTell) or shown:
@@ -292,6 +315,7 @@ def parse_attachment(value: JsonValue) -> Attachment:
         parent=parent if isinstance(parent, int) else 0,
         processed=isinstance(details, dict) and bool(details.get("width")),
         missing=bool(value.get("missing_image_sizes")),
+        large_url=_media_lookup.large_url(value),
     )
 
 

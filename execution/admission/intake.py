@@ -12,7 +12,6 @@ from __future__ import annotations
 import asyncio
 import hashlib
 import json
-import re
 from collections.abc import AsyncIterator, Awaitable, Callable, Mapping
 from contextlib import asynccontextmanager
 from dataclasses import replace
@@ -23,6 +22,9 @@ from weakref import WeakValueDictionary
 from execution.admission._reads import with_base
 from execution.admission._repeat_advice import ADVISED_CODES, add_advice, advice_for_duplicate
 from execution.admission._schedules import check_approved_schedules, check_time
+from execution.admission._stored_files import CONTENT_REFS_MAX as CONTENT_REFS_MAX
+from execution.admission._stored_files import HEAD_BYTES as HEAD_BYTES
+from execution.admission._stored_files import with_stored
 from execution.admission.compat import Judged
 from execution.admission.history import History, history_of, standing_of
 from execution.admission.new_saga import (
@@ -44,7 +46,7 @@ from execution.core.unit_of_work import UnitOfWork
 from execution.policy import risk
 from execution.policy.fence import stop_scopes
 from execution.ports import Clock, Ids
-from execution.proposal import Accepted, IntakeRefused, Proposal, Proposer, Stored
+from execution.proposal import Accepted, IntakeRefused, Proposal, Proposer
 from execution.settings import EngineSettings
 from execution.store import artifacts, authority, registry, usage
 from execution.store.connection import Connection
@@ -55,11 +57,7 @@ from execution.store.units import apply_unit
 from execution.store.writer import Store
 
 CONTENT_BYTES_MAX: Final = 8 * 1024 * 1024
-CONTENT_REFS_MAX: Final = 200
-_REF: Final = re.compile(rb"artifact://sha256/([0-9a-f]{64})")
 PLAN_TRIES: Final = 5
-HEAD_BYTES: Final = 64
-"""How much of a referenced artifact the planner sees, to detect its type."""
 _VERSION_CONFLICTS: Final = frozenset({"idempotency_conflict", "already_proposed", "stale_version"})
 
 
@@ -164,7 +162,7 @@ class Intake:
         elif proposal.content is None:
             raise IntakeRefused("payload_missing", field="payload_ref")
         else:
-            proposal = await self._with_stored(proposal, intent.stored)
+            proposal = await with_stored(self._store, proposal, intent.stored)
             proposal = await with_base(self._store, proposal, proposer, self._clock.now_ms())
             plan = await self._run_planner(intent, proposal, sha256, previous, proposer.principal)
         return PlannedProposal(
@@ -202,28 +200,6 @@ class Intake:
         if found is None:
             raise IntakeRefused("payload_missing", field="payload_ref")
         return replace(proposal, content=found.content), sha256
-
-    async def _with_stored(self, proposal: Proposal, names: tuple[str, ...]) -> Proposal:
-        """Add the size and first bytes of the other artifacts that the proposal refers to.
-
-        They are keyed by argument name, or by reference if they appear in the content. A reference in the content may
-        be plain text, so the plan decides whether a missing one is an error.
-        """
-        found: dict[str, Stored] = {}
-        for name in names:
-            ref = proposal.arguments.get(name)
-            if ref is None:
-                continue
-            sha256 = str(ref).removeprefix(ARTIFACT)
-            known = await self._store.hot(partial(artifacts.head, sha256=sha256, length=HEAD_BYTES))
-            if known is None or not str(ref).startswith(ARTIFACT):
-                raise IntakeRefused("payload_missing", field=name)
-            found[name] = Stored(sha256=sha256, size=known[0], head=known[1])
-        for digest in list(dict.fromkeys(_REF.findall(proposal.content or b"")))[:CONTENT_REFS_MAX]:
-            sha256 = digest.decode()
-            if known := await self._store.hot(partial(artifacts.head, sha256=sha256, length=HEAD_BYTES)):
-                found[ARTIFACT + sha256] = Stored(sha256=sha256, size=known[0], head=known[1])
-        return replace(proposal, stored=found) if found else proposal
 
     def _history(
         self, conn: Connection, intent: Intent, tenant: str, proposal: Proposal, *, lock: bool = False
@@ -377,8 +353,9 @@ class Intake:
         assert proposal.content is not None
         media = proposal.content_media_type
         artifacts.put(conn, proposal.content, media_type=media, now_ms=now, bytes_max=CONTENT_BYTES_MAX)
-        for content in incoming.plan.artifacts.values():
-            artifacts.put(conn, content, media_type="text/html", now_ms=now, bytes_max=CONTENT_BYTES_MAX)
+        for ref, content in incoming.plan.artifacts.items():
+            media = incoming.plan.media_types.get(ref, "text/html")
+            artifacts.put(conn, content, media_type=media, now_ms=now, bytes_max=CONTENT_BYTES_MAX)
         for name, stored in proposal.stored.items():
             if not artifacts.wanted_again(conn, stored.sha256, now):
                 raise IntakeRefused("payload_missing", field=name)

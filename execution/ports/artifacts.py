@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from typing import Protocol
+from typing import Protocol, runtime_checkable
 
 
 class Artifacts(Protocol):
@@ -10,4 +10,13 @@ class Artifacts(Protocol):
 
     async def get(self, ref: str) -> bytes:
         """The bytes of `artifact://sha256/<64 hex>`; raises `Unprepared` (PERMANENT, artifact_missing)."""
+        ...
+
+
+@runtime_checkable
+class WritableArtifacts(Artifacts, Protocol):
+    """A content store that also keeps the images that a worker downloads."""
+
+    async def put(self, content: bytes, *, media_type: str, now_ms: int) -> str:
+        """Store the bytes and return their SHA-256."""
         ...

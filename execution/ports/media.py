@@ -5,25 +5,48 @@ from __future__ import annotations
 from dataclasses import dataclass
 from typing import Protocol
 
-from execution.core.outcomes import Sighting
+from execution.core.outcomes import CannotTell, Sighting
 from execution.core.request import Prepared
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Image:
-    """An article image. `sha256` is the hex digest of its bytes, and `alt` its alternative text."""
+    """An article image. `sha256` is the hex digest of its bytes, and `alt` its alternative text.
+
+    `name` starts the file's name. Without it, the file is named like its slug.
+    """
 
     sha256: str
     media_type: str
     alt: str
+    name: str = ""
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class LibraryImage:
+    """An image that is already in the library. `large_url` is the size for use in content, if it has one."""
+
+    media_id: str
+    url: str
+    large_url: str = ""
+    alt: str = ""
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class DownloadFailed:
+    """`reason` is a clause in Remit's own words. `missing`: the server says that the file does not exist."""
+
+    reason: str
+    missing: bool = False
+    transient: bool = False
 
 
 class MediaLibrary(Protocol):
     """The media library of one site.
 
-    An image of ours carries a file name and slug made of our marker and the hash of its bytes. Receipts have
+    An image of ours carries a slug made of our marker and the hash of its bytes. Receipts have
     resource_id = media id, version = an opaque string over (modified_gmt, state), reference = address of the file, and
-    data: status, slug, media_type.
+    data: status, slug, media_type, and large_url if the image has that size.
     """
 
     def upload(self, *, marker: str, image: Image, content: bytes) -> Prepared:
@@ -53,4 +76,20 @@ class MediaLibrary(Protocol):
         """Present = gone (or in the trash); Absent = still there as expected, and nothing uses it; Foreign =
         changed, or `in_use` by a post or page that is not in the trash (do not modify it).
         """
+        ...
+
+    async def image(self, media_id: str) -> LibraryImage | CannotTell | None:
+        """Return the image with this ID, or None if there is none."""
+        ...
+
+    async def image_at(self, url: str) -> LibraryImage | CannotTell | None:
+        """Return the image that has this URL in one of its sizes."""
+        ...
+
+    async def copy_in_post(self, sha256: str, featured_media: str, content: str) -> LibraryImage | CannotTell | None:
+        """Return an earlier upload of these bytes that a post with this featured image and content shows."""
+        ...
+
+    async def download(self, url: str) -> bytes | DownloadFailed:
+        """Download an image, without credentials, from the site or from one of its `image_hosts`."""
         ...

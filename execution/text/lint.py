@@ -19,6 +19,8 @@ from execution.text.notices import Notice, notice_about
 from execution.text.outline import OBJECT, Outline, outline
 
 ARTIFACT: Final = re.compile(r"artifact://sha256/(?P<sha256>[0-9a-f]{64})")
+STORED_IMAGE: Final = re.compile(r"artifact://(?:sha256/[0-9a-f]{64}|pictures/[a-z0-9][a-z0-9._-]{0,63})")
+LIBRARY_IMAGE: Final = re.compile(r"media:([1-9][0-9]{0,17})")
 
 _ABSOLUTE: Final = re.compile(r"[a-zA-Z][a-zA-Z0-9+.-]++:|//")
 _SITE_FILE: Final = re.compile(r"(?:/[^/]++)*?/wp-(?:content|includes)/")
@@ -53,15 +55,23 @@ def lint(html: str, content_format: str) -> tuple[Notice, ...]:
         *_media(found, markdown=markdown),
         *_syntax(found),
         *_chat_markup(found),
-        *_links(found, markdown=markdown),
+        *_links(found),
         *(() if markdown else _unconverted(html, found)),
     )
+
+
+def is_image_reference(source: str) -> bool:
+    """Whether an image source names a stored file or a media library item."""
+    return bool(STORED_IMAGE.fullmatch(source) or LIBRARY_IMAGE.fullmatch(source))
 
 
 def _media(found: Outline, *, markdown: bool) -> Iterator[Notice]:
     urls = [media.urls[0] for media in found.media if media.urls]
     relative = [url for url in urls if not _ABSOLUTE.match(url) and not _SITE_FILE.match(url)]
-    advice = "Use a full URL, or store the image with `remit artifact put FILE` and use its artifact:// reference."
+    advice = (
+        "Use a full URL, media:ID for a media library item, or a data: URL of a PNG, JPEG, GIF or WebP file. "
+        "The user can also upload the file on the console's Pictures page, or with `remit artifact put FILE`."
+    )
     yield from notice_about(
         map(unquote, relative),
         "relative_image",
@@ -74,7 +84,7 @@ def _media(found: Outline, *, markdown: bool) -> Iterator[Notice]:
         (
             url or f"image {number}"
             for number, url in enumerate(images, 1)
-            if not url or (url.startswith("artifact:") and not ARTIFACT.fullmatch(url))
+            if not url or (url.startswith(("artifact:", "media:")) and not is_image_reference(url))
         ),
         "image_source_invalid",
         "Images have a missing or unsupported source: {}. " + advice,
@@ -120,7 +130,7 @@ def _chat_markup(found: Outline) -> Iterator[Notice]:
     )
 
 
-def _links(found: Outline, *, markdown: bool) -> Iterator[Notice]:
+def _links(found: Outline) -> Iterator[Notice]:
     targets = found.anchors | {"", "top", "comments", "respond"}
     yield from notice_about(
         (unquote(url) for url in found.links if url[:1] == "#" and not {url[1:], unquote(url[1:])} & targets),
@@ -129,7 +139,7 @@ def _links(found: Outline, *, markdown: bool) -> Iterator[Notice]:
     )
     local = (url for url in found.links if url[:1] not in "#?" and not _ABSOLUTE.match(url))
     yield from notice_about(
-        (unquote(url) for url in local if markdown or url[0] != "/"),
+        (unquote(url) for url in local if url[0] != "/"),  # a worker checks the others on the site
         "relative_link",
         "Relative links work only if the same path exists on the WordPress site: {}. Check them or use full URLs.",
     )

@@ -197,7 +197,7 @@ class Gateway:
         capability = await self.identify(caller, proposal.intent, resource)
         try:
             payload = await find_payload(proposal, self.records)
-            detail = self._check_scope(proposal, capability, payload.size)
+            detail = self._check_scope(proposal, capability, payload.size + sum(map(len, proposal.files.values())))
         except GatewayRefused as error:
             raise await self.refuse(error.refusal, capability, proposal.intent, resource) from None
         return AuthorizedProposal(

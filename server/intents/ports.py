@@ -28,8 +28,10 @@ from adapters.wordpress import WordPressSite
 from execution.core.outcomes import FailureClass, Unprepared
 from execution.core.quiescence import Bounds
 from execution.ports import Ports
+from execution.sagas.publishing.images import IMAGE_BYTES_MAX
 from execution.sagas.publishing.purge_urls import LIVE, is_entry
 from execution.store import artifacts
+from execution.store.locking import ADMISSION
 from execution.store.writer import Store
 from server.configuration.loader import CONFIG_NAME, Config, ConfigError, Secret
 from server.configuration.sandbox_timings import time_scale_of
@@ -57,6 +59,11 @@ class StoredArtifacts:
         if found is None or found.content is None:
             raise Unprepared(FailureClass.PERMANENT, "artifact_missing")
         return found.content
+
+    async def put(self, content: bytes, *, media_type: str, now_ms: int) -> str:
+        """Store a downloaded image and return its SHA-256."""
+        put = partial(artifacts.put, content=content, media_type=media_type, now_ms=now_ms, bytes_max=IMAGE_BYTES_MAX)
+        return await self._store.transact(put, locks=ADMISSION)
 
 
 class Closing(Protocol):

@@ -7,7 +7,7 @@ thumbnails and the text, so a server crash can leave a partial upload. Deleting 
 from __future__ import annotations
 
 import hashlib
-from collections.abc import Mapping
+from collections.abc import Callable, Mapping
 from dataclasses import asdict, dataclass, replace
 from typing import Final
 
@@ -26,6 +26,7 @@ from execution.core.outcomes import (
 )
 from execution.core.request import Prepared
 from execution.ports import Image
+from execution.ports.media import DownloadFailed, LibraryImage
 from execution.simulation.fakes.database_mail import note
 from execution.simulation.fakes.history import Past
 from execution.simulation.fakes.wordpress import Site
@@ -68,6 +69,26 @@ class Library:
     def is_shown(self, media_id: str) -> bool:
         """Whether a post outside the trash currently uses the image."""
         return self._site.shows(media_id, self._wire.loop.time())
+
+    async def image(self, media_id: str) -> LibraryImage | CannotTell | None:
+        return await self._first(lambda one: one.media_id == media_id)
+
+    async def image_at(self, url: str) -> LibraryImage | CannotTell | None:
+        return await self._first(lambda one: one.receipt().reference == url)
+
+    async def copy_in_post(self, sha256: str, featured_media: str, content: str) -> LibraryImage | CannotTell | None:
+        return await self._first(
+            lambda one: sha256[:16] in one.slug and (one.media_id == featured_media or f'{one.slug}"' in content)
+        )
+
+    async def download(self, url: str) -> bytes | DownloadFailed:
+        return DownloadFailed(reason="the simulated site keeps no files")
+
+    async def _first(self, matches: Callable[[Medium], bool]) -> LibraryImage | CannotTell | None:
+        found = await self._wire.read(lambda at_s: next(filter(matches, self._past.at(at_s).values()), None))
+        if not isinstance(found, Medium):
+            return found
+        return LibraryImage(media_id=found.media_id, url=found.receipt().reference)
 
     def upload(self, *, marker: str, image: Image, content: bytes) -> Prepared:
         if hashlib.sha256(content).hexdigest() != image.sha256:
