@@ -15,10 +15,11 @@ from collections.abc import Mapping, Sized
 from functools import cache
 from typing import Annotated, Any, Final, Literal, TypeVar
 
-from pydantic import AfterValidator, BaseModel, ConfigDict, Field, ValidationError, ValidationInfo
+from pydantic import AfterValidator, BaseModel, ConfigDict, Field, ValidationError, ValidationInfo, WithJsonSchema
 from pydantic_core import PydanticCustomError
 
 from capabilities import strict_json
+from execution.ports._reads import BASE_PREFIX
 from execution.text.invisible_chars import misleads_in_a_line
 from execution.text.timestamps import TEXT_CHARS_MAX, NotAMoment, instant
 from server.agent_api.errors import GatewayRefused, Refusal, refusal
@@ -56,9 +57,18 @@ def _one_line(text: str) -> str:
 
 def _slug(text: str, info: ValidationInfo) -> str:
     """An existing post may have any slug that WordPress allows; the planner validates those."""
-    if not info.data.get("take_over") and not re.fullmatch(r"[a-z0-9]+(-[a-z0-9]+)*", text):
+    existing = info.data.get("take_over") or info.data.get("base_version") or info.data.get("version", 1) > 1
+    if not existing and not re.fullmatch(r"[a-z0-9]+(-[a-z0-9]+)*", text):
         raise PydanticCustomError("invalid_slug", "Correct or remove it")
     return _one_line(text)
+
+
+def _required_title(title: str | None, info: ValidationInfo) -> str | None:
+    """Only a whole article needs a title. `info.data` holds the valid arguments that are declared before it."""
+    was_read = (info.data.get("base_version") or "").startswith(BASE_PREFIX)
+    if title is None and not was_read and not any(map(info.data.get, ("replacements", "append", "clear"))):
+        raise PydanticCustomError("missing", "Field required")
+    return title
 
 
 def _no_nul(text: str) -> str:
@@ -87,6 +97,7 @@ def _plain_json(value: dict[str, Any]) -> dict[str, Any]:
 
 Segment = Annotated[str, Field(pattern=_SEGMENT)]
 Line = Annotated[str, AfterValidator(_one_line)]
+Title = Annotated[str, Field(min_length=1, max_length=TITLE_CHARS_MAX), AfterValidator(_one_line)]
 Term = Annotated[str, Field(min_length=1, max_length=100), AfterValidator(_one_line)]
 Link = Annotated[str, Field(min_length=1, max_length=2_048), AfterValidator(_one_line)]
 Terms = Annotated[tuple[Term, ...], Field(strict=False, max_length=30)]
@@ -103,6 +114,32 @@ WaitSeconds = Annotated[
 ]
 
 
+Clearable = Literal["excerpt", "meta_description", "featured_image", "tags", "categories"]
+
+
+class Replacement(Arguments):
+    """One replacement in the content of a post."""
+
+    old: str = Field(min_length=1)
+    new: Annotated[str, AfterValidator(_no_nul)] = Field(max_length=CONTENT_BYTES_MAX)
+    all: bool | None = None
+
+    @classmethod
+    def inline_schema(cls) -> dict[str, Any]:
+        """Return its schema without references. Strict clients send null for an optional value."""
+        return {
+            "type": "object",
+            "properties": {"old": {"type": "string"}, "new": {"type": "string"}, "all": {"type": ["boolean", "null"]}},
+            "required": ["old", "new"],
+            "additionalProperties": False,
+        }
+
+
+Replacements = Annotated[
+    tuple[Annotated[Replacement, WithJsonSchema(Replacement.inline_schema())], ...], Field(strict=False, max_length=50)
+]
+
+
 class ProposePublish(Arguments):
     """Arguments of propose_publish."""
 
@@ -113,8 +150,22 @@ class ProposePublish(Arguments):
     site: Segment = Field(
         description="Configured name of the site (not its URL), from `allowed` of query_command_status."
     )
-    title: Annotated[str, AfterValidator(_one_line)] = Field(
-        min_length=1, max_length=TITLE_CHARS_MAX, description="Headline, plain text, at most 200 characters."
+    base_version: Annotated[str, Field(min_length=1, max_length=200)] | None = Field(
+        default=None, description="To edit a post: from `edit.arguments` of its read."
+    )
+    replacements: Replacements | None = Field(
+        default=None, description="Edit: replace HTML text. `old` must occur once, unless `all` is true."
+    )
+    append: Annotated[str, AfterValidator(_no_nul)] | None = Field(
+        default=None, min_length=1, description="Edit: text to add at the end, in content_format."
+    )
+    clear: Annotated[tuple[Clearable, ...], Field(strict=False, max_length=5)] | None = Field(
+        default=None, description="Edit: fields to empty."
+    )
+    title: Annotated[Title | None, AfterValidator(_required_title)] = Field(
+        default=None,
+        validate_default=True,
+        description="Headline, plain text. Required except in an edit.",
     )
     content: Annotated[str, AfterValidator(_no_nul)] | None = Field(
         default=None,
@@ -169,8 +220,8 @@ class ProposePublish(Arguments):
     notify: Lists | None = Field(
         default=None, description='Names of notification lists (not email addresses), e.g. ["team"].'
     )
-    base_version: Annotated[str, Field(min_length=1, max_length=200)] | None = Field(
-        default=None, description="The external_version of the live article you based this on, from its status."
+    status: Literal["draft", "publish"] | None = Field(
+        default=None, description="draft: only save it. Default: publish; an edit keeps the status."
     )
     preview: Preview = False
     repeat_of: RepeatOf = None

@@ -27,7 +27,7 @@ A = TypeVar("A", ProposePublish, ProposeProvisioning)
 
 INSTRUCTIONS: Final = """\
 Remit publishes articles that you propose and a person approves. You cannot publish or approve yourself.
-1. Call propose_publish with the whole article. Retrying with the same values is safe: nothing happens twice.
+1. Call propose_publish with an article or an edit. Retrying with the same values is safe: nothing happens twice.
 2. Tell the user `say_to_user` and any `warnings`. Never say that something is published unless `live` is true.
 3. Follow `next_action`: wait = call query_command_status after `next_poll_after_s` seconds; tell_user = tell the user \
 and end your turn; stop = do nothing more; fix_input = correct the `problems` and propose `next_version`.
@@ -66,8 +66,9 @@ PROPOSE: Final = ToolText(
     description=(
         "Propose one version of an article (a post or page) for publication. Remit saves the proposal before it "
         "responds, and publishes after a person approves. The same values return the same command, so retry after a "
-        "timeout. Any change needs the next version. Each version replaces the whole article: omitted tags, "
-        "categories, image, excerpt and description are removed.\n"
+        "timeout. Any change needs the next version. To change an existing post, read it with query_command_status, "
+        "then send its `edit.arguments` with only `replacements`, `append` or the changed fields; the rest stays. "
+        "Otherwise a version replaces the whole article, and omitted fields are removed.\n"
         'Example: {"article_id": "article-0028", "version": 1, "site": "blog", "title": "How to brew coffee", '
         '"content": "Use fresh water.\\n\\n## Temperature\\n\\nNot too hot."}\n'
         "preview=true is a dry run. query_command_status gives the site names and an existing article's text."

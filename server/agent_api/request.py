@@ -16,6 +16,7 @@ from execution.core.events import canonical
 from execution.core.identity import ARTICLE, resource_name
 from execution.proposal import Proposal
 from execution.sagas.provisioning.plan import SERVICE
+from server.agent_api._edit_request import with_edit
 from server.agent_api.arguments import Arguments, ProposeProvisioning, ProposePublish
 from server.agent_api.errors import GatewayRefused, refusal, refused
 
@@ -74,7 +75,7 @@ def resource_of(proposal: Proposal) -> str:
 
 def publish_proposal(arguments: ProposePublish) -> Proposal:
     """Build the proposal to publish one version of an article."""
-    return Proposal(
+    proposal = Proposal(
         intent=Intent.PUBLISH.action,
         site=arguments.site,
         object_id=arguments.article_id,
@@ -85,6 +86,7 @@ def publish_proposal(arguments: ProposePublish) -> Proposal:
         payload_ref=arguments.payload_ref,
         repeat_of=arguments.repeat_of,
     )
+    return with_edit(proposal, arguments)
 
 
 def provision_proposal(arguments: ProposeProvisioning) -> Proposal:

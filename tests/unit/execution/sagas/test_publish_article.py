@@ -451,6 +451,8 @@ async def test_an_address_taken_meanwhile_is_a_finding() -> None:
 async def test_a_live_post_that_somebody_changed_is_a_finding_for_a_later_version() -> None:
     world = later()
     world.site.reads["41"] = Present(receipt=Receipt(resource_id="41", version="v-person"))
+    assert codes(await check(world)) == []  # saved again, but the lookup finds the same fields
+    world.site.sees["observe_publication"] = Foreign(code="changed")
     assert codes(await check(world)) == ["live_changed"]
     world.site.reads["41"] = Absent()
     assert codes(await check(world)) == ["live_gone"]

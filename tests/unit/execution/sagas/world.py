@@ -180,6 +180,11 @@ class Site:
     async def find_public(self, *, slug: str) -> Sighting:
         return self._seen("find_public", slug=slug)
 
+    async def field_values(self, *, post_id):
+        live = post_id in self.reads
+        version = self.reads[post_id].receipt.version if live else ""
+        return {"status": "publish" if live else "draft", "protected": False, "date_gmt": "", "version": version}
+
     async def shadowed(self, *, slug, url):
         return False
 
