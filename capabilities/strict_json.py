@@ -20,6 +20,7 @@ BYTES_MAX: Final = 65_536
 DEPTH_MAX: Final = 32
 INTEGER_MAX: Final = 2**53 - 1
 _INTEGER_CHARS_MAX: Final = len(str(-INTEGER_MAX))
+_BIG_INTEGER_CHARS_MAX: Final = 80
 _FLOAT_CHARS_MAX: Final = 64
 
 # Consumes whole strings (closed or not) so that nothing inside them is counted; possessive, hence linear.
@@ -38,8 +39,12 @@ def loads(
     depth_max: int = DEPTH_MAX,
     values_max: int | None = None,
     allow_floats: bool = False,
+    allow_big_integers: bool = False,
 ) -> JsonValue:
-    """Parse `raw` or raise StrictJsonError. Numbers with a fraction or exponent pass only with `allow_floats`."""
+    """Parse `raw` or raise StrictJsonError. Numbers with a fraction or exponent pass only with `allow_floats`.
+
+    `allow_big_integers` keeps integers of up to 80 characters exactly, for values that are only passed on.
+    """
     if len(raw) > bytes_max:
         raise StrictJsonError("too large")
     _check_structure(raw, depth_max, values_max)
@@ -48,7 +53,7 @@ def loads(
         value: JsonValue = json.loads(
             text,
             object_pairs_hook=_unique_members,
-            parse_int=_bounded_integer,
+            parse_int=_big_integer if allow_big_integers else _bounded_integer,
             parse_float=_finite_float if allow_floats else _refuse("fraction or exponent"),
             parse_constant=_refuse("NaN or Infinity"),
         )
@@ -109,6 +114,12 @@ def _bounded_integer(digits: str) -> int:
     if len(digits) > _INTEGER_CHARS_MAX or abs(value := int(digits)) > INTEGER_MAX:
         raise StrictJsonError("integer out of range")
     return value
+
+
+def _big_integer(digits: str) -> int:
+    if len(digits) > _BIG_INTEGER_CHARS_MAX:
+        raise StrictJsonError("integer out of range; send it as a string")
+    return int(digits)
 
 
 def _finite_float(digits: str) -> float:

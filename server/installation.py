@@ -134,6 +134,7 @@ class Installation:
         from capabilities.details import grant_named
         from execution.admission._reads import ReadQuotas
         from server.agent_api._reads import Reads
+        from server.agent_api._wrapped import wrapped_offers, wrapped_queries
         from server.agent_api.gateway import Gateway
         from server.agent_api.offers import offers_of
         from server.agent_api.preview import PlanPreview
@@ -161,6 +162,7 @@ class Installation:
             quotas=quotas,
             stop=stop,
         )
+        single = [name for name in settings.grants() if name not in self.catalog.servers]
         return Tools(
             reads=reads,
             gateway=gateway,
@@ -168,7 +170,8 @@ class Installation:
             clock=self.clock,
             ids=self.ids,
             stop=stop,
-            offers=offers_of(self.catalog, settings.grants()),
+            offers=(*offers_of(self.catalog, single), *wrapped_offers(self.catalog)),
+            queries=tuple(wrapped_queries(self.catalog)),
             is_running=self.status.is_running,
             settings=settings,
         )
@@ -192,6 +195,10 @@ def paces(settings: Settings, catalog: Catalog | None = None) -> dict[str, Throt
         for place, limits in settings.intent[intent.grant].places().items() if intent.grant in settings.intent else ():
             for name in {action.paced_as(place) for action in intent.definition.actions}:
                 shared[name] = [*shared.get(name, ()), limits, *filter(None, [systems.get(name)])]
+    for server in catalog.servers.values() if catalog else ():
+        for place, limits in settings.intent[server.grant].places().items():
+            for name in {read.throttle(place) for read in server.reads}:
+                shared[name] = [*shared.get(name, ()), limits]
     paces = {name: _pace(section) for name, section in systems.items() if section is not None}
     return paces | {name: _slowest(sections) for name, sections in shared.items() if sections}
 

@@ -27,7 +27,7 @@ from execution.ports import Ports
 from execution.sagas.follow_ups import FINISH_BY_HAND, TAKE_AWAY_BY_HAND
 
 _ON_FAILURE: Final = {"compensate": saga.OnRefused.UNWIND, "review": saga.OnRefused.REVIEW}
-_SHOWN: Final = ("intent", "place", "object_id", "version", "title", "arguments", SEALED)
+_SHOWN: Final = ("intent", "tool", "place", "object_id", "version", "title", "arguments", SEALED)
 _MESSAGES: Final = {
     **{
         f"{kind}_raised": f"The intent's {kind} code raised an exception. The worker's log has its type and location."

@@ -101,15 +101,18 @@ def create_home(
     operator: str | None = None,
     database: DatabaseSection | None = None,
     wordpress: WordPressAccount | None = None,
+    sandbox: bool = True,
 ) -> NewHome:
     """Create a home, with its journal in SQLite or in the PostgreSQL `database`.
+
+    Without `wordpress` and `sandbox`, it has no site and serves only the intents that are added to it.
 
     Raises HomeExists, HomeUnusable if the folder cannot be created, and ConfigError or StoreError for `database`.
     """
     check_unused(home)
     before = os.umask(UMASK)
     try:
-        return _make(home, clock, ids, Names(tenant, operator or login_name()), database, wordpress)
+        return _make(home, clock, ids, Names(tenant, operator or login_name()), database, wordpress, sandbox)
     except OSError as error:
         raise HomeUnusable(error.strerror or "failed") from None
     except KeyFileError as error:
@@ -135,12 +138,13 @@ def _make(
     names: Names,
     database: DatabaseSection | None,
     wordpress: WordPressAccount | None,
+    sandbox: bool,
 ) -> NewHome:
     unmade = [folder for folder in home.absolute().parents if not folder.exists()]
     home.parent.mkdir(parents=True, exist_ok=True)
     made = Path(tempfile.mkdtemp(prefix=f".{home.name}.", dir=home.parent))
     try:
-        new = _fill(made, home, clock, ids, names, database, wordpress)
+        new = _fill(made, home, clock, ids, names, database, wordpress, sandbox and wordpress is None)
         for path in (made, *made.rglob("*")):
             sync(path)
         made.rename(home)
@@ -165,11 +169,14 @@ def _fill(
     names: Names,
     database: DatabaseSection | None,
     wordpress: WordPressAccount | None,
+    sandbox: bool,
 ) -> NewHome:
     tenant, operator = names.tenant, names.operator
-    for folder in ("keys", "operators", "secrets", "tokens", "wordpress"):
+    for folder in ("keys", "operators", "secrets", "tokens"):
         (made / folder).mkdir()
-    shutil.copyfile(PLUGIN, made / "wordpress" / PLUGIN.name)
+    if wordpress or sandbox:
+        (made / "wordpress").mkdir()
+        shutil.copyfile(PLUGIN, made / "wordpress" / PLUGIN.name)
     kid = next_kid(tenant, clock.now_ms() // 1000, ())
     signing = generate_signing_key(kid)
     save_private_key(signing, made / "keys" / f"{kid}.pem")
@@ -177,13 +184,13 @@ def _fill(
     ensure_key(made)
     key = generate_operator_key(operator)
     save_private_key(key, made / "operators" / f"{operator}.pem")
-    if wordpress is None:
+    if sandbox:
         _write_sandbox_files(made)
     installation_id = ids.new("inst")
     make_key(made / "secrets" / "checkpoint.pem", made / "checkpoints" / "journal.pub", installation_id)
     url = None if database is None else read_database_url(database, home).value
-    text = (_SITE_TEMPLATE if wordpress else _TEMPLATE).format(
-        site=wordpress and _write_site(made, wordpress),
+    text = (_TEMPLATE if sandbox else _SITE_TEMPLATE).format(
+        site=_write_site(made, wordpress) if wordpress else "",
         database=_database_table(database, url),
         installation_id=installation_id,
         tenant=tenant,

@@ -23,6 +23,7 @@ from execution.proposal import Accepted, CommandView
 from execution.store.errors import StoreError
 from server.agent_api._duplicates import as_duplicate
 from server.agent_api._reads import Reads
+from server.agent_api._wrapped import READS_TOO, Query, ToolOffer, normalized
 from server.agent_api.arguments import (
     QueryCommandStatus,
     normalize,
@@ -34,6 +35,7 @@ from server.agent_api.errors import RETRY_AFTER_S, GatewayRefused, refusal, refu
 from server.agent_api.gateway import AuthorizedProposal, Gateway, with_choices
 from server.agent_api.offers import (
     BUILT_IN,
+    GENERAL_INSTRUCTIONS,
     INSTRUCTIONS,
     PROPOSE,
     PROVISION,
@@ -112,6 +114,7 @@ class Tools:
         settings: Settings | None = None,
         is_running: Callable[[str], Awaitable[bool]] | None = None,
         reads: Reads | None = None,
+        queries: Sequence[Query] | None = None,
     ) -> None:
         self.gateway = gateway
         self.reads = reads
@@ -124,17 +127,19 @@ class Tools:
         self._accepting: set[asyncio.Task[Accepted]] = set()
         self._places = Places(ACCEPTING_MAX)
         built_in = (Intent.PUBLISH, Intent.PROVISION) if gateway.offers(Intent.PROVISION) else (Intent.PUBLISH,)
-        self._offers = offers or [BUILT_IN[name] for name in built_in]
+        self._offers = offers if offers or queries is not None else [BUILT_IN[name] for name in built_in]
+        self._queries = queries or ()
         self._discovery = Discovery(gateway, self._offers, settings)
         self._handlers: dict[str, Callable[[Call], Awaitable[Result]]] = {
             **{offer.text.name: partial(self._propose, offer) for offer in self._offers},
+            **{query.text.name: partial(self._read, query) for query in self._queries},
             QUERY.name: self._query,
         }
 
     @property
     def texts(self) -> tuple[ToolText, ...]:
         """The tools that are offered."""
-        return (*(offer.text for offer in self._offers), QUERY)
+        return (*(offer.text for offer in self._offers), *(query.text for query in self._queries), QUERY)
 
     def texts_for(self, caller: Caller) -> tuple[ToolText, ...]:
         """The status tool and the tools that the caller's token allows.
@@ -143,18 +148,27 @@ class Tools:
         after the token file is corrected.
         """
         try:
-            details = caller().claims.details
+            capability = caller()
         except (CredentialError, KeyFileError, GatewayRefused):
             return self.texts
+        details, places = capability.claims.details, self.reads.places if self.reads else lambda *_: []
+        unreadable = {
+            query.text.name
+            for query in self._queries
+            if set(query.tool.places).isdisjoint(places(capability, query.grant, query.operation))
+        }
         actions = {QUERY.name, *(detail.intent.action for detail in details)}
         return tuple(
-            text for text in self.texts if (text.granted_by(details) if text.granted_by else text.name in actions)
+            text
+            for text in self.texts
+            if text.name not in unreadable and (text.granted_by(details) if text.granted_by else text.name in actions)
         )
 
     @property
     def instructions(self) -> str:
         """The server instructions sent to the model."""
-        return instructions_for(self._offers)
+        general = instructions_for(self._offers) if self._offers else GENERAL_INSTRUCTIONS
+        return general + READS_TOO * bool(self._queries)
 
     async def call(self, call: Call) -> Answer:
         """Run a tool. Refusals are returned, not raised."""
@@ -196,7 +210,8 @@ class Tools:
                 allowed = self.gateway.allowed_names(await self.gateway.identify(call.caller, call.name, ""))
             except GatewayRefused:
                 raise error from None
-            raise with_choices(error.refusal, allowed.get(field) or allowed.get(f"{call.name}.{field}", [])) from None
+            action = f"propose_{offer.grant}" if isinstance(offer, ToolOffer) else call.name
+            raise with_choices(error.refusal, allowed.get(field) or allowed.get(f"{action}.{field}", [])) from None
 
     async def _propose(self, offer: Offer, call: Call) -> Result:
         proposal, wait_s, preview = await self._request(offer, call)
@@ -210,6 +225,12 @@ class Tools:
         answer = status(view, deduplicated=accepted.deduplicated, original_ms=accepted.original_at_ms)
         answer = await self._finish(answer, view, call, detailed=False)
         return as_duplicate(answer, view, accepted) if accepted.deduplicated else answer
+
+    async def _read(self, query: Query, call: Call) -> Result:
+        assert self.reads is not None, "queries are offered together with reads"
+        capability = await self.gateway.identify(call.caller, call.name, "")
+        place, arguments = query.request(await self._scanned(normalized(call.arguments), call))
+        return await self.reads.answer(capability, query.grant, place, query.operation, arguments)
 
     async def _query(self, call: Call) -> Result:
         arguments = parse(QueryCommandStatus, await self._scanned(normalize(QueryCommandStatus, call.arguments), call))

@@ -25,6 +25,10 @@ demo provisioning
 init --wordpress https://blog.example.org
 init --wordpress blog.example.org --user anna --password-file password.txt
 init --home remit-home --operator anna
+init --intent branch.toml --set repository=/srv/app
+wrap files -- npx -y @modelcontextprotocol/server-filesystem /srv/notes
+wrap tracker --url https://mcp.example.org/mcp --bearer-env TRACKER_TOKEN
+wrap files --off move_file --yes
 up --for claude-desktop --install
 up --new-decision --days 90
 serve --http

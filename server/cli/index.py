@@ -16,6 +16,7 @@ SECTIONS: Final = {
     "Get started": {
         "demo": Entry("proofs", "Watch a command survive a worker crash."),
         "init": Entry("setup", "Create a Remit home for your WordPress site or the sandbox."),
+        "wrap": Entry("wrap", "Put an MCP server behind Remit: reads pass, writes need approval."),
         "up": Entry("up", "Run the gateway, worker, console and token renewal."),
         "serve": Entry("processes", "Run the MCP gateway and a worker."),
         "token": Entry("token", "Issue, inspect and revoke agent tokens."),

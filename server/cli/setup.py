@@ -4,6 +4,8 @@ from __future__ import annotations
 
 import asyncio
 import shlex
+from collections.abc import Iterator
+from contextlib import contextmanager
 from pathlib import Path
 from typing import TYPE_CHECKING, Annotated
 
@@ -43,13 +45,19 @@ def init(
     ] = None,
     proxy: Annotated[str | None, typer.Option("--proxy", help="HTTP proxy through which to reach the site.")] = None,
     ca: Annotated[Path | None, typer.Option("--ca", help="Additional certificates to trust (PEM).")] = None,
+    intent: Annotated[
+        Path | None, typer.Option("--intent", help="Enable this intent file instead of the sandbox.")
+    ] = None,
+    settings: Annotated[
+        list[str] | None, typer.Option("--set", metavar="KEY=VALUE", help="Setting of that intent. Repeatable.")
+    ] = None,
 ) -> None:
     """Create a Remit home for your WordPress site or the sandbox.
 
     The journal is a SQLite file in the home. To keep it in PostgreSQL, set REMIT_DATABASE_URL.
     """
     from capabilities.identifiers import is_segment
-    from server.admin.init_home import HomeExists, HomeUnusable, check_unused, create_home
+    from server.admin.init_home import check_unused, create_home
     from server.cli.wordpress_setup import network_of, tested_account
     from server.configuration.loader import database_from_environment, find_home
     from server.machine import SystemClock, Ulids
@@ -60,9 +68,9 @@ def init(
     if wordpress is None and (user or password_file or site or proxy or ca):
         message = "--user, --password-file, --site, --proxy and --ca describe a WordPress site."
         raise CommandFailed("usage", message, "Add --wordpress URL.", Exit.USAGE)
-    output, account = Output(as_json), None
+    output, account, section = Output(as_json), None, _intent_section(intent, settings or [])
     folder, database = find_home(home), database_from_environment()
-    try:
+    with _creating(folder):
         check_unused(folder)
         if wordpress is not None:
             account = tested_account(wordpress, site or "blog", user, password_file, network_of(proxy, ca), output)
@@ -74,7 +82,41 @@ def init(
             operator=operator,
             database=database,
             wordpress=account,
+            sandbox=intent is None,
         )
+    if section:
+        with (folder / "remit.toml").open("a", encoding="utf-8") as config:
+            config.write(f"\n{section}")
+    _show_home(made, account, output, f" --home {shlex.quote(str(made.home))}" if home else "", intent)
+
+
+def create_bare_home(folder: Path) -> None:
+    """Create a home without WordPress or the sandbox. Raises CommandFailed."""
+    from server.admin.init_home import create_home
+    from server.configuration.loader import database_from_environment
+    from server.machine import SystemClock, Ulids
+
+    with _creating(folder):
+        create_home(folder, clock=SystemClock(), ids=Ulids(), database=database_from_environment(), sandbox=False)
+
+
+def _intent_section(file: Path | None, settings: list[str]) -> str:
+    """Validate the intent's file and settings, and return the lines of remit.toml that enable it."""
+    if file is None:
+        if settings:
+            raise CommandFailed("usage", "--set gives the settings of an intent.", "Add --intent FILE.", Exit.USAGE)
+        return ""
+    from server.wrapping._install import intent_section
+
+    return intent_section(file.absolute(), settings)
+
+
+@contextmanager
+def _creating(folder: Path) -> Iterator[None]:
+    from server.admin.init_home import HomeExists, HomeUnusable
+
+    try:
+        yield
     except HomeExists:
         fix = "Nothing was changed. Choose another directory with --home."
         if (folder / "remit.toml").exists():
@@ -85,10 +127,11 @@ def init(
             "Check the free disk space and the parent directory's permissions, or choose another directory with --home."
         )
         raise CommandFailed("home_unusable", f"Cannot create {folder}: {error}.", fix) from None
-    _show_home(made, account, output, f" --home {shlex.quote(str(made.home))}" if home else "")
 
 
-def _show_home(made: NewHome, account: WordPressAccount | None, output: Output, home_option: str) -> None:
+def _show_home(
+    made: NewHome, account: WordPressAccount | None, output: Output, home_option: str, intent: Path | None
+) -> None:
     from server.configuration.loader import CONFIG_NAME
 
     data = {
@@ -101,7 +144,9 @@ def _show_home(made: NewHome, account: WordPressAccount | None, output: Output, 
         "journal": made.journal,
         "config": str(made.home / CONFIG_NAME),
     }
-    ready = "It is ready to use with the sandbox (local fake services)."
+    ready = (
+        f"It serves the intent in {intent}." if intent else "It is ready to use with the sandbox (local fake services)."
+    )
     rows = {name.replace("_", " "): data[name] for name in ("operator", "operator_key", "config", "journal")}
     if account is not None:
         site, ready = account.site, f"{account.user} can publish on {account.site.url}."

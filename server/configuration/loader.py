@@ -449,8 +449,13 @@ def _absolute(named: str | Path | None) -> Path | None:
     return None if not named else Path(named).expanduser().absolute()
 
 
+def environment_variable(name: str) -> str:
+    """Return a variable that the operator named, or an empty string."""
+    return os.environ.get(name, "").strip("\ufeff\r\n")  # left by `$(cat FILE)` and env files
+
+
 def _from_environment(where: str, key: str, variable: str) -> Secret:
-    value = os.environ.get(variable, "").strip("\ufeff\r\n")  # left by `$(cat FILE)` and env files
+    value = environment_variable(variable)
     if not value:
         raise ConfigError(
             f"{where}, {key}", f"the variable {variable} is not set", f"Export {variable}, or use a file."

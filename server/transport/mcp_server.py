@@ -110,6 +110,7 @@ def parse_message(raw: bytes) -> Message:
             depth_max=MESSAGE_DEPTH_MAX,
             values_max=MESSAGE_VALUES_MAX,
             allow_floats=True,
+            allow_big_integers=True,
         )
     except StrictJsonError as error:
         raise GatewayRefused(refusal("not_json", fix=f"Send one JSON-RPC message as strict JSON ({error}).")) from None
@@ -151,7 +152,7 @@ def listed(tool: ToolText) -> mcp_types.Tool:
             read_only_hint=tool.read_only,
             destructive_hint=not tool.read_only,
             idempotent_hint=tool.idempotent,
-            open_world_hint=not tool.read_only,
+            open_world_hint=not tool.read_only or tool.granted_by is not None,
         ),
     )
 

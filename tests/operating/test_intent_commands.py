@@ -153,6 +153,5 @@ def test_awkward_tool_schemas_become_valid_declarations():
     skeleton = for_tools("order", tools, command=["server"], url="", env=["API_KEY"], bearer_env=None)
     arguments = parse(skeleton.text).arguments(request_id="r", tool_place="a", dry_run=True, lines=[{"count": 2}])
     assert arguments.lines[0].count == 2
-    assert list(tomllib.loads(skeleton.text)["steps"][0]["arguments"]) == ["place", "dry-run", "lines"]
-    assert [note.split('"')[1] for note in skeleton.notes[1:]] == ["loop", "anything"]
+    assert list(tomllib.loads(skeleton.text)["steps"][0]["arguments"]) == list(properties)
     assert skeleton.settings == {"api_key_env": "API_KEY"}

@@ -6,6 +6,7 @@ from collections import defaultdict
 from collections.abc import Callable, Collection, Mapping, Sequence
 from dataclasses import dataclass, replace
 from functools import cached_property, partial, reduce
+from pathlib import Path
 from typing import Any, Final
 
 from pydantic import BaseModel
@@ -84,7 +85,9 @@ class WrappedServer:
             self._check_place(name, place.settings.tools)
         current = {tool.name: tool for tool in file.tools if not tool.is_read}
         connectors: dict[int | str, _Connector] = {
-            tool.version: _Connector(self.name, tool.connection, partial(Systems, tool.declaration, self._runtime))
+            tool.version: _Connector(
+                self.name, tool.connection, partial(Systems, tool.declaration, self._in(tool.directory))
+            )
             for tool in (*file.older, *file.tools)
         }
         allowed = {
@@ -103,12 +106,21 @@ class WrappedServer:
             ports=partial(_SharedClients, connectors),
         )
 
+    def connect(self, settings: BaseModel) -> Systems:
+        """Return connections for use outside a worker. The caller closes them."""
+        return Systems(self.file.base, self._in(self.file.directory), settings)
+
+    def _in(self, directory: str) -> Runtime:
+        return replace(self._runtime, directory=Path(self._runtime.directory or "", directory))
+
     def _intent(self, tool: WrappedTool, older: Sequence[Intent] = ()) -> Intent:
         async def is_on(ctx: Context[Any, Any]) -> bool:
             """check that the tool is still turned on"""
             return tool.name in self._writes and _allows(ctx.settings, tool.name)
 
-        own = {"arguments": ToolArguments, "key": partial(_identity, tool), "settings": self.settings}
+        own: dict[str, Any] = {"arguments": ToolArguments, "key": partial(_identity, tool), "settings": self.settings}
+        if names := tool.declaration.target:
+            own["target"] = lambda args: canonical([args.arguments.get(name) for name in names])
         with located(self.file.source, tool.name):
             intent = _intent(tool.declaration, tool.version, self._runtime, older, own)
         changed = f"The server has changed or removed this tool. An operator must run `remit wrap {self.name}`."
@@ -117,6 +129,7 @@ class WrappedServer:
             intent,
             checks=[Check(TURNED_OFF, is_on, message=_TURNED_OFF_MESSAGE, until=STEP), *checks],
             noun=intent.noun or "call",
+            plain_key=True,  # it already shows nothing but the tool
         )
 
     def _check_place(self, place: str, listed: Any) -> None:

@@ -30,8 +30,8 @@ MODES: Final = ("read", "ask", "off")
 STEP: Final = "call"
 TOOLS_MAX: Final = 500
 NAME_CHARS_MAX: Final = 64
-_FILE_KEYS: Final = ("name", "erasable", "settings", "systems", "tools")
-_OWN_KEYS: Final = ("mode", "description", "input_schema", "read_only_hint", "accepted")
+_FILE_KEYS: Final = ("name", "erasable", "directory", "settings", "systems", "tools")
+_OWN_KEYS: Final = ("mode", "description", "input_schema", "read_only_hint", "upstream")
 _LOG: Final = logging.getLogger("remit.intents")
 
 
@@ -40,7 +40,7 @@ def _keys(model: type[BaseModel]) -> set[str]:
 
 
 _STEP_KEYS: Final = _keys(schema.Step)
-_READ_KEYS: Final = _keys(schema.Call) - {"item", "result"}
+CALL_KEYS: Final = _keys(schema.Call) - {"item", "result"}
 _DECLARATION_KEYS: Final = _keys(Declaration) - _STEP_KEYS - {"settings", "systems", "object_version", "plain_key"}
 
 
@@ -50,6 +50,7 @@ class WrappedTool:
 
     text: a file with only this tool.
     connection: a hash of the systems and settings. Tools for which it is equal share their connections.
+    directory: where its server runs, relative to the file.
     used: the settings and secrets that it refers to.
     """
 
@@ -60,6 +61,7 @@ class WrappedTool:
     declaration: Declaration
     text: str
     connection: str
+    directory: str
     used: Collection[Reference]
 
     @property
@@ -74,6 +76,7 @@ class WrappedFile:
     name: str
     source: str
     base: Declaration
+    directory: str
     tools: tuple[WrappedTool, ...]
     off: tuple[str, ...]
     older: tuple[WrappedTool, ...] = ()
@@ -87,7 +90,9 @@ def parse(text: str, source: str) -> WrappedFile:
             require(key in _FILE_KEYS, key, "unknown key", suggest(key, _FILE_KEYS))
         tables = data.pop("tools", {})
         require(isinstance(tables, dict), "tools", "must be a table", "Start each tool with [tools.NAME].")
-        validate(base := _without_steps(data))
+        directory = data.get("directory", "")
+        require(isinstance(directory, str), "directory", "must be a path", "Put it in quotes.")
+        validate(base := _without_steps(_declared(data)))
         for name, table in tables.items():
             valid = isinstance(table, dict) and table.get("mode") in MODES
             require(valid, f"tools.{name}.mode", "is missing or invalid", 'Set it to "read", "ask" or "off".')
@@ -98,7 +103,7 @@ def parse(text: str, source: str) -> WrappedFile:
         with located(source, name):
             tools.append(_tool(data, name, table))
     off = tuple(name for name in tables if name not in on)
-    return WrappedFile(name=base.name, source=source, base=base, tools=tuple(tools), off=off)
+    return WrappedFile(name=base.name, source=source, base=base, directory=directory, tools=tuple(tools), off=off)
 
 
 def read_toml(text: str, source: str) -> dict[str, Any]:
@@ -146,6 +151,10 @@ def located(source: str, tool: str = "") -> Iterator[None]:
         raise ConfigError(f"{source}, {key}", error.problem, error.fix) from None
 
 
+def _declared(head: Mapping[str, Any]) -> dict[str, Any]:
+    return {key: value for key, value in head.items() if key != "directory"}
+
+
 def _without_steps(data: Mapping[str, Any]) -> Declaration:
     required = {"summary": "", "key": STEP, "arguments": {}, "steps": [{"name": STEP}]}
     return _declaration({**required, **data}).model_copy(update={"key": [], "steps": []})
@@ -164,17 +173,17 @@ def _tool(head: Mapping[str, Any], name: str, table: Mapping[str, Any]) -> Wrapp
     input_schema, is_read = JsonSchema("input_schema", table["input_schema"]), table["mode"] == "read"
     properties = input_schema.document.get("properties")
     own = {
-        **head,
+        **_declared(head),
         "summary": table["description"].strip() or f"Call {name}.",
         "arguments": dict.fromkeys(properties if isinstance(properties, dict) else (), "json?"),
     }
     call = {"name": STEP, **({"system": head["name"]} if head["name"] in head["systems"] else {})}
     call |= {"arguments": "${args}"} if "tool" in table else {}
-    call |= {key: table[key] for key in table.keys() & (_READ_KEYS if is_read else _STEP_KEYS)}
+    call |= {key: table[key] for key in table.keys() & (CALL_KEYS if is_read else _STEP_KEYS)}
     check = {"checks": [{**call, "require": "`true`"}]}
     declaration = _without_steps(own | check) if is_read else _write(own, call, table)
     roots = [path.partition(".")[0] for path in declaration.key]
-    versioned = {key: table[key] for key in table if key != "accepted"}
+    versioned = {key: table[key] for key in table if key != "upstream"}
     try:
         text = "\n".join([*lines(head, sort=True), f"[tools.{name}]", *lines(versioned, sort=True), ""])
     except TypeError:
@@ -186,6 +195,7 @@ def _tool(head: Mapping[str, Any], name: str, table: Mapping[str, Any]) -> Wrapp
         input_schema=input_schema,
         declaration=declaration,
         text=text,
+        directory=head.get("directory", ""),
         connection=history.digest("\n".join(lines(head, sort=True))),
         used=validate(declaration.model_copy(update={"key": roots})),
     )

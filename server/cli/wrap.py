@@ -1,0 +1,165 @@
+"""`remit wrap`: puts the tools of a server behind Remit."""
+
+from __future__ import annotations
+
+import logging
+import sys
+import tomllib
+from collections.abc import Sequence
+from dataclasses import dataclass
+from pathlib import Path
+from typing import TYPE_CHECKING, Annotated, Any, Final
+
+import typer
+
+from execution.text.invisible_chars import visible
+from server.cli.options import HomeOption, JsonOption, with_home
+from server.cli.output import Output, line, table
+from server.configuration.loader import CONFIG_NAME, Config, find_home, load_config
+from server.exits import CommandFailed, Exit
+
+if TYPE_CHECKING:
+    from server.wrapping._choices import Choice
+    from server.wrapping._source import Source
+
+_PREFIXES: Final = {"read": "query", "ask": "propose"}
+Words = list[str] | None
+
+
+def register(app: typer.Typer) -> None:
+    """Add this command."""
+    app.command("wrap")(wrap)
+
+
+@dataclass(frozen=True, kw_only=True)
+class _Server:
+    """The options that say where the tools come from."""
+
+    command: Sequence[str]
+    url: str | None
+    env: Sequence[str]
+    bearer_env: str | None
+    header_env: Sequence[str]
+
+
+def wrap(
+    name: Annotated[str, typer.Argument(help="Name of the server. Agents get propose_NAME_* and query_NAME_*.")],
+    command: Annotated[Words, typer.Argument(help="After --, the command that starts a stdio MCP server.")] = None,
+    url: Annotated[str | None, typer.Option(help="URL of a hosted MCP server.")] = None,
+    env: Annotated[Words, typer.Option(metavar="VAR", help="Variable that the command needs. Repeatable.")] = None,
+    bearer_env: Annotated[str | None, typer.Option(metavar="VAR", help="Variable with a bearer token.")] = None,
+    header_env: Annotated[Words, typer.Option(metavar="HEADER=VAR", help="Secret header. Repeatable.")] = None,
+    read: Annotated[Words, typer.Option(metavar="TOOL", help="Run this tool without approval. Repeatable.")] = None,
+    ask: Annotated[Words, typer.Option(metavar="TOOL", help="Ask for approval of this tool. Repeatable.")] = None,
+    off: Annotated[Words, typer.Option(metavar="TOOL", help="Hide this tool. Repeatable.")] = None,
+    yes: Annotated[bool, typer.Option("--yes", "-y", help="Take the safe suggestions without asking.")] = False,
+    trust_folder: Annotated[
+        bool, typer.Option("--trust-folder", help="Allow the command to name a folder that contains the home.")
+    ] = False,
+    home: HomeOption = None,
+    as_json: JsonOption = False,
+) -> None:
+    """Put an MCP server behind Remit: reads pass, writes need approval.
+
+    This lists the server's tools, writes one editable file, and creates a home if there is none. TOOL can be a pattern
+    such as 'delete_*'. Run it again with only the name to review new and changed tools, which stay off until then.
+    """
+    from server.authoring.workspace import check_name
+    from server.wrapping._install import check_home_is_private
+
+    check_name(name)
+    server = _Server(command=command or (), url=url, env=env or (), bearer_env=bearer_env, header_env=header_env or ())
+    if not trust_folder:
+        check_home_is_private(find_home(home), server.command)
+    _wrap(name, server, {"read": read or [], "ask": ask or [], "off": off or []}, yes, home, Output(as_json))
+
+
+def _wrap(
+    name: str, server: _Server, patterns: dict[str, list[str]], yes: bool, home: Path | None, output: Output
+) -> None:
+    from server.cli.setup import create_bare_home
+    from server.wrapping import _choices, _install, _text
+    from server.wrapping._source import Source
+
+    folder = find_home(home)
+    config = load_config(home) if (folder / CONFIG_NAME).exists() else None
+    before = _install.current_text(config, name)
+    tables = tomllib.loads(before)["tools"] if before else {}
+    logging.disable(logging.ERROR)  # the error of this command names the cause
+    try:
+        source = _source(name, server, config, tables)
+    finally:
+        logging.disable(logging.NOTSET)
+    if not (found := _choices.choices(name, source.tools if source else None, tables)):
+        raise CommandFailed("no_tools", "The server has no tools.", "Remit does not wrap resources or prompts.")
+    _choices.apply_patterns(found, patterns)
+    if not yes:
+        _confirm([choice for choice in found if choice.suggested])
+    source = source or Source(system={})
+    text = _text.updated_text(before, name, source, found) if before else _text.new_text(name, source, found)
+    _install.check_text(name, text)
+    if config is None:
+        create_bare_home(folder)
+    file = _install.install(folder, name, source, text, before)
+    rows = [(c.name, c.mode, c.mode in _PREFIXES and f"{_PREFIXES[c.mode]}_{name}_{c.name}", c.note) for c in found]
+    tools = [{"name": tool, "mode": mode, "offered_as": to or None, "note": note} for tool, mode, to, note in rows]
+    notes = list(source.notes)
+    if before and any(choice.tool and choice.mode == "off" for choice in found):
+        notes.append(with_home(f"To turn a tool on, run `remit wrap {name} --ask TOOL`, or use --read.", home))
+    output.show(
+        {"home": folder, "created_home": config is None, "file": file, "tools": tools, "notes": notes},
+        table(("tool", "mode", "note"), [(tool, mode, note) for tool, mode, _, note in rows]),
+        line(f"\n{'' if config else f'Created the home {folder}. '}Wrote {file}.", "bold green"),
+        *map(line, notes),
+    )
+    if not output.as_json:  # not wrapped, so that the command can be copied
+        print(with_home("\nNext, run `remit up --for claude-desktop --install`.", home))
+        print("--for also accepts claude-code, codex, cursor, gemini and vscode.")
+
+
+def _source(name: str, server: _Server, config: Config | None, tables: dict[str, Any]) -> Source | None:
+    """List the tools. Returns None for a file of HTTP requests, which has no server to ask."""
+    from adapters.transport.network import DIRECT
+    from server.authoring.workspace import usage
+    from server.wrapping import _mcp_source
+
+    network = config.network() if config else DIRECT
+    if server.command and server.url:
+        raise usage("A command and --url exclude each other.", "Use one of them.")
+    if (server.env and not server.command) or ((server.bearer_env or server.header_env) and not server.url):
+        fix = "Use --env with a command, and --bearer-env or --header-env with --url."
+        raise usage("That credential does not fit this server.", fix)
+    if server.command:
+        return _mcp_source.from_command(server.command, server.env, network)
+    if server.url:
+        return _mcp_source.from_url(server.url, server.bearer_env, server.header_env, network)
+    if config is None or name not in config.settings.intent or not tables:
+        raise usage(f'"{name}" is not wrapped yet.', "Add -- COMMAND... or --url URL.")
+    return _mcp_source.from_file(config, name) if any("tool" in each for each in tables.values()) else None
+
+
+def _confirm(found: Sequence[Choice]) -> None:
+    """Ask for the mode of each tool. The questions go to stderr, so that --json stays valid."""
+    if found:
+        print("read: runs without approval. ask: runs after your approval. off: hidden from agents.", file=sys.stderr)
+        print('Press Enter to take a suggestion, or type "rest" to take all that remain.', file=sys.stderr)
+    answer = ""
+    for number, choice in enumerate(found, 1):
+        assert choice.tool is not None, "only new and changed tools have a suggestion"
+        if answer != "rest":
+            about = f"\n{number}/{len(found)} {choice.name}{choice.note and f' ({choice.note})'}"
+            print(about, visible(" ".join(choice.tool.description.split())), sep="\n  ", file=sys.stderr)
+            answer = _answer(choice.suggested)
+        choice.mode = choice.suggested if answer == "rest" else answer
+
+
+def _answer(suggested: str) -> str:
+    while True:
+        print(f"  read, ask or off [{suggested}]: ", end="", file=sys.stderr, flush=True)
+        if not (typed := sys.stdin.readline()):
+            print(file=sys.stderr)
+            fix = "Nothing was written. Run this in a terminal, or add --yes to take the suggestions."
+            raise CommandFailed("usage", "The modes of the tools were not confirmed.", fix, Exit.USAGE)
+        for answer in ("read", "ask", "off", "rest"):
+            if (typed.strip().lower() or suggested) in (answer, answer[0]):
+                return answer

@@ -1,0 +1,127 @@
+"""Saves a wrapped server in a home: its secrets, its file, and last its section of remit.toml.
+
+Each file is replaced atomically, and all are put back if the home does not load afterwards.
+"""
+
+from __future__ import annotations
+
+import os
+import stat
+from collections.abc import Mapping, Sequence
+from contextlib import ExitStack
+from pathlib import Path
+from typing import Any
+
+import tomlkit
+
+from capabilities.keyfile import PRIVATE_MODE, replace_file
+from execution.api.model import secret_fields
+from remit import _files, _platform
+from server.authoring.workspace import check_name, usage
+from server.configuration.loader import CONFIG_BYTES_MAX, CONFIG_NAME, Config, ConfigError, load_config
+from server.exits import CommandFailed
+from server.intents._wrapped.compiler import WrappedServer
+from server.intents._wrapped.file import parse, with_history
+from server.intents.declared.runtime import Runtime
+from server.intents.declared.schema import suggest
+from server.intents.loading import SERVER_BYTES_MAX, load_file, load_server_file, server_text
+from server.intents.registry import catalog_of
+from server.wrapping._source import Source
+
+
+def file_of(config: Config | None, name: str) -> str:
+    """Return the server's file, as remit.toml names it or will name it."""
+    section = config.settings.intent.get(name) if config else None
+    return (section.file or "") if section else f"intents/{name}.toml"
+
+
+def current_text(config: Config | None, name: str) -> str | None:
+    """Return the server's file, or None if it has none yet. Raises CommandFailed if another intent has the name."""
+    if config is None or not (path := config.path(file_of(config, name))).exists():
+        return None
+    if (text := server_text(config, name, path)) is None:
+        raise CommandFailed("exists", f'"{name}" is already an intent of this home.', "Choose another name.")
+    parse(text, str(path))
+    return text
+
+
+def check_home_is_private(home: Path, command: Sequence[str]) -> None:
+    """A server that is given a folder above the home could let agents read the keys that approve their proposals."""
+    for word in command[1:]:
+        folder = os.path.expanduser(word.rpartition("=")[2])
+        if os.path.isdir(folder) and home.resolve().is_relative_to(Path(folder).resolve()):
+            problem = f'The server gets the folder "{folder}", which contains Remit\'s home {home} and its keys.'
+            fix = "Choose a home outside it with --home DIR. If no tool can reach those files, add --trust-folder."
+            raise usage(problem, fix)
+
+
+def check_text(name: str, text: str) -> None:
+    """Raise CommandFailed unless the file would load."""
+    if len(text.encode()) > SERVER_BYTES_MAX:
+        raise CommandFailed("too_large", f"The tools take more than {SERVER_BYTES_MAX} bytes.", "Wrap fewer tools.")
+    try:
+        WrappedServer(with_history(parse(text, name), None), Runtime()).intents()
+    except ConfigError as error:
+        fix = "Nothing was written. To wrap the server without that tool, add --off TOOL."
+        raise CommandFailed("invalid_tool", f"Cannot wrap {error}", fix) from None
+
+
+def install(home: Path, name: str, source: Source, text: str, before: str | None) -> Path:
+    """Write everything and return the server's file. `before` is the text that `text` was made from."""
+    with (home / "wrap.lock").open("a") as lock, ExitStack() as undo:
+        _platform.lock_file(lock.fileno(), wait=True)
+        config = load_config(home)
+        if current_text(config, name) != before:
+            raise CommandFailed("conflict", f"The file of {name} was edited meanwhile.", "Run this command again.")
+        keys = {"file": file_of(config, name), **source.settings}
+        for key, value in source.secrets.items():
+            keys[f"{key}_file"] = f"secrets/{name}.{key}"
+            _write(undo, home / keys[f"{key}_file"], f"{value}\n")
+        _write(undo, config.path(keys["file"]), text)
+        _write(undo, home / CONFIG_NAME, _with_section(home, name, keys))
+        catalog_of(load_config(home))
+        undo.pop_all()
+    return config.path(keys["file"])
+
+
+def _with_section(home: Path, name: str, keys: Mapping[str, Any]) -> str:
+    """Return the text of remit.toml with those keys in `[intent.NAME]`."""
+    text = _files.read_text(home / CONFIG_NAME, bytes_max=CONFIG_BYTES_MAX)
+    document: Any = tomlkit.parse(text)
+    if name not in document.get("intent", ()):
+        return f"{text.rstrip()}\n\n{tomlkit.dumps({'intent': {name: dict(keys)}})}"
+    section = document["intent"][name]
+    for key in (key for key in keys if section.get(key) != keys[key]):
+        section.pop(f"{key.removesuffix('_file')}_env", None)
+        section[key] = keys[key]
+    return tomlkit.dumps(document)
+
+
+def intent_section(file: Path, settings: Sequence[str]) -> str:
+    """Return the section that enables an intent's file with `KEY=VALUE` settings. Raises CommandFailed, ConfigError."""
+    intent = load_server_file(None, file.stem, file) or load_file(None, file.stem, file)
+    check_name(intent.name)
+    values = {key: value for key, _, value in (each.partition("=") for each in settings)}
+    valid: list[str] = []
+    for name, info in intent.settings.model_fields.items() if intent.settings else ():
+        keys = [f"{name}_file", f"{name}_env"] if name in secret_fields(intent.settings) else [info.alias or name]
+        valid += keys
+        if info.is_required() and not any(map(values.get, keys)):
+            raise usage(f"{file.name} needs the setting {' or '.join(keys)}.", f"Add --set {keys[0]}=VALUE.")
+    for key in values.keys() - valid:
+        raise usage(f'{file.name} has no setting "{key}".', suggest(key, valid))
+    values |= {key: os.path.abspath(value) for key, value in values.items() if key.endswith("_file")}
+    return tomlkit.dumps({"intent": {intent.name: {"file": str(file), **values}}})
+
+
+def _write(undo: ExitStack, path: Path, text: str) -> None:
+    path, mode = path.resolve(), PRIVATE_MODE
+    if path.exists():
+        before, mode = path.read_bytes(), stat.S_IMODE(path.stat().st_mode)
+        if before == text.encode():
+            return
+        undo.callback(replace_file, path, before, mode=mode)
+    else:
+        path.parent.mkdir(mode=0o700, exist_ok=True)
+        undo.callback(path.unlink, missing_ok=True)
+    replace_file(path, text.encode(), mode=mode)

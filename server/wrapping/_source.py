@@ -1,0 +1,80 @@
+"""What `remit wrap` learns from an MCP server or an API description."""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Mapping, Sequence
+from dataclasses import dataclass, field
+from pathlib import Path
+from typing import Any
+
+from server.authoring.workspace import check_address, usage
+from server.configuration.loader import environment_variable
+
+
+@dataclass(frozen=True, kw_only=True)
+class SourceTool:
+    """One tool. `call` holds the keys of its table that make the call, such as `tool`, or `request` and `json`."""
+
+    name: str
+    description: str
+    input_schema: Mapping[str, Any]
+    call: Mapping[str, Any]
+    read_only: bool = False
+    unsupported: str = ""
+    """Why Remit cannot call it, if so."""
+
+
+@dataclass(frozen=True, kw_only=True)
+class Source:
+    """A system and its tools.
+
+    system: the table `[systems.NAME]`. It can refer to `${settings.KEY}` and `${secrets.KEY}`.
+    settings: keys for remit.toml.
+    secrets: values by key, which are saved in private files.
+    notes: sentences for the operator.
+    directory: the folder in which its command runs.
+    """
+
+    system: Mapping[str, Any]
+    tools: Sequence[SourceTool] = ()
+    settings: Mapping[str, Any] = field(default_factory=dict)
+    secrets: Mapping[str, str] = field(default_factory=dict, repr=False)
+    notes: Sequence[str] = ()
+    directory: Path | None = None
+
+
+def http_source(url: str, bearer_env: str | None, header_env: Sequence[str]) -> tuple[Source, dict[str, str]]:
+    """Return a source without tools for this URL, and the headers that authenticate to it. Raises CommandFailed."""
+    check_address("--url", url)
+    system: dict[str, Any] = {"url": "${settings.url}"}
+    secrets, headers = {}, {}
+    if bearer_env:
+        system["bearer"], secrets["token"] = "${secrets.token}", variable(bearer_env)
+        headers["Authorization"] = f"Bearer {secrets['token']}"
+    for each in header_env:
+        header, _, name = each.partition("=")
+        if not name or not re.fullmatch(r"[\w.-]+", header, re.ASCII):
+            raise usage("--header-env needs a header and a variable.", "Write it like X-Api-Key=MY_API_KEY.")
+        headers[header] = secrets[secret_key(name)] = variable(name)
+        system.setdefault("headers", {})[header] = f"${{secrets.{secret_key(name)}}}"
+    return Source(system=system, settings={"url": url}, secrets=secrets), headers
+
+
+def variable(name: str) -> str:
+    """Return the value of an environment variable that the operator named. Raises CommandFailed."""
+    if not (name.isidentifier() and name.isascii()):
+        raise usage("Invalid environment variable name.", "Export the variable and pass only its name.")
+    if not (value := environment_variable(name).strip()):
+        raise usage(f"The environment variable {name} is not set.", "Export it and try again.")
+    return value
+
+
+def secret_key(variable_name: str) -> str:
+    """Return the key under which a variable's value is saved. The prefix avoids the keys that Remit reserves."""
+    return f"env_{variable_name.lower()}"
+
+
+def literal(text: str) -> str:
+    """Return a template that produces exactly this text."""
+    return text.replace("${", "${'$'}{")
