@@ -6,7 +6,7 @@ from collections.abc import Iterator
 from dataclasses import dataclass
 from enum import StrEnum
 
-from execution.core.outcomes import CannotTell, FailureClass, Foreign, Landed, Present, Refused
+from execution.core.outcomes import CannotTell, Failed, FailureClass, Foreign, Landed, Pending, Present, Refused
 from server.authoring.probe import Write
 
 
@@ -97,6 +97,10 @@ def _changed_fields(write: Write) -> list[str]:
 
 
 def _missed(write: Write) -> Finding:
+    if isinstance(write.last_lookup, Pending | Failed):
+        state = "has failed" if isinstance(write.last_lookup, Failed) else "is still pending"
+        message = f'The work that "{write.name}" started {state}. Use arguments with which it succeeds quickly.'
+        return Finding(Level.FAILED, "job_not_finished", message)
     fix = "It must search by key or arguments, because a lost response has no ID."
     if isinstance(write.last_lookup, CannotTell | Foreign):
         message = f'The lookup of "{write.name}" failed with {write.last_lookup.code} after the write. {fix}'

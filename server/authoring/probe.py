@@ -24,6 +24,7 @@ from execution.core.outcomes import (
     FailureClass,
     Landed,
     Lost,
+    Pending,
     Present,
     Receipt,
     Refused,
@@ -33,6 +34,7 @@ from execution.core.outcomes import (
 from execution.core.request import Prepared
 
 POLL_S: Final = 0.25
+PENDING_MAX_S: Final = 600.0
 LOOKUP_TIMEOUT_S: Final = 15.0
 INJECTED_REJECTION: Final = "rejected_by_test"
 
@@ -114,12 +116,12 @@ class Write:
         return found
 
     async def wait_until_visible(self) -> None:
-        """The engine's clock skips waits, but the system needs its declared lag in real time."""
+        """The engine's clock skips waits, but the system needs real time for its declared lag and its jobs."""
         while self.visible_by_s is not None:
-            overdue = asyncio.get_running_loop().time() >= self.visible_by_s
-            if isinstance(await self.look(), Present):
+            late_s = asyncio.get_running_loop().time() - self.visible_by_s
+            if isinstance(found := await self.look(), Present):
                 return
-            if overdue:
+            if late_s >= (PENDING_MAX_S if isinstance(found, Pending) else 0):
                 self.missed, self.visible_by_s = True, None
             else:
                 await asyncio.sleep(POLL_S)

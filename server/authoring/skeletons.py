@@ -27,7 +27,16 @@ _LIMITS: Final = {
     "number": {"minimum": "min", "maximum": "max"},
     "boolean": {},
 }
-_LOOKUP_HINT: Final = (
+_KEY_HINT: Final = (
+    "# A key succeeds once. Keep the request ID for updates and recurring actions. For something that must happen once",
+    "# per object, such as a refund, use the argument that names that object.",
+    f'key = "{_KEY}"',
+    '# target = "ARGUMENT"  # For updates: a later command on this object replaces the earlier one in audits.',
+    "erasable = true",
+)
+_STEP_HINT: Final = (
+    "# A tool error opens a review, because the tool may have changed something. Declare those that change nothing:",
+    "# rejected = \"is_error && contains(text, 'not found')\"",
     "# Without a lookup, the tool is called at most once and a lost response opens a review.",
     '# lookup = { tool = "READ_ONLY_TOOL", items = "body", match = "item.name == args.name" }',
 )
@@ -79,10 +88,10 @@ def for_tools(
         names.append(f"{step}_{len(names) + 1}" if len(step) < 3 or step in names else step)
         passed = _add_arguments(tool, arguments)
         call = {"name": names[-1], "tool": tool.name, "schema": schema_digest(tool), "arguments": passed}
-        steps += ["", "[[steps]]", *_lines(call), *_LOOKUP_HINT]
+        steps += ["", "[[steps]]", *_lines(call), *_STEP_HINT]
     lines = [
         *_lines({"name": name, "summary": _brief(tools[0].description) or f"Call {names[0]}"}),
-        f'key = "{_KEY}"  # Prefer an argument that names the business object.',
+        *_KEY_HINT,
         *("", "[arguments]", *_lines(arguments), "", "[systems.upstream]", *_lines(system), *steps, ""),
     ]
     return Skeleton(".toml", "\n".join(lines), settings, notes)

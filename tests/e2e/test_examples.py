@@ -155,7 +155,8 @@ async def test_localstripe_charges_and_refunds_once(remit):
     def customer(number="4242424242424242"):
         card = {"number": number, "exp_month": 12, "exp_year": 2090, "cvc": "123"}
         token = stripe.post("/v1/tokens", json={"card": card}).json()["id"]
-        return stripe.post("/v1/customers", data={"source": token}).json()["id"]
+        created = stripe.post("/v1/customers", data={"source": token}).json()
+        return {"customer": created["id"], "payment_method": created["default_source"]}
 
     def listed(kind, **query):
         return stripe.get(f"/v1/{kind}", params={"limit": 1000, **query}).json()["data"]
@@ -164,22 +165,24 @@ async def test_localstripe_charges_and_refunds_once(remit):
         for kind, earlier in (("lost", 100), ("killed", 0)):  # the first lookup needs a second page
             buyer = customer()
             for _ in range(earlier):
-                stripe.post("/v1/charges", data={"customer": buyer, "amount": 1, "currency": "eur", "capture": False})
+                stripe.post("/v1/payment_intents", data={**buyer, "amount": 1, "currency": "eur"})
             remit.faults(proxy, kind, *["POST"] * 3)
-            assert (await remit.run("payment", order_id=kind, customer=buyer, cents=2000))["state"] == "SUCCESS"
-            (charge,) = listed("charges", customer=buyer)[earlier:]
+            assert (await remit.run("payment", order_id=kind, **buyer, cents=2000))["state"] == "SUCCESS"
+            (charge,) = listed("charges", customer=buyer["customer"])
             assert (await remit.run("refund", charge=charge["id"], cents=2001))["state"] == "FAILED"
             assert (await remit.run("refund", charge=charge["id"], cents=500, revision=2))["state"] == "SUCCESS"
-        declined = await remit.run("payment", order_id="declined", customer=customer("4000000000000341"), cents=2000)
+        declined = await remit.run("payment", order_id="declined", **customer("4000000000000341"), cents=2000)
     assert (declined["state"], declined["error_code"]) == ("FAILED", "card_declined")
     assert sorted(each["amount"] for each in listed("balance_transactions")) == [-500, -500, 2000, 2000]
     assert (remit.kills, sum(seen.fault is Fault.DROP_AFTER for seen in proxy.seen)) == (3, 3)
 
-    # localstripe refunds a charge any number of times, and the fault test must notice.
-    arguments = {"order_id": "{id}", "customer": customer(), "cents": 100}
-    scenarios = await remit.fault_test("payment", arguments, "--only", "undo_authorize")
-    assert problems(scenarios) == {"undo_authorize:sent-twice": ["not_idempotent"]}
-    assert len(listed("refunds")) == 2 + sum(each["effects"]["undo_authorize"] for each in scenarios)
+    # localstripe ignores idempotency keys, and the fault test must notice.
+    arguments = {"order_id": "{id}", **customer(), "cents": 100}
+    scenarios = await remit.fault_test("payment", arguments, "--only=undo_authorize", "--only=authorize:sent-twice")
+    assert problems(scenarios).keys() == {"authorize:sent-twice"}
+    assert "not_idempotent" in problems(scenarios)["authorize:sent-twice"]
+    cancelled = [each for each in listed("payment_intents") if each["status"] == "canceled"]
+    assert len(cancelled) == sum(each["effects"]["undo_authorize"] for each in scenarios) > 0
 
 
 @pytest.fixture

@@ -6,6 +6,7 @@ import logging
 import re
 from collections.abc import Callable, Iterator, Mapping
 from contextlib import suppress
+from copy import copy
 from decimal import ROUND_HALF_UP, Decimal
 from functools import cache
 from typing import Any, Final
@@ -94,6 +95,14 @@ class Expression:
     def references(self) -> list[Reference]:
         """Return the names it reads, such as ("args", "amount"). Raises ValueError if it could never work."""
         return list(_references(self._tree, at_root=True))
+
+    def terms(self) -> list[Expression]:
+        """Split a condition at its top-level `&&` operators."""
+        if self._tree["type"] != "and_expression":
+            return [self]
+        left, right = copy(self), copy(self)
+        left._tree, right._tree = self._tree["children"]
+        return [*left.terms(), *right.terms()]
 
     @property
     def is_literal(self) -> bool:

@@ -11,8 +11,9 @@ from collections.abc import Iterator
 from difflib import get_close_matches
 from typing import Any, Final
 
-from execution.core.outcomes import FailureClass, Unprepared
+from execution.core.outcomes import FailureClass
 from server.intents.declared.expressions import BadValue, Expression, Reference, Scope, holds, strings
+from server.intents.declared.outcomes import UnusableLookup
 
 SIMILARITY_MIN: Final = 0.75
 _LOG: Final = logging.getLogger("remit.intents")
@@ -28,7 +29,7 @@ def check_field_names(match: str, items: list[Scope]) -> None:
             # A condition that any value meets, such as `item.deleted_at`, says nothing about the name.
             if any(_matches(match, item, path, value) for value in values) and not _matches(match, item, path, "\0"):
                 _LOG.warning('lookup_field_missing: the response has no %s, which "%s" reads', ".".join(path), match)
-                raise Unprepared(FailureClass.TRANSIENT, "lookup_field_missing")
+                raise UnusableLookup(FailureClass.TRANSIENT, "lookup_field_missing")
 
 
 def _lacks(table: Any, path: Reference) -> bool:

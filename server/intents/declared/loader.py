@@ -141,6 +141,9 @@ def _intent(
             declaration.name,
             summary=declaration.summary,
             **(models or _models(declaration, older)),
+            target_kind=declaration.target_kind,
+            erasable=declaration.erasable,
+            plain_key=declaration.plain_key,
             steps=[_step(declaration, step) for step in declaration.steps],
             checks=list(_checks(declaration)),
             connect=partial(Systems, declaration, runtime),
@@ -165,6 +168,7 @@ def _models(declaration: Declaration, older: Sequence[Intent]) -> dict[str, Any]
     return {
         "arguments": arguments_model(declaration),
         "key": tuple(map(field_name, declaration.key)),
+        "target": tuple(map(field_name, declaration.target)),
         "settings": settings_model(declaration, used, retired),
     }
 

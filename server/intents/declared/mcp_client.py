@@ -20,7 +20,7 @@ from typing import Any, Final
 from mcp import Client, ClientSession, MCPError
 from mcp.client.sse import sse_client
 from mcp.client.streamable_http import streamable_http_client
-from mcp_types import PARSE_ERROR, REQUEST_TIMEOUT, PaginatedRequestParams, TextContent, Tool
+from mcp_types import METHOD_NOT_FOUND, PARSE_ERROR, REQUEST_TIMEOUT, PaginatedRequestParams, TextContent, Tool
 
 from adapters.transport.network import DIRECT, Network
 from adapters.transport.responses import BODY_BYTES_MAX, Reply
@@ -218,7 +218,7 @@ class ToolCall:
 
 def _failure(error: MCPError, reply: Reply | None = None) -> Response | Lost:
     """Return an error that the server sent as a response, so that the declared rules see it."""
-    from_sdk = error.message.startswith(_SDK_ERRORS)
+    from_sdk = error.message.startswith(_SDK_ERRORS) or (error.code, error.message) == (METHOD_NOT_FOUND, "Not Found")
     if reply and (reply.status in _NOT_ADMITTED or reply.status >= 500):
         return replace(Response.of(reply), text="" if from_sdk else error.message)
     if reply and reply.status >= 300 and (from_sdk or "json" not in reply.headers.get("content-type", "")):

@@ -22,7 +22,15 @@ MESSAGES: Final = {
     ),
     "lookup_page_repeated": "The lookup got the same page twice. Correct its paging parameter in the intent's file.",
     "lookup_pages_max_reached": "The lookup has too many pages. Add a filter or raise `pages_max`.",
+    "lookup_partial_match": (
+        "The lookup found an object with this step's key that fails the rest of `match`, so the request is not sent "
+        "again. Describe such objects with the lookup's `pending` and `failed`."
+    ),
     "next_page_outside_url": "The link to the lookup's next page is outside the system's URL.",
+    "not_authorised": (
+        "The system refused access (HTTP 403). The credentials may lack a permission, or the object may be archived or "
+        "read-only. Correct that, or cancel the command."
+    ),
     "result_id_missing": "The response lacks the ID that the step's `result` declares, so it does not prove success.",
     "result_too_large": "The step's `result` exceeds 16 KiB. Keep fewer fields.",
     "setting_not_configured": f"A setting that this command needs was removed from remit.toml. {_SEE_LOG}",

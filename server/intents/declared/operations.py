@@ -2,22 +2,37 @@
 
 from __future__ import annotations
 
+import math
+from collections.abc import Callable
 from dataclasses import dataclass
 from datetime import UTC, datetime
 from functools import partial
 from typing import Any, Final
 
 from execution.api.calls import LAG_S, WrappedRequest
-from execution.api.model import Context, Result
+from execution.api.model import KEY_LIFETIME_S, Context, Result
 from execution.api.redaction import secrets_of
-from execution.core.outcomes import Absent, CannotTell, FailureClass, Foreign, Unprepared
+from execution.core.outcomes import Absent, CannotTell, Failed, FailureClass, Foreign, Pending, Unprepared, explanation
 from execution.core.quiescence import SEND_BUDGET_S, Bounds
 from execution.core.request import Prepared
 from execution.core.retry import RetryPolicy
-from server.intents.declared.expressions import BadValue, Scope, as_text, evaluate, holds, reads, render, roots
+from server.intents.declared._excerpts import explanation_in
+from server.intents.declared._jobs import ACCEPTED_FIELD, JobRules, Progress, starts_job
+from server.intents.declared._probes import is_up
+from server.intents.declared.expressions import (
+    BadValue,
+    Scope,
+    as_text,
+    evaluate,
+    holds,
+    reads,
+    references,
+    render,
+    roots,
+)
 from server.intents.declared.field_names import check_field_names
 from server.intents.declared.models import arguments_scope, settings_scope
-from server.intents.declared.outcomes import is_found, judge, result_of
+from server.intents.declared.outcomes import UnusableLookup, is_found, judge, result_of
 from server.intents.declared.paging import candidates
 from server.intents.declared.schema import Check, Declaration, Lookup, Step, Write
 from server.intents.declared.systems import Systems
@@ -50,10 +65,13 @@ class Operation:
     def options(self) -> dict[str, Any]:
         """Return the arguments for `remit.Step` or `remit.Compensation`."""
         write = self.write
+        needs_no_key = (write.request or "").startswith(("PUT", "DELETE")) and not write.sends_key
         return {
             "prepare": self.prepare,
             "lookup": self.lookup if write.lookup else None,
-            "idempotent": bool(write.idempotency_header) if write.idempotent is None else write.idempotent,
+            "idempotent": write.is_idempotent,
+            "key_lifetime_s": self._limit("key_lifetime_s", math.inf if needs_no_key else KEY_LIFETIME_S),
+            "probe": None if write.lookup or write.is_idempotent else self.probe,
             "lag_s": self._limit("lag_s", LAG_S),
             "timeout_s": self._limit("timeout_s", TIMEOUT_S),
             "retry": RetryPolicy(attempts_max=write.attempts),
@@ -69,7 +87,9 @@ class Operation:
         if write.expected_version and "expected_version" not in roots(write.templates()):
             headers["If-Match"] = "${expected_version}"
         call = write.model_copy(update={"headers": headers})
-        classify = partial(judge, write, connection.system, scope, secrets=secrets_of(ctx.settings))
+        classify = partial(
+            judge, write, connection.system, scope, secrets=secrets_of(ctx.settings), is_resend=ctx.is_resend
+        )
         request = WrappedRequest(await connection.prepare(call, scope, classify))
         request.bounds = Bounds(
             max_run_s=self._limit("max_run_s", None),
@@ -81,6 +101,9 @@ class Operation:
         )
         return request
 
+    async def probe(self, ctx: DeclaredContext) -> bool:
+        return await is_up(ctx.client[self.declaration.system_of(self.write, self.step)], self.write, self._scope(ctx))
+
     async def lookup(self, ctx: DeclaredContext) -> object:
         assert self.write.lookup is not None
         try:
@@ -88,21 +111,23 @@ class Operation:
         except Unprepared as error:
             if error.failure is not FailureClass.TRANSIENT:
                 raise
-            return CannotTell(code=error.code, retry_after_s=error.retry_after_s)
+            hopeless = isinstance(error, UnusableLookup)
+            return CannotTell(
+                code=error.code, hopeless=hopeless, retry_after_s=error.retry_after_s, **explanation(error)
+            )
 
     async def _lookup(self, ctx: DeclaredContext, lookup: Lookup, scope: Scope) -> object:
         owner = self.write if lookup.is_remote else self.step
         known_id = ctx.results[ctx.step].id if ctx.step in ctx.results else ctx.key
         result = partial(result_of, owner.recoverable_fields, fallback_id=known_id, secrets=secrets_of(ctx.settings))
-        examined, matches = await self._search(ctx, lookup, owner, scope)
+        items, examined, matches = await self._search(ctx, lookup, owner, scope)
         for item in examined:
             if lookup.conflict and holds(lookup.conflict, item):
                 return Foreign(code="conflict", receipt=result(item).receipt())
         if lookup.gone and not matches:
             return True
-        if matches and not lookup.gone:  # an item can appear on two pages if the list grows during the search
-            results = enumerate(map(result, matches))
-            return list({found.id if "id" in found.data else index: found for index, found in results}.values())
+        if found := self._found(ctx, lookup, items, result):
+            return found
         if not examined or scope["expected_version"] is None:
             return Absent()
         current = result(examined[0])
@@ -110,10 +135,34 @@ class Operation:
             return Foreign(code="version_differs", receipt=current.receipt())
         return Absent(receipt=current.receipt() if current.version else None)
 
+    def _found(
+        self, ctx: DeclaredContext, lookup: Lookup, items: list[Scope], result: Callable[[Scope], Result]
+    ) -> list[Result] | CannotTell | Failed | None:
+        """Return the effects among the items, or else the state of the work that should produce one."""
+        known = ctx.results.get(ctx.step)
+        by_others = references([step.templates() for step in self.declaration.steps])
+        rules = JobRules(
+            lookup,
+            is_job=not lookup.gone and starts_job(self.write, known and known.data.get(ACCEPTED_FIELD)),
+            owns_key=not lookup.gone and self.write.sends_key and ("keys", ctx.step) not in by_others,
+        )
+        by_progress: dict[Progress, list[Scope]] = {progress: [] for progress in Progress}
+        for item in items:
+            by_progress[rules.progress(item)].append(item)
+        if pending := by_progress[Progress.PENDING]:
+            return Pending(receipt=result(pending[0]).receipt(), message=explanation_in(pending[0]["item"]))
+        if by_progress[Progress.DONE] and not lookup.gone:  # an item can be on two pages if the list grows meanwhile
+            results = enumerate(map(result, by_progress[Progress.DONE]))
+            return list({found.id if "id" in found.data else index: found for index, found in results}.values())
+        if by_progress[Progress.UNCLEAR] and ctx.is_resend and known is None:
+            return CannotTell(code="lookup_partial_match")
+        failed = by_progress[Progress.FAILED]
+        return Failed(message=explanation_in(failed[0]["item"])) if failed else None
+
     async def _search(
         self, ctx: DeclaredContext, lookup: Lookup, owner: Write, scope: Scope
-    ) -> tuple[list[Scope], list[Scope]]:
-        """Return the objects that the write concerns, and those of them that meet the lookup's condition."""
+    ) -> tuple[list[Scope], list[Scope], list[Scope]]:
+        """Return the items to test, the objects that the write concerns, and those that meet the lookup's condition."""
         source = owner.lookup
         assert source is not None
         connection = ctx.client[self.declaration.system_of(source, owner, self.step)]
@@ -129,9 +178,11 @@ class Operation:
                 examined.append(item)
                 if holds(lookup.match, {**item, "key": ctx.key}) if inherited and lookup.match else matched:
                     matches.append(item)
+        if inherited:
+            items = [{**item, "key": ctx.key} for item in examined]
         if lookup.match and not matches:
-            check_field_names(lookup.match, [{**item, "key": ctx.key} for item in examined] if inherited else items)
-        return examined, matches
+            check_field_names(lookup.match, items)
+        return items, examined, matches
 
     def _scope(self, ctx: DeclaredContext) -> Scope:
         """The declared version applies until an operator rebases the write on another."""

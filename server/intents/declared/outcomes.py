@@ -12,8 +12,9 @@ from adapters.transport.responses import Reply, limit_over_s
 from execution.api.model import Result
 from execution.api.redaction import reveals, safe_fields
 from execution.core._tools import TOOL_ERROR_FIELD
-from execution.core.outcomes import Answer, FailureClass, Landed, Lost, Refused, Unprepared
-from server.intents.declared import _graphql
+from execution.core.outcomes import IN_PROGRESS, Answer, FailureClass, Landed, Lost, Refused, Unprepared
+from server.intents.declared import _graphql, _jobs
+from server.intents.declared._excerpts import explanation_in
 from server.intents.declared.expressions import BadValue, Scope, as_text, evaluate, holds, reads
 from server.intents.declared.schema import OUTCOMES, Read, Rule, System, ToolStep, Write
 
@@ -23,9 +24,15 @@ _DEFAULTS: Final[Mapping[int | None, str]] = {
     **dict.fromkeys((409, 412), "conflict"),
     **dict.fromkeys((400, 402, 404, 405, 406, 410, 411, 413, 414, 415, 422, 428), "rejected"),
 }
+_INTERNAL_ERRORS: Final = ("internal_error", "fatal_error")
+"""Slack sends these with HTTP 200, also after a partial success."""
 _HTML: Final = re.compile(r"<(!doctype html|html)\b")
 _XML_ERROR: Final = re.compile(r"\s*(<\?xml[^>]*>\s*)?<error(s|response)?\b|.*?body>\s*<([\w-]+:)?fault\b", re.DOTALL)
 _SNIFFED_CHARS_MAX: Final = 2048
+
+
+class UnusableLookup(Unprepared):
+    """The declaration does not fit the responses, so waiting for the system will not help."""
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -82,6 +89,14 @@ class Response:
         return "error_in_response" if failed else None
 
     @property
+    def explanation(self) -> str:
+        """What the system says about a failure. It is untrusted and not yet redacted."""
+        has_objects = isinstance(self.body, dict) and any(isinstance(member, dict) for member in self.body.values())
+        if self.body is None or (self.problem and not has_objects):
+            return self.text
+        return explanation_in(self.body) or (self.text if self.problem else "")
+
+    @property
     def is_rate_limited(self) -> bool:
         """GitHub and others report an exhausted limit as 403, and GraphQL APIs as 200."""
         if self.status == 403:
@@ -109,35 +124,65 @@ def parse_json(text: str) -> Any:
         return None
 
 
-def judge(write: Write, system: System, scope: Scope, response: Response, secrets: Collection[str] = ()) -> Answer:
-    """Classify the response to a write."""
+def judge(
+    write: Write,
+    system: System,
+    scope: Scope,
+    response: Response,
+    secrets: Collection[str] = (),
+    *,
+    is_resend: bool = False,
+) -> Answer:
+    """Classify the response to a write. `is_resend` means that an earlier request may still be running."""
     scope = response.added_to(scope)
+    declared = _error_code(write.error_code or system.error_code, scope, secrets)
     try:
         outcome = _outcome(write, system, scope, response)
         if outcome == "unknown" and _ends_command(write, system, scope, response):
             data = {TOOL_ERROR_FIELD: True} if response.is_error else {}
             return Landed(receipt=Result(scope["key"], data=data, output=response.whole()).receipt())
         if outcome == "success" or (outcome == "exists" and write.lookup is None):
-            fields = write.result_fields if outcome == "success" else write.result
-            scope = {**scope, "item": evaluate(write.item, scope)}
-            if outcome == "success" and _lacks_declared_id(write, scope):
-                return Lost(code="result_id_missing")
-            result = result_of(fields, scope, scope["key"], secrets)
-            output = response.whole() if isinstance(write, ToolStep) else None
-            return Landed(receipt=replace(result, output=output).receipt())
-        if outcome == "exists":  # the engine checks a refusal with the lookup, and adopts the object if it is ours
-            return Refused(failure=FailureClass.BUSINESS, code="already_exists")
-        if outcome == "retry":
-            code = response.retry_code
-            return Refused(failure=FailureClass.TRANSIENT, code=code, retry_after_s=response.retry_after_s)
-        problem = response.problem or ("user_errors" if _graphql.has_user_errors(response.body) else None)
-        if outcome == "unknown":
-            return Lost(code=problem or "unexpected_response")
-        failure = FailureClass.CONFLICT if outcome == "conflict" else FailureClass.BUSINESS
-        declared = _error_code(write.error_code or system.error_code, scope, secrets)
-        return Refused(failure=failure, code=declared or problem or outcome)
+            answer = _applied(write, outcome, {**scope, "item": evaluate(write.item, scope)}, secrets)
+        elif outcome == "conflict" and is_resend and _is_key_in_use(write, system, scope):
+            answer = Lost(code=IN_PROGRESS)
+        else:
+            answer = _failure(outcome, response, declared)
     except BadValue as error:
-        return Lost(code=error.code)
+        answer = Lost(code=error.code)
+    if isinstance(answer, Landed):
+        output = response.whole() if isinstance(write, ToolStep) else None
+        return Landed(receipt=replace(answer.receipt, output=output))
+    return replace(answer, message=response.explanation, system_code=declared or "")
+
+
+def _applied(write: Write, outcome: str, scope: Scope, secrets: Collection[str]) -> Landed | Refused | Lost:
+    if outcome == "success" and not (write.lookup or write.success):  # the response is the only evidence
+        if _jobs.starts_job(write, scope["status"]) and _jobs.has_failed(scope["item"]):
+            return Refused(failure=FailureClass.BUSINESS, code="failed")
+        if "id" in write.result and evaluate(write.result["id"], scope) in (None, ""):
+            return Lost(code="result_id_missing")
+    fields = write.result_fields if outcome == "success" else write.result
+    if scope["status"] == 202 and write.lookup:
+        fields = {_jobs.ACCEPTED_FIELD: "status", **fields}
+    return Landed(receipt=result_of(fields, scope, scope["key"], secrets).receipt())
+
+
+def _failure(outcome: str, response: Response, declared_code: str | None) -> Refused | Lost:
+    if outcome == "exists":  # the engine checks a refusal with the lookup, and adopts the object if it is ours
+        return Refused(failure=FailureClass.BUSINESS, code="already_exists")
+    if outcome == "retry":
+        return Refused(failure=FailureClass.TRANSIENT, code=response.retry_code, retry_after_s=response.retry_after_s)
+    problem = response.problem or ("user_errors" if _graphql.has_user_errors(response.body) else None)
+    if outcome == "unknown":
+        return Lost(code=problem or "unexpected_response")
+    failure = FailureClass.CONFLICT if outcome == "conflict" else FailureClass.BUSINESS
+    return Refused(failure=failure, code=declared_code or problem or outcome)
+
+
+def _is_key_in_use(write: Write, system: System, scope: Scope) -> bool:
+    """A 409 for a resent idempotency key means that its first request still runs, unless a rule says otherwise."""
+    declared = _applies(write.conflict, scope) or _applies(system.conflict, scope)
+    return scope["status"] == 409 and write.is_idempotent and write.sends_key and not declared
 
 
 def is_found(read: Read, system: System, scope: Scope, response: Response, *, one_object: bool) -> bool:
@@ -149,7 +194,13 @@ def is_found(read: Read, system: System, scope: Scope, response: Response, *, on
     if outcome == "success":
         return True
     code = response.retry_code if outcome == "retry" else response.problem
-    raise Unprepared(FailureClass.TRANSIENT, code or "unexpected_response", response.retry_after_s)
+    raise Unprepared(
+        FailureClass.TRANSIENT,
+        code or "unexpected_response",
+        response.retry_after_s,
+        message=response.explanation if response.problem else "",  # anything else may be other people's data
+        system_code=_error_code(system.error_code, scope, ()) or "",
+    )
 
 
 def result_of(fields: Mapping[str, str], scope: Scope, fallback_id: str, secrets: Collection[str] = ()) -> Result:
@@ -170,12 +221,6 @@ def _ends_command(write: Write, system: System, scope: Scope, response: Response
     if not (isinstance(write, ToolStep) and write.reports_errors and response.status is None):
         return False
     return not any(table.success or _applies(table.unknown, scope) for table in (write, system))
-
-
-def _lacks_declared_id(write: Write, scope: Scope) -> bool:
-    """Without a lookup or a `success` rule of its own, the ID is a write's only evidence."""
-    source = write.result.get("id")
-    return source is not None and not (write.lookup or write.success) and evaluate(source, scope) in (None, "")
 
 
 def _outcome(call: Write | Read, system: System, scope: Scope, response: Response) -> str:
@@ -199,6 +244,9 @@ def _may_decide(name: str, rule: Rule | None, response: Response) -> bool:
         return name in ("unknown", "retry")
     if not isinstance(rule, str) or name == "unknown":
         return True
+    error = response.body.get("error") if isinstance(response.body, dict) else None
+    if response.status == 200 and error in _INTERNAL_ERRORS:
+        return str(error) in rule
     if name == "success" and response.is_error:
         return reads(rule, "status", "is_error")
     if (response.status or 0) >= 500 or response.status in (401, 408, 429):
@@ -212,7 +260,10 @@ def _applies(rule: Rule | None, scope: Scope) -> bool:
 
 def _error_code(source: str | None, scope: Scope, secrets: Collection[str]) -> str | None:
     """Agents see the code, so free text from the system is not accepted."""
-    code = evaluate(source, scope) if source else None
+    try:
+        code = evaluate(source, scope) if source else None
+    except BadValue:
+        return None
     if reveals(code, secrets):
         return None
     return str(code).lower() if code and re.fullmatch(r"[\w.-]{1,64}", str(code), re.ASCII) else None

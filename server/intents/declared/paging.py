@@ -9,7 +9,7 @@ from typing import Any, Final
 from execution.core.outcomes import FailureClass, Unprepared
 from server.intents.declared._envelopes import Envelope
 from server.intents.declared.expressions import Expression, Scope, evaluate, holds, reads, roots
-from server.intents.declared.outcomes import is_found
+from server.intents.declared.outcomes import UnusableLookup, is_found
 from server.intents.declared.schema import Lookup
 from server.intents.declared.systems import Connection
 
@@ -24,16 +24,16 @@ async def candidates(lookup: Lookup, connection: Connection, scope: Scope) -> As
         response = await connection.read(lookup, {**scope, **position}, target)
         page = response.added_to({**scope, **position})
         if not is_found(lookup, connection.system, page, response, one_object=not lookup.items):
-            _require(index == 0 or _is_numbered(lookup), "lookup_incomplete")
+            _require(index == 0 or _is_numbered(lookup), "lookup_incomplete", temporary=True)
             return
         if not lookup.items:
             yield _one_object(lookup, page)
             return
         items = [] if response.status == 204 else evaluate(lookup.items, page)
-        _require(isinstance(items, list), "lookup_items_not_a_list")
+        _require(isinstance(items, list), "lookup_items_not_a_list", temporary=True)
         _require(not items or items != previous, "lookup_page_repeated")
         envelope = Envelope(response.body, lookup.items, items)
-        _require(not envelope.is_cut_short(is_list=True), "lookup_incomplete")
+        _require(not envelope.is_cut_short(is_list=True), "lookup_incomplete", temporary=True)
         _require(index or lookup.cursor or not envelope.has_previous(), "lookup_incomplete")
         for item in items:
             yield {**page, "item": item}
@@ -50,13 +50,15 @@ async def candidates(lookup: Lookup, connection: Connection, scope: Scope) -> As
 def _one_object(lookup: Lookup, page: Scope) -> Scope:
     item = evaluate(lookup.item, page)
     if lookup.match and reads(lookup.match, "item", "body"):
-        _require(page["body"] is not None or item is not None or page["text"].strip() == "null", "unexpected_response")
+        readable = page["body"] is not None or item is not None or page["text"].strip() == "null"
+        _require(readable, "unexpected_response", temporary=True)
         by_field = any(name[0] == "item" and name[1:] for name in Expression(lookup.match).references())
         _require(not (by_field and isinstance(item, list)), "lookup_needs_items")
     found = {**page, "item": item}
     if lookup.match and not holds(lookup.match, found):  # `item` or `match` may itself search a list
         envelope = Envelope(page["body"], f"{lookup.item} {lookup.match}")
-        _require(not (envelope.is_cut_short(is_list=False) or envelope.has_more()), "lookup_incomplete")
+        _require(not envelope.is_cut_short(is_list=False), "lookup_incomplete", temporary=True)
+        _require(not envelope.has_more(), "lookup_incomplete")
     return found
 
 
@@ -82,6 +84,6 @@ def _following(lookup: Lookup, page: Scope, items: list[Any], envelope: Envelope
     return following or None
 
 
-def _require(condition: object, code: str) -> None:
+def _require(condition: object, code: str, *, temporary: bool = False) -> None:
     if not condition:
-        raise Unprepared(FailureClass.TRANSIENT, code)
+        raise (Unprepared if temporary else UnusableLookup)(FailureClass.TRANSIENT, code)

@@ -17,7 +17,7 @@ from pydantic import (
     model_validator,
 )
 
-from server.intents.declared.expressions import reads
+from server.intents.declared.expressions import reads, roots
 
 OUTCOMES: Final = ("unknown", "retry", "exists", "conflict", "rejected", "success")
 
@@ -60,6 +60,8 @@ def _tool_arguments(value: Any, validate: Callable[[Any], Any]) -> Any:
 Rule = Annotated[list[int] | str, PlainValidator(_rule)]
 Seconds = Annotated[float, Field(ge=0, le=86_400)]
 Values = dict[str, JsonValue]
+Condition = Annotated[str, BeforeValidator(lambda it: "`false`" if it is False else it)]
+ArgumentNames = Annotated[list[str], BeforeValidator(lambda it: [it] if isinstance(it, str) else it)]
 
 
 class Table(BaseModel):
@@ -100,6 +102,7 @@ class Behaviour(Table):
     timeout_s: float | None = Field(None, gt=0, le=300)
     max_run_s: Seconds | None = None
     lag_s: Seconds | None = None
+    key_lifetime_s: float | None = Field(None, gt=0, allow_inf_nan=True)
     error_code: str | None = None
     unknown: Rule | None = None
     retry: Rule | None = None
@@ -134,6 +137,7 @@ class System(Behaviour):
     command: list[str] | None = Field(None, min_length=1)
     env: dict[str, str] = Field(default_factory=dict)
     transit_s: Seconds = 60.0
+    probe: Read | None = None
 
     def templates(self) -> dict[str, Any]:
         return self.model_dump(include={"url", "bearer", "basic", "oauth", "headers", "command", "env"})
@@ -172,6 +176,8 @@ class Lookup(Read):
     items: str | None = None
     match: str | None = None
     conflict: str | None = None
+    pending: Condition | None = None
+    failed: Condition | None = None
     gone: bool = False
     next_url: str | None = None
     cursor: str | None = None
@@ -194,6 +200,14 @@ class Write(Call, Behaviour):
     idempotent: bool | None = None
     attempts: int = Field(3, ge=1, le=1000)
     expected_version: str | None = None
+
+    @property
+    def is_idempotent(self) -> bool:
+        return bool(self.idempotency_header) if self.idempotent is None else self.idempotent
+
+    @property
+    def sends_key(self) -> bool:
+        return bool(self.idempotency_header) or "key" in roots(self.templates())
 
     @property
     def result_fields(self) -> dict[str, str]:
@@ -236,7 +250,11 @@ class ToolStep(Step):
 class Declaration(Table):
     name: str
     summary: str
-    key: Annotated[list[str], BeforeValidator(lambda it: [it] if isinstance(it, str) else it), Field(min_length=1)]
+    key: ArgumentNames = Field(min_length=1)
+    target: ArgumentNames = Field(default_factory=list)
+    target_kind: str = ""
+    erasable: bool = False
+    plain_key: bool = False
     title: str | None = None
     noun: str = ""
     past: str = "completed"

@@ -23,7 +23,7 @@ from server.intents.declared import history
 from server.intents.declared.encoding import build_request
 from server.intents.declared.expressions import BadValue, Scope, references, render, render_text
 from server.intents.declared.models import check_url, settings_scope
-from server.intents.declared.outcomes import Response
+from server.intents.declared.outcomes import Response, UnusableLookup
 from server.intents.declared.runtime import Exchange, Runtime
 from server.intents.declared.schema import Call, Declaration, Invalid
 
@@ -115,7 +115,7 @@ class Connection:
             return target.removeprefix(prefix)
         if query := target.partition("?")[2]:
             return f"{declared.partition('?')[0]}?{query}"
-        raise Unprepared(FailureClass.TRANSIENT, "next_page_outside_url")
+        raise UnusableLookup(FailureClass.TRANSIENT, "next_page_outside_url")
 
     async def check_tools(self, calls: list[Call], place: str) -> None:
         """Compare these calls' tools with their recorded schemas."""

@@ -14,6 +14,7 @@ Names = Mapping[str, Any]
 """The names in scope, as a tree. Anything may follow a name whose value is None."""
 _RESPONSE: Final = dict.fromkeys(("status", "headers", "body", "text", "is_error"))
 _PAGING: Final = dict.fromkeys(("page", "offset", "cursor"))
+_WITHOUT_REQUEST: Final = {"match", "gone", "conflict", "pending", "failed"}
 _MISTYPED_TEMPLATE: Final = re.compile(r"(?:\{\s*|\$\(?)((?:args|results|settings|secrets|keys)(?:\.\w+)+)")
 _CREDENTIAL_HEADER: Final = re.compile(
     r"authorization|.*(api-?key|(access|api|auth|private)-token|-secret)", re.IGNORECASE
@@ -44,6 +45,9 @@ class _Validator:
         arguments = {"args": _argument_names(declaration.arguments)}
         for name in declaration.key:
             require(name in arguments["args"], "key", f'"{name}" is not an argument', suggest(name, arguments["args"]))
+        for name in declaration.target:
+            fix = suggest(name, arguments["args"])
+            require(name in arguments["args"], "target", f'"{name}" is not an argument', fix)
         if name := declaration.object_version or "":
             valid = name in declaration.arguments and declaration.arguments[name].type == "integer"
             require(valid, "object_version", f'"{name}" is not an integer argument', "Name one that is.")
@@ -78,6 +82,10 @@ class _Validator:
         _header_names(f"{key}.headers", system.headers)
         self.templates(key, system.templates(), {"settings": None, "secrets": None})
         self.expressions(key, system, (*OUTCOMES, "error_code"), _RESPONSE)
+        if system.probe:
+            fix = 'Add request = "GET /path" or tool = "NAME".'
+            require(system.probe.is_remote, f"{key}.probe", "has nothing to call", fix)
+            self.call(f"{key}.probe", system.probe.model_copy(update={"system": name}), {"settings": None})
         credentials = {
             "bearer": system.bearer,
             "basic.password": system.basic and system.basic.user + system.basic.password,
@@ -101,9 +109,9 @@ class _Validator:
             return
         self.call(key, lookup, {**names, **_PAGING} if lookup.items else names, write, step)
         self.expressions(key, lookup, ("items", "next_url", "cursor", "more"), {**names, **_RESPONSE, **_PAGING})
-        self.expressions(key, lookup, ("match", "conflict"), {**names, **_RESPONSE, "item": None})
+        self.expressions(key, lookup, ("match", "conflict", "pending", "failed"), {**names, **_RESPONSE, "item": None})
         if not lookup.is_remote:
-            inherits = write is not step and step.lookup and lookup.model_fields_set <= {"match", "gone", "conflict"}
+            inherits = write is not step and step.lookup and lookup.model_fields_set <= _WITHOUT_REQUEST
             require(inherits, key, "has nothing to call", 'Add request = "GET /path" or tool = "NAME".')
         _only_with(key, lookup, "items", ("next_url", "cursor", "more", "first_page", "pages_max"))
         fix = 'Add a condition that only this effect meets, such as match = "item.reference == key".'

@@ -1,10 +1,13 @@
 import json
 import threading
+from functools import partialmethod
 from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
 from types import SimpleNamespace
 from urllib.parse import parse_qsl
 
 import pytest
+
+from remit.testing import Harness
 
 
 class Handler(BaseHTTPRequestHandler):
@@ -52,6 +55,12 @@ class Api(ThreadingHTTPServer):
 
         self.routes |= {f"POST {path}": create, f"GET {path}": (200, {"data": rows})}
         return rows
+
+
+@pytest.fixture
+def short_waits(monkeypatch):
+    """Follow a waiting command for five simulated minutes instead of an hour."""
+    monkeypatch.setattr(Harness, "settle", partialmethod(Harness.settle, within_s=300))
 
 
 @pytest.fixture

@@ -207,7 +207,9 @@ async def test_an_unusable_list_does_not_prove_absence(api, response):
     lookup = 'lookup = { request = "GET /things", items = "body.data", match = "item.ref == key" }'
     async with one_step(api, POST_KEY + lookup, system="max_run_s = 0\ntransit_s = 0\nlag_s = 0") as h:
         h.lose_response("make")
-        assert (await h.run(ref="a")).reviews == ("OUTCOME_UNKNOWN",)
+        out = await h.run(ref="a")
+        h.clock.skip(86_400)  # a lookup that may recover is tried for the whole retry window
+        assert (await h.settle(out.command_id)).reviews == ("OUTCOME_UNKNOWN",)
     assert len(api.sent("POST /things")) == 1
 
 

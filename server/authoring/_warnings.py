@@ -1,0 +1,40 @@
+"""Finds valid declarations that are likely to behave differently from what their author expects."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+
+from execution.api.model import Effect, Intent, Step
+from server.intents.declared.expressions import references
+from server.intents.declared.operations import Operation
+from server.intents.declared.systems import SCHEMA_CHANGED
+
+
+def check_warnings(intent: Intent) -> Iterator[str]:
+    """Warn about checks that the intent's own writes can make fail."""
+    checks = [check for check in intent.checks if check.name != SCHEMA_CHANGED]
+    for step in intent.all_steps:
+        if checks and step.idempotent and step.lookup is None:
+            names = ", ".join(f'"{check.name}"' for check in checks)
+            yield (
+                f'If "{step.name}" changes what the check {names} reads, it cannot be resent after a lost response, '
+                "and an operator must decide. Add a lookup to the step."
+            )
+        if intent.effects[step.name] is Effect.PIVOT:
+            return
+        checks = [check for check in checks if check.until != step.name]
+        for check in checks:
+            if check.name in _restored_results(step):
+                yield (
+                    f'The compensation of "{step.name}" restores a value that the check "{check.name}" read. If the '
+                    f'step changes that value, the check fails and the command is undone. Set until = "{step.name}".'
+                )
+
+
+def _restored_results(step: Step) -> set[str]:
+    """Return the names of the results that a declared compensation sends and its step does not."""
+    operation = getattr(step.prepare, "__self__", None)
+    if not isinstance(operation, Operation) or operation.step.compensation is None:
+        return set()
+    restored = set(references(operation.step.compensation.templates())) - set(references(operation.step.templates()))
+    return {name[1] for name in restored if name[0] == "results" and name[1:]}
