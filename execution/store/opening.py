@@ -174,5 +174,7 @@ def _check_version(conn: Connection) -> None:
         what = "was moved to PostgreSQL" if version == RETIRED else "has not been moved to PostgreSQL completely"
         raise StoreUnusable(f"the journal {what}", "to finish the move, repeat your `remit move-to-postgresql` command")
     if version in REVISIONS:
-        raise StoreTooOld(f"the database has schema {version}, this release needs {HEAD}", "run `remit migrate`")
+        fix = "stop the previous release and run `remit migrate`"
+        fix += ", or `remit up`, which makes a backup first" * (conn.dialect.name == "sqlite")
+        raise StoreTooOld(f"the database has schema {version}, this release needs {HEAD}", fix)
     raise StoreTooNew(f"the database has schema {version}, which this release does not know", NEWER)

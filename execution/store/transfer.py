@@ -24,9 +24,10 @@ from sqlalchemy import Connection, Table, func, inspect, select, update
 from sqlalchemy.exc import DBAPIError
 
 from execution.store import history, periodic_jobs, schema
+from execution.store._exclusive import lock_out_others
 from execution.store.driver_errors import failure, judged
 from execution.store.engine import OURS, database_url, display_name, writer_engine
-from execution.store.errors import StoreUnavailable, StoreUnusable
+from execution.store.errors import StoreUnusable
 from execution.store.opening import HEAD, RETIRED, STAGED, VERSION_TABLE, lock_schema, prepare, stored_version
 from execution.store.postgresql import without_timeouts
 
@@ -139,25 +140,12 @@ def transferring(source: Path, target: str) -> Iterator[Transfer]:
             for engine in engines:
                 stack.callback(engine.dispose)
             transfer = Transfer(*(stack.enter_context(engine.connect()) for engine in engines))
-            _lock_out_others(transfer.source, source)
+            lock_out_others(transfer.source, source, BUSY_WAIT_MS)
             yield transfer
     except DBAPIError as error:
         raise failure(error, display_name(source if isinstance(error.orig, sqlite3.Error) else target)) from error
     except psycopg.Error as error:
         raise judged(error, display_name(target)) from error
-
-
-def _lock_out_others(conn: Connection, path: Path) -> None:
-    """Take SQLite's exclusive lock and keep it. In WAL mode, even an idle connection prevents that."""
-    driver = conn.connection.driver_connection
-    assert driver is not None
-    try:
-        driver.executescript(f"PRAGMA busy_timeout={BUSY_WAIT_MS}; PRAGMA locking_mode=EXCLUSIVE; BEGIN EXCLUSIVE; END")
-    except sqlite3.OperationalError as error:
-        if error.sqlite_errorcode & 0xFF != sqlite3.SQLITE_BUSY:
-            raise judged(error, str(path)) from error
-        fix = "stop `remit up` and every other Remit process of this home, then run this command again"
-        raise StoreUnavailable(f"another process has {path} open", fix) from None
 
 
 def _count(conn: Connection, table: Table) -> int:

@@ -118,7 +118,16 @@ def up(
             await renewal.choose_decision(decision, new=new_decision, days=days)
             await session.run(verbose)
 
+    _migrate(home, Output(as_json))
     with_installation(home, work)
+
+
+def _migrate(home: Path | None, output: Output) -> None:
+    from server.admin._auto_migration import migrate_if_needed
+    from server.configuration.loader import load_config
+
+    if backup := migrate_if_needed(load_config(home)):
+        output.note(f"Migrated the journal to this release. Delete the backup {backup} once you no longer need it.")
 
 
 def _check_ports(config: Config) -> None:

@@ -1,0 +1,31 @@
+"""Migrates a SQLite home when `remit up` starts. A PostgreSQL journal is shared, so it needs `remit migrate`."""
+
+from __future__ import annotations
+
+import asyncio
+from pathlib import Path
+
+from execution.store.opening import HEAD, REVISIONS, read_as_it_is, stored_version
+from execution.text.timestamps import spelt
+from server.configuration.loader import Config
+from server.exits import CommandFailed
+from server.machine import SystemClock
+
+
+def migrate_if_needed(config: Config) -> Path | None:
+    """Back up and migrate an older journal, and return the backup. Raises CommandFailed or StoreError."""
+    if config.uses_postgresql:
+        return None
+    version = asyncio.run(read_as_it_is(config.journal, stored_version))
+    if version == HEAD or version not in REVISIONS:
+        return None
+    from execution.store._exclusive import migrate_with_backup
+    from server.admin.upgrade import outlook, told
+
+    if stranded := asyncio.run(outlook(config)).stranded:
+        message = f"The journal was not migrated, because this release cannot finish some commands: {told(stranded)}."
+        raise CommandFailed("store_too_old", message, "Run `remit upgrade --check` to see what to do.")
+    stamp = spelt(SystemClock().now_ms()).replace(":", "")
+    backup = config.home / "backups" / f"remit-schema-{version}-{stamp}.db"
+    migrate_with_backup(config.database, backup)
+    return backup
