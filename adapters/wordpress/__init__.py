@@ -24,6 +24,7 @@ from adapters.transport.http import CONNECT_S, READ_S
 from adapters.transport.network import DIRECT, Network
 from adapters.transport.responses import Reply, Unreadable
 from adapters.wordpress import responses as answers
+from adapters.wordpress._browser import WordPressBrowser
 from adapters.wordpress._named_fields import has_status, observe_edit, request_body, unmet_fields
 from adapters.wordpress.diagnostics import diagnose
 from adapters.wordpress.media import WordPressMedia
@@ -107,6 +108,7 @@ class WordPressSite:
         self._public = PublicSite((url, public_url), ca_file=ca_file, network=network)
         self._kind = "posts"
         self._plugin, self._own_posts_only = plugin, own_posts_only
+        self.browser = WordPressBrowser(self._read, self._public, (public_url or url, url))
         self.terms = WordPressTerms(self._system)
         self.media = WordPressMedia(self._system, own_posts_only=own_posts_only)
 

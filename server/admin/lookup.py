@@ -5,6 +5,7 @@ from __future__ import annotations
 from typing import TYPE_CHECKING
 
 from execution.store import pending
+from server.admin._read_log import find_read
 from server.exits import WHICH_COMMAND, CommandFailed
 
 if TYPE_CHECKING:
@@ -18,6 +19,9 @@ async def find(at: Installation, command: str) -> CommandView:
     """Return a command's status by ID or idempotency key. Raises CommandFailed if not found."""
     by_id = command.startswith("cmd_")
     view = await (at.status.view(command) if by_id else at.status.by_key(at.tenant, command))
+    if view is None and await find_read(at, command):
+        fix = f"Run `remit status {command}` to see it."
+        raise CommandFailed("unknown_command", f"{command} is a read, which has no steps or events.", fix)
     if view is None:
         raise CommandFailed("unknown_command", f"Command {command} was not found.", WHICH_COMMAND)
     return view

@@ -10,10 +10,11 @@ from typing import TYPE_CHECKING, Annotated, Any
 import typer
 from rich.console import RenderableType
 
+from server.admin._read_log import find_read
 from server.admin.lookup import find, saga_of
 from server.cli.freeze import standing
 from server.cli.options import HomeOption, JsonOption, repeated, with_home, with_installation
-from server.cli.output import Output, fields, line, table
+from server.cli.output import Output, document, fields, line, table
 from server.exits import CommandFailed, Exit
 
 if TYPE_CHECKING:
@@ -51,6 +52,9 @@ def status(
     from server.jobs.archive import journal_in
 
     async def work(at: Installation) -> int:
+        if read := await find_read(at, command):
+            Output(as_json).show(read, document({key: read[key] for key in read if key not in ("arguments", "result")}))
+            return Exit.OK
         view = await find(at, command)
         archive = await journal_in(at, view.command_id)
         data = (

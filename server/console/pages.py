@@ -22,6 +22,7 @@ from execution.views.causes import causes_of
 from execution.views.review_case import Option, open_case
 from execution.views.search import Search, search
 from server.admin import approvals
+from server.admin._read_log import recent_reads
 from server.admin.apply_act import freezable
 from server.admin.approval_rules import list_rules
 from server.admin.diff import edited_fields, read_text
@@ -246,10 +247,11 @@ async def rules(visit: Visit) -> Response:
 
 
 async def deeds(visit: Visit) -> Response:
-    """List operator actions and check their signatures."""
+    """List operator actions with their signature checks, and the reads of agents."""
     believed = known_operators(visit.at.config.settings)
     acts = await visit.at.store.read(lambda conn: recent(conn, ACTS_MAX))
-    return rendered("acts.html", visit, acts=[act_document(act, believed) for act in acts])
+    reads = await recent_reads(visit.at, ACTS_MAX)
+    return rendered("acts.html", visit, acts=[act_document(act, believed) for act in acts], reads=reads)
 
 
 async def missing(visit: Visit) -> Response:

@@ -127,6 +127,7 @@ def adapters_of(at: Installation) -> Outside:
     ports = Ports(
         artifacts=StoredArtifacts(at.store),
         wordpress=MappingProxyType(sites),
+        browsers=MappingProxyType({name: part_of(site, "browser") for name, site in sites.items()}),
         caches=MappingProxyType(caches),
         media=MappingProxyType({name: part_of(site, "media") for name, site in sites.items()}),
         repository=repository,

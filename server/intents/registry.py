@@ -6,7 +6,7 @@ import hashlib
 import json
 import logging
 from collections.abc import Iterable
-from dataclasses import asdict
+from dataclasses import asdict, replace
 from typing import Final
 
 from pydantic import PydanticUserError
@@ -17,6 +17,7 @@ from execution.policy.risk import Least
 from execution.sagas.provisioning import saga as provision_service
 from execution.sagas.provisioning.plan import ProvisionSettings, ServiceRules
 from execution.sagas.publishing import saga as publish_article
+from execution.sagas.publishing._site_reads import site_reads
 from execution.sagas.publishing.plan import PublishSettings, SiteRules
 from execution.sagas.withdrawal import saga as withdraw_article
 from server.configuration.loader import CONFIG_NAME, Config, ConfigError
@@ -48,7 +49,9 @@ def catalog_of(config: Config, *, skip_invalid: bool = False) -> Catalog:
 def _built_in(config: Config) -> list[Intent]:
     settings = publish_settings(config)
     services = provision_service.intent(provision_settings(config))
-    return [publish_article.intent(settings), withdraw_article.intent(settings), services]
+    reads = site_reads(lambda site: [config.site_password(site).value]) if settings.sites else ()
+    publish = replace(publish_article.intent(settings), grant="publish", reads=reads)
+    return [publish, withdraw_article.intent(settings), services]
 
 
 def wrapped_server(config: Config, name: str) -> ToolServer | None:

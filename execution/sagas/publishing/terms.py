@@ -12,6 +12,8 @@ from __future__ import annotations
 
 import html
 from dataclasses import replace
+from difflib import SequenceMatcher
+from itertools import accumulate
 from typing import Final
 
 from execution.core.command import Context
@@ -38,6 +40,7 @@ from execution.sagas.publishing.wordpress import BY_ID, DRAFT, PUBLISH, SYSTEM, 
 NAME_CHARS_MAX: Final = 200
 """The size of WordPress's column for term names, which holds HTML."""
 CANDIDATES_SHOWN_MAX: Final = 5
+EXISTING_CHARS_MAX: Final = 240
 _NOT_NEEDED: Final = Present(receipt=Receipt(resource_id="none", data={"status": "not_needed"}))
 _BY_NAME: Final = LookupContract(
     strength="strong",
@@ -69,7 +72,19 @@ def _category_finding(match: TermMatch, site: str) -> Finding:
         return Finding(code="ambiguous_category", where="categories", detail=detail)
     fix = "Create it in WordPress or remove it from categories."
     detail = f'Category "{match.name}" does not exist on site "{site}". {fix}'
-    return Finding(code="unknown_category", where="categories", detail=detail)
+    return Finding(code="unknown_category", where="categories", detail=detail + _existing(match))
+
+
+def _existing(match: TermMatch) -> str:
+    """List as many of the site's categories as fit in a message, the most similar first."""
+
+    def similarity(path: str) -> float:
+        return SequenceMatcher(None, *(each.rpartition(">")[2].strip().lower() for each in (match.name, path))).ratio()
+
+    names = [f'"{path}"' for path in sorted(match.existing, key=similarity, reverse=True)]
+    fitting = sum(end <= EXISTING_CHARS_MAX for end in accumulate(len(name) + 2 for name in names))
+    rest = ' and more (query read="categories")' * (fitting < len(names))
+    return f" Existing categories: {', '.join(names[:fitting])}{rest}." if fitting else ""
 
 
 def _tag_finding(name: str, params: PublishParams) -> Finding | None:
