@@ -12,6 +12,7 @@ from dataclasses import dataclass, replace
 from typing import Any, Final, Protocol
 
 from capabilities.details import Intent, IntentName, grant_named
+from execution.core._tools import action_of
 from execution.core.events import canonical
 from execution.core.identity import ARTICLE, resource_name
 from execution.proposal import Proposal
@@ -64,7 +65,7 @@ TARGETS: Final = {
 
 def target_of(tool: str) -> Target:
     """Return a tool's target. A custom intent's object ID may come from several arguments, so it is called `key`."""
-    name = tool.removeprefix("propose_")
+    name = action_of(tool).removeprefix("propose_")
     return TARGETS.get(tool) or Target(grant_named(name), name, "place", "key")
 
 
