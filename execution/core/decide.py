@@ -220,7 +220,7 @@ def after_pre_send_lookup(at: StepState, sighting: Sighting, jitter: float) -> D
 
 def _after_lookup_without_receipt(at: StepState, sighting: Sighting, jitter: float) -> Decision:
     pivot = at.effect is EffectClass.PIVOT
-    adopts = at.adopts or at.refusal is not None
+    adopts = at.adopts or at.refusal is not None or (isinstance(sighting, Present) and sighting.skipped)
     match sighting:
         case Present() if (at.unproven or (at.refusal and not pivot)) and _should_repair(at, sighting):
             return _doubt("incomplete")

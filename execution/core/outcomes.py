@@ -126,6 +126,8 @@ class Present:
     mendable: bool = False
     difference: tuple[str, ...] = ()
     seen: bool = True
+    skipped: bool = False
+    """The step has nothing to write, so it succeeds even if it never adopts objects."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)

@@ -41,7 +41,7 @@ _TEXT_TAGS: Final = (
     "rp rt ruby s samp section small span strike strong sub summary sup table tbody tfoot thead tr tt u ul var wbr"
 )
 ALLOWED_TAGS: Final = frozenset(_ATTRIBUTES) | frozenset(_TEXT_TAGS.split())
-_SCHEMES: Final = frozenset({"artifact", "http", "https", "mailto", "tel"})
+_SCHEMES: Final = frozenset({"artifact", "http", "https", "mailto", "media", "tel"})
 
 
 def clean(html: str) -> str:

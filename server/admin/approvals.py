@@ -27,6 +27,7 @@ from execution.sagas.publishing.params import artifact_ref
 from execution.text.invisible_chars import visible
 from execution.views.deadline import approve_by_ms
 from execution.views.status import approval_of
+from server.admin._approval_pictures import ShownPicture, shown_pictures
 from server.admin.blockers import authorization_problem, blockers_of
 from server.admin.diff import LINES_MAX, collapse_whitespace, read_text, unified
 from server.admin.html_text import as_read
@@ -44,6 +45,7 @@ _CAUTIONS: Final = {
     "losses": "The site drops or changes this content",
     "additions": "The site adds this content",
     "warnings": "Content warnings",
+    "site_warnings": "Found on the site",
     "hidden": "Invisible characters",
 }
 SHOWN_SEPARATELY: Final = frozenset({*_CAUTIONS, "replaces"})
@@ -53,6 +55,7 @@ _NOT_COMPARED: Final = frozenset(
         *SHOWN_SEPARATELY,
         "new_tags",
         "inline_images",
+        "pictures",
         "target.url_note",
         "content_format",
         "image_bytes",
@@ -90,6 +93,9 @@ FOR_MACHINES: Final = frozenset(
         "content_ref",
         "content_sha256",
         "image.media_id",
+        "pictures.sha256",
+        "pictures.source",
+        "pictures.use",
         "image_bytes",
         "plan_hash",
         "policy_hash",
@@ -121,6 +127,8 @@ _NAMES: Final = {
     "sources": "sources",
     "featured_image": "image",
     "image.url": "image on the site",
+    "pictures.url": "picture",
+    "pictures.alt": "alt text",
     "baseline.preview": "draft",
     "baseline.status": "current status",
     "difference": "stored differently",
@@ -276,7 +284,8 @@ class Shown:
     def needs_individual_approval(self) -> bool:
         """Whether a bulk list would hide something. Additions do not count: many plugins add to every post."""
         cautions = self.cautions().keys() - {_CAUTIONS["additions"]}
-        return bool(cautions or self.subject.get("removed") or self.subject.get("new_tags") or self.images())
+        images = self.images() or any(one["use"] != "featured" for one in self.subject.get("pictures", ()))
+        return bool(cautions or self.subject.get("removed") or self.subject.get("new_tags") or images)
 
     def _removals(self) -> Iterator[str]:
         """Version 1 of the publishing saga leaves omitted fields as they are."""
@@ -296,6 +305,10 @@ class Shown:
     def images(self) -> tuple[InlineImage, ...]:
         """Return the stored images that the content shows."""
         return inline_images(self.proposed)
+
+    def pictures(self) -> tuple[ShownPicture, ...]:
+        """Return the featured image and the images that the content adds, from any source."""
+        return shown_pictures(self.subject, self.proposed, self.live.content if self.live else "")
 
     def changes(self) -> tuple[str, ...]:
         """Return the fields, other than the content, that differ from the live article."""

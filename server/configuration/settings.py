@@ -10,7 +10,7 @@ import re
 from typing import Annotated, Any, Final, Literal
 from urllib.parse import unquote
 
-from pydantic import ConfigDict, Field, field_validator
+from pydantic import AfterValidator, ConfigDict, Field, field_validator
 
 from adapters.transport.network import LOOPBACK, Proxy
 from capabilities.details import APPROVERS_MAX, Intent
@@ -208,6 +208,12 @@ class CloudflareSection(Timed):
     """Where the value of `max_run_s` comes from."""
 
 
+def _image_host(entry: str) -> str:
+    if not re.fullmatch(r"\*|(\*\.)?[a-z0-9.-]+|https?://([a-z0-9._-]+|\[[0-9a-f:]+\])(:\d{1,5})?/?", entry.lower()):
+        raise ValueError("use a host name, *.domain, * or http(s)://host[:port] without a path")
+    return entry
+
+
 class Site(Timed):
     """A WordPress site."""
 
@@ -231,6 +237,8 @@ class Site(Timed):
     """Compare the public page with the approved article. Turn it off if anonymous readers get only a teaser."""
     create_tags: bool = True
     """Create missing tags when an approved article is published. If false, a proposal with a missing tag fails."""
+    image_hosts: tuple[Annotated[str, AfterValidator(_image_host)], ...] = ()
+    """Hosts from which workers may download images: a name, `*.domain`, `*` or an origin such as `http://nas:8080`."""
     require: Require = Require()
     """Requirements that articles on this site must meet."""
     risk: RiskClass = RiskClass.LOW

@@ -23,7 +23,7 @@ from execution.store.errors import StoreError
 from server.agent_api.errors import Refusal
 from server.configuration.listeners import CONSOLE_NAME, LOOPBACK
 from server.configuration.loader import ConfigError, load_config
-from server.console import pages, signing
+from server.console import _pictures, pages, signing
 from server.console.consent import ConsentPages
 from server.console.login import ATTEMPTS_MAX, Challenges, login_message, signer_of
 from server.console.login_link import Pads, link_id
@@ -82,6 +82,10 @@ def console_app(at: Installation) -> ASGIApp:
         Route("/connect/{decision_id}", door.showing(consent.confirm), methods=["GET"]),
         Route("/connect/{decision_id}", door.taking(consent.sign), methods=["POST"]),
         Route("/previews/{command_id}", door.showing(preview), methods=["GET"]),
+        Route("/pictures", door.showing(_pictures.page), methods=["GET"]),
+        Route("/pictures", door.uploading(_pictures.prepare), methods=["POST"]),
+        Route("/uploads", door.uploading(_pictures.store), methods=["POST"]),
+        Route("/uploads/pictures/{name}", door.showing(_pictures.file), methods=["GET"]),
         Route("/pictures/{command_id}", door.showing(picture), methods=["GET"]),
         *(Route(path, door.taking(deed), methods=["POST"]) for path, deed in signing.DEEDS.items()),
     ]
@@ -148,6 +152,23 @@ class Door:
             if name := self._sessions.renew(request.cookies[_cookie(request)]):
                 _remember(request, answered, name)
             return answered
+
+        return answer
+
+    def uploading(self, handler: Callable[[Visit], Awaitable[dict[str, str]]]) -> Endpoint:
+        """Like `taking`, for a request whose body is a file. The CSRF token is in a header."""
+
+        async def answer(request: Request) -> Response:
+            _from_our_page(self._at, request)
+            visit = self._visit(request, active=True)
+            if visit is None:
+                return document(401, {"go": "/login"})
+            if not hmac.compare_digest(request.headers.get("x-csrf", "").encode(), visit.session.csrf.encode()):
+                raise _refused("foreign_form")
+            try:
+                return document(200, await handler(visit))
+            except CommandFailed as error:
+                return _problem(409, error.code, f"{error.message} {signing.advice(error)}".strip())
 
         return answer
 

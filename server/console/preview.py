@@ -66,9 +66,9 @@ def page_of(html: str) -> str:
 async def picture(visit: Visit) -> Response:
     """Serve the request's featured image, or with `?inline=SHA256` one of its inline images."""
     shown = await approvals.pending(visit.at, visit.request.path_params["command_id"])
-    digest = str(shown.subject.get("featured_image") or "").rpartition("/")[2]
+    digest = next((image.sha256 or "" for image in shown.pictures() if image.use == "featured"), "")
     if (inline := visit.request.query_params.get("inline")) is not None:
-        digest = inline if any(image.sha256 == inline for image in shown.images()) else ""
+        digest = inline if any(image.sha256 == inline for image in shown.pictures()) else ""
     found = await visit.at.store.read(lambda conn: artifacts.get(conn, digest)) if digest else None
     kind = image_type(found.content) if found is not None and found.content is not None else None
     if found is None or kind is None:

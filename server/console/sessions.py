@@ -26,7 +26,7 @@ class Session:
     """One login.
 
     `key` is the public key used to log in, `asked` holds actions awaiting a signature, and `told` is the message to
-    show on the next page.
+    show on the next page. `upload` is the action that awaits its file.
     """
 
     operator: str
@@ -36,6 +36,7 @@ class Session:
     seen_s: float
     asked: OrderedDict[str, Act] = field(default_factory=OrderedDict)
     told: str = ""
+    upload: Act | None = None
 
     def tell(self) -> str:
         """Return and clear the pending message."""

@@ -41,11 +41,11 @@ async def form_of(request: Request, *, bytes_max: int, fields_max: int) -> dict[
     return dict(pairs)
 
 
-async def body_of(request: Request, bytes_max: int) -> bytes:
+async def body_of(request: Request, bytes_max: int, *, within_s: float | None = None) -> bytes:
     """Read the whole body. Raises BadForm."""
     body = bytearray()
     try:
-        async with asyncio.timeout(BODY_S_MAX):
+        async with asyncio.timeout(within_s or BODY_S_MAX):
             async for chunk in request.stream():
                 body += chunk
                 if len(body) > bytes_max:

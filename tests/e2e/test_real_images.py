@@ -58,7 +58,7 @@ class Library:
     def files(self) -> int:
         """Files on disk with that name, rows or no rows, smaller sizes not counted."""
         folder = self.site.directory / "site/wp-content/uploads"
-        found = list(folder.rglob(f"remit-*-{self.sha256[:16]}*.png"))
+        found = list(folder.rglob("with-a-picture-*.png"))
         return sum(1 for path in found if path.read_bytes() == self.content)
 
 

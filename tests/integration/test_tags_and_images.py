@@ -102,7 +102,7 @@ async def test_each_inline_image_is_uploaded_once_despite_a_lost_response(world)
     world.arm(f"{API}/media", FaultKind.DROP_AFTER)
     await world.published(await illustrated(world))
     (post,), media = world.reality().live, world.sandbox.effects()["media"]
-    assert [(post["content"].count(image["slug"]), image["alt"]) for image in media] == [(2, "A bed"), (1, "A bed")]
+    assert [(post["content"].count(image["file"]), image["alt"]) for image in media] == [(2, "A bed"), (1, "A bed")]
     assert "artifact://" not in post["content"]
 
 

@@ -11,12 +11,12 @@ from typing import Any, Final
 from urllib.parse import urldefrag, urlsplit
 
 from execution.core.definition import Finding
+from execution.sagas.publishing._picture_markup import image_sources
 from execution.sagas.publishing.content import Reading, read
-from execution.sagas.publishing.inline_images import inline_images
 from execution.sagas.publishing.params import PublishParams
 from execution.sagas.publishing.slugs import is_slug
 from execution.text.invisible_chars import suspicious_characters
-from execution.text.lint import lint
+from execution.text.lint import is_image_reference, lint
 from execution.text.outline import outline
 
 TITLE_CHARS_MAX: Final = 200
@@ -34,7 +34,7 @@ def findings(params: PublishParams, html: str, *, with_lint: bool = True) -> tup
         *_slug(params),
         *_content(reading, html),
         *(_blocking(params, html) if with_lint else ()),
-        *_links(params, reading, {image.ref for image in inline_images(html)}),
+        *_links(params, reading, set(filter(is_image_reference, image_sources(html)))),
         *_structured_data(params.structured_data),
         *_required(params),
     )

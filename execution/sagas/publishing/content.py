@@ -13,6 +13,7 @@ from dataclasses import dataclass, replace
 from typing import TYPE_CHECKING, Any, Final
 
 from execution.core.events import canonical
+from execution.sagas.publishing._data_urls import hide_data_urls, restore_data_urls
 from execution.text.blocks import block, text_to_blocks, to_blocks
 from execution.text.front_matter import split_front_matter
 from execution.text.html_tokens import BLOCK_LEVEL, Tag, meant, pieces
@@ -67,13 +68,15 @@ def _markdown(text: str, title: str) -> Rendered:
     from execution.text import markdown  # Slow to import, and most processes render nothing.
 
     keys, body = split_front_matter(text)
+    body, hidden = hide_data_urls(body)
     converted = markdown.to_html(body)
     before, end, after = clean(converted.html + _END).rpartition(_END)
     if not end:
         raise ContentRefused("unclosed_html")
     removed = removed_by_clean(converted.html)
     warnings = (*_omissions(keys, removed, converted.html), *converted.warnings)
-    return Rendered(html=to_blocks(without_title_heading(before + after, title)), removed=removed, warnings=warnings)
+    html = to_blocks(without_title_heading(before + after, title))
+    return Rendered(html=restore_data_urls(html, hidden), removed=removed, warnings=warnings)
 
 
 def _omissions(keys: tuple[str, ...], removed: tuple[str, ...], html: str) -> Iterator[Notice]:

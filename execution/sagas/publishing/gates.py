@@ -15,12 +15,13 @@ from execution.core.outcomes import Absent, CannotTell, Present, Receipt
 from execution.ports import Ports
 from execution.ports.wordpress import Rendering
 from execution.sagas.publishing._edit_checks import check_base, introduced
+from execution.sagas.publishing._pictures import featured_item, for_approval
+from execution.sagas.publishing._site_links import gate_warnings
 from execution.sagas.publishing._visibility import visibility_notes
 from execution.sagas.publishing.checks import LISTED_MAX, addresses, findings
 from execution.sagas.publishing.deleted_posts import nowhere
 from execution.sagas.publishing.featured_image import look_at_image
 from execution.sagas.publishing.params import (
-    IMAGE,
     Mode,
     PublishParams,
     article_of,
@@ -185,9 +186,11 @@ async def subject(ports: Ports, context: Context) -> Mapping[str, Any] | CannotT
     if not _is_baseline(seen.receipt, draft, context):
         return CannotTell(code=DRAFT_CHANGED)
     params = PublishParams.of(context.params)
-    target, image = target_of(context, resolved(context)), context.receipts.get(IMAGE)
+    target, image = target_of(context, resolved(context)), featured_item(context)
     shown = {
         **_proposed(params),
+        **for_approval(context),
+        **gate_warnings(context),
         "image": None if image is None else {"media_id": image.resource_id, "url": image.reference},
         "baseline": {
             "post_id": draft.resource_id,

@@ -1,7 +1,7 @@
 """Steps that upload an image before the draft that uses it, and delete it if the saga is compensated.
 
-Anyone who knows the URL can read a media library file before the article is approved. Each version uploads its own
-files, so deleting them affects no other post. Each image has its own step and marker, and is reconciled separately.
+Anyone who knows the URL can read a media library file before the article is approved. Each image has its own step and
+marker, and is reconciled separately. If a gate found the image in the library, the step writes and deletes nothing.
 """
 
 from __future__ import annotations
@@ -12,11 +12,13 @@ from typing import Any, Final
 
 from execution.core.command import Context
 from execution.core.definition import Action, LookupContract, Step
-from execution.core.outcomes import CannotTell, Foreign, Receipt, Sighting, needed
+from execution.core.outcomes import CannotTell, Foreign, Present, Receipt, Sighting, Unsent, needed
+from execution.core.quiescence import Bounds
 from execution.core.request import Prepared
 from execution.core.retry import RetryPolicy
 from execution.core.states import EffectClass, Repeat
 from execution.ports import Image, MediaLibrary, Ports
+from execution.sagas.publishing._pictures import NOT_UPLOADED, Picture, picture_in
 from execution.sagas.publishing.deleted_posts import once_told
 from execution.sagas.publishing.images import INLINE_IMAGES_MAX
 from execution.sagas.publishing.params import INLINE_IMAGE, artifact_ref, resource, step_marker
@@ -38,9 +40,25 @@ def library_of(ports: Ports, context: Context) -> MediaLibrary:
     return needed(ports.media.get(context.site), "site_not_configured")
 
 
+class _NoRequest:
+    """The engine prepares a request before its lookup, which then finds that there is nothing to send."""
+
+    request_digest = ""
+    bounds = Bounds()
+
+    async def connect(self) -> Unsent:
+        return Unsent(code="not_needed")
+
+    async def send(self, deadline_s: float) -> Unsent:
+        return Unsent(code="not_needed")
+
+    async def close(self) -> None:
+        """There is no connection."""
+
+
 @dataclass(frozen=True, slots=True, kw_only=True)
 class ImageUpload:
-    """The upload of one image. `image` picks it from the frozen parameters, or returns None if there is none."""
+    """The upload of one image. `image` picks it from the parameters of saga versions 1 and 2, if they have it."""
 
     name: str
     compensation_name: str
@@ -80,14 +98,16 @@ class ImageUpload:
             compensation_type=self.compensation_name,
             compensable_while="the file is unchanged and no post outside the trash uses it",
             resource=resource,
-            when=lambda params: self.image(params) is not None,
+            when=self._is_planned,
             receipt_columns=("status", "slug", "media_type"),
             summary=self.summary,
-            manual="look for remit-… in the site's media library; delete it when no post uses it",
+            manual="look among the newest files in the site's media library; delete it when no post uses it",
         )
 
     async def find(self, ports: Ports, context: Context) -> Sighting:
         """Look up the image. Any step or gate of the saga may call this."""
+        if self._is_reused(context):
+            return Present(receipt=NOT_UPLOADED, skipped=True)
         known = context.receipts.get(self.name)
         return await library_of(ports, context).observe_image(
             marker=step_marker(context, SYSTEM, self.operation),
@@ -95,13 +115,31 @@ class ImageUpload:
             known_id=known.resource_id if known else None,
         )
 
+    def _picture(self, params: Mapping[str, Any]) -> Picture | None:
+        return picture_in(params, self.name.removeprefix("UPLOAD_"))
+
+    def _is_planned(self, params: Mapping[str, Any]) -> bool:
+        picture = self._picture(params)
+        return picture.uploads if picture else self.image(params) is not None
+
+    def _is_reused(self, context: Context) -> bool:
+        picture = self._picture(context.params)
+        return picture is not None and picture.uploaded(context) is None and picture.item(context) is not None
+
     def _image(self, context: Context) -> Image:
-        return needed(self.image(context.params), "image_missing")
+        picture = self._picture(context.params)
+        if picture is None:
+            return needed(self.image(context.params), "image_missing")
+        sha256, media_type = picture.stored(context)
+        sha256 = needed(picture.sha256 or sha256 or None, "image_missing")
+        return Image(sha256=sha256, media_type=picture.media_type or media_type, alt=picture.alt, name=picture.name)
 
     def _receipt(self, context: Context) -> Receipt:
         return needed(context.receipts.get(self.name), "image_missing")
 
     async def _upload(self, ports: Ports, context: Context) -> Prepared:
+        if self._is_reused(context):
+            return _NoRequest()
         image = self._image(context)
         content = await ports.artifacts.get(artifact_ref(image.sha256))
         return library_of(ports, context).upload(marker=context.marker, image=image, content=content)
@@ -111,11 +149,15 @@ class ImageUpload:
         return await library_of(ports, context).complete(media_id=media_id, image=self._image(context))
 
     async def _delete(self, ports: Ports, context: Context) -> Prepared:
+        if self._is_reused(context):
+            return _NoRequest()
         image = self._receipt(context)
         expected = context.expected_version or image.version
         return library_of(ports, context).delete(media_id=image.resource_id, expected_version=expected)
 
     async def _find_deleted(self, ports: Ports, context: Context) -> Sighting:
+        if self._is_reused(context):
+            return Present(receipt=NOT_UPLOADED, skipped=True)
         image = self._receipt(context)
         expected = context.expected_version or image.version
         seen = await library_of(ports, context).observe_deleted(media_id=image.resource_id, expected_version=expected)

@@ -21,6 +21,8 @@ from execution.core.outcomes import REPLACES_VERSION, FailureClass, Unprepared
 from execution.ports import Article, Artifacts, Ports
 from execution.ports._post_fields import VISIBILITY
 from execution.sagas.frozen_params import digest_of, frozen_fields, frozen_json
+from execution.sagas.publishing._picture_markup import with_pictures
+from execution.sagas.publishing._pictures import featured_item
 from execution.sagas.publishing.inline_images import UploadedImage, with_uploaded_images
 from execution.text.escaping import escape_text
 
@@ -60,7 +62,7 @@ class PublishParams:
     removed: raw HTML that the allow-list removed. warnings: what the renderer reported.
     hidden: invisible characters, such as `content:17 U+202E RIGHT-TO-LEFT OVERRIDE`.
     url: the expected URL; empty if the site has no `public_url`.
-    featured_image: an artifact reference, described by the `image_*` fields.
+    featured_image: its source. The `image_*` fields describe it if it is a stored file.
     publish_at: RFC 3339 in UTC. publish_at_local: the same in the site's time zone.
     recipients: addresses of the mail lists in `notify`. webhook: the list in `notify` that is a webhook.
     post_id, base_version: the post that an UPDATE or REPUBLISH overwrites. base: its approved title, excerpt and
@@ -72,6 +74,7 @@ class PublishParams:
     version 1, whose requests must keep the bytes that were approved.
     verify_page: check the public page. take_over: if the article has no post, replace the one that has its slug.
     create_tags: missing tags may be created. inline_images: the `Image` fields of each artifact in the content.
+    pictures: replaces `inline_images` from saga version 3; see `Picture`. site_links: linked pages of the site itself.
     only_if_deleted: this version is already published, so the command proceeds only if its post was deleted.
 
     Saga version 3 adds these:
@@ -140,6 +143,8 @@ class PublishParams:
     fields: Mapping[str, Any] | None = None
     edit: Mapping[str, Any] | None = None
     named: tuple[str, ...] = ()
+    pictures: tuple[Mapping[str, Any], ...] = ()
+    site_links: tuple[str, ...] = ()
 
     @property
     def proposal_hash(self) -> str:
@@ -178,6 +183,8 @@ _TUPLES: Final = frozenset(
         "warnings",
         "inline_images",
         "named",
+        "pictures",
+        "site_links",
     }
 )
 
@@ -218,12 +225,12 @@ async def _stored_text(artifacts: Artifacts, sha256: str) -> str:
 async def article_of(ports: Ports, context: Context) -> Article:
     """Return the article as the site should store it, with its uploaded images."""
     params = PublishParams.of(context.params)
-    image = context.receipts.get(IMAGE)
+    image, html = featured_item(context), with_pictures(await content_of(ports.artifacts, params), context)
     attached = context.receipts.get(ATTACH_TAGS)
     pending = () if attached is not None and REPLACES_VERSION in attached.data else new_tags(context)
     article = Article(
         title=escape_text(params.title) if params.exact else params.title,
-        content=with_uploaded_images(await content_of(ports.artifacts, params), _uploads(context, params)),
+        content=with_uploaded_images(html, _uploads(context, params)),
         slug=params.slug,
         excerpt=escape_text(params.excerpt) if params.exact else params.excerpt,
         meta_description=params.meta_description,

@@ -21,12 +21,15 @@ from capabilities.identifiers import is_segment
 from execution.catalog import Plan, Previous
 from execution.core.events import canonical
 from execution.policy.risk import NOTHING, Least
-from execution.proposal import IntakeRefused, Proposal, Stored
+from execution.proposal import IntakeRefused, Proposal
+from execution.sagas.publishing._data_urls import extract_images
 from execution.sagas.publishing._edit_plan import CHANGES, plan_edit
+from execution.sagas.publishing._picture_plan import ALT_CHARS_MAX as ALT_CHARS_MAX
+from execution.sagas.publishing._picture_plan import PicturePlanner
+from execution.sagas.publishing._site_links import site_links
 from execution.sagas.publishing._visibility import NOT_A_DRAFT
 from execution.sagas.publishing.content import FORMATS, ContentRefused, Rendered, render, with_structured_data
-from execution.sagas.publishing.images import IMAGE_BYTES_MAX, INLINE_IMAGES_MAX, image_type
-from execution.sagas.publishing.inline_images import inline_images
+from execution.sagas.publishing.images import image_type
 from execution.sagas.publishing.params import Mode, PublishParams, artifact_ref
 from execution.sagas.publishing.purge_urls import BATCHES_MAX, batches_at_most, planned
 from execution.sagas.publishing.slugs import is_slug, slugify
@@ -38,8 +41,6 @@ STORED_BYTES_MAX: Final = 8_388_608
 """The size limit after rendering, which makes Markdown larger."""
 TITLE_CHARS_MAX: Final = 200
 STRUCTURED_BYTES_MAX: Final = 65_536
-ALT_CHARS_MAX: Final = 200
-"""For the media library, whose copy of the alt text is sent in a URL. The content keeps the full text."""
 HIDDEN_LISTED_MAX: Final = 50
 _DESCRIPTION_LOST: Final = (
     "This site does not use the Remit plugin, so meta_description is published only if an SEO plugin accepts it.",
@@ -76,6 +77,7 @@ class SiteRules:
     verify_page: bool = True
     create_tags: bool = True
     keep_draft_edits: bool = False
+    image_hosts: tuple[str, ...] = ()
 
     def __post_init__(self) -> None:
         if self.require - REQUIRABLE:
@@ -151,10 +153,10 @@ def _plan_whole(settings: PublishSettings, proposal: Proposal, content_sha256: s
     arguments = proposal.arguments
     rules = _rules(settings, proposal)
     _check_text(arguments)
-    content, rendered = _rendered(proposal, content_sha256)
+    content, rendered, files = _rendered(proposal, content_sha256)
     mode, base_version = _mode(proposal, previous)
     title, slug = _title(arguments), _slug(arguments, previous, mode)
-    publish_at, image = _publish_at(arguments), _image(proposal)
+    publish_at = _publish_at(arguments)
     frozen = PublishParams(
         site=proposal.site,
         article_id=proposal.object_id,
@@ -176,10 +178,7 @@ def _plan_whole(settings: PublishSettings, proposal: Proposal, content_sha256: s
         tags=_list(arguments, "tags"),
         structured_data=arguments.get("structured_data"),
         sources=_list(arguments, "sources"),
-        featured_image=None if image is None else artifact_ref(image.sha256),
-        image_sha256="" if image is None else image.sha256,
-        image_type="" if image is None else image_type(image.head) or "",
-        image_bytes=0 if image is None else image.size,
+        **_pictures(proposal, rules, content.decode(), files),
         publish_at=None if publish_at is None else publish_at.isoformat().replace("+00:00", "Z"),
         publish_at_local=_local(publish_at, rules),
         notify=_list(arguments, "notify"),
@@ -202,7 +201,7 @@ def _plan_whole(settings: PublishSettings, proposal: Proposal, content_sha256: s
         verify_page=rules.verify_page,
         take_over=bool(arguments.get("take_over")),
         create_tags=rules.create_tags,
-        inline_images=_inline_images(proposal, content.decode()),
+        site_links=site_links(content.decode(), _base_html(proposal), rules.url or rules.system, slug),
         post_type=_post_type(arguments, previous),
         only_if_deleted=previous.live and proposal.version == previous.version,
         base_edited=base_version not in (None, previous.external_version),
@@ -210,7 +209,7 @@ def _plan_whole(settings: PublishSettings, proposal: Proposal, content_sha256: s
         keep_draft_edits=rules.keep_draft_edits,
         path=unquote(_text(arguments, "slug")).strip("/") if "/" in _text(arguments, "slug") else "",
     )
-    return _as_plan(_with_status(frozen, _text(arguments, "status")), content, publish_at, rules)
+    return _as_plan(_with_status(frozen, _text(arguments, "status")), content, files, publish_at, rules)
 
 
 def _with_status(params: PublishParams, status: str) -> PublishParams:
@@ -226,13 +225,16 @@ def _with_status(params: PublishParams, status: str) -> PublishParams:
     return replace(params, status=status, publications=False, monitoring=False, purge=(), verify_page=False)
 
 
-def _as_plan(frozen: PublishParams, content: bytes, publish_at: datetime | None, rules: SiteRules) -> Plan:
+def _as_plan(
+    frozen: PublishParams, content: bytes, files: Mapping[str, bytes], publish_at: datetime | None, rules: SiteRules
+) -> Plan:
     return Plan(
         params=frozen.to_json(),
         resources=(frozen.resource, f"slug/{frozen.site}/{frozen.slug}"),
         not_before_ms=None if publish_at is None else _milliseconds(publish_at),
         base_version=frozen.base_version,
-        artifacts={artifact_ref(frozen.content_sha256): content},
+        artifacts={artifact_ref(frozen.content_sha256): content, **files},
+        media_types={ref: image_type(file) or "" for ref, file in files.items()},
         notes=frozen.warnings + (_DESCRIPTION_LOST if frozen.meta_description and not rules.keeps_description else ()),
     )
 
@@ -273,8 +275,8 @@ def _format(arguments: Mapping[str, Any]) -> str:
     return str(chosen)
 
 
-def _rendered(proposal: Proposal, content_sha256: str) -> tuple[bytes, Rendered]:
-    """Return the bytes to store on the site, and the rendering result."""
+def _rendered(proposal: Proposal, content_sha256: str) -> tuple[bytes, Rendered, dict[str, bytes]]:
+    """Return the bytes to store on the site, the rendering result, and the images sent as `data:` URLs."""
     if proposal.content is None:
         raise IntakeRefused("payload_missing", field="payload_ref")
     assert hashlib.sha256(proposal.content).hexdigest() == content_sha256
@@ -284,41 +286,27 @@ def _rendered(proposal: Proposal, content_sha256: str) -> tuple[bytes, Rendered]
         rendered = render(proposal.content, chosen, title=_title(proposal.arguments))
     except ContentRefused as refused:
         raise IntakeRefused(f"content_{refused.code}", field="content") from None
-    stored = with_structured_data(rendered.html, proposal.arguments.get("structured_data"), chosen)
+    html, files = extract_images(rendered.html, _base_html(proposal))
+    stored = with_structured_data(html, proposal.arguments.get("structured_data"), chosen)
     _at_most("content", len(stored.encode()), STORED_BYTES_MAX)
-    return stored.encode(), rendered
+    return stored.encode(), rendered, {**proposal.files, **files}
 
 
-def _image(proposal: Proposal) -> Stored | None:
-    """Return the featured image, with its type detected from its first bytes."""
-    image = proposal.stored.get("featured_image")
-    if image is None and proposal.arguments.get("featured_image") is not None:
-        raise IntakeRefused("payload_missing", field="featured_image")
-    if image is None:
-        return None
-    _at_most("featured_image", image.size, IMAGE_BYTES_MAX)
-    if image_type(image.head) is None:
-        raise IntakeRefused("not_an_image", field="featured_image")
-    return image
+def _pictures(proposal: Proposal, rules: SiteRules, html: str, files: Mapping[str, bytes]) -> dict[str, Any]:
+    """Return the parameters about the images that the proposal adds."""
+    planner = PicturePlanner(
+        proposal=proposal,
+        title=_title(proposal.arguments),
+        site_urls=(rules.system, rules.url),
+        hosts=rules.image_hosts,
+        files=files,
+    )
+    verbatim = proposal.base is None and _format(proposal.arguments) != "markdown"
+    return planner.params(html, _base_html(proposal), verbatim=verbatim)
 
 
-def _inline_images(proposal: Proposal, html: str) -> tuple[dict[str, str], ...]:
-    """Describe the stored images that the content shows."""
-    images, described = inline_images(html), []
-    if len(images) > INLINE_IMAGES_MAX:
-        detail = f"The content shows {len(images)} stored images. Use at most {INLINE_IMAGES_MAX}."
-        raise IntakeRefused("too_long", field="content", limit=INLINE_IMAGES_MAX, actual=len(images), detail=detail)
-    for image in images:
-        stored = proposal.stored.get(image.ref)
-        if stored is None:
-            detail = f"Image {image.ref} is not stored. Remove it, or ask the user to run `remit artifact put FILE`."
-            raise IntakeRefused("payload_missing", field="content", detail=detail)
-        media_type = image_type(stored.head)
-        if media_type is None or stored.size > IMAGE_BYTES_MAX:
-            detail = f"{image.ref} is not a supported image file. Replace it or remove it from the content."
-            raise IntakeRefused("not_an_image", field="content", detail=detail)
-        described.append({"sha256": image.sha256, "media_type": media_type, "alt": image.alt[:ALT_CHARS_MAX]})
-    return tuple(described)
+def _base_html(proposal: Proposal) -> str:
+    return str((proposal.base or {}).get("content", ""))
 
 
 def _title(arguments: Mapping[str, Any]) -> str:

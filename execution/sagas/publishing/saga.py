@@ -22,6 +22,8 @@ from execution.ports import Ports
 from execution.sagas.follow_ups import FINISH_BY_HAND, TAKE_AWAY_BY_HAND
 from execution.sagas.publishing._draft_revision import draft_revision
 from execution.sagas.publishing._edit_checks import MARKUP_STRIPPED
+from execution.sagas.publishing._picture_gates import PICTURE_GATES
+from execution.sagas.publishing._site_links import CHECK_SITE_LINKS
 from execution.sagas.publishing.cache_purge import PURGE_STEPS
 from execution.sagas.publishing.featured_image import UPLOAD_FEATURED_IMAGE
 from execution.sagas.publishing.gates import HUMAN_APPROVAL, VALIDATE_PUBLICATION
@@ -95,6 +97,8 @@ SEO_ARTICLE_PUBLISH_V3: Final[SagaDefinition[Ports]] = replace(
     parts=(
         FIND_EXISTING_POST,
         CHECK_TERMS,
+        *PICTURE_GATES,
+        CHECK_SITE_LINKS,
         ARCHIVE_CONTENT_VERSION,
         OPEN_ARCHIVE_PULL_REQUEST,
         UPLOAD_FEATURED_IMAGE,

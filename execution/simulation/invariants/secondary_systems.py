@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from execution.core.command import Command, Saga, params_of
 from execution.core.states import CompensationState, ReviewKind, State
+from execution.sagas.publishing._pictures import NOT_UPLOADED
 from execution.sagas.publishing.cache_purge import PURGE
 from execution.sagas.publishing.git_archive import ARCHIVE, REQUEST
 from execution.sagas.publishing.monitoring import REGISTER
@@ -30,11 +31,13 @@ def beside_the_site(at: Environment, saga: Saga) -> None:
             continue
         if saga.root.state is State.SUCCESS:
             at.witness.expect(
-                Law.SUCCESS_IS_TRUE, _stands(at.world, row), f"{row.command_type} is SUCCESS, but its object is gone"
+                Law.SUCCESS_IS_TRUE,
+                _stands(at.world, saga, row),
+                f"{row.command_type} is SUCCESS, but its object is gone",
             )
         told = any(review.kind is ReviewKind.DRIFT for review in saga.reviews)
         if row.command_type == IMAGE and not told and at.world.is_live(at.witness.digests(saga.root.command_id)):
-            shown = at.world.libraries[row.site].is_shown(row.external_resource_id or "")
+            shown = at.world.libraries[row.site].is_shown(_media_id(saga, row))
             at.witness.expect(
                 Law.SUCCESS_IS_TRUE, shown, "the article is live without the image that was uploaded for it"
             )
@@ -84,7 +87,14 @@ def _watched(at: Environment, saga: Saga) -> None:
         at.witness.expect(Law.NO_DUPLICATE, told or many == 1, f"{many} monitoring checks exist for one article")
 
 
-def _stands(world: World, row: Command) -> bool:
+def _media_id(saga: Saga, upload: Command) -> str:
+    """Return the ID of the image that the step uploaded, or that its gate found instead."""
+    reused = upload.external_resource_id == NOT_UPLOADED.resource_id
+    row = saga.named(upload.command_type.replace("UPLOAD_", "FIND_")) if reused else upload
+    return (row.external_resource_id if row else None) or ""
+
+
+def _stands(world: World, saga: Saga, row: Command) -> bool:
     """Whether the step's effect exists or has since been changed manually."""
     assert world.edge is not None
     name, branches = row.external_resource_id or "", world.edge.branches
@@ -96,7 +106,7 @@ def _stands(world: World, row: Command) -> bool:
                 branches.pulls.all[name].state != "closed" or world.touched(f"pull/{name}")
             )
         case command_type if command_type.startswith((IMAGE, INLINE_IMAGE)):
-            return any(name in library.media for library in world.libraries.values())
+            return any(_media_id(saga, row) in library.media for library in world.libraries.values())
         case _:
             return True
 

@@ -34,9 +34,11 @@ const encoded = (buffer) =>
 const loginForm = document.getElementById("login");
 const loginUrl = () => `/login?to=${encodeURIComponent(location.pathname + location.search)}`;
 
-async function post(path, fields) {
+const post = (path, fields) => request(path, new URLSearchParams(fields));
+
+async function request(path, body, headers) {
   try {
-    return await (await fetch(path, { method: "POST", body: new URLSearchParams(fields) })).json();
+    return await (await fetch(path, { method: "POST", body, headers })).json();
   } catch {
     throw new Error("The console did not respond. Reload the page to see the current state.");
   }
@@ -97,6 +99,25 @@ async function act(form) {
   location.assign(result.go === "/login" && !logsOut ? loginUrl() : result.go);
 }
 
+// See _pictures.py.
+async function upload(form) {
+  const key = await inStore((keys) => keys.get("operator"));
+  if (!key) return location.assign(loginUrl());
+  const [file] = form.elements.namedItem("picture").files;
+  if (file.size > Number(form.dataset.bytesMax)) throw new Error("The file is too large. Use a smaller one.");
+  const content = await file.arrayBuffer();
+  const hash = new Uint8Array(await crypto.subtle.digest("SHA-256", content));
+  const sha256 = Array.from(hash, (byte) => byte.toString(16).padStart(2, "0")).join("");
+  const headers = { "X-CSRF": form.elements.namedItem("csrf").value };
+  let result = await request(`/pictures?${new URLSearchParams({ name: file.name, sha256 })}`, "", headers);
+  if (result.sign) {
+    headers["X-Signature"] = encoded(await crypto.subtle.sign("Ed25519", key, decoded(result.sign)));
+    result = await request("/uploads", content, headers);
+  }
+  if (!result.go) throw new Error(result.say);
+  location.assign(result.go === "/login" ? loginUrl() : result.go);
+}
+
 async function submit(form, work) {
   const button = form.querySelector("button:not([type=button])");
   const refused = form.querySelector(".refused");
@@ -117,7 +138,7 @@ document.addEventListener("submit", (event) => {
   const form = event.target;
   if (form.method !== "post") return;
   event.preventDefault();
-  submit(form, () => (form === loginForm ? logIn(enteredKey) : act(form)));
+  submit(form, () => (form === loginForm ? logIn(enteredKey) : form.id === "upload" ? upload(form) : act(form)));
 });
 
 // A page that the Back button restores still has its disabled button and its old state.

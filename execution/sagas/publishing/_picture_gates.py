@@ -1,0 +1,123 @@
+"""The gates that find each picture before anything is written.
+
+A gate records the media library item, if there is one, and stores a copy of the file. The approver sees that copy, and
+an upload sends it, so a URL whose content changes later has no effect.
+
+A file is reused only if the post being replaced already shows it. Any other upload may belong to a proposal that is
+still waiting, whose rejection would delete it.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Mapping
+from functools import partial
+from typing import Any, Final
+
+from execution.core.command import Context
+from execution.core.definition import CheckGate, Finding
+from execution.core.outcomes import CannotTell, Receipt, needed
+from execution.ports import Ports
+from execution.ports.artifacts import WritableArtifacts
+from execution.ports.media import DownloadFailed, LibraryImage
+from execution.sagas.publishing._pictures import FEATURED, IN_LIBRARY, INLINE, Picture, picture_in
+from execution.sagas.publishing.image_uploads import library_of
+from execution.sagas.publishing.images import INLINE_IMAGES_MAX, image_type
+from execution.sagas.publishing.params import DRAFT, Mode
+from execution.sagas.publishing.target import resolved, site_of
+from execution.text.notices import quoted
+
+UNAVAILABLE: Final = "image_unavailable"
+DOWNLOADS_MAX: Final = 4
+_Result = Receipt | tuple[Finding, ...] | CannotTell
+
+
+async def _find(slot: str, ports: Ports, context: Context) -> _Result:
+    picture, library = needed(picture_in(context.params, slot), "image_missing"), library_of(ports, context)
+    if picture.sha256:
+        return await _reuse(ports, context, picture, picture.sha256) or ()
+    item = await (library.image_at(picture.url) if picture.url else library.image(picture.media_id))
+    if isinstance(item, CannotTell):
+        return item
+    if item is not None:
+        return await _in_library(ports, context, picture, item)
+    if picture.media_id:
+        return _unavailable(picture, "the media library has no image with that ID")
+    return await _download(ports, context, picture)
+
+
+async def _download(ports: Ports, context: Context, picture: Picture) -> _Result:
+    content = await library_of(ports, context).download(picture.url)
+    if isinstance(content, DownloadFailed):
+        if not picture.uploads and not content.missing:
+            return ()  # a file on the site that readers may be able to load, such as an SVG
+        retry = content.transient and context.attempt_number < DOWNLOADS_MAX
+        # A transport error's own code would count as an outage of the WordPress site.
+        return CannotTell(code="image_download_failed") if retry else _unavailable(picture, content.reason)
+    copy = await _store(ports, context, content)
+    reused = await _reuse(ports, context, picture, copy["sha256"]) if picture.uploads else None
+    return reused or Receipt(resource_id=copy["sha256"], data={"status": "downloaded", **copy})
+
+
+async def _reuse(ports: Ports, context: Context, picture: Picture, sha256: str) -> Receipt | CannotTell | None:
+    post_id = resolved(context).post_id
+    if post_id is None:
+        return None
+    post = await site_of(ports, context).article(post_id=post_id)
+    if isinstance(post, CannotTell):
+        return None if post.code == "gone" else post
+    item = await library_of(ports, context).copy_in_post(sha256, post.featured_media, post.content)
+    if not isinstance(item, LibraryImage):
+        return item
+    if picture.alt_required and item.alt != picture.alt:
+        return None
+    found = await _in_library(ports, context, picture, item)
+    return found if isinstance(found, Receipt) else None
+
+
+async def _in_library(ports: Ports, context: Context, picture: Picture, item: LibraryImage) -> _Result:
+    """An item whose file Remit cannot download is still usable. The approver then gets a link instead."""
+    content = await library_of(ports, context).download(item.large_url or item.url)
+    if isinstance(content, DownloadFailed) and content.missing:
+        return _unavailable(picture, "it is listed in the media library, but its file is missing")
+    data = {"status": IN_LIBRARY, "alt": item.alt, "large_url": item.large_url}
+    if isinstance(content, bytes):
+        data |= await _store(ports, context, content)
+    if picture.alt_required and item.alt != picture.alt:
+        data["warning"] = "featured_image_alt is not applied, because a media library item keeps its own alt text."
+    return Receipt(resource_id=item.media_id, reference=item.url, data=data)
+
+
+async def _store(ports: Ports, context: Context, content: bytes) -> dict[str, str]:
+    assert isinstance(ports.artifacts, WritableArtifacts)
+    media_type = image_type(content) or ""
+    sha256 = await ports.artifacts.put(content, media_type=media_type, now_ms=context.accepted_at_ms)
+    return {"sha256": sha256, "media_type": media_type}
+
+
+def _unavailable(picture: Picture, reason: str) -> tuple[Finding, ...]:
+    detail = (
+        f"The image {quoted(picture.source)} cannot be used: {reason}. Choose one from the media library, or ask the "
+        "user to upload the file on the console's Pictures page."
+    )
+    return (
+        Finding(code=UNAVAILABLE, where="featured_image" if picture.slot == FEATURED else "content", detail=detail),
+    )
+
+
+def _is_needed(slot: str, params: Mapping[str, Any]) -> bool:
+    picture = picture_in(params, slot)
+    return picture is not None and (not picture.sha256 or params["mode"] != Mode.FIRST)
+
+
+PICTURE_GATES: Final[tuple[CheckGate[Ports], ...]] = tuple(
+    CheckGate(
+        name=f"FIND_{slot}",
+        check=partial(_find, slot),
+        reads=DRAFT,
+        when=partial(_is_needed, slot),
+        ends=frozenset({UNAVAILABLE}),
+        mandatory=True,
+        summary="find an image in the media library, or download it from an allowed host",
+    )
+    for slot in (FEATURED, *(f"{INLINE}_{number}" for number in range(1, INLINE_IMAGES_MAX + 1)))
+)

@@ -1,0 +1,39 @@
+"""The pictures that an approver is shown."""
+
+from __future__ import annotations
+
+from collections.abc import Mapping
+from dataclasses import dataclass
+from typing import Any
+
+from execution.sagas.publishing._picture_markup import image_sources
+from execution.text.lint import ARTIFACT
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class ShownPicture:
+    """`sha256` names Remit's copy of the file. Without one, the approver can only open `url`."""
+
+    source: str
+    url: str
+    alt: str | None
+    sha256: str | None
+    use: str = "in the content"
+
+
+def shown_pictures(subject: Mapping[str, Any], proposed: str, live: str) -> tuple[ShownPicture, ...]:
+    """Return the subject's pictures, followed by the other images that the content adds.
+
+    Subjects of saga versions 1 and 2 list none, and refer to stored files only.
+    """
+    found = [ShownPicture(**fields) for fields in subject.get("pictures", ())]
+    # An editor may have replaced the featured image of the waiting draft.
+    found = [one for one in found if one.use != "featured" or one.source == subject.get("featured_image")]
+    if not found and (stored := ARTIFACT.fullmatch(str(subject.get("featured_image")))):
+        found.append(ShownPicture(use="featured", source=stored[0], url="", alt=subject["title"], sha256=stored[1]))
+    listed, before = {fields["source"] for fields in subject.get("pictures", ())}, image_sources(live)
+    for source, alt in image_sources(proposed).items():
+        stored = ARTIFACT.fullmatch(source)
+        if source not in listed and (stored or (source not in before and source.startswith(("http", "/")))):
+            found.append(ShownPicture(source=source, url=source, alt=alt, sha256=stored[1] if stored else None))
+    return tuple(found)

@@ -1,0 +1,27 @@
+"""Normalize the `featured_image` argument, so that equal images have equal fingerprints and no file is journaled."""
+
+from __future__ import annotations
+
+import re
+from dataclasses import replace
+
+from execution.proposal import IntakeRefused, Proposal
+from execution.sagas.publishing._data_urls import decoded, reference
+from server.agent_api.errors import GatewayRefused, from_intake
+
+
+def with_featured_image(proposal: Proposal) -> Proposal:
+    """Write an ID as `media:ID`, and move the file of a `data:` URL to `files`. Raises GatewayRefused."""
+    source, files = str(proposal.arguments.get("featured_image", "")).strip(), {}
+    if not source:
+        return proposal
+    if re.fullmatch(r"[0-9]+", source):
+        source = f"media:{source}"
+    elif source.startswith("data:"):
+        try:
+            content = decoded(source, "featured_image")
+        except IntakeRefused as error:
+            raise GatewayRefused(from_intake(error, command_id=None)) from None
+        source = reference(content)
+        files[source] = content
+    return replace(proposal, arguments={**proposal.arguments, "featured_image": source}, files=files)
