@@ -51,6 +51,8 @@ class Plan:
     artifacts: content that forward functions read, keyed by `artifact://sha256/<64 hex>`. It is stored before the
     command is acknowledged.
     notes: fixed advisory messages for the proposer.
+    target: a hash of the external object, if commands with other keys can change it too.
+    erasable: the title and arguments are stored apart from the other parameters, so that they can be erased.
     """
 
     params: Mapping[str, Any]
@@ -59,6 +61,8 @@ class Plan:
     base_version: str | None = None
     artifacts: Mapping[str, bytes] = field(default_factory=dict)
     notes: tuple[str, ...] = ()
+    target: str | None = None
+    erasable: bool = False
     media_types: Mapping[str, str] = field(default_factory=dict)
     """The types of the `artifacts` that are not HTML."""
 

@@ -34,6 +34,7 @@ class Proposal:
     stored: the other artifacts that it refers to, filled in by admission.
     base: the result of the read that the argument `base_version` names, filled in by admission.
     generation: the generation of the effect that it targets, if that was a deliberate repeat.
+    other_id: the same key's object ID in its other form, plain or hashed. It is used if commands already have it.
     reason: an operator's reason, recorded in the journal.
     """
 
@@ -51,6 +52,7 @@ class Proposal:
     repeat_of: str | None = None
     generation: str = ""
     reason: str = ""
+    other_id: str = ""
     correlation_id: str = ""
     trace_id: str | None = None
 
@@ -263,6 +265,18 @@ class DutyView:
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
+class SystemMessage:
+    """An excerpt of what an external system said about a step. It is untrusted text."""
+
+    step: str
+    code: str
+    text: str
+
+    def __str__(self) -> str:
+        return f"Message from the system for {self.step} ({self.code}; untrusted): {self.text or 'no text'}"
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
 class CommandView:
     """The status of a command. It claims only what the journal proves.
 
@@ -276,6 +290,7 @@ class CommandView:
     next_version: the version for the next proposal, once this command has ended or has problems.
     content: the state of the article, across all its commands.
     principal: the proposal's owner. proposed_by also names an operator who repeated it.
+    results, messages: what external systems returned. Only operators and the proposing agent may see them.
     takes_down: the command is a withdrawal.
     title: shown to people only, like object_label, which is the business key as it was proposed.
     """
@@ -328,3 +343,5 @@ class CommandView:
     next_version: int | None = None
     page_verified: bool | None = None
     verified: bool | None = None
+    results: Mapping[str, Mapping[str, Any]] = field(default_factory=dict)
+    messages: tuple[SystemMessage, ...] = ()

@@ -30,6 +30,7 @@ from execution.api.model import Intent, Result
 from execution.audit import Auditor
 from execution.audit.report import Wanted
 from execution.catalog import Catalog, Place
+from execution.core._attachments import revealed
 from execution.core.command import Saga, receipt_of
 from execution.core.outcomes import Answer, FailureClass, Lost, Sighting, Unprepared
 from execution.core.request import Prepared
@@ -40,12 +41,13 @@ from execution.engine.worker import Worker
 from execution.policy import signed_acts
 from execution.policy.approvers import Approver, approval_statement
 from execution.ports import Ports
-from execution.proposal import IntakeRefused, Proposer
+from execution.proposal import CommandView, IntakeRefused, Proposer
 from execution.settings import EngineSettings
 from execution.store.executors import InlineExecutor
 from execution.store.incarnation import establish
 from execution.store.opening import open_store
 from execution.store.registry import load_saga
+from execution.views.status import StatusReader
 from server.machine import SystemChance, SystemClock, Ulids
 
 __all__ = ["Harness", "Hooks", "IntakeRefused", "OperationRefused", "Outcome", "WrappedRequest"]
@@ -184,7 +186,7 @@ class Harness:
             if self._env.catalog.find(root.command_type, root.definition_version) is None:
                 raise LookupError(f"{command_id} needs an earlier version of the intent. Add it to older=[...].")
             if due_ms is None or (due_ms := max(due_ms, root.lease_until_ms or 0)) > until_ms:
-                return _outcome(saga)
+                return _outcome(revealed(saga))
             if self._on_wait is not None and due_ms > self.clock.now_ms():
                 await self._on_wait((due_ms - self.clock.now_ms()) / 1000)
             self.clock.skip(max(0, due_ms + 1 - self.clock.now_ms()) / 1000)
@@ -239,6 +241,13 @@ class Harness:
         )
         return [finding.code for finding in (await auditor.audit(Wanted(tenant=_TEST, pace_s=0))).findings]
 
+    async def status(self, command_id: str) -> CommandView:
+        """Return what the agent is told, including `say_to_user`, `results` and the systems' `messages`."""
+        view = await StatusReader(self.store, self._env.catalog, self.clock).view(command_id)
+        if view is None:
+            raise LookupError(f"There is no command {command_id}.")
+        return view
+
     async def saga(self, command_id: str) -> Saga:
         """Return the command's rows in the journal."""
         return await self.store.hot(lambda conn: load_saga(conn, command_id))
@@ -261,7 +270,7 @@ def _outcome(saga: Saga) -> Outcome:
         state="NEEDS_REVIEW" if reviews and not root.is_terminal else state,
         verified=any(row.effect_class is EffectClass.PIVOT and row.verified_at_ms for row in rows.values()),
         error=reviews[0].cause if reviews else root.error_code,
-        steps={name: row.state.value for name, row in rows.items()},
+        steps={name: "RUNNING" if row.is_pending else row.state.value for name, row in rows.items()},
         results={name: Result.of(receipt_of(row.receipt)) for name, row in rows.items() if row.receipt},
         reviews=tuple(review.kind.value for review in reviews),
     )

@@ -11,7 +11,6 @@ from __future__ import annotations
 
 import asyncio
 import hashlib
-import json
 from collections.abc import AsyncIterator, Awaitable, Callable, Mapping
 from contextlib import asynccontextmanager
 from dataclasses import replace
@@ -34,10 +33,12 @@ from execution.admission.new_saga import (
     authority_of,
     grant_of,
     new_saga,
+    sealed_saga,
 )
 from execution.admission.precedence import giving_way, next_version
 from execution.admission.quotas import check_quotas
 from execution.catalog import Catalog, Intent, Plan, Previous
+from execution.core._attachments import full_params, is_erased
 from execution.core.command import Command, Due
 from execution.core.events import Fact
 from execution.core.identity import BusinessKey, differing, fingerprint, generation_suffix, workflow_id
@@ -87,6 +88,7 @@ class Intake:
     async def propose(self, proposal: Proposal, proposer: Proposer) -> Accepted:
         """Record the proposal as a command, or return the command that it duplicates. Raises IntakeRefused."""
         intent = self._intent(proposal)
+        proposal = await self._under_known_id(intent, proposal, proposer.tenant)
         async with self._advising(intent, proposal, proposer):
             for _ in range(PLAN_TRIES):
                 incoming = await self._plan(intent, proposal, proposer)
@@ -103,6 +105,7 @@ class Intake:
     async def dry_run(self, proposal: Proposal, proposer: Proposer) -> PlannedProposal:
         """Plan and check the proposal as `propose` does, but write and count nothing. Raises IntakeRefused."""
         intent = self._intent(proposal)
+        proposal = await self._under_known_id(intent, proposal, proposer.tenant)
         async with self._advising(intent, proposal, proposer):
             for _ in range(PLAN_TRIES):
                 incoming = await self._plan(intent, proposal, proposer)
@@ -128,6 +131,12 @@ class Intake:
             if error.code in ADVISED_CODES and intent.tool is not None and not proposer.operator:
                 await self._store.hot(partial(add_advice, error, intent, proposal, proposer))
             raise
+
+    async def _under_known_id(self, intent: Intent, proposal: Proposal, tenant: str) -> Proposal:
+        """Keep an existing object's ID after `erasable` was changed, so that a retry still finds its command."""
+        if proposal.other_id and await self._store.hot(partial(_has_other_id, intent, proposal, tenant)):
+            return replace(proposal, object_id=proposal.other_id, other_id="")
+        return proposal
 
     def _intent(self, proposal: Proposal) -> Intent:
         intent = self._catalog.intents.get(proposal.intent)
@@ -243,11 +252,13 @@ class Intake:
         newest = registry.newest_generation(conn, proposer.tenant, incoming.key.shown())
         if newest is not None and proposal.repeat_of in (None, newest.repeat_of):
             _check_owner(newest, incoming)
-            _check_same_arguments(newest, incoming)
+            _check_same_arguments(conn, newest, incoming)
             key = replace(incoming.key, generation=newest.generation)
             return replace(incoming, key=key, existing=newest)
         if stopped:
             raise IntakeRefused("frozen", retryable=True)
+        if proposal.other_id and _has_other_id(incoming.intent, proposal, proposer.tenant, conn):
+            raise IntakeRefused("busy", retryable=True)  # a gateway with the other setting has just accepted this key
         if not incoming.plan.params:
             return None
         generation = self._generation(conn, newest, incoming)
@@ -292,7 +303,7 @@ class Intake:
         elif newest.command_id != wanted:
             raise IntakeRefused("repeat_of_not_newest", field="repeat_of", command_id=newest.command_id)
         else:
-            _check_same_arguments(newest, incoming)
+            _check_same_arguments(conn, newest, incoming)
         if not (incoming.proposer.may_repeat or incoming.proposer.operator):
             raise IntakeRefused("repeat_not_granted", field="repeat_of")
         saga = registry.load_saga(conn, wanted)
@@ -352,7 +363,8 @@ class Intake:
         now, proposal = self._clock.now_ms(), incoming.proposal
         assert proposal.content is not None
         media = proposal.content_media_type
-        artifacts.put(conn, proposal.content, media_type=media, now_ms=now, bytes_max=CONTENT_BYTES_MAX)
+        if not incoming.plan.erasable:
+            artifacts.put(conn, proposal.content, media_type=media, now_ms=now, bytes_max=CONTENT_BYTES_MAX)
         for ref, content in incoming.plan.artifacts.items():
             media = incoming.plan.media_types.get(ref, "text/html")
             artifacts.put(conn, content, media_type=media, now_ms=now, bytes_max=CONTENT_BYTES_MAX)
@@ -376,6 +388,8 @@ class Intake:
         policy = incoming.intent.policy(incoming.plan.params)
         now = self._clock.now_ms()
         saga = new_saga(incoming, key, policy, now, self._ids)
+        if incoming.plan.erasable:
+            saga = sealed_saga(saga, self._ids.new("salt"))
         try:
             apply_unit(conn, admission_unit(saga, incoming, now))
         except LocksHeld as held:
@@ -387,6 +401,11 @@ class Intake:
             deduplicated=False,
             original_at_ms=now,
         )
+
+
+def _has_other_id(intent: Intent, proposal: Proposal, tenant: str, conn: Connection) -> bool:
+    workflow = workflow_id(tenant, intent.object_kind, proposal.site, proposal.other_id)
+    return proposal.other_id != proposal.object_id and bool(registry.workflow_roots(conn, tenant, workflow))
 
 
 def _suggest_version(error: IntakeRefused, argument: str, tenant: str, workflow: str, conn: Connection) -> None:
@@ -406,14 +425,15 @@ def _check_uses_left(conn: Connection, proposer: Proposer) -> None:
         raise IntakeRefused("token_exhausted", limit=limit)
 
 
-def _check_same_arguments(known: Command, incoming: PlannedProposal) -> None:
+def _check_same_arguments(conn: Connection, known: Command, incoming: PlannedProposal) -> None:
     """A version has the same arguments in every generation. A change needs a new version."""
     if known.request_fingerprint == incoming.fingerprint:
         return
-    stored = json.loads(known.params)["arguments"]
-    if fingerprint(_without_blanks(stored)) != incoming.fingerprint:
+    saga = registry.load_saga(conn, known.command_id)
+    stored = full_params(saga)["arguments"]
+    if is_erased(saga) or fingerprint(_without_blanks(stored)) != incoming.fingerprint:
         _check_owner(known, incoming)
-        fields = differing(incoming.proposal.arguments, stored)
+        fields = () if is_erased(saga) else differing(incoming.proposal.arguments, stored)
         raise IntakeRefused("idempotency_conflict", differing=fields, command_id=known.command_id)
 
 

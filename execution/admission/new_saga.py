@@ -8,6 +8,7 @@ from typing import Any, Final
 
 from capabilities.token import EFFECT_S_MAX
 from execution.catalog import Intent, Plan, Previous
+from execution.core._attachments import digest, seal_params
 from execution.core._schedules import PARAMETER, LongSchedule
 from execution.core.command import Command, Saga, evolved, params_of
 from execution.core.definition import Step
@@ -71,6 +72,17 @@ def new_saga(incoming: PlannedProposal, key: BusinessKey, policy: str, now: int,
     return Saga(root=root, members=members)
 
 
+def sealed_saga(saga: Saga, salt: str) -> Saga:
+    """Move a new saga's title and arguments into an erasable document, which also becomes its payload."""
+    params, text = seal_params(params_of(saga.root.params), salt)
+    payload = {"payload_ref": ARTIFACT + digest(text)}
+    return Saga(
+        root=evolved(saga.root, {**payload, "params": canonical(params)}),
+        members=tuple(evolved(row, payload) for row in saga.members),
+        sealed={digest(text): text},
+    )
+
+
 def _root(incoming: PlannedProposal, key: BusinessKey, policy: str, now: int, ids: Ids) -> Command:
     proposal, proposer, intent, plan = incoming.proposal, incoming.proposer, incoming.intent, incoming.plan
     command_id = ids.new("cmd")
@@ -109,6 +121,7 @@ def _root(incoming: PlannedProposal, key: BusinessKey, policy: str, now: int, id
         target_system=intent.system,
         target_resource=resource_name(intent.object_kind, proposal.site, proposal.object_id),
         expected_version=plan.base_version,
+        external_resource_id=plan.target,
         idempotency_key=key.shown(),
         request_fingerprint=incoming.fingerprint,
         payload_ref=ARTIFACT + incoming.content_sha256,
@@ -144,6 +157,7 @@ def _member(root: Command, incoming: PlannedProposal, name: str, position: int, 
         "expected_version": plan.base_version if pivot else None,
         "idempotency_key": key.of(system, operation).shown(),
         "params": "",
+        "external_resource_id": None,
         "state": State.AUTHORIZED,
         "phase": None,
         "deadline_at_ms": None,
@@ -210,6 +224,8 @@ def admission_unit(saga: Saga, incoming: PlannedProposal, now: int, held: LocksH
     body |= {"key_set": incoming.proposer.key_set} if incoming.proposer.key_set else {}
     body |= {"reason": incoming.proposal.reason} if incoming.proposal.reason else {}
     draft.note(root.command_id, Fact.COMMAND_RECEIVED, body)
+    for text in saga.sealed.values():
+        draft.attach_sealed(root.command_id, text)
     draft.move(root.command_id, Trigger.VALIDATION_STARTED)
     draft.move(root.command_id, Trigger.COMMAND_AUTHORIZED, {"policy_hash": params_of(root.params)["policy_hash"]})
     draft.move(root.command_id, Trigger.ENQUEUED)

@@ -7,11 +7,11 @@ original must be terminal, quiescent and the newest generation.
 
 from __future__ import annotations
 
-import json
-from typing import Any, Final
+from typing import Final
 
 from capabilities.details import SCHEDULE_S_MAX
 from execution.catalog import Catalog
+from execution.core._attachments import full_params
 from execution.core.command import Command, Saga
 from execution.core.verdicts import PERSON
 from execution.proposal import Proposal, Proposer
@@ -28,7 +28,7 @@ def repetition_of(
 ) -> tuple[Proposal, Proposer]:
     """Build the proposal and proposer for a saga's next generation, which uses the current definition."""
     root = saga.root
-    params: dict[str, Any] = json.loads(root.params)
+    params = full_params(saga)
     definition = catalog.like(root.command_type, root.definition_version)
     proposal = Proposal(
         intent="" if definition is None else definition.intent,

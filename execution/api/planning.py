@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import hashlib
 import re
-from collections.abc import Iterator, Mapping, Sequence
+from collections.abc import Callable, Iterator, Mapping, Sequence
 from contextlib import contextmanager
 from typing import Any, Final
 
@@ -51,9 +51,13 @@ def object_id(*parts: str) -> str:
     return f"{readable or 'key'}--{_sha256(parts)[:24]}"
 
 
+def _hashed_id(*parts: str) -> str:
+    return f"key--{_sha256(parts)[:24]}"
+
+
 def object_ids(name: str) -> set[str]:
     """Return the IDs that a name may stand for. It is an ID, a key, or the parts of a key joined with slashes."""
-    return {name, object_id(name), object_id(*name.split("/"))}
+    return {name, object_id(name), object_id(*name.split("/")), _hashed_id(name), _hashed_id(*name.split("/"))}
 
 
 def proposal(intent: Intent, place: str, args: BaseModel) -> Proposal:
@@ -72,10 +76,13 @@ def proposal(intent: Intent, place: str, args: BaseModel) -> Proposal:
         detail = f"`{intent.object_version}` must be an integer from 1 to {VERSION_MAX}."
         raise IntakeRefused("invalid_arguments", field=intent.object_version, detail=detail)
     _reloaded(intent, arguments, original=args)
+    texts = [part if isinstance(part, str) else canonical(part) for part in parts]
+    plain, hashed, hides_key = object_id(*texts), _hashed_id(*texts), intent.erasable and not intent.plain_key
     return Proposal(
         intent=f"propose_{intent.name}",
         site=place,
-        object_id=object_id(*(part if isinstance(part, str) else canonical(part) for part in parts)),
+        object_id=hashed if hides_key else plain,
+        other_id=plain if hides_key else hashed,
         version=version,
         arguments=arguments,
         content=content,
@@ -84,10 +91,21 @@ def proposal(intent: Intent, place: str, args: BaseModel) -> Proposal:
 
 
 def _key_parts(intent: Intent, args: BaseModel) -> list[object]:
-    if callable(intent.key):
-        return [intent.key(args)]
+    return _parts(intent.key, args)
+
+
+def _parts(names: str | tuple[str, ...] | Callable[[Any], str], args: BaseModel) -> list[object]:
+    if callable(names):
+        return [names(args)]
     values = args.model_dump(mode="json", by_alias=False)
-    return [values[name] for name in ((intent.key,) if isinstance(intent.key, str) else intent.key)]
+    return [values[name] for name in ((names,) if isinstance(names, str) else names)]
+
+
+def _target(intent: Intent, place: str, args: BaseModel) -> str | None:
+    parts = _parts(intent.target or (), args)
+    if all(part in (None, "") for part in parts):
+        return None
+    return f"target--{_sha256([intent.target_kind or intent.name, place, list(map(str, parts))])[:32]}"
 
 
 def _key_label(intent: Intent, args: BaseModel) -> str:
@@ -108,6 +126,7 @@ def plan(intent: Intent, places: Mapping[str, Place], proposed: Proposal, sha256
         raise IntakeRefused("already_done", field=field, actual=previous.version, detail=detail)
     args = _reloaded(intent, proposed.arguments)
     with _refusing(intent):
+        target = _target(intent, proposed.site, args)
         steps, sagas = _planned_steps(intent.steps, args, places[proposed.site].settings)
         params = {
             "intent": intent.name,
@@ -122,7 +141,7 @@ def plan(intent: Intent, places: Mapping[str, Place], proposed: Proposal, sha256
             **({nested.PLAN_KEY: sagas} if sagas else {}),
         }
     _reloaded(intent, _dump(args, set(intent.arguments.model_fields)))  # as a worker will, with the defaults
-    return Plan(params=params, resources=(resource(params),))
+    return Plan(params=params, resources=(resource(params),), target=target, erasable=intent.erasable)
 
 
 def _planned_steps(

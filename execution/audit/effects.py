@@ -6,6 +6,7 @@ import asyncio
 import json
 from collections.abc import AsyncIterator
 from dataclasses import dataclass, field
+from functools import partial
 from typing import Final
 
 from execution.audit.report import Finding, Kind, Wanted
@@ -13,8 +14,10 @@ from execution.catalog import Catalog
 from execution.core.auditing import Expected, Oddity, Subject, asked_before, in_motion, odd, subjects
 from execution.core.command import Saga, receipt_of
 from execution.core.outcomes import CannotTell, Present
+from execution.core.states import ReviewKind
 from execution.engine.observer import Lookup, Observer
 from execution.store import archives, registry
+from execution.store._targets import replaced_by
 from execution.store.connection import Connection
 from execution.store.writer import Store
 
@@ -101,8 +104,14 @@ class Effects:
             await self._looked(look)
             self._note_public_page(saga, subject, look)
             oddity = odd(subject, look.sighting)
-            if oddity is not None:
+            if oddity is not None and not await self._is_own_update(saga, oddity):
                 yield Odd(saga=saga, look=look, oddity=oddity)
+
+    async def _is_own_update(self, saga: Saga, oddity: Oddity) -> bool:
+        """Whether a later command on the same target explains the drift."""
+        if oddity.kind is not ReviewKind.DRIFT or saga.root.external_resource_id is None:
+            return False
+        return await self.store.read(partial(replaced_by, saga=saga, or_under_way=True)) is not None
 
     async def _without_content(self, saga: Saga, subject: Subject) -> None:
         """Report an effect that should still stand but cannot be compared. Archived commands are expected to be so."""

@@ -10,6 +10,7 @@ from __future__ import annotations
 
 import logging
 from dataclasses import dataclass, replace
+from functools import partial
 from typing import Any, Final
 
 from execution.core import decide
@@ -18,6 +19,8 @@ from execution.core.apply import (
     RULED_ABSENT,
     apply,
     landed_receipt,
+    record_message,
+    repeat_at,
     settle_answer,
     settle_found,
     sighting_body,
@@ -29,7 +32,19 @@ from execution.core.definition import Action, Forward
 from execution.core.events import Fact
 from execution.core.next_action import Next
 from execution.core.outage import is_outage, is_unavailable
-from execution.core.outcomes import Answer, CannotTell, FailureClass, Foreign, Lost, Present, Refused, Sighting, Unsent
+from execution.core.outcomes import (
+    Answer,
+    CannotTell,
+    Failed,
+    FailureClass,
+    Foreign,
+    Lost,
+    Pending,
+    Present,
+    Refused,
+    Sighting,
+    Unsent,
+)
 from execution.core.progress import too_late
 from execution.core.quiescence import SEND_BUDGET_S, seen_after_s, terms_of, terms_text
 from execution.core.recheck import failed_pivot
@@ -51,6 +66,7 @@ from execution.policy.fence import fence_for, has_waited
 from execution.ports import Clock, Ports
 from execution.store.errors import FenceRefused, Refusal, StoreError, UnknownCommit
 from execution.store.incarnation import current_incarnation, mark, send_permit, wait_for_permit
+from execution.store.outages import has_lost_write
 
 _LOG: Final = logging.getLogger("remit.attempting")
 
@@ -126,6 +142,9 @@ async def _prepare_and_send(drive: LeasedSaga, command_id: str) -> Next:
             return await _record_decision(drive, command_id, _reconcile_again("receipt_on_record"), None)
         if (objection := await _recheck_pivot(drive, command_id)) is not None:
             return await _record_decision(drive, command_id, objection, None)
+        if (down := await _probe(drive, command_id, action)) is not None:
+            drive.learn(command_id, down)
+            return await _record_unsent(drive, command_id, down, None)
         prepared = await drive.with_heartbeat(drive.env.performer.prepare(forward, drive.context(command_id)))
         if isinstance(prepared, Refused):
             if prepared.retry_after_s is not None or is_unavailable(prepared.code):
@@ -138,6 +157,24 @@ async def _prepare_and_send(drive: LeasedSaga, command_id: str) -> Next:
         if following is not None:
             return following
     return await _record_unsent(drive, command_id, Unsent(code="send_budget"), None)
+
+
+async def _probe(drive: LeasedSaga, command_id: str, action: Action[Ports]) -> Refused | None:
+    """After a failure, test the system with a read instead of risking this write. Return the reason to hold it back.
+
+    The journal is consulted as well as the throttle, because another worker may have lost the write.
+    """
+    if action.probe is None:
+        return None
+    env, site = drive.env, drive.saga.root.site
+    lost = partial(has_lost_write, system=action.system, site=site)
+    if not env.pace.is_failing(action.paced_as(site)) and not await env.store.hot(lost):
+        return None
+    return await drive.with_heartbeat(env.performer.probe_before_write(action, drive.context(command_id)))
+
+
+def _repeat(drive: LeasedSaga, command_id: str, action: Action[Ports]) -> Repeat:
+    return repeat_at(action, drive.saga, drive.saga.member(command_id), drive.env.clock.now_ms())
 
 
 async def _recheck_pivot(drive: LeasedSaga, command_id: str) -> Decision | None:
@@ -157,7 +194,7 @@ async def _recheck_pivot(drive: LeasedSaga, command_id: str) -> Decision | None:
     await drive.commit(lambda draft: draft.note(pivot.command_id, Fact.OBSERVED, body), fold=False)
     known = drive.standing(drive.saga, command_id)
     at = replace(known, attempts=known.attempts + 1, fresh_in_s=0.0, repeat=Repeat.NEVER)
-    if isinstance(seen, Present):
+    if isinstance(seen, Present | Pending):
         return decide.after_pre_send_lookup(at, Foreign(code="pivot_landed_late"), drive.jitter())
     # An earlier compensation may have removed the object under which the pivot is looked up.
     partly_undone = any(each.compensates and each.state is State.SUCCESS for each in drive.saga.members)
@@ -185,7 +222,8 @@ async def _attempt(
     """
     env = drive.env
     looked_s, look = env.clock.awake_s(), None
-    resends_blindly = action.unverified and action.repeat is not Repeat.NEVER
+    repeat = _repeat(drive, command_id, action)
+    resends_blindly = action.unverified and repeat is not Repeat.NEVER
     if action.looks_first or (drive.saga.open_attempts(command_id) and not resends_blindly):
         decision, look = await _lookup_before_send(drive, command_id, action)
         if not decision.proceed:
@@ -197,7 +235,11 @@ async def _attempt(
     if look is not None and env.clock.awake_s() - looked_s > env.settings.absent_fresh_s:
         return None
     stamp, permit = Timestamp.of(env.clock), send_permit(env.store)
+    if _repeat(drive, command_id, action) is not repeat:  # the idempotency key expired meanwhile
+        return None
     attempt = _new_attempt(drive, command_id, action, prepared)
+    if look is not None and isinstance(look.sighting, Failed) and not drive.saga.open_attempts(command_id):
+        attempt = replace(attempt, cause=Cause.AFTER_FAILURE)
     try:
         await _fence(drive, attempt, look, mends=mends)
     except FenceRefused as refused:
@@ -215,13 +257,18 @@ async def _attempt(
     if not is_durable or stamp.elapsed_s(env.clock) > SEND_BUDGET_S:
         await _budget_missed(drive, attempt)
         return None
+    return await _send(drive, attempt, prepared, stamp)
+
+
+async def _send(drive: LeasedSaga, attempt: Attempt, prepared: Prepared, stamp: Timestamp) -> Next:
+    env = drive.env
     lateness = SendBudget(env.clock, stamp, prepared.bounds.budget_s)
     if tells_writing(prepared):
         prepared.written = lateness.note
     if asks_to_write(prepared):
         prepared.may_write = lateness.in_time
-    answer = await drive.with_heartbeat(env.performer.send(prepared, action.deadline_s))
-    drive.learn(command_id, answer)
+    answer = await drive.with_heartbeat(env.performer.send(prepared, attempt.deadline_s))
+    drive.learn(attempt.command_id, answer)
     return await _record_response(drive, attempt, answer, lateness.late_s)
 
 
@@ -283,7 +330,7 @@ def _new_attempt(drive: LeasedSaga, command_id: str, action: Action[Ports], prep
         number=len(earlier) + 1,
         idempotency_key=row.idempotency_key,
         resource=step_of(drive.definition, drive.saga, row).resource(drive.plan),
-        cause=_cause(earlier, action),
+        cause=_cause(earlier, _repeat(drive, command_id, action)),
         lease_epoch=drive.epoch,
         request_digest=prepared.request_digest,
         deadline_s=action.deadline_s,
@@ -294,11 +341,11 @@ def _new_attempt(drive: LeasedSaga, command_id: str, action: Action[Ports], prep
     )
 
 
-def _cause(earlier: tuple[Attempt, ...], action: Action[Ports]) -> Cause:
+def _cause(earlier: tuple[Attempt, ...], repeat: Repeat) -> Cause:
     if not earlier:
         return Cause.FIRST
     if any(attempt.settlement is Settlement.OPEN for attempt in earlier):
-        return Cause.RESEND_AFTER_ABSENT if action.repeat is Repeat.NEVER else Cause.REPEAT_BY_KEY
+        return Cause.RESEND_AFTER_ABSENT if repeat is Repeat.NEVER else Cause.REPEAT_BY_KEY
     return Cause.OPERATOR if any(attempt.code in (RULED_ABSENT, REBASED) for attempt in earlier) else Cause.RETRY
 
 
@@ -402,6 +449,7 @@ async def _record_unsent(drive: LeasedSaga, command_id: str, answer: Unsent | Re
     def change(draft: UnitOfWork) -> None:
         _journal_lookup(draft, command_id, look)
         draft.note(command_id, Fact.ATTEMPT_UNSENT, {"code": answer.code})
+        record_message(draft, command_id, answer)
         at = drive.standing(draft.saga, command_id)
         decision = with_facts(decide.before_fence(replace(at, attempts=at.attempts + 1), answer, drive.jitter()), texts)
         _count_unsent(draft, command_id, decision)
@@ -418,7 +466,7 @@ async def _record_decision(drive: LeasedSaga, command_id: str, decision: Decisio
         landed = _has_landed(draft.saga, command_id)
         if Trigger.NOT_APPLIED in decision.moves and (landed or Trigger.DOUBT_REMAINS not in decision.moves):
             _count_unsent(draft, command_id, decision)
-        if look is not None and Trigger.ADOPTED in decision.moves:
+        if look is not None and (Trigger.ADOPTED in decision.moves or isinstance(look.sighting, Pending)):
             settle_found(draft, command_id, look.sighting)
         apply(draft, command_id, decision, drive.horizon(draft.saga))
 
@@ -437,6 +485,7 @@ def _count_unsent(draft: UnitOfWork, command_id: str, decision: Decision) -> Non
 def _journal_lookup(draft: UnitOfWork, command_id: str, look: Lookup | None) -> None:
     if look is not None:
         draft.note(command_id, Fact.OBSERVED, look.body)
+        record_message(draft, command_id, look.sighting)
 
 
 # Former names, kept for compatibility.

@@ -11,7 +11,8 @@ from functools import partial
 from typing import Any, Final
 
 from execution.core import decide
-from execution.core.apply import apply, gate_of, landed_receipt, record_receipt, void_approvals
+from execution.core._attachments import SEALED, seal_subject
+from execution.core.apply import apply, gate_of, landed_receipt, record_message, record_receipt, void_approvals
 from execution.core.command import Approval, Context, plan_hash, receipt_json
 from execution.core.decide import Decision
 from execution.core.definition import CheckGate, Finding
@@ -55,6 +56,7 @@ async def _checked(drive: LeasedSaga, command_id: str) -> Next:
 
     def change(draft: UnitOfWork) -> None:
         if isinstance(found, CannotTell):
+            record_message(draft, command_id, found)
             _gate_unread(drive, draft, command_id, gate, found)
             return
         draft.set(command_id, error_class=None, error_code=None)
@@ -158,6 +160,9 @@ async def _asked(drive: LeasedSaga, command_id: str) -> Next:
     _report_read(drive, command_id, subject)
     await _store_attached(drive, subject)
     subject |= {"revision": revision} if revision else {}
+    if SEALED in drive.plan:
+        subject, sealed = seal_subject(drive.saga, subject, gate.planned(drive.plan))
+        await drive.commit(lambda draft: draft.attach_sealed(command_id, sealed), fold=False)
     request = _new_request(drive, command_id, subject, digest)
     if gate.covers:
         return await request_approval(drive, request, _record_request)

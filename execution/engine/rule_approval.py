@@ -13,14 +13,15 @@ from functools import partial
 
 from capabilities.details import RULE_OR_HUMAN
 from capabilities.issuer import RiskClass
+from execution.core._attachments import SEALED, digest, full_subject
 from execution.core._tools import action_of
 from execution.core.command import Approval, Command, Saga
-from execution.core.events import Fact
+from execution.core.events import Fact, canonical
 from execution.core.next_action import Next
 from execution.core.states import ApprovalState, State
 from execution.core.unit_of_work import Unit, UnitOfWork
 from execution.engine.leased_saga import Guard, LeasedSaga
-from execution.policy.approval_rules import ADD, REASONS, Rule, RuleState, rules_of
+from execution.policy.approval_rules import ADD, REASONS, RULE_AMOUNT, Rule, RuleState, rules_of
 from execution.policy.approvers import RULE_PREFIX, Approvers, as_shown, needed, rule_name, taken_back
 from execution.policy.fence import hold_scope
 from execution.store import acts, authority, registry, rule_usage
@@ -37,7 +38,7 @@ async def request_approval(drive: LeasedSaga, request: Approval, record: Record)
     rules, reasons = await drive.env.store.hot(partial(_candidates, drive, request, approvers))
     for rule in rules:
         approval = replace(
-            request,
+            _with_amount(drive, rule, request),
             approval_id=rule_usage.reservation_id(rule.act.act_id, request.approval_id),
             expires_at_ms=min(request.expires_at_ms, rule.terms.until_ms),
         )
@@ -48,6 +49,20 @@ async def request_approval(drive: LeasedSaga, request: Approval, record: Record)
         except FenceRefused as refused:
             reasons[:0] = refused.scopes
     return await drive.commit(lambda draft: record(draft, replace(request, reason=" ".join(reasons) or None)))
+
+
+def _with_amount(drive: LeasedSaga, rule: Rule, request: Approval) -> Approval:
+    """Keep the amount in a sealed subject, so that an erasure does not refill the rule's budget."""
+    if SEALED not in drive.plan or not rule.terms.amount:
+        return request
+    amount = rule.amount_of(full_subject(drive.saga, request) or {})
+    text = canonical({**json.loads(request.subject), RULE_AMOUNT: f"{amount:f}"})
+    return replace(request, subject=text, content_hash=digest(text))
+
+
+def _mismatch(rule: Rule, saga: Saga, request: Approval, approvers: Approvers) -> str | None:
+    subject = full_subject(saga, request)
+    return "the arguments are missing" if subject is None else rule.mismatch(saga, subject, approvers)
 
 
 def _approve(rule: Rule, request: Approval, record: Record, draft: UnitOfWork) -> None:
@@ -61,7 +76,7 @@ def _approve(rule: Rule, request: Approval, record: Record, draft: UnitOfWork) -
         "rule_id": rule.act.act_id,
         "signed_by": rule.act.by,
         "signature": rule.act.signature,
-        "amount": f"{rule.amount_of(json.loads(request.subject)):f}" if rule.terms.amount else None,
+        "amount": f"{rule.counted_amount(request.subject):f}" if rule.terms.amount else None,
     }
     draft.note(request.command_id, Fact.APPROVED, body)
 
@@ -80,7 +95,7 @@ def _candidates(
         return [], newest or ["No approval rule exists for this intent."]
     if why := _needs_person(conn, drive) or _history_needs_person(conn, drive.saga):
         return [], [why]
-    checked = [(rule, rule.mismatch(drive.saga, json.loads(request.subject), approvers)) for rule in active]
+    checked = [(rule, _mismatch(rule, drive.saga, request, approvers)) for rule in active]
     return [rule for rule, why in checked if why is None], [_declined(rule, why) for rule, why in checked if why]
 
 
@@ -156,6 +171,7 @@ async def verify_rule_approval(drive: LeasedSaga) -> tuple[str | None, Guard | N
     stored = await env.store.read_for_fence(partial(acts.find, act_id=rule_id))
     for rule in rules_of(stored):
         signed = rule.is_signed(env.approvers, env.installation)
-        if signed and rule.mismatch(drive.saga, json.loads(approval.subject), env.approvers) is None:
+        counted = rule.counted_amount(approval.subject) == rule.amount_of(full_subject(drive.saga, approval) or {})
+        if signed and counted and _mismatch(rule, drive.saga, approval, env.approvers) is None:
             return approval.approval_id, partial(_enforce, drive, rule, approval)
     return None, None

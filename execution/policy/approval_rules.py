@@ -25,6 +25,8 @@ from execution.store.incarnation import ended_before_ms, judged_ms
 
 ADD: Final = "rule add"
 REVOKE: Final = "rule revoke"
+RULE_AMOUNT: Final = "rule_amount"
+"""The key under which a sealed subject keeps the amount that a rule approved."""
 FACTS: Final = "facts."
 """`facts.CHECK.KEY` names a value in a check's result. Any other field is a dotted path into the arguments."""
 _AMOUNT: Final = re.compile(r"[0-9]{1,15}(\.[0-9]{1,9})?")
@@ -133,10 +135,15 @@ class Rule:
         """Return the request's amount, or zero if it has no valid one."""
         return parse_amount(_text_at(subject, self.terms.amount) if self.terms.amount else None)
 
+    def counted_amount(self, subject: str) -> Decimal:
+        """Return what a stored approval counts against the budget, even if its arguments were erased."""
+        stored = json.loads(subject)
+        return parse_amount(stored[RULE_AMOUNT]) if RULE_AMOUNT in stored else self.amount_of(stored)
+
     def usage(self, conn: Connection, now_ms: int) -> Usage:
         """Add up the approvals that count against the budget now."""
         found = rule_usage.reservations(conn, self.act.act_id, now_ms - self.terms.period_s * 1000)
-        amounts = [(self.amount_of(json.loads(each.subject)), each.unsettled) for each in found]
+        amounts = [(self.counted_amount(each.subject), each.unsettled) for each in found]
         return Usage(
             count=len(found),
             amount=sum((amount for amount, _ in amounts), Decimal()),

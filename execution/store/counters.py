@@ -13,6 +13,7 @@ from typing import Final
 from sqlalchemy import Connection, bindparam, func, select
 
 from execution.core.events import Fact
+from execution.core.outcomes import PENDING
 from execution.core.states import IN_DOUBT, TERMINAL, State
 from execution.core.transitions import Trigger
 from execution.store import schema
@@ -122,6 +123,7 @@ def unfinished(conn: Connection, tenant: str) -> Unfinished:
         select(func.count())
         .select_from(schema.COMMANDS.join(steps, steps.c.root_id == C.command_id))
         .where(open_roots, steps.c.state.in_([state.value for state in IN_DOUBT]))
+        .where(steps.c.error_code.is_distinct_from(PENDING))
     )
     return Unfinished(
         oldest_ms={State(state): at for state, at in oldest},

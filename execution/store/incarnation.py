@@ -177,6 +177,11 @@ def clock_high_ms(conn: Connection) -> int:
     return 0 if row is None else int(row[0])
 
 
+def installation_of(conn: Connection) -> str:
+    """Return the ID of the installation that owns the journal."""
+    return str(conn.scalar(select(schema.STORE_META.c.installation)))
+
+
 def judged_ms(conn: Connection, now_ms: int) -> int:
     """Return the time by which expiry is judged."""
     return max(now_ms, clock_high_ms(conn))

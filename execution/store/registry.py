@@ -9,11 +9,13 @@ from typing import Any, Final, TypeVar
 
 from sqlalchemy import ColumnElement, Connection, and_, bindparam, func, literal, literal_column, or_, select
 
+from execution.core._attachments import sealed_digest
 from execution.core.command import Approval, Attempt, Command, Due, Review, Saga
 from execution.core.identity import generation_suffix
 from execution.core.next_action import UNSTARTED
+from execution.core.outcomes import PENDING
 from execution.core.states import IN_DOUBT, TERMINAL, ApprovalState, Blocker, EffectClass, Settlement, State
-from execution.store import schema, statements
+from execution.store import _attachments, schema, statements
 from execution.store.errors import NotFound
 from execution.store.rows import APPROVAL, ATTEMPT, COMMAND, REVIEW, Mapped
 from execution.store.statements import Query
@@ -91,6 +93,7 @@ def load_if(conn: Connection, root_id: str, wanted: Callable[[Command], bool]) -
         attempts=_of_root(conn, ATTEMPT, sql.saga_attempts, root_id),
         approvals=_of_root(conn, APPROVAL, sql.saga_approvals, root_id),
         reviews=_of_root(conn, REVIEW, sql.saga_reviews, root_id),
+        sealed=_attachments.sealed(conn, root_id) if sealed_digest(root.params) else {},
     )
 
 
@@ -317,6 +320,7 @@ def pending_approvals(conn: Connection, limit: int = PAGE_MAX) -> tuple[Approval
 def roots_in_doubt(conn: Connection, tenant: str, limit: int = PAGE_MAX) -> tuple[str, ...]:
     """Return the roots that have a step with an unknown outcome, oldest first."""
     doubtful = select(func.count()).where(_STEPS.c.root_id == C.command_id, _STEPS.c.state.in_(sorted(IN_DOUBT)))
+    doubtful = doubtful.where(_STEPS.c.error_code.is_distinct_from(PENDING))
     roots = select(C.command_id).where(C.tenant == tenant, ROOTS, UNFINISHED, doubtful.scalar_subquery() > 0)
     return tuple(sorted(conn.scalars(roots))[:limit])
 
@@ -341,7 +345,9 @@ def workflows_with_post(conn: Connection, tenant: str, site: str, post_id: str) 
 
 
 def mentioning(conn: Connection, sha256: str, limit: int = PAGE_MAX) -> tuple[Command, ...]:
-    """Roots whose frozen parameters name that content."""
+    """Roots whose frozen parameters name that content, or to which it is attached."""
+    if owners := _attachments.owners(conn, sha256):
+        return _many(conn, COMMAND, C.command_id.in_(owners), C.created_at_ms, limit)
     return _many(conn, COMMAND, and_(ROOTS, C.params.contains(sha256, autoescape=True)), C.created_at_ms, limit)
 
 

@@ -96,6 +96,8 @@ def say_to_user(saga: Saga, told: Told) -> str:
         return f"{what} was {past}, but no longer matches what was approved. {_LOOK}"
     if special := presenter.special_case(past):
         return special
+    if any(row.is_pending and row.effect_class is EffectClass.PIVOT for row in saga.members):
+        return f"{what} is not {past} yet. {_still(presenter, told)} Do not propose it again."
     if told.unproven:
         checking = told.outage or _finding_out(told.word)
         return f"It is not known yet whether {what} was {past}. {checking} Do not propose it elsewhere."
@@ -182,6 +184,8 @@ def _still(presenter: Presenter, told: Told) -> str:
         causes = (presenter.explain(review.cause) for review in saga.reviews if review.closed_at_ms is None)
         why = next(filter(None, causes), "")
         return f"An operator must review step {', '.join(told.review)}: `remit review ls`. {why}".strip()
+    if pending := ", ".join(row.command_type for row in saga.members if row.is_pending):
+        return f"The external system has accepted {pending} and has not finished it. Remit keeps checking."
     it, waits = ("The remaining work", "The remaining work is waiting") if told.proven else ("It", "It is waiting")
     command = saga.root.command_id
     lost = f" {presenter.approval_note()}".rstrip()

@@ -43,7 +43,9 @@ def _state(saga: Saga, child: nested.Child) -> str:
     done = {row.compensation_state for row in rows if row.state is State.SUCCESS}
     unfinished = not all(row.is_terminal for row in rows)
     conditions = {
-        State.OUTCOME_UNKNOWN: any(row.state in IN_DOUBT for row in saga.members if row.command_id in own),
+        State.OUTCOME_UNKNOWN: any(
+            row.state in IN_DOUBT and not row.is_pending for row in saga.members if row.command_id in own
+        ),
         State.NEEDS_REVIEW: any(r.command_id in own and r.closed_at_ms is None for r in saga.reviews),
         State.AUTHORIZED if unfinished else NOT_RUN: not done and all(row.started_at_ms is None for row in rows),
         State.RUNNING: unfinished,

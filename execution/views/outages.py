@@ -9,6 +9,7 @@ from execution.core.apply import pace_of
 from execution.core.command import Command, Saga
 from execution.core.definition import SagaDefinition
 from execution.core.outage import CREDENTIALS_REJECTED, backoff_s, is_misconfigured, is_unavailable
+from execution.core.outcomes import IN_PROGRESS
 from execution.proposal import NOBODY, CommandView, WaitingFor
 from execution.text.timestamps import spelt
 
@@ -38,12 +39,12 @@ def waiting_for_system(saga: Saga, definition: SagaDefinition[Any] | None) -> Wa
 
 
 def with_outage_advice(view: CommandView) -> CommandView:
-    """Make agents poll less often as an outage lasts, and tell the user if it is long or needs an operator."""
+    """Make agents poll less often as an outage or a job lasts, and tell the user if it is long or needs help."""
     waiting = view.waiting_for
-    if waiting is None or waiting.system is None:
+    if waiting is None or (waiting.system is None and waiting.next_try_ms is None):
         return view
     lasted_s = ((waiting.next_try_ms or waiting.since_ms) - waiting.since_ms) / 1000
-    tell = lasted_s > TELL_USER_AFTER_S or waiting.advice != _AUTOMATIC
+    tell = lasted_s > TELL_USER_AFTER_S or waiting.advice not in (_AUTOMATIC, "")
     poll_s = max(view.next_poll_after_s, round(backoff_s(lasted_s, 0.0)))
     return replace(view, next_action="tell_user" if tell else view.next_action, next_poll_after_s=poll_s)
 
@@ -71,6 +72,8 @@ def condition(code: str | None) -> str:
     """Return what is wrong with the system, as it follows "is"."""
     if code == _SLOW_JOURNAL:
         return "too slow"
+    if code == IN_PROGRESS:
+        return "still processing the first request"
     if code in CREDENTIALS_REJECTED:
         return "rejecting Remit's credentials"
     if code and is_misconfigured(code):
@@ -86,4 +89,6 @@ def advice(code: str | None) -> str:
         return "Remit continues once an operator corrects the secret file."
     if code and is_misconfigured(code):
         return "Remit continues once an operator restores its section in remit.toml and restarts the worker."
+    if code in ("lookup_raised", "probe_raised"):
+        return f"{_AUTOMATIC} The intent's code raised an exception, so an operator should check the worker's log."
     return _AUTOMATIC

@@ -8,11 +8,12 @@ from __future__ import annotations
 
 import json
 from collections.abc import Iterable, Mapping
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from typing import Any, Final
 
 from execution.catalog import Catalog
-from execution.core.apply import action_of, sighting_body
+from execution.core._attachments import revealed
+from execution.core.apply import action_of, repeat_at, sighting_body
 from execution.core.command import Attempt, Command, Review, Saga
 from execution.core.definition import SagaDefinition
 from execution.core.events import Event, Fact
@@ -20,10 +21,12 @@ from execution.core.states import ApprovalState, EffectClass, Kind, Repeat, Stat
 from execution.core.verdicts import asks, would
 from execution.engine.observer import Lookup, Observer
 from execution.ports import Clock, Ports
+from execution.proposal import SystemMessage
 from execution.store import journal, registry
 from execution.store.connection import Connection
 from execution.store.writer import Store
 from execution.text.timestamps import spelt
+from execution.views._responses import messages_of
 
 SIGHTINGS: Final = frozenset({Fact.OBSERVED, Fact.VERIFIED, Fact.RULED})
 
@@ -81,6 +84,7 @@ class Case:
     records: tuple[Record, ...]
     tried: tuple[Tried, ...]
     options: tuple[Option, ...]
+    messages: tuple[SystemMessage, ...] = ()
 
     @property
     def arguments(self) -> Mapping[str, Any]:
@@ -101,7 +105,8 @@ async def open_case(
     named = saga.root.command_type, saga.root.definition_version
     definition = catalog.definition(*named) if named in catalog.known else None
     looks = [] if looker is None or definition is None else await _look(looker, saga, definition)
-    return case_of(saga, review, events, definition, clock.now_ms(), looks)
+    case = case_of(revealed(saga), review, events, definition, clock.now_ms(), looks)
+    return replace(case, messages=await store.read(lambda conn: messages_of(conn, saga)))
 
 
 async def _look(looker: Observer, saga: Saga, definition: SagaDefinition[Ports]) -> list[Lookup]:
@@ -134,7 +139,7 @@ def case_of(
         versions=versions,
         agreeing=_agreeing(versions),
         records=records,
-        tried=tuple(_tried(saga, member, definition) for member in saga.members if _has_effect(member)),
+        tried=tuple(_tried(saga, member, definition, now_ms) for member in saga.members if _has_effect(member)),
         options=tuple(
             Option(
                 verdict=verdict, would=would(saga, review, verdict, has_lookup=_has_lookup(saga, review, definition))
@@ -224,7 +229,7 @@ def _has_lookup(saga: Saga, review: Review, definition: SagaDefinition[Ports] | 
     return definition is None or not _has_effect(row) or action_of(definition, saga, row).observe is not None
 
 
-def _tried(saga: Saga, row: Command, definition: SagaDefinition[Ports] | None) -> Tried:
+def _tried(saga: Saga, row: Command, definition: SagaDefinition[Ports] | None, now_ms: int) -> Tried:
     undoes = saga.member(row.compensates).command_type if row.compensates is not None else None
     return Tried(
         step=row.command_type,
@@ -234,7 +239,7 @@ def _tried(saga: Saga, row: Command, definition: SagaDefinition[Ports] | None) -
         attempts=saga.attempts_of(row.command_id),
         again="no: this release of Remit does not have the saga's definition"
         if definition is None
-        else _again(saga, row, action_of(definition, saga, row).repeat),
+        else _again(saga, row, repeat_at(action_of(definition, saga, row), saga, row, now_ms)),
     )
 
 

@@ -17,6 +17,7 @@ from execution.admission.history import Standing, standing_of
 from execution.admission.precedence import next_version
 from execution.admission.repeat import proposed_by
 from execution.catalog import Catalog, Wording
+from execution.core._attachments import revealed
 from execution.core.command import Command, Saga, params_of, receipt_of
 from execution.core.definition import SagaDefinition
 from execution.core.states import (
@@ -40,9 +41,11 @@ from execution.proposal import (
     WaitingFor,
 )
 from execution.store import registry
+from execution.store._targets import replaced_by
 from execution.store.connection import Connection
 from execution.store.writer import Store
 from execution.tracing import trace_id
+from execution.views._responses import messages_of, results_of
 from execution.views.deadline import approve_by_ms
 from execution.views.follow_ups import follow_ups
 from execution.views.messages import Told, next_action, poll_after_s, presenter_of, say_to_user
@@ -124,14 +127,17 @@ class StatusReader:
         return None if found is None else self._load(conn, found.root_id)
 
     def _load(self, conn: Connection, root_id: str) -> CommandView:
-        saga = registry.load_saga(conn, root_id)
+        saga = revealed(registry.load_saga(conn, root_id))
         root = saga.root
         definition = self._catalog.like(root.command_type, root.definition_version)
         standing = standing_of(conn, root.tenant, root.workflow_id)
+        if standing is not None and (successor := replaced_by(conn, saga)):
+            standing = replace(standing, root_id=successor)
         content = content_of(conn, saga, standing)
         presenter = presenter_of(saga, self._catalog.intents[definition.intent].wording if definition else None)
         findings = presenter.ending_findings(conn)
         view = view_of(saga, definition, standing, content, blocked(conn, root), findings, presenter.wording)
+        view = replace(view, results=results_of(conn, saga), messages=messages_of(conn, saga))
         if view.approval.state == ApprovalState.PENDING:
             deadline_ms = approve_by_ms(conn, saga, saga.approvals[-1])
             view = replace(view, approval=replace(view.approval, expires_at_ms=deadline_ms))
@@ -256,7 +262,7 @@ def _told(
 def _error_code(saga: Saga) -> str | None:
     """A gate keeps the code of a finding that an operator accepted, but that is no error of the command."""
     rows = (row for row in saga.members if row.kind is not Kind.GATE or row.state is not State.SUCCESS)
-    return saga.root.error_code or next((row.error_code for row in rows if row.error_code), None)
+    return saga.root.error_code or next((row.error_code for row in rows if row.error_code and not row.is_pending), None)
 
 
 def _duties(saga: Saga, definition: SagaDefinition[Ports] | None) -> tuple[DutyView, ...]:
@@ -314,7 +320,7 @@ def _step(root: Command, row: Command) -> StepView:
         compensation_state=row.compensation_state,
         external_resource_id=row.external_resource_id,
         reference=row.result_reference,
-        error_code=row.error_code,
+        error_code=None if row.is_pending else row.error_code,
         completed_at_ms=row.completed_at_ms,
         next_check_at_ms=row.next_check_at_ms or row.next_retry_at_ms,
         key_strategy=_key_strategy(row),

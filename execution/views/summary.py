@@ -71,7 +71,7 @@ def fold(saga: Saga, definition: SagaDefinition[Ports] | None, standing: Standin
         proven=proven,
         live=proven and not takes_down and not saved_as(saga) and not is_replaced(saga, standing),
         done=saga.root.is_terminal and not open_reviews and not saga.removing,
-        unknown=_names(own, lambda row: row.state in IN_DOUBT),
+        unknown=_names(own, lambda row: row.state in IN_DOUBT and not row.is_pending),
         review=_names(own, lambda row: _in_review(saga, row)),
         succeeded=_names(forward, lambda row: row.state is State.SUCCESS),
         remaining=() if saga.root.is_terminal else _names(unfinished, lambda row: True),
@@ -85,6 +85,8 @@ def fold(saga: Saga, definition: SagaDefinition[Ports] | None, standing: Standin
 
 def shown_state(root: Command, row: Command) -> str:
     """Return the state to show for a step or gate. One that never started is not shown as failed."""
+    if row.is_pending:
+        return State.RUNNING
     if row.state is not State.FAILED or row.error_code is not None or row.attempt_count:
         return row.state
     if row.kind is Kind.GATE and row.started_at_ms is not None:
@@ -106,6 +108,8 @@ def later(saga: Saga, standing: Standing | None, past: str = "published") -> str
     if not standing.live:
         return "It was withdrawn since."
     past = "published" if saved_as(saga) else past
+    if saga.root.external_resource_id is not None:
+        return "A later command has changed the same object."
     again = standing.version == saga.root.object_version
     return f"It was {past} again since." if again else f"Version {standing.version} was {past} since."
 
@@ -137,7 +141,7 @@ def _names(rows: list[Command] | tuple[Command, ...], wanted: Callable[[Command]
 
 def _word(saga: Saga) -> str:
     """Return the state to show."""
-    root, states = saga.root, {row.state for row in _own(saga)}
+    root, states = saga.root, {row.state for row in _own(saga) if not row.is_pending}
     if root.is_terminal:
         return root.state
     if State.RECONCILING in states:

@@ -98,6 +98,9 @@ def waiting_for(
         return WaitingFor(what=_what(what, found), who=who, since_ms=found.at_ms, window_ends_ms=ends_ms)
     if outage := waiting_for_system(saga, definition):
         return outage
+    if row := next((row for row in saga.members if row.is_pending), None):
+        what, since_ms = f"{row.target_system} to finish {row.command_type}", row.last_attempt_at_ms or updated_ms(saga)
+        return WaitingFor(what=what, who=NOBODY, since_ms=since_ms, next_try_ms=row.next_check_at_ms)
     here = definition is None or definition.version == root.definition_version
     worker = "the worker" if here else f"a worker whose release has {root.command_type} v{root.definition_version}"
     return WaitingFor(what=worker, who=NOBODY, since_ms=updated_ms(saga))

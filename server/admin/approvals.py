@@ -16,6 +16,7 @@ from typing import Any, Final
 from capabilities import base64url
 from capabilities.keys import OperatorKey, sign_approval
 from execution.admin.operations import OperationRefused
+from execution.core._attachments import full_subject
 from execution.core.command import Approval, Saga
 from execution.core.identity import ARTICLE
 from execution.core.states import Verdict
@@ -493,7 +494,10 @@ async def pending(at: Installation, command_id: str) -> Shown:
     """Load a command's pending approval request."""
     async with operating():
         saga, approval = await at.operations().pending(command_id)
-    subject = subject_of(approval)
+    subject = full_subject(saga, approval)
+    if subject is None:
+        what = f"The arguments of {command_id} were erased or are damaged, so it cannot be approved."
+        raise CommandFailed("artifact_missing", what, f"Cancel it with `remit cancel {command_id}`.")
     return (CustomShown if "arguments" in subject else Shown)(
         approval=approval,
         subject=subject,

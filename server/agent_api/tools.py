@@ -53,6 +53,7 @@ from server.agent_api.results import (
     Result,
     problem,
     status,
+    untrusted,
 )
 from server.agent_api.truncation import fit
 from server.configuration.settings import Settings
@@ -224,6 +225,7 @@ class Tools:
         view = await self._wait(await self.gateway.status_of(accepted), wait_s)
         answer = status(view, deduplicated=accepted.deduplicated, original_ms=accepted.original_at_ms)
         answer = await self._finish(answer, view, call, detailed=False)
+        answer = answer.model_copy(update={"untrusted": untrusted(view)})  # admission returns only its own commands
         return as_duplicate(answer, view, accepted) if accepted.deduplicated else answer
 
     async def _read(self, query: Query, call: Call) -> Result:
@@ -257,6 +259,8 @@ class Tools:
         detailed, cursor = arguments.detail == "detailed", arguments.cursor or ""
         answer = status(view, detailed=detailed, page=int(cursor) if cursor.isdecimal() else 0)
         answer = await self._finish(answer, view, call, detailed=detailed)
+        if view.principal == capability.claims.sub:
+            answer = answer.model_copy(update={"untrusted": untrusted(view)})
         if by_object or arguments.for_edit:
             return answer.model_copy(update=await discovery.revision(view, arguments, capability))
         return answer

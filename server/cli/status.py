@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import json
 from collections.abc import Sequence
+from dataclasses import asdict
 from pathlib import Path
 from typing import TYPE_CHECKING, Annotated, Any
 
@@ -100,6 +101,7 @@ def why(
             "next": following,
             "problems": list(view.problems),
             "warnings": list(view.warnings),
+            "untrusted_messages": [asdict(message) for message in view.messages],
             "frozen": [each.scope for each in stops],
         }
         data |= await _bundled(at, view, bundle, with_content=with_content)
@@ -275,10 +277,11 @@ def exit_code(view: CommandView) -> Exit:
 
 def as_document(view: CommandView) -> dict[str, Any]:
     """Return the full, untruncated status as JSON data, including the approvers."""
-    from server.agent_api.results import full
+    from server.agent_api.results import full, untrusted
 
     known = {"approvals_needed": view.approval.needed, "approved_by": list(view.approval.given)}
-    return full(view).model_dump(mode="json", exclude_none=True) | known
+    status = full(view).model_copy(update={"untrusted": untrusted(view)})
+    return status.model_dump(mode="json", exclude_none=True) | known
 
 
 def paragraph(view: CommandView) -> str:
@@ -299,7 +302,11 @@ def paragraph(view: CommandView) -> str:
 
 
 def _cautions(view: CommandView) -> list[str]:
-    return [*(f"Problem: {text}" for text in view.problems), *(f"Warning: {text}" for text in view.warnings)]
+    return [
+        *(f"Problem: {text}" for text in view.problems),
+        *(f"Warning: {text}" for text in view.warnings),
+        *map(str, view.messages),
+    ]
 
 
 async def _stops(at: Installation, view: CommandView) -> tuple[Restriction, ...]:

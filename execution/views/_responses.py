@@ -1,0 +1,81 @@
+"""Collects what external systems returned for a command: its steps' results, and the messages of failed requests.
+
+All of it is untrusted text. It gets its own fields and never becomes part of Remit's sentences.
+"""
+
+from __future__ import annotations
+
+import json
+from collections.abc import Iterator, Mapping
+from typing import Any
+
+from execution.core._attachments import SEALED, AttachmentKind, full_receipt
+from execution.core.command import Command, Saga, params_of, receipt_of
+from execution.core.identity import BusinessKey, marker
+from execution.core.states import CompensationState, Kind, State
+from execution.proposal import SystemMessage
+from execution.store import _attachments, artifacts
+from execution.store.connection import Connection
+from execution.store.incarnation import installation_of
+
+
+def results_of(conn: Connection, saga: Saga) -> dict[str, dict[str, Any]]:
+    """Return the results of a custom intent's steps by name, except those that were compensated or erased."""
+    if not _is_custom(saga):
+        return {}
+    newest, results = _attachments.newest(conn, saga.root.command_id), {}
+    for row in saga.members:
+        stands = row.state is State.SUCCESS and row.compensation_state is not CompensationState.DONE
+        if row.kind is Kind.STEP and row.receipt and (stands or row.is_pending):
+            output = _load(conn, newest.get((row.command_id, AttachmentKind.OUTPUT)))
+            if fields := _fields(conn, saga, row) | ({"output": output["output"]} if output else {}):
+                results[row.command_type.lower()] = fields
+    return results
+
+
+def _fields(conn: Connection, saga: Saga, row: Command) -> dict[str, Any]:
+    receipt = full_receipt(saga, receipt_of(row.receipt or ""))
+    if SEALED in receipt.data or (receipt.resource_id == "ruled" and receipt.data.get("ruled")):
+        return {}
+    identity = {"id": receipt.resource_id, "url": receipt.reference, "version": receipt.version}
+    if receipt.resource_id == _step_key(conn, saga, row):
+        del identity["id"]
+    return {**{name: value for name, value in identity.items() if value}, **receipt.data}
+
+
+def _step_key(conn: Connection, saga: Saga, row: Command) -> str:
+    """Return the step's `ctx.key`. It stands in for the ID if the system returned none, and is no result."""
+    key = BusinessKey(
+        tenant=row.tenant,
+        system=params_of(saga.root.params)["plan"]["intent"],
+        operation=row.command_type.lower(),
+        site=row.site,
+        object_id=row.object_id,
+        version=row.object_version,
+        generation=row.generation,
+    )
+    return marker(installation_of(conn), key)
+
+
+def messages_of(conn: Connection, saga: Saga) -> tuple[SystemMessage, ...]:
+    """Return the latest messages about the steps and checks that have not succeeded."""
+    newest = _attachments.newest(conn, saga.root.command_id) if _is_custom(saga) else {}
+    unsuccessful = (row for row in saga.members if row.state is not State.SUCCESS)
+    return tuple(dict.fromkeys(message for row in unsuccessful for message in _messages(conn, row, newest)))
+
+
+def _messages(conn: Connection, row: Command, newest: Mapping[tuple[str, str], str]) -> Iterator[SystemMessage]:
+    write = _load(conn, newest.get((row.command_id, AttachmentKind.WRITE_MESSAGE)))
+    read = _load(conn, newest.get((row.command_id, AttachmentKind.READ_MESSAGE)))
+    read_is_current = read.get("code") == row.error_code or row.state is State.NEEDS_REVIEW
+    for each in filter(None, (write, read if read_is_current else None)):
+        yield SystemMessage(step=row.command_type.lower(), code=each["system_code"] or each["code"], text=each["text"])
+
+
+def _is_custom(saga: Saga) -> bool:
+    return "arguments" in params_of(saga.root.params or "{}").get("plan", {})
+
+
+def _load(conn: Connection, sha256: str | None) -> dict[str, Any]:
+    found = artifacts.get(conn, sha256) if sha256 else None
+    return dict(json.loads(found.content)) if found and found.content else {}
