@@ -5,11 +5,16 @@ When a command is accepted, its permissions are stored as its grant. The store c
 
 from __future__ import annotations
 
+from typing import Final
+
 from capabilities import strict_json
 from capabilities.details import AuthorizationDetail, Details, Intent, IntentName
 from capabilities.errors import ScopeCode, ScopeError
 from capabilities.resources import QueryScope, is_resource, matches, parse_query_scope
 from capabilities.strict_json import JsonValue
+
+WITHDRAW_ACTION: Final = "withdraw_article"
+"""The action of a withdrawal. The `unpublish` constraint adds it to the detail for publishing."""
 
 
 def permits(
@@ -46,10 +51,16 @@ def still_permits(snapshot: str, action: str, resources: tuple[str, ...]) -> boo
         details = strict_json.loads(snapshot.encode())
     except strict_json.StrictJsonError:
         return False
-    granted = [
-        pattern for detail in _objects(details) if detail.get("actions") == [action] for pattern in _texts(detail)
-    ]
+    granted = [pattern for detail in _objects(details) if _has_action(detail, action) for pattern in _texts(detail)]
     return bool(resources) and all(any(matches(pattern, each) for pattern in granted) for each in resources)
+
+
+def _has_action(detail: dict[str, JsonValue], action: str) -> bool:
+    if action != WITHDRAW_ACTION:
+        return detail.get("actions") == [action]
+    constraints = detail.get("constraints")
+    granted = isinstance(constraints, dict) and constraints.get("unpublish") is True
+    return granted and _has_action(detail, Intent.PUBLISH.action)
 
 
 def _objects(value: JsonValue) -> list[dict[str, JsonValue]]:

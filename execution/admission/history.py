@@ -101,13 +101,14 @@ def _is_saved(pivot: Command) -> bool:
 def _previous(pivots: Iterable[Command], roots: Iterable[Command]) -> Previous:
     """Return the latest publication, updated with the result of any later withdrawal."""
     ordered = sorted(pivots, key=_order)
-    published = next((pivot for pivot in reversed(ordered) if _is_live(pivot) or _is_saved(pivot)), None)
-    if published is None:
+    if not ordered:
         return Previous()
     newest = ordered[-1]
+    # A post that Remit never wrote has only its withdrawal.
+    published = next((pivot for pivot in reversed(ordered) if _is_live(pivot) or _is_saved(pivot)), newest)
     receipt = json.loads(published.receipt or "{}")
     return Previous(
-        version=published.object_version,
+        version=newest.object_version,
         generation=published.generation,
         post_id=None if _status(newest) in kind_of(newest.object_kind).gone_statuses else newest.external_resource_id,
         external_version=newest.external_version,

@@ -73,6 +73,7 @@ _SAVED: Final = {
     "future": "saved as a scheduled post",
 }
 _FAILURES: Final = {
+    "already_unpublished": "The post is no longer published, so there is nothing to take down.",
     "markup_stripped": "Saving the post would make WordPress remove markup that the edit does not touch, such as an "
     "embed. An operator must give Remit's account the unfiltered_html capability, or make this change by hand.",
     "cannot_edit_pages": "The WordPress account may not edit pages. An operator must give it the Editor role.",

@@ -11,6 +11,7 @@ from functools import partial
 from typing import Any, Final
 
 from execution.core.states import Because, Verdict
+from execution.proposal import Accepted
 from execution.store import authority
 from execution.store.acts import Act
 from server.admin.approvals import operating
@@ -74,6 +75,14 @@ async def _done(at: Installation, verb: Verb, act: Act, what: dict[str, Any]) ->
         case _:
             raise ValueError(f"carry_out does not handle {verb}")
     return True
+
+
+async def start_withdrawal(at: Installation, act: Act) -> Accepted:
+    """Record a signed request to withdraw an article, and propose the withdrawal. Raises CommandFailed."""
+    from server.admin import proposals
+
+    async with recorded(at, act):
+        return await proposals.withdraw(at, act.subject, operator=act.by, reason=json.loads(act.what)["reason"])
 
 
 async def _rule(at: Installation, act: Act, what: dict[str, Any]) -> None:

@@ -216,6 +216,7 @@ class ProposePublish(Arguments):
         description="Earliest publication time, with offset or zone: 2026-12-01T09:00:00+01:00 or "
         "2026-12-01T09:00:00[Europe/Berlin].",
     )
+    unpublish: bool = Field(default=False, description="true: take the post down (to draft). Send no changes.")
     replace_scheduled: bool = Field(default=False, description="true: cancel an approved schedule.")
     notify: Lists | None = Field(
         default=None, description='Names of notification lists (not email addresses), e.g. ["team"].'

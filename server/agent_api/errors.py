@@ -115,6 +115,8 @@ _FIXES: Final[Mapping[str, str]] = MappingProxyType(
         "too_many_webhooks": "`notify` may contain only one webhook list. Remove the others.",
         "schedule_beyond_grant": "`publish_at` is later than the token allows. Use an earlier time, or ask the user "
         "for a token that is issued without `--effects`.",
+        "unpublish_not_granted": "This token may not take posts down. The user can allow it with `remit up "
+        "--new-decision` or `remit token issue --unpublish`, or unpublish the post in WordPress.",
         "would_cancel_schedule": "This would cancel a version that is approved and scheduled. If the user wants that, "
         "add `replace_scheduled: true`.",
         "too_many_schedules": "You already have `limit` scheduled articles. Ask the user to cancel one, or propose "

@@ -28,6 +28,7 @@ from execution.store.errors import StoreError
 from execution.store.rate_limits import SharedRates
 from execution.store.registry import Cursor, Filter
 from execution.store.token_replays import WORTHLESS
+from server.agent_api._unpublish import check_may_unpublish
 from server.agent_api.arguments import CONTENT_BYTES_MAX, QueryCommandStatus
 from server.agent_api.callers import Caller
 from server.agent_api.compat import Asked
@@ -322,6 +323,7 @@ class Gateway:
         if proposal.site not in self.places.get(target.intent, ()):
             unknown = refusal(f"unknown_{target.site_argument}", field=target.site_argument)
             raise with_choices(unknown, self._sites(capability, target))
+        check_may_unpublish(proposal, detail)
         lists = proposal.arguments.get("notify", ()) if target.intent is Intent.PUBLISH else ()
         if missing := [name for name in lists if name not in self._lists]:
             fix = f"No notification list is named {', '.join(missing)}. Correct or remove it."

@@ -84,6 +84,7 @@ def open_(
     as_json: JsonOption = False,
     no_reads: NoReadsOption = False,
     read_drafts: ReadDraftsOption = False,
+    unpublish: Annotated[bool, typer.Option("--unpublish", help="Also allow proposals to take posts down.")] = False,
 ) -> None:
     """Open a decision that allows an agent to make proposals."""
     from server.admin._read_grants import read_scopes
@@ -95,6 +96,7 @@ def open_(
         article=repeated(article),
         evidence=tuple(evidence or ()),
         risk=risk_named(risk),
+        unpublish=unpublish,
         read_scopes=read_scopes(no_reads=no_reads, drafts=read_drafts, objects=repeated(article)),
     )
 

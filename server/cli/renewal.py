@@ -88,7 +88,7 @@ class Renewal:
             budget = tokens.TOKENS_DEFAULT + int(days * 86_400 / renewed_after_s(self.ttl_s))
             uses = int(max(days, 1) * USES_PER_DAY)
             opened = await decide(
-                self.who, replace(wanted, evidence=("remit up",)), tokens=budget, uses=uses, days=days
+                self.who, replace(wanted, evidence=("remit up",), unpublish=True), tokens=budget, uses=uses, days=days
             )
             named = opened.decision_id
         else:

@@ -135,6 +135,7 @@ def issue(
     install_in: InstallInOption = None,
     no_reads: NoReadsOption = False,
     read_drafts: ReadDraftsOption = False,
+    unpublish: Annotated[bool, typer.Option("--unpublish", help="Also allow proposals to take posts down.")] = False,
 ) -> None:
     """Issue a token for an agent. Opens a new decision unless you pass --decision."""
     from server.admin._read_grants import read_scopes
@@ -146,7 +147,12 @@ def issue(
     if allow_rules and approvals > 1:
         raise CommandFailed("usage", "A rule cannot replace several approvers.", "Remove --allow-rules.", Exit.USAGE)
     wanted = Wanted(
-        agent=agent_named(agent), intents=(), site=repeated(site), article=repeated(article), any_query=any_query
+        agent=agent_named(agent),
+        intents=(),
+        site=repeated(site),
+        article=repeated(article),
+        any_query=any_query,
+        unpublish=unpublish,
     )
     wanted = replace(wanted, read_scopes=read_scopes(no_reads=no_reads, drafts=read_drafts, objects=wanted.objects))
     limits = {
@@ -404,6 +410,11 @@ def _request(at: Installation, decision: DecisionRecord, wanted: Wanted, limits:
             f"Decision {decision.dec} allows only {allowed or 'status queries'}.",
             "Change --intent, or choose another decision from `remit decision ls`.",
             Exit.AUTH,
+        )
+    if wanted.unpublish and not decision.may_unpublish:
+        fix = "Remove --unpublish, or use a decision that was opened with --intent publish and --unpublish."
+        raise CommandFailed(
+            "intent_not_decided", f"Decision {decision.dec} does not allow unpublishing.", fix, Exit.AUTH
         )
     return TokenRequest(
         client_id=f"mcp-host:{wanted.agent}",

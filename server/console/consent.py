@@ -96,8 +96,17 @@ class ConsentPages:
         draft = self._draft(visit)
         statement = signed_acts.statement(draft.act)
         signing = {"statement": statement.decode(), "message": base64url.encode(ACT_DOMAIN + statement)}
+        unpublish = tokens.UNPUBLISH in json.loads(draft.decision.resources)
         reads = describe_reads(listed_reads(json.loads(draft.decision.resources)))
-        return rendered("consent.html", visit, **_client(visit, draft.request), **signing, draft=draft, reads=reads)
+        return rendered(
+            "consent.html",
+            visit,
+            **_client(visit, draft.request),
+            **signing,
+            draft=draft,
+            reads=reads,
+            unpublish=unpublish,
+        )
 
     async def sign(self, visit: Visit, form: Mapping[str, str]) -> str:
         """Record the signed decision and return the client's redirect URI with the code."""
@@ -166,6 +175,7 @@ def _decision(visit: Visit, agent: str, grants: list[tuple[str, str]], form: Map
         _check_approvers(visit, agent, intent, place)
         granted = replace(wanted, intents=(grant_named(intent),), site=place)
         resources += [*tokens.patterns(at, granted), *as_listed(tokens.readable(at, granted))]
+    resources += [tokens.UNPUBLISH] if "unpublish" in form and "publish" in intents else []
     return replace(decision, intents=canonical(list(intents)), resources=canonical(resources))
 
 

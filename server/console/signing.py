@@ -21,7 +21,7 @@ from execution.core.states import Because, ReviewKind, Verdict
 from execution.policy import signed_acts
 from execution.store.acts import Act
 from server.admin import approvals
-from server.admin.apply_act import carry_out
+from server.admin.apply_act import carry_out, start_withdrawal
 from server.admin.freezes import in_words
 from server.admin.lookup import question_of
 from server.admin.signing import OPERATOR, asked, following_ms
@@ -50,6 +50,10 @@ OFFERED: Final[Mapping[Verb, Wording]] = MappingProxyType(
         Verb.UNAPPROVE: Wording(
             does="Withdraw approval",
             means="The command will need approval again. If it is already published, it stays live and a review opens.",
+        ),
+        Verb.WITHDRAW: Wording(
+            does="Withdraw article",
+            means="Once the withdrawal is approved, the post becomes a draft. Pending versions are cancelled now.",
         ),
         Verb.CANCEL: Wording(does="Cancel", means="The command stops, and its completed steps are rolled back."),
         Verb.HOLD: Wording(does="Hold", means="The command makes no more writes until an operator resumes it."),
@@ -126,13 +130,23 @@ async def perform(visit: Visit, form: Mapping[str, str]) -> str:
             "overtaken",
             "Nothing was changed: a newer action affects the same item. Go back and check its current state.",
         )
+    signed = replace(act, signature=form.get("signature", ""))
     try:
-        await carry_out(visit.at, replace(act, signature=form.get("signature", "")))
+        if act.verb == Verb.WITHDRAW:
+            return await _withdraw(visit, signed)
+        await carry_out(visit.at, signed)
     except CommandFailed:
         visit.session.ask(act)
         raise
     visit.session.told = f"Signed and done: {OFFERED[Verb(act.verb)].does.lower()}."
     return _place(act)
+
+
+async def _withdraw(visit: Visit, act: Act) -> str:
+    accepted = await start_withdrawal(visit.at, act)
+    started = "Withdrawal requested. The article stays public until it is approved."
+    visit.session.told = "This withdrawal was already requested." if accepted.deduplicated else started
+    return f"/commands/{accepted.command_id}"
 
 
 async def approve(visit: Visit, form: Mapping[str, str]) -> str:

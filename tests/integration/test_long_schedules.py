@@ -140,7 +140,7 @@ async def test_the_daily_check_reports_a_removed_approver_and_another_can_approv
     assert await daily_check(world, command_id, approvers={}) == ["schedule_approval_invalid"]
     await world.operations.unapprove(command_id, operator="operator:olivia", reason="she has left")
     await world.rule(command_id, Verdict.CONTINUE)
-    await world.approve(command_id, "operator:oscar")
+    await world.approve(command_id, "operator:pat")
     world.clock.move_on(29 * DAY_S)
     assert (await world.settle(command_id)).live
 

@@ -14,7 +14,7 @@ from execution.store.connection import Connection
 
 def check_take_over(conn: Connection, tenant: str, plan: Mapping[str, Any]) -> None:
     """Refuse to take over another article's post, which would bypass that article's token scope and versions."""
-    if plan.get("edit"):
+    if plan.get("edit") or plan.get("by_agent"):
         _check_owner(conn, tenant, plan)
     if not plan.get("take_over"):
         return

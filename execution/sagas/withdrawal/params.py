@@ -1,16 +1,20 @@
 """The frozen parameters of a withdrawal, planned from the journal's record of the publication.
 
-A withdrawal names the command that published the article, so it cannot remove a different version by mistake. The post,
+An operator names the command that published the article, so it cannot remove a different version by mistake. The post,
 its expected version, its row and its recipients all come from that record, never from the caller.
+An agent names the article. For a post that Remit did not create, the plan starts from the agent's read of it.
 """
 
 from __future__ import annotations
 
 from collections.abc import Mapping
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
+from html import unescape
 from typing import Any, Final
+from urllib.parse import unquote
 
 from execution.catalog import Plan, Previous
+from execution.ports._live_post import LivePost
 from execution.proposal import IntakeRefused, Proposal
 from execution.sagas.frozen_params import digest_of, frozen_fields, frozen_json
 from execution.sagas.publishing.mail import NOTIFY
@@ -22,6 +26,7 @@ from execution.sagas.publishing.records import RECORD
 from execution.sagas.publishing.webhook import SEND
 
 REASON_CHARS_MAX: Final = 500
+_AGENT_REASON: Final = "proposed by an agent"
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -35,6 +40,8 @@ class WithdrawParams:
     purge: the URLs to purge.
     monitored: whether the article has a monitoring check.
     recipients, webhook: who was notified of the publication and gets the correction.
+    by_agent: an agent proposed it, for the post as it is now rather than for one version.
+    rest_base: the REST route of a custom post type.
     """
 
     site: str
@@ -59,6 +66,8 @@ class WithdrawParams:
     reason: str
     policy_version: str
     post_type: str = "post"
+    by_agent: bool = False
+    rest_base: str = ""
 
     @property
     def proposal_hash(self) -> str:
@@ -84,13 +93,74 @@ def plan(settings: PublishSettings, proposal: Proposal, content_sha256: str, pre
         raise IntakeRefused("too_long", field="reason", limit=REASON_CHARS_MAX, actual=len(reason))
     if proposal.site not in settings.sites:
         raise IntakeRefused("unknown_site", field="site")
-    if not previous.live or proposal.arguments.get("publication") != previous.command_id:
+    if proposal.arguments.get("unpublish"):
+        frozen = _agent_params(settings, proposal, previous)
+    elif previous.live and proposal.arguments.get("publication") == previous.command_id:
+        frozen = _from_publication(settings, proposal, previous, reason)
+    else:
         raise IntakeRefused("not_live", field="publication")
+    params = frozen.to_json()
+    resources = (resource(params), f"slug/{frozen.site}/{frozen.slug}")
+    return Plan(params=params, resources=resources, base_version=None if frozen.by_agent else frozen.base_version)
+
+
+def _agent_params(settings: PublishSettings, proposal: Proposal, previous: Previous) -> WithdrawParams:
+    if proposal.version < previous.version:
+        raise IntakeRefused("stale_version", field="version", limit=previous.version + 1, actual=proposal.version)
+    post = None if proposal.base is None else LivePost.from_json(proposal.base)
+    if post is not None and post.post_id != (previous.post_id or proposal.object_id.removeprefix("post-")):
+        detail = "This article_id belongs to another post. Use the arguments that the read of the post returned."
+        raise IntakeRefused("post_already_managed", field="article_id", detail=detail)
+    if previous.live:
+        return replace(_from_publication(settings, proposal, previous, _AGENT_REASON), by_agent=True)
+    if post is None:
+        detail = (
+            "Remit has no published version of this article. If the post is public, read it with query_command_status "
+            "and send its `edit.arguments` with `unpublish`. The user can cancel a schedule in the console."
+        )
+        raise IntakeRefused("not_live", field="article_id", detail=detail)
+    if post.status != "publish":
+        raise IntakeRefused("not_live", field="unpublish", detail="The post is not published. Tell the user.")
+    return _from_post(settings, proposal, post)
+
+
+def _from_post(settings: PublishSettings, proposal: Proposal, post: LivePost) -> WithdrawParams:
+    """Remit did not announce, record or monitor this publication, so only the post and the cache change."""
+    rules, slug = settings.sites[proposal.site], unquote(post.slug)
+    url = live_address(post.url, rules.url.replace("{slug}", slug))
+    return WithdrawParams(
+        site=proposal.site,
+        article_id=proposal.object_id,
+        version=proposal.version,
+        title=unescape(post.title),
+        slug=slug,
+        url=url,
+        post_id=post.post_id,
+        base_version=post.version,
+        publication="",
+        publication_generation="",
+        incidents=False,
+        recorded=False,
+        purge=filled(rules.purge, url),
+        purge_batch=rules.purge_batch,
+        monitored=False,
+        monitoring_tags=(),
+        recipients=(),
+        webhook="",
+        mail_domain=settings.mail_domain,
+        reason=_AGENT_REASON,
+        policy_version=settings.policy_version,
+        post_type=post.post_type,
+        by_agent=True,
+    )
+
+
+def _from_publication(settings: PublishSettings, proposal: Proposal, previous: Previous, reason: str) -> WithdrawParams:
     if previous.post_id is None or not previous.external_version:
         raise IntakeRefused("not_live", field="publication")
     published = PublishParams.of(previous.plan)
     rules, url = settings.sites[proposal.site], previous.url or published.url
-    frozen = WithdrawParams(
+    return WithdrawParams(
         site=proposal.site,
         article_id=proposal.object_id,
         version=previous.version,
@@ -114,6 +184,3 @@ def plan(settings: PublishSettings, proposal: Proposal, content_sha256: str, pre
         policy_version=settings.policy_version,
         post_type=published.post_type,
     )
-    params = frozen.to_json()
-    resources = (resource(params), f"slug/{frozen.site}/{frozen.slug}")
-    return Plan(params=params, resources=resources, base_version=frozen.base_version)

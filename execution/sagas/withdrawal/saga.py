@@ -1,7 +1,8 @@
 """The withdrawal saga, ARTICLE_WITHDRAW: unpublish an article without deleting it.
 
-An operator proposes it and an approver confirms exactly what will be unpublished. Nothing is written before the pivot,
-and after it recovery only goes forward. A later version can publish the same post again.
+An operator or an agent proposes it, and a person confirms exactly what will be unpublished. No approval rule applies.
+Nothing is written before the pivot, and after it recovery only goes forward. A later version can publish the same post
+again.
 """
 
 from __future__ import annotations
@@ -11,28 +12,33 @@ from dataclasses import replace
 from functools import partial
 from typing import Any, Final
 
+from capabilities.scope import WITHDRAW_ACTION
 from execution.catalog import Intent
 from execution.core.command import Context, Saga
 from execution.core.definition import ApprovalGate, SagaDefinition
 from execution.core.follow_up import After, FollowUp
 from execution.core.outcomes import Absent, CannotTell, Present
+from execution.policy.risk import NOTHING
 from execution.ports import Ports
 from execution.proposal import Proposal
 from execution.sagas.follow_ups import FINISH_BY_HAND
-from execution.sagas.publishing.plan import PublishSettings, policy
+from execution.sagas.publishing.plan import PublishSettings, least, policy
+from execution.sagas.publishing.take_over import check_take_over
 from execution.sagas.publishing.wordpress import site_of
 from execution.sagas.withdrawal.correction import SEND_CORRECTION, SEND_CORRECTION_WEBHOOK
 from execution.sagas.withdrawal.params import WithdrawParams, plan
 from execution.sagas.withdrawal.steps import (
+    CHECK_POST_IS_PUBLISHED,
     INDEX_MONITORING,
     MARK_PUBLICATION_WITHDRAWN,
     OPEN_INCIDENT,
     PURGE_WITHDRAWN,
     UNPUBLISH,
     UNPUBLISH_WORDPRESS_POST,
+    expected_version,
 )
 
-WITHDRAW: Final = "withdraw_article"
+WITHDRAW: Final = WITHDRAW_ACTION
 
 
 async def subject(ports: Ports, context: Context) -> Mapping[str, Any] | CannotTell:
@@ -42,7 +48,7 @@ async def subject(ports: Ports, context: Context) -> Mapping[str, Any] | CannotT
     if isinstance(seen, CannotTell):
         return seen
     found = seen.receipt if isinstance(seen, Present | Absent) else None
-    expected = context.expected_version or params.base_version
+    expected = expected_version(context)
     return {
         **planned(context.params),
         "baseline": {
@@ -59,7 +65,9 @@ async def subject(ports: Ports, context: Context) -> Mapping[str, Any] | CannotT
             "post_id": params.post_id,
             "expected_version": expected,
         },
-        "difference": [] if found and found.version == expected else ["changed since it was published"],
+        "difference": []
+        if found and found.version == (params.base_version if params.by_agent else expected)
+        else ["changed since it was published"],
     }
 
 
@@ -122,6 +130,11 @@ ARTICLE_WITHDRAW_V2: Final[SagaDefinition[Ports]] = replace(ARTICLE_WITHDRAW_V1,
 """The same steps, for pages too. A worker that has only version 1 would look for a page among the posts, not find it,
 and report it withdrawn."""
 
+ARTICLE_WITHDRAW_V3: Final[SagaDefinition[Ports]] = replace(
+    ARTICLE_WITHDRAW_V1, version=3, parts=(CHECK_POST_IS_PUBLISHED, *ARTICLE_WITHDRAW_V1.parts)
+)
+"""Adds proposals by agents, and custom post types."""
+
 
 def withdrawal_of(publication: Saga, *, reason: str) -> Proposal:
     """The proposal that takes down what that command published. The reason is its payload."""
@@ -140,10 +153,10 @@ def withdrawal_of(publication: Saga, *, reason: str) -> Proposal:
 
 
 def intent(settings: PublishSettings) -> Intent:
-    """The intent `withdraw_article`, which only operators can use."""
-    older, current = (
+    """The intent `withdraw_article`. The site's minimum risk applies to an agent's proposals."""
+    *older, current = (
         replace(definition, deadline_s=settings.deadline_s, approval_ttl_s=settings.approval_ttl_s)
-        for definition in (ARTICLE_WITHDRAW_V1, ARTICLE_WITHDRAW_V2)
+        for definition in (ARTICLE_WITHDRAW_V1, ARTICLE_WITHDRAW_V2, ARTICLE_WITHDRAW_V3)
     )
     return Intent(
         name=ARTICLE_WITHDRAW_V1.intent,
@@ -151,7 +164,10 @@ def intent(settings: PublishSettings) -> Intent:
         system="remit",
         object_kind="article",
         definition=current,
-        older=(older,),
+        older=tuple(older),
+        revised_by="version",
+        least=lambda params: least(settings, params) if params.get("by_agent") else NOTHING,
+        admit=check_take_over,
         plan=partial(plan, settings),
         policy=partial(policy, settings),
     )

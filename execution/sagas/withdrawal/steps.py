@@ -2,6 +2,9 @@
 
 The pivot changes only the status, and only if the post has the expected version, so a concurrent edit causes a conflict
 and is never lost. Later steps can be retried until they succeed.
+
+An agent's proposal is about the post rather than one version of it. People may edit the post while it waits for
+approval, and their edits stay in the draft.
 """
 
 from __future__ import annotations
@@ -9,9 +12,9 @@ from __future__ import annotations
 from typing import Final
 
 from execution.core.command import Context
-from execution.core.definition import Action, OnRefused, Step
+from execution.core.definition import Action, CheckGate, Finding, OnRefused, Step
 from execution.core.identity import marker
-from execution.core.outcomes import Sighting
+from execution.core.outcomes import Absent, CannotTell, Foreign, Present, Receipt, Sighting
 from execution.core.request import Prepared
 from execution.core.retry import RetryPolicy
 from execution.core.states import EffectClass, Repeat
@@ -28,21 +31,41 @@ from execution.sagas.publishing.wordpress import SYSTEM as WORDPRESS
 from execution.sagas.withdrawal.params import WithdrawParams
 
 UNPUBLISH: Final = "UNPUBLISH_WORDPRESS_POST"
+_CHECK: Final = "CHECK_POST_IS_PUBLISHED"
 INCIDENT: Final = "OPEN_INCIDENT"
 MARK: Final = "MARK_PUBLICATION_WITHDRAWN"
 INDEX: Final = "INDEX_MONITORING"
 
 
+def expected_version(context: Context) -> str:
+    """Return the version that the post should have before the pivot."""
+    checked = context.receipts.get(_CHECK)
+    return context.expected_version or (checked.version if checked else str(context.params["base_version"]))
+
+
+async def _check_published(ports: Ports, context: Context) -> Receipt | tuple[Finding, ...] | CannotTell:
+    seen = await site_of(ports, context).read(post_id=context.params["post_id"])
+    if isinstance(seen, CannotTell):
+        return seen
+    if isinstance(seen, Present) and seen.receipt.data.get("status") == "publish":
+        return seen.receipt
+    return (Finding(code="already_unpublished", where="unpublish"),)
+
+
 async def _unpublish(ports: Ports, context: Context) -> Prepared:
     params = WithdrawParams.of(context.params)
-    expected = context.expected_version or params.base_version
+    expected = "" if params.by_agent else expected_version(context)
     return site_of(ports, context).unpublish(post_id=params.post_id, expected_version=expected)
 
 
 async def _find_unpublished(ports: Ports, context: Context) -> Sighting:
-    params = WithdrawParams.of(context.params)
-    expected = context.expected_version or params.base_version
-    return await site_of(ports, context).observe_unpublished(post_id=params.post_id, expected_version=expected)
+    """Once a request may have landed, a changed public post is a conflict: someone may have published it again."""
+    params, site = WithdrawParams.of(context.params), site_of(ports, context)
+    seen = await site.observe_unpublished(post_id=params.post_id, expected_version=expected_version(context))
+    unsent = not context.unproven and UNPUBLISH not in context.receipts
+    if params.by_agent and unsent and isinstance(seen, Foreign) and seen.code == "changed":
+        return Absent(receipt=seen.receipt)
+    return seen
 
 
 def _publication_key(context: Context) -> str:
@@ -106,6 +129,15 @@ async def _index(ports: Ports, context: Context) -> Prepared:
 async def _find_index(ports: Ports, context: Context) -> Sighting:
     return await monitoring_of(ports).observe(check_of(context))
 
+
+CHECK_POST_IS_PUBLISHED: Final[CheckGate[Ports]] = CheckGate(
+    name=_CHECK,
+    check=_check_published,
+    reads=UNPUBLISH,
+    when=lambda params: bool(params.get("by_agent")),
+    ends=frozenset({"already_unpublished"}),
+    summary="check that the post is still published",
+)
 
 UNPUBLISH_WORDPRESS_POST: Final[Step[Ports]] = Step(
     name=UNPUBLISH,
