@@ -20,6 +20,7 @@ from dataclasses import replace
 from functools import partial
 from typing import Any, Final
 
+from adapters._image_downloads import ImageDownloads
 from adapters.transport.http import CONNECT_S, READ_S
 from adapters.transport.network import DIRECT, Network
 from adapters.transport.responses import Reply, Unreadable
@@ -93,6 +94,7 @@ class WordPressSite:
         ca_file: str | None = None,
         public_url: str = "",
         network: Network = DIRECT,
+        image_hosts: tuple[str, ...] = (),
     ) -> None:
         login = base64.b64encode(f"{user}:{app_password}".encode()).decode()
         self._system = WordPressHttp(
@@ -110,7 +112,8 @@ class WordPressSite:
         self._plugin, self._own_posts_only = plugin, own_posts_only
         self.browser = WordPressBrowser(self._read, self._public, (public_url or url, url))
         self.terms = WordPressTerms(self._system)
-        self.media = WordPressMedia(self._system, own_posts_only=own_posts_only)
+        downloads = ImageDownloads((url, public_url, *image_hosts), ca_file=ca_file, network=network)
+        self.media = WordPressMedia(self._system, own_posts_only=own_posts_only, downloads=downloads)
 
     @property
     def bounds(self) -> Bounds:

@@ -18,6 +18,7 @@ from execution.core.identity import ARTICLE, resource_name
 from execution.proposal import Proposal
 from execution.sagas.provisioning.plan import SERVICE
 from server.agent_api._edit_request import with_edit
+from server.agent_api._featured_image import with_featured_image
 from server.agent_api.arguments import Arguments, ProposeProvisioning, ProposePublish
 from server.agent_api.errors import GatewayRefused, refusal, refused
 
@@ -87,7 +88,7 @@ def publish_proposal(arguments: ProposePublish) -> Proposal:
         payload_ref=arguments.payload_ref,
         repeat_of=arguments.repeat_of,
     )
-    return with_edit(proposal, arguments)
+    return with_edit(with_featured_image(proposal), arguments)
 
 
 def provision_proposal(arguments: ProposeProvisioning) -> Proposal:

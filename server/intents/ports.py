@@ -177,7 +177,14 @@ def _site(config: Config, name: str) -> WordPressSite:
     bounds = bounds_of(site, time_scale_of(config.settings, site))
     try:
         return WordPressSite(
-            site.url, site.user, password, bounds, plugin=plugin, public_url=site.public_url, network=config.network()
+            site.url,
+            site.user,
+            password,
+            bounds,
+            plugin=plugin,
+            public_url=site.public_url,
+            image_hosts=site.image_hosts,
+            network=config.network(),
         )
     except ValueError as error:
         where = f"{config.home / CONFIG_NAME}, [site.{name}]"

@@ -24,11 +24,12 @@ class Reality:
     writes: Mapping[str, int]
     messages: tuple[Mapping[str, Any], ...]
     rows: tuple[Mapping[str, Any], ...]
+    media: tuple[Mapping[str, Any], ...] = ()
 
     @classmethod
     def of(cls, effects: Mapping[str, Any], rows: list[dict[str, Any]]) -> "Reality":
         posts = {str(post["id"]): post for post in effects["posts"]}
-        return cls(posts, effects["writes"], tuple(effects["messages"]), tuple(rows))
+        return cls(posts, effects["writes"], tuple(effects["messages"]), tuple(rows), tuple(effects["media"]))
 
     @property
     def live(self) -> list[Mapping[str, Any]]:
@@ -46,7 +47,7 @@ class Reality:
         plan = json.loads(saga.root.params)["plan"]
         draft = saga.named("CREATE_WORDPRESS_DRAFT")
         own = {plan["post_id"], draft.external_resource_id if draft is not None else None}
-        return any(_is(post["content"], plan) and str(post["id"]) in own for post in self.live)
+        return any(_is(post["content"], plan, self.media) and str(post["id"]) in own for post in self.live)
 
     def row(self, saga: Saga) -> str:
         """The status of this version's row in the customer's table."""
@@ -63,9 +64,9 @@ def _text_of(mail: str) -> str:
     return str(email.message_from_string(mail, policy=email.policy.default).get_content())
 
 
-def _is(content: str, plan: Mapping[str, Any]) -> bool:
-    for image in plan.get("inline_images", ()):  # the plan has references where the post has URLs and media IDs
-        upload = rf'"http[^"]+-{image["sha256"][:16]}\.\w+"'
+def _is(content: str, plan: Mapping[str, Any], media: tuple[Mapping[str, Any], ...]) -> bool:
+    for image in media:  # the plan has references where the post has URLs and media IDs
+        upload = rf'"http[^"]+/{re.escape(image["file"])}"'
         content = re.sub(upload, f'"artifact://sha256/{image["sha256"]}"', content)
         content = re.sub(r' \{"id":\d+}| class="wp-image-\d+"', "", content)
     return bool(hashlib.sha256(content.encode()).hexdigest() == plan["content_sha256"])

@@ -51,6 +51,7 @@ async def check_base(ports: Ports, context: Context, params: PublishParams) -> t
     if isinstance(stored, CannotTell) or not stored:
         return stored if isinstance(stored, CannotTell) else ()
     lost = [name for name in ("title", "excerpt") if name not in params.named and stored[name] != params.edit[name]]
-    if not keeps(await base_content(ports, params), params.edit["kept"], stored["content"]):
+    intact = stored["content"] == article.content  # Remit itself updates the markup around a replaced image source
+    if not intact and not keeps(await base_content(ports, params), params.edit["kept"], stored["content"]):
         lost.append("content")
     return tuple(Finding(code=MARKUP_STRIPPED, where=name) for name in lost)

@@ -76,6 +76,8 @@ def _image(attributes: Mapping[str, str], url: str, item: Receipt) -> str:
     """If an edit replaced only the source, the old ID and `srcset` would still show the old picture."""
     kept = {name: value for name, value in attributes.items() if name not in ("srcset", "sizes")}
     classes = [name for name in kept.get("class", "").split() if not re.fullmatch(r"wp-image-\d+", name)]
+    if classes != kept.get("class", "").split() and "width" in kept:
+        kept.pop("height", None)  # the new picture may have other proportions
     alt = kept.get("alt") or str(item.data.get("alt") or "")
     return _tag("img", {**kept, "src": url, "alt": alt, "class": " ".join([*classes, f"wp-image-{item.resource_id}"])})
 
