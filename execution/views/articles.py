@@ -28,6 +28,7 @@ _PROBLEMS: Final = {
     "slug_taken": 'The slug "{slug}" is in use, possibly by this same article. If it is, take over that '
     "{post_type} (take_over=true); otherwise use a different slug.",
     "request_too_large": "The site's upload limit is too small for {subject}. Make it smaller.",
+    "image_unavailable": "An image cannot be used. Choose another one.",
     "image_refused": "The site refused {subject}. Use a smaller file or another image format, or remove it.",
     "nothing_to_take_over": 'No {post_type} has the slug "{slug}". Correct slug or post_type, or remove take_over.',
     "slug_invalid": 'The slug "{slug}" is invalid. Use only a-z, 0-9 and single hyphens.',
@@ -267,7 +268,17 @@ def warnings(saga: Saga) -> tuple[str, ...]:
     description = _DESCRIPTION_LOST if "meta_description" in _shown_to_approver(saga, "difference") else None
     return tuple(
         dict.fromkeys(
-            filter(None, (page, *_people_notes(saga), *losses(saga), description, *_plan(saga).get("warnings", ())))
+            filter(
+                None,
+                (
+                    page,
+                    *_people_notes(saga),
+                    *losses(saga),
+                    description,
+                    *_shown_to_approver(saga, "site_warnings"),
+                    *_plan(saga).get("warnings", ()),
+                ),
+            )
         )
     )
 
