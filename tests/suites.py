@@ -25,6 +25,7 @@ SLOW = (
     "tests/operating/test_reviews.py",
     "tests/operating/test_three_ways.py",
     "tests/operating/test_watching.py",
+    "tests/reads/",
     "tests/security/test_fuzzed.py",
     "tests/simulation/",
     "tests/testbeds/",
@@ -46,6 +47,8 @@ ALSO_ON_POSTGRESQL = (
     "tests/operating/test_console_pages.py::test_search",
     "tests/operating/test_floods.py::test_people_get_one_message",
     "tests/operating/test_verbs.py::test_a_command_whose_grant_lapsed",
+    "tests/reads/test_governance.py::test_each_read_runs_once",
+    "tests/reads/test_governance.py::test_operators_see_reads",
 )
 """Tests that run on both databases. `pytest --journal=postgresql PATH` runs any other test on PostgreSQL."""
 

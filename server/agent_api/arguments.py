@@ -15,7 +15,16 @@ from collections.abc import Mapping, Sized
 from functools import cache
 from typing import Annotated, Any, Final, Literal, TypeVar
 
-from pydantic import AfterValidator, BaseModel, ConfigDict, Field, ValidationError, ValidationInfo, WithJsonSchema
+from pydantic import (
+    AfterValidator,
+    BaseModel,
+    BeforeValidator,
+    ConfigDict,
+    Field,
+    ValidationError,
+    ValidationInfo,
+    WithJsonSchema,
+)
 from pydantic_core import PydanticCustomError
 
 from capabilities import strict_json
@@ -264,7 +273,13 @@ class QueryCommandStatus(Arguments):
         default=False, description="With an ID: true adds `edit`, the arguments and text for the next version."
     )
     unfinished: bool = Field(default=False, description="true: list only what is waiting or running.")
-    search: Link | None = Field(default=None, description="List by words of the title or ID, or by an article's URL.")
+    search: Link | None = Field(default=None, description="Find by words or by URL.")
+    post: Annotated[Link, BeforeValidator(lambda given: str(given) if type(given) is int else given)] | None = Field(
+        default=None, description="Read this post or page from the live site: its URL, ID, path, slug or title."
+    )
+    read: Literal["posts", "pages", "categories", "tags", "authors", "media"] | None = Field(
+        default=None, description="List these from the live site; `search` narrows the list."
+    )
 
 
 A = TypeVar("A", bound=Arguments)

@@ -140,7 +140,7 @@ class Discovery:
                     free += [versions.next] if granted & {"*", name} else []  # a proposal would reveal it too
         if found:
             return found
-        fix = "This token can see no command for that ID. Use `search` to find an object by its title."
+        fix = "This token can see no command for that ID. Use `search` to find an object or a post by its title."
         missing = replace(refusal("command_not_found", fix=fix), next_version=max(free, default=None))
         if query.site is not None and query.site not in places:
             missing = with_choices(replace(missing, field="site"), sorted(set(places))).refusal
@@ -161,6 +161,9 @@ class Discovery:
             return Edit(note="The token does not allow proposals for this object.")
         if base.principal != capability.claims.sub or not visible(capability, base):
             return Edit(note="This token cannot read the current version. Ask the user for its complete values.")
+        plan = json.loads(base.params)["plan"]
+        if base.object_kind == ARTICLE and plan.get("edit"):
+            return Edit(note=f'That version changed only a part. Query post="{plan["post_id"]}" to edit again.')
         arguments = json.loads(base.params)["arguments"]
         arguments |= {target.site_argument: base.site, offer.revised_by: versions.next}
         note = f"The values of version {base.object_version}. Make your change and send all of them to `tool`."

@@ -23,6 +23,7 @@ from execution.proposal import Accepted, CommandView
 from execution.store.errors import StoreError
 from server.agent_api._duplicates import as_duplicate
 from server.agent_api._reads import Reads
+from server.agent_api._site_queries import SiteQueries
 from server.agent_api._wrapped import READS_TOO, Query, ToolOffer, normalized
 from server.agent_api.arguments import (
     QueryCommandStatus,
@@ -40,6 +41,7 @@ from server.agent_api.offers import (
     PROPOSE,
     PROVISION,
     QUERY,
+    QUERY_WITHOUT_SITES,
     SERVICES_TOO,
     Offer,
     Request,
@@ -119,6 +121,7 @@ class Tools:
     ) -> None:
         self.gateway = gateway
         self.reads = reads
+        self._sites = SiteQueries(reads, settings) if reads else None
         self._is_running = is_running
         self.deduplicated = 0
         self._previewer = previewer
@@ -140,7 +143,11 @@ class Tools:
     @property
     def texts(self) -> tuple[ToolText, ...]:
         """The tools that are offered."""
-        return (*(offer.text for offer in self._offers), *(query.text for query in self._queries), QUERY)
+        return (
+            *(offer.text for offer in self._offers),
+            *(query.text for query in self._queries),
+            QUERY if self.gateway.offers(Intent.PUBLISH) else QUERY_WITHOUT_SITES,
+        )
 
     def texts_for(self, caller: Caller) -> tuple[ToolText, ...]:
         """The status tool and the tools that the caller's token allows.
@@ -237,17 +244,15 @@ class Tools:
     async def _query(self, call: Call) -> Result:
         arguments = parse(QueryCommandStatus, await self._scanned(normalize(QueryCommandStatus, call.arguments), call))
         ids = [name for name in IDS if getattr(arguments, name) is not None]
-        if len(ids) > 1 or (arguments.for_edit and not ids):
+        if len(ids) > 1 or (arguments.for_edit and not (ids or arguments.post or arguments.search)):
             fix = f"Send one of `{'`, `'.join(IDS)}`. To list commands, send none of them and no `for_edit`."
             raise GatewayRefused(refusal("invalid_argument", field=ids[-1] if ids else "for_edit", fix=fix))
         capability, discovery = await self.gateway.authorize_query(call.caller), self._discovery
-        read_id, _, page = (arguments.cursor or "").partition(".")
-        if self.reads and (
-            done := await self.reads.earlier(capability, read_id if page else arguments.command_id or "")
-        ):
-            return done.page(int(page or 1))
+        if self._sites and (result := await self._sites.answer(arguments, capability)):
+            return result
         if not ids:
-            return await discovery.commands(arguments, capability)
+            found = await discovery.commands(arguments, capability)
+            return await self._sites.with_matches(found, arguments, capability) if self._sites else found
         if by_object := arguments.article_id or arguments.object_id:
             view, *others = await discovery.views(await discovery.newest_of_objects(arguments, capability))
             if others:
@@ -262,8 +267,8 @@ class Tools:
         if view.principal == capability.claims.sub:
             answer = answer.model_copy(update={"untrusted": untrusted(view)})
         if by_object or arguments.for_edit:
-            return answer.model_copy(update=await discovery.revision(view, arguments, capability))
-        return answer
+            answer = answer.model_copy(update=await discovery.revision(view, arguments, capability))
+        return await self._sites.with_post(answer, view, capability) if self._sites and arguments.for_edit else answer
 
     async def _finish(self, answer: CommandStatus, view: CommandView, call: Call, *, detailed: bool) -> CommandStatus:
         """Add advice about the token and limit the size. The console link comes last, so that it is never cut."""

@@ -30,6 +30,7 @@ SECTIONS: Final = {
         "why": Entry("status", "Explain a command's state and what to do next."),
         "watch": Entry("watch", "Follow a command until it ends or needs an operator."),
         "journal": Entry("status", "Show a command's event history."),
+        "reads": Entry("_reads", "List what agents have read from your systems."),
         "acts": Entry("acts", "List operator actions and check their signatures."),
         "plan": Entry("plan", "Preview a command's steps without running them."),
         "card": Entry("plan", "Describe a workflow's steps, guarantees and time limits."),

@@ -152,7 +152,7 @@ def listed(tool: ToolText) -> mcp_types.Tool:
             read_only_hint=tool.read_only,
             destructive_hint=not tool.read_only,
             idempotent_hint=tool.idempotent,
-            open_world_hint=not tool.read_only or tool.granted_by is not None,
+            open_world_hint=tool.open_world or not tool.read_only or tool.granted_by is not None,
         ),
     )
 

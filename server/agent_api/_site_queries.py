@@ -1,0 +1,221 @@
+"""Answers the questions that query_command_status asks of a live WordPress site.
+
+A plain status call never contacts the site. Where the journal also has an answer, a failed read only adds a note to it.
+"""
+
+from __future__ import annotations
+
+import json
+from dataclasses import dataclass, replace
+from functools import partial
+from itertools import count
+from typing import Any, Final
+
+from capabilities._reads import read_resource
+from capabilities.details import Intent
+from capabilities.scope import find_detail
+from capabilities.token import Capability
+from execution.admission.history import history_of
+from execution.admission.precedence import next_version
+from execution.core.identity import ARTICLE, workflow_id
+from execution.ports._reads import BASE_VERSION, UNPUBLISHED_SCOPE
+from execution.proposal import CommandView
+from execution.sagas.publishing._site_reads import GET_POST, LIST
+from execution.store import registry
+from execution.store.connection import Connection
+from server.agent_api._reads import CompletedRead, Reads
+from server.agent_api.arguments import QueryCommandStatus
+from server.agent_api.errors import GatewayRefused, refusal
+from server.agent_api.gateway import with_choices
+from server.agent_api.results import CommandList, CommandStatus, Edit, ReadResult
+from server.configuration.settings import Settings
+
+_INTERNAL: Final = frozenset({BASE_VERSION, "version", "raw_hash", "category_ids", "tag_ids"})
+_HOW_TO_EDIT: Final = (
+    "To change this post, send these arguments to `tool` with only what changes: `replacements` (copy each `old` "
+    "exactly from `content`), `append`, or single fields. Everything else stays. `tags` and `categories` replace the "
+    "whole list."
+)
+_PENDING: Final = " An earlier proposal for this post is unfinished. Yours replaces it, so repeat any changes to keep."
+_ONLY_PUBLIC: Final = (
+    "This token reads only published posts. For drafts and scheduled, private or protected posts, the user can run "
+    "`remit up --new-decision --read-drafts`."
+)
+
+
+@dataclass(frozen=True, slots=True)
+class _Article:
+    """What the journal knows about the article that a post belongs to."""
+
+    article_id: str
+    next_version: int
+    post_id: str | None
+    written_version: str | None
+    pending: bool
+    draft_of: str | None
+
+
+@dataclass(frozen=True, slots=True)
+class SiteQueries:
+    """Runs the live queries of an authorized caller."""
+
+    reads: Reads
+    settings: Settings | None
+
+    async def answer(self, query: QueryCommandStatus, capability: Capability) -> ReadResult | None:
+        """Answer a query that is only about a read, or return None. Raises GatewayRefused."""
+        read_id, _, page = (query.cursor or "").partition(".")
+        if named := read_id if page else query.command_id:
+            if done := await self.reads.earlier(capability, named):
+                return _shown(done).page(int(page or 1))
+            if page:
+                raise GatewayRefused(refusal("invalid_argument", field="cursor", fix="Unknown `cursor`. Remove it."))
+        if not (query.post or query.read):
+            return None
+        if query.command_id or query.idempotency_key or query.article_id or query.object_id:
+            fix = "`post` and `read` ask the live site. Send them without the ID of a command or article."
+            raise GatewayRefused(refusal("invalid_argument", field="post" if query.post else "read", fix=fix))
+        return await self._live(query, capability)
+
+    async def with_matches(self, found: CommandList, query: QueryCommandStatus, capability: Capability) -> CommandList:
+        """Add the site's matches to the first page of a search."""
+        if not query.search or query.unfinished or query.cursor or not self._is_about_sites(query, capability):
+            return found
+        if not self.reads.places(capability, Intent.PUBLISH, LIST):
+            return found.model_copy(update={"note": f"The site was not searched. {refusal('read_not_granted').fix}"})
+        try:
+            live = await self._live(query, capability)
+        except GatewayRefused as error:
+            return found.model_copy(update={"note": f"The site was not searched. {error.refusal.fix}"})
+        more = f' For more from the site, add read="posts" and cursor="{live.cursor}".' if live.cursor else ""
+        return found.model_copy(update={"note": live.note + more, "edit": live.edit, "untrusted": live.untrusted})
+
+    async def with_post(self, status: CommandStatus, view: CommandView, capability: Capability) -> CommandStatus:
+        """Make `for_edit` start from the live post, unless the journal's values still describe all of it."""
+        if view.object_kind != ARTICLE:
+            return status
+        article = await self.reads.store.read(lambda conn: _article(conn, view.tenant, view.site, view.object_id))
+        if article.post_id is None:
+            return status
+        unread = "The live post was not read, so `edit` lacks any changes that people made on the site."
+        if view.site not in self.reads.places(capability, Intent.PUBLISH, GET_POST):
+            return status.model_copy(update={"note": f"{unread} {refusal('read_not_granted').fix}"})
+        try:
+            done = await self._get(article.post_id, view.site, capability)
+        except GatewayRefused as error:
+            return status.model_copy(update={"note": f"{unread} {error.refusal.fix}"})
+        if BASE_VERSION not in done.result:
+            return status.model_copy(update={"note": f"{unread} {self._nothing_found(view.site, capability)}"})
+        complete = status.edit is not None and "content" in (status.edit.arguments or {})
+        if complete and done.result["version"] == article.written_version:
+            note = f'Nobody has changed the post on the site. To edit only a part, query post="{article.post_id}".'
+            return status.model_copy(update={"note": note})
+        live = await self._result(done, view.site, capability)
+        return status.model_copy(update={name: getattr(live, name) for name in ("note", "edit", "untrusted", "cursor")})
+
+    def _is_about_sites(self, query: QueryCommandStatus, capability: Capability) -> bool:
+        publishes = find_detail(capability.claims.details, Intent.PUBLISH) is not None
+        allowed = publishes or bool(self.reads.places(capability, Intent.PUBLISH, LIST))
+        return allowed and query.site in (None, *self.reads.gateway.places.get(Intent.PUBLISH, ()))
+
+    async def _live(self, query: QueryCommandStatus, capability: Capability) -> ReadResult:
+        site, kind, search = self._site(query, capability), query.read or "posts", (query.search or "").strip()
+        is_address = kind in ("posts", "pages") and "/" in search and " " not in search
+        if query.post or is_address:
+            return await self._result(await self._get(query.post or search, site, capability), site, capability)
+        page = max(1, int(query.cursor)) if query.cursor and query.cursor.isdecimal() else 1
+        arguments = {"kind": kind, "search": search, "page": page}
+        done = await self.reads.run(capability, Intent.PUBLISH, site, LIST, arguments)
+        result = await self._result(done, site, capability)
+        return (
+            result.model_copy(update={"cursor": result.cursor or str(page + 1)}) if done.result.get("more") else result
+        )
+
+    def _site(self, query: QueryCommandStatus, capability: Capability) -> str:
+        """Choose the named site, the only readable one, or the one whose address was given."""
+        readable = self.reads.places(capability, Intent.PUBLISH, LIST)
+        if query.site in readable or not readable:
+            return query.site or ""
+        if query.site:
+            fix = "The token does not allow reading this site."
+            raise with_choices(refusal("read_not_granted", field="site", fix=fix), readable)
+        address, sites = _bare(query.post or query.search or ""), self.settings.site if self.settings else {}
+        homes = [
+            (_bare(url), name)
+            for name in readable
+            if name in sites
+            for url in (sites[name].url, sites[name].public_url)
+        ]
+        matching = [(len(home), name) for home, name in homes if home != "/" and address.startswith(home)]
+        chosen = {name for length, name in matching if length == max(matching)[0]} or set(readable)
+        if len(chosen) > 1:
+            raise with_choices(refusal("missing_argument", field="site", fix="Add `site`."), readable)
+        return chosen.pop()
+
+    async def _get(self, reference: str, site: str, capability: Capability) -> CompletedRead:
+        arguments, claims = {"post": reference}, capability.claims
+        if reference.isdecimal():
+            article = await self.reads.store.read(partial(_owner, claims.tenant, site, reference))
+            arguments |= {"own_draft": reference} if article.draft_of == claims.sub else {}
+        return await self.reads.run(capability, Intent.PUBLISH, site, GET_POST, arguments)
+
+    async def _result(self, done: CompletedRead, site: str, capability: Capability) -> ReadResult:
+        result = _shown(done).page()
+        if BASE_VERSION in done.result:
+            article = await self.reads.store.read(
+                partial(_owner, capability.claims.tenant, site, done.result["post_id"])
+            )
+            arguments = {"site": site, "article_id": article.article_id, "version": article.next_version}
+            arguments[BASE_VERSION] = done.result[BASE_VERSION]
+            edit = Edit(note=_HOW_TO_EDIT + _PENDING * article.pending, tool=Intent.PUBLISH.action, arguments=arguments)
+            return result.model_copy(update={"edit": edit})
+        advice = ""
+        if "posts" in done.result:
+            choose = "To read or edit one, call again with its post_id as `post`."
+            advice = choose if done.result["posts"] else self._nothing_found(site, capability)
+        return result.model_copy(update={"note": f'Site "{site}". {result.note} {advice}'.strip()})
+
+    def _nothing_found(self, site: str, capability: Capability) -> str:
+        sees_all = read_resource(Intent.PUBLISH, site, UNPUBLISHED_SCOPE) in capability.claims.reads
+        return f'No post was found. Try `search` with fewer words, or read="posts". {"" if sees_all else _ONLY_PUBLIC}'
+
+
+def _bare(url: str) -> str:
+    """Return an address without its scheme, `www.` and placeholders, and with one final slash."""
+    return url.lower().split("://")[-1].removeprefix("www.").partition("{")[0].rstrip("/") + "/"
+
+
+def _shown(done: CompletedRead) -> CompletedRead:
+    """Leave out the fields of a post that only the planner needs, and empty ones."""
+    if done.intent != Intent.PUBLISH or BASE_VERSION not in done.result:
+        return done
+    kept = {
+        name: value for name, value in done.result.items() if name not in _INTERNAL and (value or name == "content")
+    }
+    return replace(done, result=kept)
+
+
+def _owner(tenant: str, site: str, post_id: str, conn: Connection) -> _Article:
+    """Return the article that owns a post, or a free article ID for a post that Remit has never written."""
+    for workflow in registry.workflows_with_post(conn, tenant, site, post_id):
+        previous = history_of(conn, tenant, workflow).previous
+        if previous.post_id == post_id:
+            return _article(conn, tenant, site, previous.plan["article_id"])
+    names = (f"post-{post_id}" + f"-{number}" * (number > 1) for number in count(1))
+    articles = (_article(conn, tenant, site, name) for name in names)
+    return next(each for each in articles if each.post_id == post_id or each.next_version == 1)
+
+
+def _article(conn: Connection, tenant: str, site: str, article_id: str) -> _Article:
+    workflow = workflow_id(tenant, ARTICLE, site, article_id)
+    previous, roots = history_of(conn, tenant, workflow).previous, registry.workflow_roots(conn, tenant, workflow)
+    planned: Any = (json.loads(root.params)["plan"].get("post_id") for root in roots)
+    author = next((root.principal for root in roots if root.command_id == previous.command_id), None)
+    return _Article(
+        article_id=article_id,
+        next_version=next_version(conn, tenant, workflow),
+        post_id=previous.post_id or next(filter(None, planned), None),
+        written_version=previous.external_version,
+        pending=any(not (root.is_terminal or root.ending) and root.command_id != previous.command_id for root in roots),
+        draft_of=author if previous.plan.get("status") == "draft" else None,
+    )
