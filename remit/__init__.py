@@ -16,6 +16,7 @@ from importlib import import_module
 from typing import TYPE_CHECKING
 
 if TYPE_CHECKING:
+    from execution.api._compare import compare
     from execution.api.model import (
         Check,
         Compensation,
@@ -82,6 +83,7 @@ __all__ = [
     "Unavailable",
     "Unprepared",
     "Unsent",
+    "compare",
 ]
 _MODULES = (
     "execution.api.model",
@@ -89,6 +91,7 @@ _MODULES = (
     "execution.core.quiescence",
     "execution.core.request",
     "execution.core.retry",
+    "execution.api._compare",
 )
 
 if not TYPE_CHECKING:  # a visible __getattr__ would make type checkers accept misspelled names

@@ -9,7 +9,8 @@ from collections.abc import Iterator, Mapping
 from typing import Any, Final
 from urllib.parse import quote, urlencode
 
-from server.intents.declared.expressions import BadValue, Scope, as_text, parts, render, strings
+from server.intents.declared._bodies import encode_body
+from server.intents.declared.expressions import BadValue, Expression, Scope, as_text, parts, render, strings
 from server.intents.declared.runtime import Request
 from server.intents.declared.schema import Call, System
 
@@ -31,6 +32,8 @@ def build_request(call: Call, system: System, scope: Scope) -> Request:
     elif call.json_body is not None:
         headers["content-type"] = "application/json"
         body = json.dumps(render(call.json_body, scope), separators=(",", ":"), allow_nan=False).encode()
+    elif encoded := encode_body(call, scope):
+        headers["content-type"], body = encoded
     return Request(method, target, headers | render_headers(call.headers, scope), body)
 
 
@@ -62,7 +65,8 @@ def render_headers(templates: Mapping[str, str], scope: Scope) -> dict[str, str]
 def path_segment(text: str, source: str, system: System) -> str:
     """Encode a value for a path. Many servers decode `%2F` before routing, and some ignore what follows a `;`."""
     pieces = [piece.partition(";")[0] for piece in re.split(r"[/\\]", text)]
-    if {"", ".", ".."}.intersection(pieces) or (len(pieces) > 1 and not system.encoded_slashes):
+    slashes = system.encoded_slashes or Expression(source).allows_slashes
+    if {"", ".", ".."}.intersection(pieces) or (len(pieces) > 1 and not slashes):
         reason = f'{source} is part of a URL path, so it cannot be empty, "." or "..", or contain a slash'
         raise BadValue("unsafe_value", reason)
     return quote(text, safe="")

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import base64
 import logging
 import re
 from collections.abc import Callable, Iterator, Mapping
@@ -48,6 +49,31 @@ class _Functions(Functions):
     @signature({"types": ["string"]})
     def _func_lower(self, text: str) -> str:
         return text.lower()
+
+    @signature({"types": ["string"]})
+    def _func_base64(self, text: str) -> str:
+        return base64.b64encode(text.encode()).decode()
+
+    @signature({"types": ["string"]})
+    def _func_from_base64(self, text: str) -> str:
+        return base64.b64decode("".join(text.split()), validate=True).decode(errors="replace")
+
+    @signature({"types": []})
+    def _func_with_slashes(self, value: object) -> object:
+        """Only marks the value; see `Expression.allows_slashes`."""
+        return value
+
+    @signature({"types": []}, {"types": ["string"]})
+    def _func_delimited(self, value: object, separator: str) -> object:
+        return separator.join(as_text(each, "delimited()") for each in value) if isinstance(value, list) else value
+
+    @signature({"types": []})
+    def _func_indexed(self, value: object) -> object:
+        """Turn lists into tables, so that a form sends them as `a[0]`, `a[1]`."""
+        if not isinstance(value, list | dict):
+            return value
+        members = value.items() if isinstance(value, dict) else enumerate(value)
+        return {str(name): self._func_indexed(member) for name, member in members}
 
     @signature({"types": ["string"]})
     def _func_trim(self, text: str) -> str:
@@ -107,6 +133,11 @@ class Expression:
     @property
     def is_literal(self) -> bool:
         return bool(self._tree["type"] == "literal")
+
+    @property
+    def allows_slashes(self) -> bool:
+        """Whether its value may contain slashes in a URL path."""
+        return (self._tree["type"], self._tree.get("value")) == ("function_expression", "with_slashes")
 
     def value(self, scope: Scope) -> Any:
         """Evaluate it. A missing result or setting is an error: dropping its field would change the request."""

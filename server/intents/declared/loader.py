@@ -22,6 +22,7 @@ from execution.api.model import Check, Compensation, DefinitionError, Effect, In
 from remit import _files
 from server.configuration.loader import ConfigError
 from server.intents.declared import history, schema
+from server.intents.declared._current import current_check
 from server.intents.declared.expressions import BadValue, holds, render_text
 from server.intents.declared.messages import MESSAGES
 from server.intents.declared.models import arguments_model, arguments_scope, field_name, settings_model
@@ -206,3 +207,5 @@ def _checks(declaration: Declaration) -> Iterator[Check]:
         test = partial(run_check, declaration, check)
         with _at(f"checks.{check.name}"):
             yield Check(check.name, test, message=check.message, on_failure=check.on_failure, until=check.until)
+    if declaration.current:
+        yield current_check(declaration, declaration.current)

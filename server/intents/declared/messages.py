@@ -10,6 +10,7 @@ MESSAGES: Final = {
     "connect_oauth_failed": "The OAuth server did not issue an access token.",
     "error_in_response": "The response's body reports an error.",
     "expression_failed": f"An expression in the intent's file got a value of the wrong type. {_SEE_LOG}",
+    "invalid_base64": f"A file or binary body is not valid base64. {_SEE_LOG}",
     "lookup_field_missing": f"The lookup's `match` reads a field that the response names differently. {_SEE_LOG}",
     "lookup_incomplete": (
         "The response to the lookup says that its list is incomplete. Narrow the search or correct its paging in the "

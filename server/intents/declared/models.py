@@ -24,6 +24,7 @@ from pydantic import (
 
 from adapters.transport.network import LOOPBACK
 from execution.api.model import RESERVED_ARGUMENTS, Secret
+from server.intents.declared._bodies import check_body
 from server.intents.declared._json_schema import JsonSchema
 from server.intents.declared.encoding import check_url_length, path_segment, render_headers
 from server.intents.declared.expressions import (
@@ -107,6 +108,7 @@ def _plain(value: Any) -> Any:
 def _try_arguments(call: Call, system: System, scope: Scope) -> None:
     """Evaluate the parts of a call that depend on nothing but the arguments."""
     check_url_length(call, scope)
+    check_body(call, scope)
     render_headers({name: text for name, text in call.headers.items() if roots(text) == {"args"}}, scope)
     for key, template in strings(call.templates()):
         in_path = key == ".request"

@@ -19,6 +19,7 @@ from pydantic import (
 
 from server.intents.declared.expressions import reads, roots
 
+FILE_KEYS: Final = frozenset({"filename", "text", "base64", "content_type"})
 OUTCOMES: Final = ("unknown", "retry", "exists", "conflict", "rejected", "success")
 
 
@@ -152,6 +153,10 @@ class Call(Table):
     headers: dict[str, str] = Field(default_factory=dict)
     json_body: JsonValue = Field(None, alias="json")
     form: Values | None = None
+    body: str | None = None
+    body_base64: str | None = None
+    multipart: Values | None = None
+    files: Values | None = None
     tool: str | None = None
     arguments: Annotated[Values | str, WrapValidator(_tool_arguments)] = Field(default_factory=dict)
     schema_digest: str | None = Field(None, alias="schema")
@@ -163,7 +168,8 @@ class Call(Table):
         return bool(self.request or self.tool)
 
     def templates(self) -> dict[str, Any]:
-        named = {name: getattr(self, name) for name in ("request", "query", "headers", "form", "arguments")}
+        keys = ("request", "query", "headers", "form", "body", "body_base64", "multipart", "files", "arguments")
+        named = {name: getattr(self, name) for name in keys}
         return {**named, "json": self.json_body}
 
 
@@ -192,6 +198,14 @@ class Check(Read):
     message: str = ""
     on_failure: Literal["fail", "review"] = "fail"
     until: str | None = None
+
+
+class Current(Call):
+    """Reads the value that the intent replaces, for the approver's diff."""
+
+    value: str | None = None
+    proposed: str | None = None
+    partial: bool = False
 
 
 class Write(Call, Behaviour):
@@ -262,6 +276,7 @@ class Declaration(Table):
     arguments: Arguments
     settings: Values = Field(default_factory=dict)
     systems: dict[str, System] = Field(min_length=1)
+    current: Current | None = None
     checks: list[Check] = Field(default_factory=list)
     steps: list[Step] = Field(min_length=1)
 
@@ -272,6 +287,8 @@ class Declaration(Table):
     def calls(self) -> Iterator[tuple[Call, str, Step | None]]:
         """Yield every call with its system and its step."""
         yield from ((check, self.system_of(check), None) for check in self.checks)
+        if self.current:
+            yield self.current, self.system_of(self.current, *self.steps[:1]), None
         for step in self.steps:
             for write in filter(None, (step, step.compensation)):
                 for call in filter(None, (write, write.lookup)):

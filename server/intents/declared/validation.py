@@ -63,6 +63,13 @@ class _Validator:
             response = {**_RESPONSE, "item": None} if check.is_remote else {}
             self.expressions(key, check, ("require",), names | response)
             results[check.name] = dict.fromkeys(check.result)
+        if current := declaration.current:
+            require(current.is_remote, "current", "has nothing to call", 'Add request = "GET /path" or tool = "NAME".')
+            for field in sorted(current.model_fields_set & {"item", "result"}):
+                raise Invalid(f"current.{field}", "does not apply here", "Select the current value with value.")
+            self.call("current", current, names, *declaration.steps[:1])
+            self.expressions("current", current, ("value",), names | _RESPONSE)
+            self.expressions("current", current, ("proposed",), names)
         for step in declaration.steps:
             key = f"steps.{step.name}"
             self.expressions(key, step, ("when",), arguments)
@@ -145,12 +152,13 @@ class _Validator:
 
     def call(self, key: str, call: schema.Call, names: Names, *parents: schema.Call) -> None:
         require(not (call.request and call.tool), key, "has both request and tool", "Remove one.")
-        require(call.json_body is None or call.form is None, key, "has both json and form", "Remove one.")
+        _body(key, call)
         _only_with(key, call, "request", ("query", "headers", "json_body", "form", "idempotency_header", "next_url"))
         _only_with(key, call, "tool", ("arguments", "schema_digest"))
         _header_names(f"{key}.headers", call.headers)
         self.templates(key, call.templates(), names)
         rules = (*OUTCOMES, "error_code") if isinstance(call, schema.Write) else ("success", "absent")
+        rules = tuple(rule for rule in rules if hasattr(call, rule))
         self.expressions(key, call, (*rules, "item"), {**names, **_RESPONSE})
         self.expressions(key, call, ("result",), {**names, **_RESPONSE, "item": None})
         if not call.is_remote:
@@ -203,6 +211,24 @@ class _Validator:
             if root in ("settings", "secrets"):
                 require(reference[1:], key, f"{root} needs a name", f"Write {root}.NAME.")
                 self.used.add(reference[:2])
+
+
+def _body(key: str, call: schema.Call) -> None:
+    templates = call.templates() | {"multipart": call.multipart or call.files}
+    given = [name for name in ("json", "form", "body", "body_base64", "multipart") if templates[name] is not None]
+    require(len(given) < 2, key, f"has both {' and '.join(given[:2])}", "Remove one.")
+    _only_with(key, call, "request", ("body", "body_base64", "multipart", "files"))
+    if "multipart" in given:
+        typed = "content-type" in map(str.lower, call.headers)
+        require(not typed, f"{key}.headers", "Remit sets the Content-Type of a multipart body", "Remove that header.")
+    fix = 'Write { filename = "a.txt", text = "${args.text}" }, or use base64 instead of text.'
+    for name, value in (call.files or {}).items():
+        for file in value if isinstance(value, list) else [value]:
+            if isinstance(file, dict):
+                for field in sorted(file.keys() - schema.FILE_KEYS):
+                    raise Invalid(f"{key}.files.{name}.{field}", "unknown key", suggest(field, schema.FILE_KEYS))
+            valid = file.keys() & {"text", "base64"} if isinstance(file, dict) else str(file).startswith("${")
+            require(valid, f"{key}.files.{name}", "has no content", fix)
 
 
 def _fixed_text(template: str) -> str:

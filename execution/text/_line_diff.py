@@ -1,0 +1,110 @@
+"""Text diffs for approvers and operators. Invisible characters are spelled out, and every omission is marked.
+
+Long lines are wrapped, never cut. They wrap after a sentence or before a tag, so the text after an insertion splits the
+same way and is not reported as changed. Only a newline ends a line.
+"""
+
+from __future__ import annotations
+
+import difflib
+import re
+from collections import Counter
+from collections.abc import Iterator
+from itertools import takewhile
+from typing import Final
+
+from execution.text.invisible_chars import visible
+
+LINES_MAX: Final = 400
+"""The lines of a diff shown without `--full`."""
+CHARS_MAX: Final = 400_000
+"""The largest text compared line by line, which takes quadratic time."""
+LINE_CHARS_MAX: Final = 160
+CONTINUED: Final = "↪ "
+"""The prefix of a wrapped line's continuation."""
+PAIRS_MAX: Final = 25_000_000
+EQUAL_PAIRS_MAX: Final = 100_000
+"""Limits on line pairs. Comparison time grows with all pairs, and faster with equal pairs of uncommon lines."""
+_MARK: Final = "\n"
+"""Marks continuations during comparison. No line contains it, so a wrapped line never equals several lines."""
+_CONTEXT: Final = 2
+_PIECE: Final = re.compile(
+    rf".{{1,{LINE_CHARS_MAX}}}?(?:(?=<[A-Za-z])|(?<=[.!?])(?=\s))|.{{1,{LINE_CHARS_MAX}}}", re.DOTALL
+)
+BLANK_RUN_MIN: Final = 80
+BLANK_LINES_MIN: Final = 20
+"""A run of this many whitespace characters, or of this many line breaks, could push text out of view."""
+_BLANK: Final = re.compile(r"\s|&(?:nbsp|e[mn]sp|#160|#xa0);|<br ?/?>", re.IGNORECASE)
+_BLANK_RUN: Final = re.compile(rf"(?:{_BLANK.pattern}){{{BLANK_LINES_MIN},}}+", re.IGNORECASE)
+
+
+def collapse_whitespace(text: str) -> str:
+    """Replace each very long run of whitespace with a marker that gives its length."""
+
+    def marker(run: re.Match[str]) -> str:
+        length, lines = len(_BLANK.findall(run[0])), run[0].count("\n") + run[0].count("<")
+        return f" [{length} whitespace characters] " if length >= BLANK_RUN_MIN or lines >= BLANK_LINES_MIN else run[0]
+
+    return _BLANK_RUN.sub(marker, text)
+
+
+def unified(before: str, after: str, names: tuple[str, str], *, whole: bool = False) -> list[str]:
+    """Return a unified diff, shortened unless `whole`."""
+    old, new = list(_pieces(collapse_whitespace(before))), list(_pieces(collapse_whitespace(after)))
+    if max(len(before), len(after)) > CHARS_MAX or _takes_long(old, new):
+        changes = _apart(old, new, names)
+    else:
+        changes = list(difflib.unified_diff(old, new, *names, lineterm="", n=_CONTEXT))
+    return shortened([_shown(change) for change in changes], whole=whole)
+
+
+def _takes_long(old: list[str], new: list[str]) -> bool:
+    there, aside = Counter(new), len(new) // 100 + 1 if len(new) >= 200 else len(new)
+    equal = sum(there[line] for line in old if there[line] <= aside)
+    return len(old) * len(new) > PAIRS_MAX or equal > EQUAL_PAIRS_MAX
+
+
+def shortened(listed: list[str], *, whole: bool) -> list[str]:
+    """Keep the first `LINES_MAX` lines and say how much was left out, unless `whole`."""
+    if whole or len(listed) <= LINES_MAX:
+        return listed
+    rest = listed[LINES_MAX:]
+    return [*listed[:LINES_MAX], f"… {len(rest)} lines more, {sum(map(len, rest))} characters: --full shows them"]
+
+
+def _pieces(text: str) -> Iterator[str]:
+    for line in text.split("\n") if text else ():
+        if len(line) <= LINE_CHARS_MAX:
+            yield line
+            continue
+        for found in _PIECE.finditer(line):
+            yield found.group() if found.start() == 0 else _MARK + found.group()
+
+
+def _shown(change: str) -> str:
+    sign, text = change[:1], change[1:]
+    continued = CONTINUED if text.startswith(_MARK) else ""
+    return sign + continued + visible(text.removeprefix(_MARK))
+
+
+def _apart(old: list[str], new: list[str], names: tuple[str, str]) -> list[str]:
+    """Compare long texts cheaply: report everything between their common prefix and common suffix."""
+    if old == new:
+        return []
+    begin = _alike(old, new)
+    end = _alike(old[begin:][::-1], new[begin:][::-1])
+    context = max(0, begin - _CONTEXT)
+    gone, come = old[begin : len(old) - end], new[begin : len(new) - end]
+    return [
+        f"--- {names[0]}",
+        f"+++ {names[1]}",
+        f"@@ -{context + 1} +{context + 1} @@ too long to be compared line by line",
+        *(f" {piece}" for piece in new[context:begin]),
+        *(f"-{piece}" for piece in gone),
+        *(f"+{piece}" for piece in come),
+        *(f" {piece}" for piece in new[len(new) - end :][:_CONTEXT]),
+    ]
+
+
+def _alike(old: list[str], new: list[str]) -> int:
+    return sum(1 for _ in takewhile(lambda pair: pair[0] == pair[1], zip(old, new, strict=False)))
