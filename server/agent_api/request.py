@@ -12,6 +12,7 @@ from dataclasses import dataclass, replace
 from typing import Any, Final, Protocol
 
 from capabilities.details import Intent, IntentName, grant_named
+from capabilities.scope import WITHDRAW_ACTION
 from execution.core._tools import action_of
 from execution.core.events import canonical
 from execution.core.identity import ARTICLE, resource_name
@@ -19,6 +20,7 @@ from execution.proposal import Proposal
 from execution.sagas.provisioning.plan import SERVICE
 from server.agent_api._edit_request import with_edit
 from server.agent_api._featured_image import with_featured_image
+from server.agent_api._unpublish import unpublish_proposal
 from server.agent_api.arguments import Arguments, ProposeProvisioning, ProposePublish
 from server.agent_api.errors import GatewayRefused, refusal, refused
 
@@ -30,7 +32,7 @@ MEDIA_TYPES: Final = {
     "text": "text/plain",
 }
 _VOLATILE: Final = frozenset({"version", "content", "payload_ref", "wait_seconds", "preview", "repeat_of"})
-_OMITTED_DEFAULTS: Final = {"take_over": False, "replace_scheduled": False}
+_OMITTED_DEFAULTS: Final = {"take_over": False, "replace_scheduled": False, "unpublish": False}
 """Left out of the fingerprint, so that proposals stored without these arguments still deduplicate."""
 
 
@@ -60,6 +62,7 @@ class Target:
 
 TARGETS: Final = {
     Intent.PUBLISH.action: Target(Intent.PUBLISH, ARTICLE, "site", "article_id"),
+    WITHDRAW_ACTION: Target(Intent.PUBLISH, ARTICLE, "site", "article_id"),
     Intent.PROVISION.action: Target(Intent.PROVISION, SERVICE, "service", "application_id"),
 }
 
@@ -77,6 +80,8 @@ def resource_of(proposal: Proposal) -> str:
 
 def publish_proposal(arguments: ProposePublish) -> Proposal:
     """Build the proposal to publish one version of an article."""
+    if arguments.unpublish:
+        return unpublish_proposal(arguments)
     proposal = Proposal(
         intent=Intent.PUBLISH.action,
         site=arguments.site,

@@ -12,7 +12,9 @@ from typing import Any, Final
 
 from starlette.responses import RedirectResponse, Response
 
-from execution.core.command import Review
+from execution.admission.history import standing_of
+from execution.core.command import Command, Review
+from execution.core.identity import ARTICLE
 from execution.core.orphan import BY_HAND, OPTIONS
 from execution.store import authority, orphans, workers
 from execution.store.acts import recent
@@ -129,6 +131,7 @@ async def command(visit: Visit) -> Response:
         saga=saga,
         timeline=timeline_of(saga, journal.events),
         missing_archive=journal.absent,
+        withdrawable=await _is_withdrawable(visit, saga.root),
         stops=await stopping(visit.at, saga),
         may=_may(visit),
     )
@@ -263,6 +266,14 @@ async def _restrictions(visit: Visit) -> list[authority.Restriction]:
     """Return active restrictions, excluding holds on single commands."""
     found = await visit.at.store.read(authority.restrictions)
     return [restriction for restriction in found if not restriction.scope.startswith("freeze:command:")]
+
+
+async def _is_withdrawable(visit: Visit, root: Command) -> bool:
+    """Whether the command published the article's current version, even if that could not be verified."""
+    if root.object_kind != ARTICLE:
+        return False
+    standing = await visit.at.store.read(lambda conn: standing_of(conn, root.tenant, root.workflow_id))
+    return standing is not None and standing.live and standing.root_id == root.command_id
 
 
 def _may(visit: Visit) -> frozenset[Verb]:
