@@ -80,6 +80,16 @@ def _required_title(title: str | None, info: ValidationInfo) -> str | None:
     return title
 
 
+def _image_source(value: Any) -> Any:
+    """Accept a media ID as a number, and bound the text before it is decoded."""
+    if not isinstance(value, str):
+        value = decode(value, "integer")
+        return str(value) if type(value) is int else value
+    if len(value) > (2 * CONTENT_BYTES_MAX if value.startswith("data:") else 2_048):
+        raise PydanticCustomError("too_large", "It is too large. The user can upload the file in the console")
+    return value if value.startswith("data:") else _one_line(value)
+
+
 def _no_nul(text: str) -> str:
     if "\x00" in text:
         raise PydanticCustomError("hidden_character", "Remove the NUL character")
@@ -179,9 +189,8 @@ class ProposePublish(Arguments):
     content: Annotated[str, AfterValidator(_no_nul)] | None = Field(
         default=None,
         min_length=1,
-        description="The full text without the title. Images need an https URL or a stored file (30 at most): "
-        "![alt](artifact://sha256/<64 hex digits>). Front matter is dropped. The token limits the size (default "
-        "256 KiB, maximum 1 MiB). Send this or payload_ref.",
+        description="The full text without the title. Images: ![alt](SRC) with media:ID, a URL, a data: URL or "
+        "artifact://. Front matter is dropped. Default limit: 256 KiB. Send this or payload_ref.",
     )
     payload_ref: Annotated[str, Field(max_length=200, pattern=r"^artifact://[a-z0-9][a-z0-9./_-]*$")] | None = Field(
         default=None, description="Instead of content: a stored text, e.g. artifact://sha256/<64 hex digits>."
@@ -213,9 +222,10 @@ class ProposePublish(Arguments):
     tags: Terms | None = Field(
         default=None, description='Tag names, e.g. ["coffee"]. Missing tags are created if the site allows it.'
     )
-    featured_image: Annotated[str, Field(pattern=r"^artifact://sha256/[0-9a-f]{64}$")] | None = Field(
-        default=None, description="Image stored with `remit artifact put`: artifact://sha256/<64 hex digits>."
+    featured_image: Annotated[str, BeforeValidator(_image_source)] | None = Field(
+        default=None, description="Media library ID, URL, data: URL or artifact:// reference (console upload)."
     )
+    featured_image_alt: Line | None = Field(default=None, max_length=200, description="Alt text, if uploaded.")
     structured_data: Annotated[dict[str, Any], AfterValidator(_plain_json)] | None = Field(
         default=None, description="schema.org JSON-LD object."
     )
