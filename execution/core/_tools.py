@@ -7,7 +7,7 @@ from __future__ import annotations
 
 from typing import Final
 
-from execution.core.command import Saga, receipt_of
+from execution.core.command import Command, Saga, receipt_of
 
 TOOL_ERROR_FIELD: Final = "is_error"
 TOOL_ERROR: Final = "TOOL_ERROR"
@@ -22,6 +22,11 @@ def action_of(intent: str) -> str:
 def tool_of(command_type: str) -> str:
     """Return the tool that a root command calls, or an empty string."""
     return command_type.partition(".")[2].lower()
+
+
+def intent_name(root: Command) -> str:
+    """Return the name by which operators and approval rules know a command's intent: `NAME` or `SERVER.TOOL`."""
+    return root.command_type.lower() if tool_of(root.command_type) else root.object_kind
 
 
 def has_tool_error(saga: Saga) -> bool:

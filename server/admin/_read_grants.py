@@ -42,6 +42,7 @@ def offered_reads(catalog: Catalog, permissions: Iterable[Permission], scopes: C
     known = {
         (intent, scope) for (intent, _), read in catalog.reads.items() for scope in (read.scope, *read.optional_scopes)
     }
+    known |= {(name, DEFAULT_SCOPE) for name in catalog.servers}  # a tool can be made a read later
     places = _whole_places(permissions)
     return tuple(read_resource(*place, scope) for place in places for scope in scopes if (place[0], scope) in known)
 

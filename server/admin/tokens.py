@@ -194,6 +194,16 @@ async def believed(at: Installation, decision_id: str) -> DecisionRecord:
     return await at.store.read(lambda conn: _believed(conn, decision_id, operators))
 
 
+async def signed_resources(at: Installation, decision_id: str) -> list[str]:
+    """Return a decision's resources exactly as they were signed. Raises IssueError."""
+    decision, act = await at.store.read(
+        lambda conn: (authority.find_decision(conn, decision_id), find(conn, decision_id))
+    )
+    if decision is None or not is_signed(decision, act, known_operators(at.config.settings)):
+        raise IssueError(IssueCode.DECISION_NOT_SIGNED)
+    return list(json.loads(decision.resources))
+
+
 def _believed(conn: Connection, decision_id: str, operators: Approvers) -> DecisionRecord:
     decision = authority.find_decision(conn, decision_id)
     if decision is None:

@@ -39,6 +39,7 @@ from server.exits import CommandFailed, Exit
 if TYPE_CHECKING:
     from capabilities.issuer import DecisionRecord
     from server.child_processes import Children
+    from server.cli._up_servers import Restarts
     from server.cli.renewal import Renewal
     from server.configuration.loader import Config
     from server.installation import Installation
@@ -78,9 +79,11 @@ def up(
 
     The first run opens a decision that lets the agent propose to everything that is configured. Its token is renewed
     until that decision ends. While Remit is running, use --for, --decision or --new-decision from another terminal.
+    Servers that were wrapped since then are added to the decision, and loaded.
     """
     from server.admin._read_grants import read_scopes
     from server.admin.tokens import Wanted, issuer_of
+    from server.cli._up_servers import Restarts
     from server.cli.renewal import Renewal
     from server.doctor.files import refuse_open
 
@@ -89,37 +92,31 @@ def up(
     name, ttl_s, target = agent_named(agent), ttl and seconds(ttl), install_target(host, install, install_in)
     scopes = read_scopes(no_reads=no_reads, drafts=read_drafts)
 
-    async def work(at: Installation) -> None:
+    async def work(at: Installation) -> bool:
         refuse_open(at.config)
         issuer_of(at)
         assert at.config.settings.issuer is not None, "issuer_of checks this"
         who, lifetime_s = acting(at, operator, Verb.TOKEN_ISSUE), ttl_s or at.config.settings.issuer.token_ttl_s
         renewal = Renewal(who=who, agent=name, ttl_s=lifetime_s, allow_rules=allow_rules, home=home)
         renewal.read_scopes = scopes
-        session = Session(at, renewal, Output(as_json), host, target)
+        session = Session(at, renewal, Output(as_json), host, target, Restarts(at))
         with (at.config.home / LOCK_NAME).open("a+", encoding="utf-8") as lock:
             try:
                 _platform.lock_file(lock.fileno(), wait=False)
             except BlockingIOError:
                 lock.seek(0)
-                if (running := lock.read() or name) != name or not (host or decision or new_decision):
-                    message = f"`remit up` is already running for agent {running}, at {session.url}."
-                    fix = "Run `remit login` to open its console, or stop it with Ctrl-C in its terminal."
-                    raise CommandFailed("already_running", message, fix) from None
-                await renewal.choose_decision(decision, new=new_decision, days=days)
-                data, lines = session.client() if host else ({}, [])
-                changed = ["The running `remit up` now uses the new decision."] if decision or new_decision else []
-                session.show({"already_running": True, **data}, [*changed, *lines])
-                return
+                await session.join(lock.read() or name, decision, new=new_decision, days=days)
+                return False
             lock.truncate(0)
             print(name, end="", file=lock, flush=True)
             _check_ports(at.config)
             warn_about_operators(at, Wanted(agent=name))
             await renewal.choose_decision(decision, new=new_decision, days=days)
-            await session.run(verbose)
+            return await session.run(verbose)
 
     _migrate(home, Output(as_json))
-    with_installation(home, work)
+    while with_installation(home, work):
+        decision, new_decision = None, False
 
 
 def _migrate(home: Path | None, output: Output) -> None:
@@ -149,6 +146,7 @@ class Session:
     output: Output
     host: Host | None
     target: Path | None
+    restarts: Restarts | None = None
 
     @property
     def url(self) -> str:
@@ -158,15 +156,33 @@ class Session:
             raise CommandFailed("no_address", "The gateway's public URL is not configured.", fix)
         return url
 
-    async def run(self, verbose: bool) -> None:
-        """Serve until Ctrl-C or SIGTERM."""
+    async def join(self, running: str, decision: str | None, *, new: bool, days: float) -> None:
+        """Apply this command's options to the `remit up` that already serves the agent `running`."""
+        restarts = self.restarts if self.restarts and self.restarts.is_needed else None
+        if running != self.renewal.agent or not (self.host or decision or new or restarts):
+            message = f"`remit up` is already running for agent {running}, at {self.url}."
+            fix = "Run `remit login` to open its console, or stop it with Ctrl-C in its terminal."
+            raise CommandFailed("already_running", message, fix)
+        await self.renewal.choose_decision(decision, new=new, days=days)
+        changed = ["The running `remit up` now uses the new decision."] if decision or new else []
+        if restarts:
+            await restarts.request()
+            changed.append("The running `remit up` has loaded the changed tools. Restart your MCP client to see them.")
+        data, lines = self.client() if self.host else ({}, [])
+        self.show({"already_running": True, **data}, [*changed, *lines])
+
+    async def run(self, verbose: bool) -> bool:
+        """Serve until Ctrl-C or SIGTERM. Returns True if another `remit up` asked for a restart instead."""
         from server.child_processes import Children
 
         log.setLevel(logging.DEBUG)
         children = Children(self.at.config, verbose)
         serving = asyncio.create_task(self._serve(children), name="up")
 
+        stopped = asyncio.Event()
+
         def stop() -> None:
+            stopped.set()
             if serving.cancel():
                 self.output.note("Stopping (Ctrl-C again to force). Unfinished commands continue at the next start.")
             else:
@@ -178,6 +194,7 @@ class Session:
                 await serving
         finally:
             await children.stop()
+        return not stopped.is_set()
 
     async def _serve(self, children: Children) -> None:
         from execution.store.errors import StoreError
@@ -187,7 +204,9 @@ class Session:
         await self.renewal.check()
         await self._announce(processes)
         announced: set[str] = set()
-        while True:
+        if self.restarts:
+            self.restarts.started()
+        while not (self.restarts and self.restarts.take_request()):
             with suppress(StoreError):  # the renewal reports an unavailable journal
                 notices = await self._waiting()
                 for notice in sorted(notices - announced):
@@ -221,7 +240,10 @@ class Session:
         if decision is not None:
             places = {resource.split("/")[1] for each in decision.permissions for resource in each.resources}
             rows["Agent"] = f"{renewal.agent}, until {spelt(decision.valid_until_s * 1000)} ({decision.dec})"
-            if missing := sorted(set(settings.places()) - places):
+            granted = {str(each.intent) for each in decision.permissions}
+            intents = [name for name in settings.intent if name not in granted]
+            known = {place for name in settings.grants() if name not in intents for place in settings.places(name)}
+            if missing := [*intents, *sorted(known - places)]:
                 rows["Not granted"] = self._advice(f"{', '.join(missing)}. Run `{self._up} --new-decision` to add.")
             if reads := self._reads(decision):
                 rows["May read"] = reads

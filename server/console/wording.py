@@ -38,6 +38,7 @@ STATES: Final[Mapping[str, tuple[str, str]]] = MappingProxyType(
         "RUNNING": ("running", "calm"),
         "RETRY_PENDING": ("waiting to retry", "calm"),
         "SUCCESS": ("done", "good"),
+        "TOOL_ERROR": ("tool returned an error", "bad"),
         "FAILED": ("failed", "bad"),
         "CONFLICT": ("conflict", "bad"),
         "OUTCOME_UNKNOWN": ("outcome unknown", "doubt"),

@@ -117,6 +117,10 @@ class Connection:
             return f"{declared.partition('?')[0]}?{query}"
         raise UnusableLookup(FailureClass.TRANSIENT, "next_page_outside_url")
 
+    async def tools(self) -> list[Tool]:
+        """Return the server's current tools."""
+        return (await self._mcp().tools())[1]
+
     async def check_tools(self, calls: list[Call], place: str) -> None:
         """Compare these calls' tools with their recorded schemas."""
         _, tools = await self._mcp().tools()

@@ -1,0 +1,86 @@
+"""Lets `remit up` pick up wrapped servers that were added or edited after its first run."""
+
+from __future__ import annotations
+
+import asyncio
+import hashlib
+import json
+from dataclasses import replace
+from typing import Final
+
+from capabilities.details import grant_named
+from capabilities.issuer import DecisionRecord
+from execution.core.events import canonical
+from execution.store import authority
+from server.admin import tokens
+from server.admin.signing import Acting
+from server.cli.decisions import check_approvers
+from server.configuration.roles import Verb
+from server.exits import CommandFailed
+from server.installation import Installation
+
+EVIDENCE: Final = ("remit up",)
+RESTART_S: Final = 180
+POLL_S: Final = 0.25
+
+
+class Restarts:
+    """Two files in the home, through which a second `remit up` asks the running one to load the servers again."""
+
+    def __init__(self, at: Installation) -> None:
+        self._loaded, self._request = at.config.home / "up.servers", at.config.home / "up.restart"
+        sections = [at.config.settings.intent[name] for name in at.catalog.servers]
+        parts = (each.model_dump_json().encode() + at.config.path(each.file or "").read_bytes() for each in sections)
+        self._current = " ".join(hashlib.sha256(part).hexdigest() for part in parts)
+
+    @property
+    def is_needed(self) -> bool:
+        """Whether the running processes have loaded other servers or tools than this one."""
+        return (self._loaded.read_text("ascii", "replace") if self._loaded.exists() else "") != self._current
+
+    def started(self) -> None:
+        """Record what the running processes have loaded."""
+        if self.is_needed:
+            self._loaded.write_text(self._current, "ascii")
+
+    def take_request(self) -> bool:
+        """Return True once for each request."""
+        requested = self._request.exists()
+        if requested:
+            self._request.unlink(missing_ok=True)
+        return requested
+
+    async def request(self) -> None:
+        """Ask for a restart and wait for it. Raises CommandFailed."""
+        self._request.touch(mode=0o600)
+        for _ in range(int(RESTART_S / POLL_S)):
+            if not self.is_needed:
+                return
+            await asyncio.sleep(POLL_S)
+        fix = "Check its terminal. Stop it there with Ctrl-C, and run `remit up` again."
+        raise CommandFailed("restart_failed", "The running `remit up` did not load the changed tools.", fix)
+
+
+async def with_new_servers(who: Acting, decision: DecisionRecord, wanted: tokens.Wanted) -> str | None:
+    """Open a copy of the decision that also covers newly wrapped servers, and return its ID. None if there are none.
+
+    The copy ends at the same time and has the budget that is left. A decision that the operator opened is not copied.
+    """
+    at, covered = who.at, [str(each.intent) for each in decision.permissions]
+    names = [name for name in at.catalog.servers if name not in covered]
+    if not names or decision.evidence != EVIDENCE:
+        return None
+    wanted = replace(wanted, intents=tuple(map(grant_named, names)), evidence=EVIDENCE)
+    check_approvers(at, wanted, (who.by,))
+    left = {name: getattr(decision.budget, name) - getattr(decision.spent, name) for name in ("tokens", "uses")}
+    added = tokens.decided(at, wanted, by=who.by, days=0, **left)
+    resources = [*await tokens.signed_resources(at, decision.dec), *json.loads(added.resources)]
+    copy = replace(
+        added,
+        intents=canonical([*covered, *names]),
+        resources=canonical(list(dict.fromkeys(resources))),
+        valid_until_ms=decision.valid_until_s * 1000,
+    )
+    await replace(who, verb=Verb.DECISION_OPEN).signs(wanted.agent, act_id=copy.decision_id, **tokens.particulars(copy))
+    await at.store.transact(lambda conn: authority.open_decision(conn, copy))
+    return copy.decision_id
