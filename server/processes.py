@@ -226,6 +226,7 @@ def _watching(at: Installation, ports: Ports, pace: Throttle) -> dict[str, Duty]
     configured.
     """
     from server.admin.upgrade import tell_of_left
+    from server.jobs._waiting_drafts import watch_waiting_drafts
     from server.jobs.alerts import Alerts
     from server.jobs.archive import archive_from_time_to_time
     from server.jobs.audit import audit_from_time_to_time
@@ -248,6 +249,8 @@ def _watching(at: Installation, ports: Ports, pace: Throttle) -> dict[str, Duty]
         watching["audit"] = partial(audit_from_time_to_time, at, ports, pace, auditors)
     if (monitoring := at.config.settings.monitoring) is not None and monitoring.check_pages:
         watching["pages"] = partial(check_pages_periodically, at, ports, people, monitoring.every_min)
+    if any(site.keep_draft_edits for site in at.config.settings.site.values()):
+        watching["drafts"] = partial(watch_waiting_drafts, at, ports, pace)
     return watching
 
 

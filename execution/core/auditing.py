@@ -12,9 +12,10 @@ from dataclasses import dataclass
 from enum import StrEnum
 from typing import Any, Final
 
-from execution.core.command import Command, Review, Saga
+from execution.core.command import Command, Review, Saga, params_of
 from execution.core.duplicates import counted, stands
 from execution.core.events import canonical
+from execution.core.kinds import ARTICLE
 from execution.core.outcomes import Absent, Foreign, Present, Receipt, Sighting
 from execution.core.states import CompensationState, EffectClass, Kind, Phase, ReviewKind, Settlement, State
 
@@ -139,6 +140,9 @@ def _left_something(row: Command) -> bool:
 def _expected(saga: Saga, row: Command, last: Mapping[tuple[str, str], str]) -> Expected:
     if row.kind is Kind.COMPENSATION:
         return Expected.UNDONE if _is_last(row, last) else Expected.COUNTED
+    plan = params_of(saga.root.params or "{}").get("plan", {}) if row.object_kind == ARTICLE else {}
+    if row.effect_class is EffectClass.PIVOT and (plan.get("edit") or plan.get("status") == "draft"):
+        return Expected.COUNTED  # people are meant to keep working on an edited post or a saved draft
     compensated = row.compensation_state is CompensationState.DONE  # possibly by another object, like a credit note
     return Expected.STANDS if _is_last(row, last) and not compensated else Expected.COUNTED
 

@@ -6,16 +6,21 @@ from collections.abc import Mapping
 from dataclasses import replace
 from typing import Any, Final
 
-from execution.core.apply import gate_of, void_approvals
-from execution.core.command import Context, Saga
-from execution.core.definition import ApprovalGate
+from execution.core.apply import action_of, gate_of, void_approvals
+from execution.core.command import Context, Saga, params_of
+from execution.core.definition import ApprovalGate, SagaDefinition
 from execution.core.next_action import Next
 from execution.core.outcomes import CannotTell
+from execution.core.states import Blocker
 from execution.core.transitions import Trigger
 from execution.core.unit_of_work import UnitOfWork
 from execution.engine.leased_saga import LeasedSaga
+from execution.engine.observer import Observer, context_of
 from execution.engine.performer import Performer
 from execution.ports import Ports
+from execution.store import registry
+from execution.store.units import apply_unit
+from execution.store.writer import Store
 
 REVISED: Final = "draft_edited"
 """The reason recorded when an approval is voided."""
@@ -56,3 +61,28 @@ async def void_if_revised(drive: LeasedSaga, command_id: str) -> Next | None:
         draft.set(command_id, claim_count=draft.row(command_id).claim_count - 1)
 
     return await drive.commit(change)
+
+
+async def renew_if_revised(store: Store, observer: Observer, definition: SagaDefinition[Ports], root_id: str) -> None:
+    """Void the outdated request of a waiting saga and wake it, so that it makes a new one. Raises Stale."""
+    saga = await store.read(lambda conn: registry.load_saga(conn, root_id))
+    gate = next(part for part in definition.parts if isinstance(part, ApprovalGate))
+    row = saga.named(gate.guards)
+    if row is None or gate.revision is None or saga.root.ending or saga.approval_pending_or_given() is None:
+        return
+    plan = params_of(saga.root.params)["plan"]
+    context = context_of(saga, definition, row.command_id, installation=observer.installation, plan=plan)
+    system = action_of(definition, saga, row).paced_as(row.site)
+    if saga.root.lease_owner is not None or not observer.pace.enter(system):
+        return
+    try:
+        found = await read_revision(observer.performer, saga, gate, context)
+    finally:
+        observer.pace.leave(system)
+    if is_revised(found, context):
+        draft = UnitOfWork(saga, actor="remit", now_ms=observer.clock.now_ms())
+        void_approvals(draft, REVISED)
+        draft.unblock(Blocker.SCHEDULED)
+        draft.set(root_id, next_check_at_ms=draft.now_ms)
+        draft.announce()
+        await store.transact(lambda conn: apply_unit(conn, draft.unit()))

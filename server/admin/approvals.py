@@ -23,6 +23,7 @@ from execution.core.states import Verdict
 from execution.engine.gates import subject_of
 from execution.policy.approvers import approval_statement
 from execution.proposal import ApprovalView
+from execution.sagas.publishing._draft_revision import revised_subject
 from execution.sagas.publishing.inline_images import InlineImage, inline_images
 from execution.sagas.publishing.params import artifact_ref
 from execution.text.invisible_chars import visible
@@ -43,18 +44,21 @@ _SIDES: Final = ("live", "proposed")
 _NO_CATEGORY: Final = ["Uncategorized"]
 """What WordPress reports by default for a post that was given no category."""
 _CAUTIONS: Final = {
+    "visibility_change": "Changes who can read this post",
+    "visibility": "Visibility",
     "losses": "The site drops or changes this content",
     "additions": "The site adds this content",
     "warnings": "Content warnings",
     "site_warnings": "Found on the site",
     "hidden": "Invisible characters",
 }
-SHOWN_SEPARATELY: Final = frozenset({*_CAUTIONS, "replaces"})
+SHOWN_SEPARATELY: Final = frozenset({*_CAUTIONS, "replaces", "revision"})
 """Fields that have a section of their own on the approval screens."""
 _NOT_COMPARED: Final = frozenset(
     {
         *SHOWN_SEPARATELY,
         "new_tags",
+        "edits",
         "inline_images",
         "pictures",
         "target.url_note",
@@ -112,6 +116,7 @@ FOR_MACHINES: Final = frozenset(
 """Digests and IDs, shown only with `--full`. Any field not listed here is shown by default."""
 _NAMES: Final = {
     "title": "title",
+    "edits": "changes only",
     "target.url": "URL",
     "target.url_note": "URL note",
     "post_type": "type",
@@ -127,6 +132,7 @@ _NAMES: Final = {
     "new_tags": "creates tag",
     "sources": "sources",
     "featured_image": "image",
+    "featured_media": "featured image",
     "image.url": "image on the site",
     "pictures.url": "picture",
     "pictures.alt": "alt text",
@@ -150,6 +156,11 @@ _NAMES: Final = {
     "approvals": "approvals required",
 }
 """Labels, in display order. Other fields follow under their own names."""
+_NOT_KEPT: Final = {
+    "slug": "The draft's slug was changed, but the post gets the proposed one.",
+    "status": "The draft's status was changed, but the post gets the proposed one.",
+    "protected": "The draft's password was changed. It applies to that draft's post only.",
+}
 _EFFECTS: Final = {
     "COMPENSABLE": "can be compensated",
     "PIVOT": "point of no return",
@@ -238,13 +249,20 @@ class Shown:
         root = self.saga.root
         return f"{root.object_id} v{root.object_version} on {root.site}"
 
+    @property
+    def action(self) -> str:
+        """What the request does: `edit`, `draft`, `publish_draft` or the target's mode. Empty if it has no target."""
+        if "edits" in self.subject:
+            return "publish_draft" if self.subject.get("status") == "publish" else "edit"
+        return "draft" if self.subject.get("status") == "draft" else self.subject.get("target", {}).get("mode", "")
+
     def document(self) -> dict[str, Any]:
         """Return the whole request, for `--json`."""
         return {
             "command_id": self.approval.root_id,
             "content_hash": self.approval.content_hash,
             "expires_at": moment(self.deadline_ms),
-            "subject": self.subject,
+            "subject": subject_of(self.approval) if "revision" in self.subject else self.subject,
             "content": self.proposed,
             "cautions": self.cautions(),
             "diff": self.diff(whole=True),
@@ -274,6 +292,10 @@ class Shown:
         if self.subject.get("target", {}).get("mode") == "take_over":
             found["Overwrites content that Remit did not create"] = [
                 self.subject.get("replaces", {}).get("title", self.slug)
+            ]
+        if changed := self.subject.get("revision", {}).get("changed"):
+            found["Includes an editor's changes to the draft"] = [
+                _NOT_KEPT.get(name) or named(name) for name in changed
             ]
         found["Removed from the live article"] = list(self._removals())
         texts = {"content": self.proposed, **_parts(self.subject)}
@@ -436,7 +458,7 @@ def _is_lost(path: str, lost: Any) -> bool:
 
 def named(path: str) -> str:
     """Return a field's label."""
-    return _NAMES.get(path, path.replace("_", " "))
+    return _NAMES.get(path, path.removeprefix("fields.").replace("_", " "))
 
 
 def _leaves(path: str, value: Any) -> Iterator[tuple[str, str]]:
@@ -551,7 +573,7 @@ async def _live(at: Installation, saga: Saga, subject: Mapping[str, Any]) -> Liv
     views = [view for view in await at.status.listed(wanted, 100) if view.live and view.command_id != root.command_id]
     newest = max(views, key=lambda view: view.object_version, default=None)
     known = await at.status.saga(newest.command_id) if newest is not None else None
-    fields = _approved(known) if known is not None else {}
+    fields = _approved(known) if known is not None and "edits" not in subject else {}
     if replaced := subject.get("replaces"):
         return Live(fields={**fields, **replaced}, content=await _text(at, replaced["content_ref"]))
     if known is None and not rebased:
@@ -566,7 +588,7 @@ async def _live(at: Installation, saga: Saga, subject: Mapping[str, Any]) -> Liv
 def _approved(saga: Saga) -> dict[str, Any]:
     """Return a saga's approved fields, or its plan if it has no approval."""
     if saga.approvals:
-        return subject_of(saga.approvals[-1])
+        return revised_subject(subject_of(saga.approvals[-1]))
     plan: dict[str, Any] = json.loads(saga.root.params)["plan"]
     return {**plan, "content_ref": artifact_ref(plan["content_sha256"])}
 

@@ -22,10 +22,13 @@ from server.cli.output import fields, line
 
 _ASKS: Final = {
     "first": "to publish a new article",
+    "edit": "to edit an existing post",
+    "draft": "to save a draft",
+    "publish_draft": "to publish an existing post that is not public",
     "update": "to update a live article",
     "take_over": "to take over and replace an existing article",
     "recreate": "to republish an article that was deleted in WordPress",
-    "republish": "to republish a withdrawn article",
+    "republish": "to republish a withdrawn article or publish a saved draft",
     "withdraw": "to withdraw an article",
     "provision": "to provision a customer's service",
 }
@@ -37,7 +40,7 @@ _CHANGES: Final = {"+": "green", "-": "red", "@": "dim"}
 def rendered(shown: Shown, *, whole: bool, now_ms: int, held: str | None = None) -> list[RenderableType]:
     """Render the request. `held` is the end of a freeze window that would delay it."""
     approval, subject = shown.approval, shown.subject
-    does, article = subject.get("target", {}).get("mode", "your approval"), _article(subject)
+    does, article = shown.action or "your approval", _article(subject)
     left_s = (shown.deadline_ms - now_ms) / 1000
     facts = [
         ("article", None if whole else article),

@@ -235,6 +235,8 @@ class Site(Timed):
     """Minimum interval between two scheduled publications."""
     verify_page: bool = True
     """Compare the public page with the approved article. Turn it off if anonymous readers get only a teaser."""
+    keep_draft_edits: bool = True
+    """Add an editor's changes to a waiting draft to the approval request. If false, such changes open a review."""
     create_tags: bool = True
     """Create missing tags when an approved article is published. If false, a proposal with a missing tag fails."""
     image_hosts: tuple[Annotated[str, AfterValidator(_image_host)], ...] = ()

@@ -166,4 +166,5 @@ def _rules(site: Site, least: Least) -> SiteRules:
         least=least,
         verify_page=site.verify_page,
         create_tags=site.create_tags,
+        keep_draft_edits=site.keep_draft_edits,
     )
