@@ -166,5 +166,6 @@ def _rules(site: Site, least: Least) -> SiteRules:
         least=least,
         verify_page=site.verify_page,
         create_tags=site.create_tags,
+        image_hosts=site.image_hosts,
         keep_draft_edits=site.keep_draft_edits,
     )
