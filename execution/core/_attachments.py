@@ -96,8 +96,12 @@ def is_erased(saga: Saga) -> bool:
 
 def full_params(saga: Saga) -> dict[str, Any]:
     """Return the root's parameters with their sealed values, unless those were erased. Do not modify the result."""
-    params = params_of(saga.root.params)
-    document = _document(saga, sealed_digest(saga.root.params))
+    return unseal_params(saga.root.params, saga.sealed)
+
+
+def unseal_params(stored: str, sealed: Mapping[str, str]) -> dict[str, Any]:
+    """Like `full_params`, for callers that have not loaded the whole saga."""
+    params, document = params_of(stored), _parsed(sealed.get(sealed_digest(stored) or "", "{}"))
     return {**params, **document, "plan": {**params["plan"], **document["plan"]}} if document else params
 
 

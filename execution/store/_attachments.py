@@ -7,7 +7,8 @@ from typing import Final
 
 from sqlalchemy import Connection, bindparam, select, update
 
-from execution.core._attachments import Attachment, AttachmentKind
+from execution.core._attachments import Attachment, AttachmentKind, sealed_digest, unseal_params
+from execution.core.events import canonical
 from execution.store import artifacts, schema
 from execution.store.statements import Query, insert_new
 
@@ -38,6 +39,11 @@ def sealed(conn: Connection, root_id: str) -> dict[str, str]:
     """Return the sealed documents by hash. The hash is computed here, so an altered document counts as missing."""
     found = (bytes(content) for (content,) in _OF_KIND.rows(conn, root_id, AttachmentKind.SEALED.value) if content)
     return {hashlib.sha256(content).hexdigest(): content.decode(errors="replace") for content in found}
+
+
+def readable_params(conn: Connection, root_id: str, params: str) -> str:
+    """Return a root's stored parameters with their sealed values, for display and search."""
+    return canonical(unseal_params(params, sealed(conn, root_id))) if sealed_digest(params) else params
 
 
 def newest(conn: Connection, root_id: str) -> dict[tuple[str, str], str]:

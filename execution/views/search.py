@@ -9,6 +9,7 @@ from typing import Final
 
 from execution.core.states import State
 from execution.store import registry
+from execution.store._attachments import readable_params
 from execution.store.connection import Connection
 from execution.store.registry import Cursor
 from execution.store.search import OPEN, Candidate, candidates, exact
@@ -50,7 +51,7 @@ def search(
     for scanned, row in enumerate(candidates(conn, wanted.tenant, wanted.state, wanted.principal, after)):
         if scanned and (len(found) >= limit or scanned >= SCANNED_MAX or loaded >= max(limit, LOADED_MAX)):
             return found, after
-        if row.command_id not in first and _has_columns(row, wanted) and _has_words(row, words):
+        if row.command_id not in first and _has_columns(row, wanted) and _has_words(conn, row, words):
             loaded += 1
             if _has_status(conn, row, wanted):
                 found.append(row.command_id)
@@ -63,10 +64,10 @@ def _has_columns(row: Candidate, wanted: Search) -> bool:
     return all(getattr(wanted, name) in ("", getattr(row, name)) for name in names)
 
 
-def _has_words(row: Candidate, words: list[str]) -> bool:
+def _has_words(conn: Connection, row: Candidate, words: list[str]) -> bool:
     if not words:
         return True
-    text = searchable_text(row.object_id, row.params)
+    text = searchable_text(row.object_id, readable_params(conn, row.command_id, row.params))
     # A short word would occur in random IDs by chance.
     return all(word in text or (len(word) >= 6 and word in row.command_id.lower()) for word in words)
 

@@ -17,7 +17,7 @@ from execution.admission.history import Standing, standing_of
 from execution.admission.precedence import next_version
 from execution.admission.repeat import proposed_by
 from execution.catalog import Catalog, Wording
-from execution.core._attachments import revealed
+from execution.core._attachments import is_erased, revealed
 from execution.core.command import Command, Saga, params_of, receipt_of
 from execution.core.definition import SagaDefinition
 from execution.core.states import (
@@ -138,6 +138,8 @@ class StatusReader:
         findings = presenter.ending_findings(conn)
         view = view_of(saga, definition, standing, content, blocked(conn, root), findings, presenter.wording)
         view = replace(view, results=results_of(conn, saga), messages=messages_of(conn, saga))
+        if is_erased(saga):
+            view = replace(view, warnings=(*view.warnings, "The command's arguments were erased or archived."))
         if view.approval.state == ApprovalState.PENDING:
             deadline_ms = approve_by_ms(conn, saga, saga.approvals[-1])
             view = replace(view, approval=replace(view.approval, expires_at_ms=deadline_ms))

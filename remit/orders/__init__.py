@@ -101,6 +101,8 @@ def build(
         key="order_id",
         title=lambda args: f"Order {args.order_id} for {args.customer}",
         past="placed",
+        erasable=True,
+        plain_key=True,
         settings=settings,
         connect=connect,
         steps=[

@@ -164,7 +164,9 @@ class Discovery:
         plan = json.loads(base.params)["plan"]
         if base.object_kind == ARTICLE and plan.get("edit"):
             return Edit(note=f'That version changed only a part. Query post="{plan["post_id"]}" to edit again.')
-        arguments = json.loads(base.params)["arguments"]
+        arguments = await self.gateway.records.arguments(base.command_id)
+        if arguments is None:
+            return Edit(note="The values were erased or archived. Ask the user for them.")
         arguments |= {target.site_argument: base.site, offer.revised_by: versions.next}
         note = f"The values of version {base.object_version}. Make your change and send all of them to `tool`."
         if base.object_kind == ARTICLE:

@@ -4,15 +4,19 @@ from __future__ import annotations
 
 import logging
 from collections.abc import Iterable, Sequence
+from dataclasses import replace
+from typing import Any
 
 from capabilities.revocation import RevocationKind, RevocationScope
 from capabilities.token import SKEW_S, Claims
 from execution.admin.operations import Operations
 from execution.admission.history import history_of
 from execution.admission.precedence import next_version
+from execution.core._attachments import full_params, is_erased
 from execution.core.command import Command
 from execution.ports import Clock
 from execution.store import artifacts, authority, refresh_tokens, refusals, registry, token_replays
+from execution.store._attachments import readable_params
 from execution.store.connection import Connection
 from execution.store.errors import StoreError
 from execution.store.incarnation import clock_high_ms, ended_before_ms
@@ -127,7 +131,17 @@ class StoreRecords:
 
     async def roots(self, wanted: Filter, limit: int, after: Cursor | None) -> tuple[Sequence[Command], Cursor | None]:
         """Return a page of commands, newest first, and where the next page starts."""
-        return await self._store.read(lambda conn: registry.page(conn, wanted, limit=limit, after=after))
+
+        def read(conn: Connection) -> tuple[Sequence[Command], Cursor | None]:
+            roots, cursor = registry.page(conn, wanted, limit=limit, after=after)
+            return [replace(root, params=readable_params(conn, root.command_id, root.params)) for root in roots], cursor
+
+        return await self._store.read(read)
+
+    async def arguments(self, root_id: str) -> dict[str, Any] | None:
+        """Return a command's arguments as they were proposed, or None if they were erased or archived."""
+        saga = await self._store.read(lambda conn: registry.load_saga(conn, root_id))
+        return None if is_erased(saga) else dict(full_params(saga)["arguments"])
 
     async def versions(self, tenant: str, workflow: str) -> Versions:
         """Return the history of one object."""

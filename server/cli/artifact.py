@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import hashlib
+import re
 import sys
 from pathlib import Path
 from typing import TYPE_CHECKING, Annotated
@@ -19,6 +20,7 @@ from server.exits import CommandFailed, Exit
 if TYPE_CHECKING:
     from execution.store.connection import Connection
     from server.installation import Installation
+    from server.jobs.archive import Erasure
 
 SCHEME = "artifact://"
 artifact = group("Store, read or erase article text and images.")
@@ -148,38 +150,55 @@ def get(
 
 @artifact.command("erase")
 def erase(
-    ref: Annotated[str, typer.Argument(help="Artifact reference: artifact://sha256/… or artifact://NAME.")],
+    ref: Annotated[str, typer.Argument(help="artifact://sha256/…, artifact://NAME, or a full command ID.")],
     reason: ReasonOption = "erased by an operator",
     yes: Annotated[bool, typer.Option("--yes", help="Skip the confirmation prompt.")] = False,
     operator: OperatorOption = None,
     home: HomeOption = None,
     as_json: JsonOption = False,
 ) -> None:
-    """Permanently erase stored content. Its hash is kept, so the journal still verifies."""
+    """Permanently erase stored content, or a command's arguments and results. The journal still verifies."""
 
-    async def work(at: Installation) -> None:
-        from execution.store.diagnostics import empty_log
-        from server.admin.approvals import operating
-        from server.jobs.archive import erase_everywhere
+    from server.admin._command_erasure import erasable_of, erase_command
+    from server.admin.approvals import operating
+    from server.admin.lookup import saga_of
+    from server.jobs.archive import erase_everywhere
 
+    async def of_artifact(at: Installation) -> None:
         who, digest = acting(at, operator, Verb.ARTIFACT_ERASE), await _digest(at, ref)
         _confirm(digest, yes=yes, as_json=as_json)
         async with who.attempt(digest, reason=reason) as by, operating():
             done = await erase_everywhere(at, digest, operator=by, reason=reason)
-        emptied, absent = not at.config.uses_postgresql and empty_log(at.config.database), ", ".join(done.absent)
-        data = {"sha256": digest, "erased": True, "commands": list(done.commands), "log_emptied": emptied}
-        data |= {"absent_archives": list(done.absent)}
-        rest = (
-            ""
-            if emptied
-            else " A copy remains in the write-ahead log until another process stops reading the database."
-        )
-        if at.config.uses_postgresql:
-            rest = " PostgreSQL keeps a copy until it reuses the disk space and the write-ahead log."
-        rest += f" These missing archives may contain a copy. Restore them and erase again: {absent}." if absent else ""
-        Output(as_json).show(data, line(f"Erased {digest}, used by {counted(len(done.commands), 'command')}.{rest}"))
+        data, rest = _finish_erasure(at, done)
+        said = f"Erased {digest}, used by {counted(len(done.commands), 'command')}.{rest}"
+        Output(as_json).show({"sha256": digest, **data}, line(said))
 
-    with_installation(home, work)
+    async def of_command(at: Installation) -> None:
+        who, saga = acting(at, operator, Verb.ARTIFACT_ERASE), await saga_of(at, ref)
+        found = await at.store.read(lambda conn: erasable_of(conn, saga))
+        _confirm(found.root_id, yes=yes, as_json=as_json)
+        async with who.attempt(found.root_id, reason=reason) as by, operating():
+            done = await erase_command(at, found, operator=by, reason=reason)
+        data, rest = _finish_erasure(at, done)
+        data |= {"arguments_erased": found.has_arguments, "related_commands": list(found.related)}
+        what = "arguments, title, results and messages" if found.has_arguments else "outputs and messages"
+        caveats = (line(each, "yellow") for each in found.caveats())
+        Output(as_json).show(data, line(f"Erased the {what} of {found.root_id}.{rest}"), *caveats)
+
+    with_installation(home, of_command if re.fullmatch(r"cmd_[0-9a-z]{26}", ref) else of_artifact)
+
+
+def _finish_erasure(at: Installation, done: Erasure) -> tuple[dict[str, object], str]:
+    """Empty the write-ahead log. Return the report's data, and sentences about the copies that remain."""
+    from execution.store.diagnostics import empty_log
+
+    emptied, absent = not at.config.uses_postgresql and empty_log(at.config.database), ", ".join(done.absent)
+    data = {"erased": True, "commands": list(done.commands), "log_emptied": emptied}
+    rest = "" if emptied else " A copy remains in the write-ahead log until another process stops reading the database."
+    if at.config.uses_postgresql:
+        rest = " PostgreSQL keeps a copy until it reuses the disk space and the write-ahead log."
+    rest += f" These missing archives may contain a copy. Restore them and erase again: {absent}." if absent else ""
+    return {**data, "absent_archives": list(done.absent)}, rest
 
 
 def _confirm(digest: str, *, yes: bool, as_json: bool) -> None:
@@ -192,10 +211,7 @@ def _confirm(digest: str, *, yes: bool, as_json: bool) -> None:
             "Add --yes to confirm.",
             Exit.USAGE,
         )
-    if (
-        typer.prompt(f"Erasing {digest} cannot be undone. Type the first eight characters of this hash to confirm")
-        != digest[:8]
-    ):
+    if typer.prompt(f"Erasing {digest} cannot be undone. Type its first eight characters to confirm") != digest[:8]:
         raise CommandFailed("not_confirmed", "Nothing was erased: the erasure was not confirmed.")
 
 

@@ -2,9 +2,10 @@
 
 import pytest
 
-from execution.core import compensation, nested
+from execution.core import compensation, decide, nested
 from execution.core.quiescence import Bounds
 from execution.simulation.bench import Bench
+from execution.simulation.intents._jobs import JobWorld
 from execution.simulation.intents.nested import NestedWorld
 from execution.simulation.intents.orders import OrderWorld
 from execution.simulation.intents.schedule import IntentSchedule
@@ -40,7 +41,12 @@ def restocks_on_every_cancellation(patch):
     patch.setattr(MemoryShop, "cancel", again)
 
 
+def blames_a_retry_for_an_earlier_failure(patch):
+    patch.setattr(decide, "_is_own_failure", lambda at: at.unproven > 0 or at.landed is not None)
+
+
 INTENT_MUTANTS = [
+    (blames_a_retry_for_an_earlier_failure, JobWorld, Law.CONSISTENT),
     (leaves_a_failed_child_uncompensated, NestedWorld, Law.CONSISTENT),
     (continues_without_asking, NestedWorld, Law.CONSISTENT),
     (always_fails_the_parent, NestedWorld, Law.CONSISTENT),
@@ -49,7 +55,7 @@ INTENT_MUTANTS = [
 ]
 
 
-@pytest.mark.parametrize("world", ["orders", "nested", "provisioning"])
+@pytest.mark.parametrize("world", ["orders", "nested", "provisioning", "jobs"])
 def test_every_schedule_ends_consistent(world):
     report = examine_all(8, world=world, intents=WORLDS)
     assert report.failed == []

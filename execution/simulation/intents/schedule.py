@@ -20,6 +20,7 @@ from execution.api.calls import AnyContext
 from execution.api.clients import Clients
 from execution.api.compiler import compile_intent
 from execution.catalog import Catalog, Place
+from execution.core._attachments import plan_of
 from execution.core.command import Review, Saga
 from execution.core.states import ApprovalState, Kind, Phase, ReviewKind, Verdict
 from execution.core.unit_of_work import Unit
@@ -211,7 +212,9 @@ class IntentSchedule:
         finding = review.kind in (ReviewKind.DUPLICATE, ReviewKind.DRIFT)
         self._expect(Law.CONSISTENT, not finding, f"{row.command_type} has the finding {review.cause}")
         if review.kind is ReviewKind.OUTCOME_UNKNOWN:
-            landed = (row.root_id, row.command_type.lower()) in self._network.landed
+            step = row.command_type.lower()
+            found = self._world.has_effect(plan_of(saga)["arguments"], step)
+            landed = (row.root_id, step) in self._network.landed if found is None else found
             return Verdict.PRESENT if landed else Verdict.ABSENT
         rollback = row.kind is Kind.COMPENSATION or review.kind is ReviewKind.COMPENSATION_FAILED
         may_abandon = saga.root.phase is Phase.PRE_PIVOT and not rollback and Verdict.ABANDON in review.verdicts

@@ -38,6 +38,10 @@ class IntentWorld(ABC):
     def __init__(self, rng: Random) -> None:
         """Set `intent`, `proposals` and, if the intent has any, `settings`."""
 
+    def has_effect(self, arguments: Mapping[str, Any], step: str) -> bool | None:
+        """Return what an operator finds for a step. None means that every accepted request has taken effect."""
+        return None
+
     @abstractmethod
     def check(self, endings: Sequence[Ending]) -> Iterator[str]:
         """Describe each way in which the fake systems' data contradicts the endings."""

@@ -1,0 +1,66 @@
+"""Erases everything that is attached to one command: its arguments, title, results and the systems' messages."""
+
+from __future__ import annotations
+
+from dataclasses import dataclass
+
+from execution.admin.operations import OperationRefused
+from execution.core._attachments import sealed_digest
+from execution.core.command import Saga
+from execution.store import _attachments, artifacts, registry
+from execution.store.connection import Connection
+from server.exits import CommandFailed
+from server.installation import Installation
+from server.jobs.archive import Erasure, erase_everywhere
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class Erasable:
+    """A command's documents. `related` lists the commands with the same key that still hold their arguments."""
+
+    root_id: str
+    digests: tuple[str, ...]
+    has_arguments: bool
+    related: tuple[str, ...]
+
+    def caveats(self) -> list[str]:
+        """Describe what the erasure leaves behind."""
+        found = [] if self.has_arguments else ["Its arguments and result fields remain: it was not stored as erasable."]
+        if self.related:
+            found.append(f"These commands have the same key and were not erased: {', '.join(self.related)}.")
+        return found
+
+
+def erasable_of(conn: Connection, saga: Saga) -> Erasable:
+    """Return what can be erased. Raises CommandFailed if there is nothing, or if Remit still needs it."""
+    root = saga.root
+    digests = _attachments.digests(conn, root.command_id)
+    if not digests:
+        fix = (
+            "Set erasable = true in the intent for its future commands. For an article, erase its artifact:// "
+            "references instead."
+        )
+        raise CommandFailed("not_erasable", f"{root.command_id} was not stored as erasable.", fix)
+    if not root.is_terminal or root.human_review_required or root.next_check_at_ms is not None:
+        what = f"{root.command_id} is unfinished, in review, or still being checked for late effects."
+        raise CommandFailed("artifact_in_use", what, "Wait for it to finish, rule on its reviews, or cancel it.")
+    others = registry.workflow_roots(conn, root.tenant, root.workflow_id)
+    kept = {each.command_id for each in others if not artifacts.erased_at_ms(conn, sealed_digest(each.params) or "")}
+    return Erasable(
+        root_id=root.command_id,
+        digests=tuple(digests),
+        has_arguments=sealed_digest(root.params) is not None,
+        related=tuple(sorted(kept - {root.command_id})),
+    )
+
+
+async def erase_command(at: Installation, found: Erasable, *, operator: str, reason: str) -> Erasure:
+    """Erase the documents from the journal and the archives. Running it again finishes an interrupted erasure."""
+    absent: set[str] = set()
+    for sha256 in found.digests:
+        try:
+            absent.update((await erase_everywhere(at, sha256, operator=operator, reason=reason)).absent)
+        except OperationRefused as error:
+            if error.code != "artifact_erased":
+                raise
+    return Erasure(commands=(found.root_id,), absent=tuple(sorted(absent)))
