@@ -12,6 +12,7 @@ from pydantic import BaseModel, Field, create_model
 from pydantic.fields import FieldInfo
 
 from capabilities.identifiers import is_segment
+from execution.api._titles import default_title
 from execution.api.model import REVISION, Intent, Saga, Step, secret_fields
 from execution.api.user_code import UserCodeError, guarded
 from execution.catalog import Place, Plan, Previous
@@ -135,7 +136,7 @@ def plan(intent: Intent, places: Mapping[str, Place], proposed: Proposal, sha256
             "object_id": proposed.object_id,
             "key_label": _key_label(intent, args),
             "version": proposed.version,
-            "title": str(intent.title(args)) if intent.title else intent.summary.strip().splitlines()[0],
+            "title": str(intent.title(args)) if intent.title else default_title(intent.summary, proposed.arguments),
             "arguments": _dump(args, set(intent.arguments.model_fields)),
             "steps": steps,
             **({nested.PLAN_KEY: sagas} if sagas else {}),

@@ -6,7 +6,7 @@ import logging
 import sys
 import tomllib
 from collections.abc import Sequence
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from pathlib import Path
 from typing import TYPE_CHECKING, Annotated, Any, Final
 
@@ -40,14 +40,22 @@ class _Server:
     env: Sequence[str]
     bearer_env: str | None
     header_env: Sequence[str]
+    openapi: str | None = None
+    operations: Sequence[str] = ()
+    basic_env: str | None = None
 
 
 def wrap(
     name: Annotated[str, typer.Argument(help="Name of the server. Agents get propose_NAME_* and query_NAME_*.")],
     command: Annotated[Words, typer.Argument(help="After --, the command that starts a stdio MCP server.")] = None,
-    url: Annotated[str | None, typer.Option(help="URL of a hosted MCP server.")] = None,
+    url: Annotated[str | None, typer.Option(help="URL of a hosted MCP server, or with --openapi of the API.")] = None,
+    openapi: Annotated[str | None, typer.Option(metavar="FILE_OR_URL", help="Description of an HTTP API.")] = None,
+    operation: Annotated[
+        Words, typer.Option(metavar="PATTERN", help="Operation ID, 'METHOD /path' or tag:NAME to wrap. Repeatable.")
+    ] = None,
     env: Annotated[Words, typer.Option(metavar="VAR", help="Variable that the command needs. Repeatable.")] = None,
     bearer_env: Annotated[str | None, typer.Option(metavar="VAR", help="Variable with a bearer token.")] = None,
+    basic_env: Annotated[str | None, typer.Option(metavar="VAR", help="Variable with an API's USER:PASSWORD.")] = None,
     header_env: Annotated[Words, typer.Option(metavar="HEADER=VAR", help="Secret header. Repeatable.")] = None,
     read: Annotated[Words, typer.Option(metavar="TOOL", help="Run this tool without approval. Repeatable.")] = None,
     ask: Annotated[Words, typer.Option(metavar="TOOL", help="Ask for approval of this tool. Repeatable.")] = None,
@@ -59,7 +67,7 @@ def wrap(
     home: HomeOption = None,
     as_json: JsonOption = False,
 ) -> None:
-    """Put an MCP server behind Remit: reads pass, writes need approval.
+    """Put an MCP server or API behind Remit: reads pass, writes need approval.
 
     This lists the server's tools, writes one editable file, and creates a home if there is none. TOOL can be a pattern
     such as 'delete_*'. Run it again with only the name to review new and changed tools, which stay off until then.
@@ -69,6 +77,7 @@ def wrap(
 
     check_name(name)
     server = _Server(command=command or (), url=url, env=env or (), bearer_env=bearer_env, header_env=header_env or ())
+    server = replace(server, openapi=openapi, operations=operation or (), basic_env=basic_env)
     if not trust_folder:
         check_home_is_private(find_home(home), server.command)
     _wrap(name, server, {"read": read or [], "ask": ask or [], "off": off or []}, yes, home, Output(as_json))
@@ -124,6 +133,10 @@ def _source(name: str, server: _Server, config: Config | None, tables: dict[str,
     from server.wrapping import _mcp_source
 
     network = config.network() if config else DIRECT
+    if server.openapi:
+        return _api_source(name, server, config, tables)
+    if server.operations or server.basic_env:
+        raise usage("--operation and --basic-env apply to an HTTP API.", "Add --openapi FILE_OR_URL.")
     if server.command and server.url:
         raise usage("A command and --url exclude each other.", "Use one of them.")
     if (server.env and not server.command) or ((server.bearer_env or server.header_env) and not server.url):
@@ -134,8 +147,30 @@ def _source(name: str, server: _Server, config: Config | None, tables: dict[str,
     if server.url:
         return _mcp_source.from_url(server.url, server.bearer_env, server.header_env, network)
     if config is None or name not in config.settings.intent or not tables:
-        raise usage(f'"{name}" is not wrapped yet.', "Add -- COMMAND... or --url URL.")
+        raise usage(f'"{name}" is not wrapped yet.', "Add -- COMMAND..., --url URL or --openapi FILE_OR_URL.")
     return _mcp_source.from_file(config, name) if any("tool" in each for each in tables.values()) else None
+
+
+def _api_source(name: str, server: _Server, config: Config | None, tables: dict[str, Any]) -> Source:
+    from adapters.transport.network import DIRECT
+    from server.authoring.workspace import usage
+    from server.wrapping._openapi.source import ApiOptions, from_description
+
+    if server.command or server.env or any("tool" in each for each in tables.values()):
+        raise usage("An API and an MCP server cannot share a name.", "Wrap them separately, without --env for the API.")
+    section = config.settings.intent.get(name) if config and tables else None
+    upstream = [each["upstream"] for each in tables.values() if isinstance(each.get("upstream"), dict)]
+    options = ApiOptions(
+        location=server.openapi or "",
+        patterns=server.operations,
+        url=server.url,
+        bearer_env=server.bearer_env,
+        basic_env=server.basic_env,
+        header_env=server.header_env,
+        known_url=getattr(next(iter(section.places().values())), "url", None) if section else None,
+        known_tools=[str(each.get("name")) for each in upstream],
+    )
+    return from_description(options, config.network() if config else DIRECT)
 
 
 def _confirm(found: Sequence[Choice]) -> None:

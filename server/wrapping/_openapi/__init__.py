@@ -1,0 +1,1 @@
+"""Turns an OpenAPI 3 or Swagger 2 description into tools for `remit wrap`."""

@@ -1,0 +1,134 @@
+"""Converts the schema dialects of Swagger 2, OpenAPI 3.0 and OpenAPI 3.1 to self-contained JSON Schema 2020-12.
+
+Published descriptions often have small mistakes. A keyword with an invalid value is dropped, which leaves that check to
+the API. `oneOf` becomes `anyOf`, because many descriptions have alternatives that overlap.
+"""
+
+from __future__ import annotations
+
+import re
+from typing import Any, Final
+
+from server.wrapping._openapi.document import Document
+
+INLINED_MAX: Final = 50
+DESCRIPTION_CHARS_MAX: Final = 500
+_TYPES: Final = ("string", "integer", "number", "boolean", "array", "object", "null")
+_KEYWORDS: Final[dict[str, tuple[type, ...]]] = {
+    **dict.fromkeys(("description", "format", "pattern"), (str,)),
+    **dict.fromkeys(("minLength", "maxLength", "minItems", "maxItems", "minProperties", "maxProperties"), (int,)),
+    **dict.fromkeys(("minimum", "maximum", "exclusiveMinimum", "exclusiveMaximum"), (int, float)),
+    **dict.fromkeys(("const", "default"), (str, int, float, bool)),
+    "enum": (list,),
+}
+
+
+class _TooManyReferences(Exception):
+    """The schema is recursive, or would grow too much if its references were replaced."""
+
+
+def json_schema(document: Document, schema: dict[str, Any]) -> dict[str, Any]:
+    """Convert a request's schema. References are inlined if possible, because some clients cannot follow them."""
+    try:
+        return _Converter(document, inline=True).convert(schema)
+    except _TooManyReferences:
+        converter, definitions = _Converter(document, inline=False), {}
+    converted = converter.convert(schema)
+    while converter.waiting:
+        reference = converter.waiting.pop()
+        definitions[converter.names[reference]] = converter.convert(document.resolve({"$ref": reference}))
+    return {**converted, "$defs": definitions}
+
+
+def fields_of(document: Document, schema: Any) -> tuple[dict[str, Any], list[str]]:
+    """Return an object's unconverted properties and the required names, including those of its combined schemas."""
+    properties: dict[str, Any] = {}
+    required: list[str] = []
+    waiting, seen = [(schema, True)], set()
+    while waiting:
+        node, always = waiting.pop(0)
+        if not (node := document.resolve(node)) or id(node) in seen:
+            continue
+        seen.add(id(node))
+        for name, member in (node.get("properties") or {}).items():
+            properties[name] = member if always or name not in properties else {"anyOf": [properties[name], member]}
+        required += _required(node) if always else []
+        for keyword in ("allOf", "anyOf", "oneOf"):
+            waiting += [(each, always and keyword == "allOf") for each in node.get(keyword) or ()]
+    return properties, [name for name in required if name in properties]
+
+
+def _required(schema: dict[str, Any]) -> list[str]:
+    return list(dict.fromkeys(map(str, schema["required"]))) if isinstance(schema.get("required"), list) else []
+
+
+class _Converter:
+    def __init__(self, document: Document, *, inline: bool) -> None:
+        self._document, self._inline, self._inlined = document, inline, 0
+        self.names: dict[str, str] = {}
+        self.waiting: list[str] = []
+
+    def convert(self, schema: Any) -> dict[str, Any]:
+        if not isinstance(schema, dict):
+            return {}
+        own = _constraints(schema)
+        if isinstance(schema.get("$ref"), str):
+            own = self._referenced(schema["$ref"]) | own
+        else:
+            own |= self._members(schema)
+        return _nullable(own) if True in (schema.get("nullable"), schema.get("x-nullable")) else own
+
+    def _referenced(self, reference: str) -> dict[str, Any]:
+        if self._inline:
+            self._inlined += 1
+            if self._inlined > INLINED_MAX:
+                raise _TooManyReferences
+            return self.convert(self._document.target(reference))
+        if reference not in self.names:
+            name = re.sub(r"[^A-Za-z0-9_.]", "_", reference.rpartition("/")[2])
+            self.names[reference] = f"{name}-{len(self.names)}" if name in self.names.values() else name
+            self.waiting.append(reference)
+        return {"$ref": f"#/$defs/{self.names[reference]}"}
+
+    def _members(self, schema: dict[str, Any]) -> dict[str, Any]:
+        own: dict[str, Any] = {}
+        known = fields_of(self._document, schema)[0]
+        read_only = {name for name, each in known.items() if self._is_read_only(each)}
+        if properties := schema.get("properties"):
+            own["properties"] = {name: self.convert(each) for name, each in properties.items() if name not in read_only}
+        if required := [name for name in _required(schema) if name not in read_only]:
+            own["required"] = required
+        if "items" in schema or schema.get("type") == "array":
+            own["items"] = {} if "prefixItems" in schema else self.convert(schema.get("items"))
+        if (others := schema.get("additionalProperties")) is not None and "patternProperties" not in schema:
+            own["additionalProperties"] = others if isinstance(others, bool) else self.convert(others)
+        for keyword, converted in (("allOf", "allOf"), ("anyOf", "anyOf"), ("oneOf", "anyOf")):
+            if schema.get(keyword):
+                own[converted] = [self.convert(each) for each in schema[keyword]]
+        return own
+
+    def _is_read_only(self, schema: Any) -> bool:
+        return (
+            isinstance(schema, dict) and schema.get("readOnly", self._document.resolve(schema).get("readOnly")) is True
+        )
+
+
+def _constraints(schema: dict[str, Any]) -> dict[str, Any]:
+    named = schema.get("type")
+    types = [each for each in _TYPES if each in (named if isinstance(named, list) else [named])]
+    own: dict[str, Any] = {"type": types if types[1:] else types[0]} if types else {}
+    own |= {name: schema[name] for name, kinds in _KEYWORDS.items() if type(schema.get(name)) in kinds}
+    for exclusive, inclusive in (("exclusiveMinimum", "minimum"), ("exclusiveMaximum", "maximum")):
+        if schema.get(exclusive) is True and inclusive in own:
+            own[exclusive] = own.pop(inclusive)
+    if "description" in own:
+        own["description"] = own["description"].strip()[:DESCRIPTION_CHARS_MAX]
+    if own.get("enum") == [] or types == ["array"]:  # an array's enum is usually meant for its items
+        own.pop("enum", None)
+    return own
+
+
+def _nullable(schema: dict[str, Any]) -> dict[str, Any]:
+    if isinstance(schema.get("type"), str) and not schema.keys() & {"enum", "const", "allOf", "anyOf", "$ref"}:
+        return {**schema, "type": list(dict.fromkeys([schema["type"], "null"]))}
+    return {"anyOf": [schema, {"type": "null"}]}

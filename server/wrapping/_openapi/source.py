@@ -1,0 +1,171 @@
+"""Chooses the operations of a description, and works out the API's URL and credentials."""
+
+from __future__ import annotations
+
+import base64
+from collections import Counter
+from collections.abc import Collection, Sequence
+from dataclasses import dataclass, replace
+from typing import Any, Final
+from urllib.parse import urljoin
+
+from adapters.transport.network import Network
+from server.authoring.workspace import check_address, usage
+from server.intents.declared.schema import suggest
+from server.wrapping._openapi.document import Document, Unsupported, invalid, load, origin_of
+from server.wrapping._openapi.operations import PLACEHOLDER, Operation, operations_of
+from server.wrapping._openapi.tools import tool_of
+from server.wrapping._source import Source, SourceTool, http_source, variable
+
+UNCHOSEN_MAX: Final = 100
+"""A description with more operations needs `--operation`, because models handle only so many tools."""
+LISTED_MAX: Final = 30
+_REJECTED: Final = (
+    "contains(`[409, 412, 423]`, status) || "
+    """(status == `403` && !headers."retry-after" && headers."x-ratelimit-remaining" != '0')"""
+)
+"""These refusals go back to the agent. By default they would open a review or be retried for a day."""
+_MALFORMED: Final = (AttributeError, LookupError, TypeError, ValueError, RecursionError)
+"""What reading raises if a part of the description has the wrong type."""
+
+
+@dataclass(frozen=True, kw_only=True)
+class ApiOptions:
+    """The command line's options. `known_url` and `known_tools` come from an earlier run for the same name."""
+
+    location: str
+    patterns: Sequence[str] = ()
+    url: str | None = None
+    bearer_env: str | None = None
+    basic_env: str | None = None
+    header_env: Sequence[str] = ()
+    known_url: str | None = None
+    known_tools: Collection[str] = ()
+
+    @property
+    def has_credentials(self) -> bool:
+        return bool(self.bearer_env or self.basic_env or self.header_env)
+
+
+def from_description(options: ApiOptions, network: Network) -> Source:
+    """Return the system and its tools. Calls none of them. Raises CommandFailed."""
+    url = options.url or options.known_url
+    if options.url:
+        check_address("--url", options.url)
+    if origin := origin_of(options.location):
+        check_address("--openapi", origin)
+    headers = _connection(url or origin, options)[1] if origin else {}
+    document = load(options.location, network, headers, origin_of(url or origin))
+    try:
+        return _source(document, options)
+    except Unsupported as error:
+        raise invalid(f"cannot be used: {error}", "Nothing was written.") from None
+    except _MALFORMED:
+        raise invalid("has malformed paths, tags, servers or security schemes", "Check it with a validator.") from None
+
+
+def _source(document: Document, options: ApiOptions) -> Source:
+    operations, schemes = _chosen(document, options), _security_schemes(document)
+    url = (options.url or options.known_url or _base_url(document, options)).rstrip("/")
+    credentials = {(each["in"], each["name"].lower()) for each in schemes if each.get("type") == "apiKey"}
+    credentials |= {("header", each.partition("=")[0].lower()) for each in options.header_env}
+    tools, notes = list[SourceTool](), []
+    for name, operation in operations.items():
+        try:
+            _check_server(operation, url)
+            tools.append(replace(tool_of(operation, credentials), name=name))
+        except Unsupported as error:
+            notes.append(f"Skipped {operation.line}: {error}.")
+        except _MALFORMED:
+            notes.append(f"Skipped {operation.line}: its parameters or body are malformed.")
+    if not tools:
+        raise invalid("has no operation that can be wrapped", " ".join(notes[:3]) or 'Check its "paths".')
+    notes += [f"{name} is not in this description." for name in options.known_tools if name not in operations]
+    notes.append(f"Requests go to {url}.")
+    if options.known_url and not options.has_credentials:  # keep the login that the file has
+        return Source(system={}, settings={"url": url} if options.url else {}, tools=tools, notes=notes)
+    if schemes and not options.has_credentials:
+        ways = " or ".join(dict.fromkeys(filter(None, map(_option_for, schemes))))
+        advice = f"Run this again with {ways}." if ways else "Remit can send credentials only in headers."
+        notes.append(f"The API describes a login, but none was given. {advice}")
+    source = _connection(url, options)[0]
+    return replace(source, system={**source.system, "rejected": _REJECTED}, tools=tools, notes=notes)
+
+
+def _chosen(document: Document, options: ApiOptions) -> dict[str, Operation]:
+    """Return the operations by name. Those that share an ID get their method and path added."""
+    if not (listed := operations_of(document)):
+        return {}
+    counts = Counter(each.name for each in listed)
+    named = {each.name if counts[each.name] == 1 else f"{each.name} {each.line}": each for each in listed}
+    patterns = [each.strip() for option in options.patterns for each in option.split(",")]
+    tags = Counter(tag for each in listed for tag in each.tags)
+    examples = [f"{tag} ({count})" for tag, count in tags.most_common(LISTED_MAX)] or list(named)[:LISTED_MAX]
+    fix = f"Pass --operation with an ID, a pattern such as 'GET /users/*', or one of: {', '.join(examples)}."
+    for pattern in (pattern for pattern in patterns if not any(each.matches(pattern) for each in listed)):
+        close = suggest(pattern.lower(), [*named, *tags])
+        raise usage(f'--operation "{pattern}" matches no operation.', close if close.endswith("?") else fix)
+    if patterns or options.known_tools:
+        wanted = {*options.known_tools, *(name for name, each in named.items() if any(map(each.matches, patterns)))}
+        return {name: each for name, each in named.items() if name in wanted}
+    if len(named) > UNCHOSEN_MAX:
+        raise usage(f"The API has {len(named)} operations. With more than {UNCHOSEN_MAX}, choose some.", fix)
+    return named
+
+
+def _connection(url: str, options: ApiOptions) -> tuple[Source, dict[str, str]]:
+    source, headers = http_source(url, options.bearer_env, options.header_env)
+    if not options.basic_env:
+        return source, headers
+    user, colon, password = (login := variable(options.basic_env)).partition(":")
+    if not colon or options.bearer_env:
+        raise usage("Invalid use of --basic-env.", "Set the variable to USER:PASSWORD, and leave out --bearer-env.")
+    basic = {"user": "${settings.user}", "password": "${secrets.login}"} if password else {"user": "${secrets.login}"}
+    source = Source(
+        system={**source.system, "basic": basic},
+        settings={**source.settings, **({"user": user} if password else {})},
+        secrets={**source.secrets, "login": password or user},  # some APIs take their key as the user name
+    )
+    return source, {**headers, "Authorization": f"Basic {base64.b64encode(login.encode()).decode()}"}
+
+
+def _base_url(document: Document, options: ApiOptions) -> str:
+    """A downloaded description must not decide on its own that credentials go to another host."""
+    data, origin = document.data, origin_of(options.location)
+    stated = _server_url(data)
+    if document.is_swagger:
+        scheme = "https" if "https" in (data.get("schemes") or ["https"]) else "http"
+        other_host = data.get("host") and not origin.endswith(f"//{data['host']}")
+        stated = (f"{scheme}://{data['host']}" if other_host else "") + (data.get("basePath") or "/")
+    url = urljoin(options.location, stated) if origin else stated
+    if not origin_of(url) or "{" in url:
+        example = url if origin_of(url) else f"https://HOST{url.rstrip('/')}"
+        raise usage("The description does not say where the API runs.", f"Add its base URL, as in --url {example}.")
+    check_address(f"The description's URL {url} (which --url replaces)", url)
+    if options.has_credentials and origin and origin_of(url) != origin:
+        raise usage("The description names another host for the API.", f"To send credentials there, add --url {url}.")
+    return url
+
+
+def _server_url(owner: dict[str, Any]) -> str:
+    server = (owner.get("servers") or [{}])[0]
+    values = server.get("variables") or {}
+    return PLACEHOLDER.sub(lambda it: str(values.get(it[1], {}).get("default", it[0])), server.get("url") or "/")
+
+
+def _check_server(operation: Operation, url: str) -> None:
+    owner = next((each for each in (operation.data, operation.item) if each.get("servers")), None)
+    if owner and (own := _server_url(owner).rstrip("/")) not in (url, _server_url(operation.document.data).rstrip("/")):
+        raise Unsupported(f"it has its own server. Wrap it under another name with --url {own}")
+
+
+def _security_schemes(document: Document) -> list[dict[str, Any]]:
+    data = document.data
+    found = data.get("securityDefinitions") or (data.get("components") or {}).get("securitySchemes") or {}
+    return [document.resolve(each) for each in found.values()]
+
+
+def _option_for(scheme: dict[str, Any]) -> str:
+    if scheme.get("type") == "apiKey":
+        return f"--header-env {scheme['name']}=VAR" if scheme["in"] == "header" else ""
+    return "--basic-env VAR" if "basic" in (scheme.get("type"), scheme.get("scheme")) else "--bearer-env VAR"
