@@ -30,8 +30,8 @@ _CAUSES: Final = {
     "http_404": "No API was found at the configured URL (HTTP 404). Check url in remit.toml.",
     **dict.fromkeys(
         ("not_authorised", "not_authenticated"),
-        "The credentials were refused. They may be wrong or revoked, or a web server may be removing the "
-        "Authorization header. `remit doctor` tests those of built-in systems.",
+        "The credentials were refused. They may be wrong or revoked, or lack a permission, or a web server may be "
+        "removing the Authorization header. `remit doctor` tests those of built-in systems.",
     ),
     "request_too_large": "The request exceeds the web server's upload limit (HTTP 413). Use a smaller file, or raise "
     "client_max_body_size (nginx) or LimitRequestBody (Apache).",

@@ -15,6 +15,7 @@ from execution.text.timestamps import spelt
 
 TELL_USER_AFTER_S: Final = 300.0
 _AUTOMATIC: Final = "Remit retries automatically."
+_SIGN_IN_NEEDED: Final = "sign_in_not_configured"
 _SLOW_JOURNAL: Final = "journal_slow"
 
 
@@ -74,6 +75,8 @@ def condition(code: str | None) -> str:
         return "too slow"
     if code == IN_PROGRESS:
         return "still processing the first request"
+    if code == _SIGN_IN_NEEDED:
+        return "asking for a new sign-in"
     if code in CREDENTIALS_REJECTED:
         return "rejecting Remit's credentials"
     if code and is_misconfigured(code):
@@ -85,6 +88,10 @@ def advice(code: str | None) -> str:
     """Return what, if anything, an operator has to do."""
     if code == _SLOW_JOURNAL:
         return f"{_AUTOMATIC} If this continues, an operator should check the load on Remit's database and workers."
+    if code == _SIGN_IN_NEEDED:
+        return "Remit continues once an operator runs `remit sign-in` for that server."
+    if code == "not_authorised":
+        return "Remit continues once an operator grants the missing permission or corrects the secret file."
     if code in CREDENTIALS_REJECTED:
         return "Remit continues once an operator corrects the secret file."
     if code and is_misconfigured(code):

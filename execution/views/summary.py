@@ -10,7 +10,7 @@ from execution.admission.history import Standing
 from execution.core import nested
 from execution.core.apply import REBASED, is_refusal_unconfirmed, landed_receipt
 from execution.core.command import Command, Saga
-from execution.core.definition import SagaDefinition
+from execution.core.definition import CheckGate, SagaDefinition
 from execution.core.stale_gates import is_overtaken
 from execution.core.states import IN_DOUBT, ApprovalState, Blocker, EffectClass, Kind, ReviewKind, State
 from execution.ports import Ports
@@ -66,6 +66,7 @@ def fold(saga: Saga, definition: SagaDefinition[Ports] | None, standing: Standin
     unfinished = [row for row in forward if not row.is_terminal and row.state is not State.NEEDS_REVIEW]
     proven = pivot is not None and pivot.state is State.SUCCESS and pivot.verified_at_ms is not None
     takes_down = definition is not None and definition.takes_down
+    checks = _preconditions(definition)
     return Folded(
         word=_word(saga),
         proven=proven,
@@ -73,7 +74,7 @@ def fold(saga: Saga, definition: SagaDefinition[Ports] | None, standing: Standin
         done=saga.root.is_terminal and not open_reviews and not saga.removing,
         unknown=_names(own, lambda row: row.state in IN_DOUBT and not row.is_pending),
         review=_names(own, lambda row: _in_review(saga, row)),
-        succeeded=_names(forward, lambda row: row.state is State.SUCCESS),
+        succeeded=_names(forward, lambda row: row.state is State.SUCCESS and row.command_type not in checks),
         remaining=() if saga.root.is_terminal else _names(unfinished, lambda row: True),
         given_up=_names(forward, lambda row: nested.blocks_pivot(saga, row) and not is_overtaken(saga.root, row)),
         overtaken=_names(forward, lambda row: is_overtaken(saga.root, row)),
@@ -81,6 +82,14 @@ def fold(saga: Saga, definition: SagaDefinition[Ports] | None, standing: Standin
         unproven=pivot is not None and _unproven(saga, pivot),
         ruled=(bool(open_reviews) or saga.removing) and all(review.verdict is not None for review in open_reviews),
     )
+
+
+def _preconditions(definition: SagaDefinition[Ports] | None) -> set[str]:
+    """Return the checks of a custom intent. They are named after their failure, as in REFUND_NOT_PAID."""
+    if definition is None:
+        return set()
+    prefix = f"{definition.name.partition('.')[0]}_"
+    return {part.name for part in definition.parts if isinstance(part, CheckGate) and part.name.startswith(prefix)}
 
 
 def shown_state(root: Command, row: Command) -> str:
