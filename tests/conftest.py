@@ -20,9 +20,10 @@ from tests.unit.execution.store.postgres import drop_database, fresh_database, m
 # Property tests use a fixed seed and no time limits. Pass --hypothesis-profile=default to try random examples.
 settings.register_profile("steady", derandomize=True, deadline=None, suppress_health_check=[HealthCheck.too_slow])
 settings.load_profile("steady")
-# A test must never reach the journal that the developer's shell points to.
-for variable in ("REMIT_DATABASE_URL", "REMIT_DATABASE_URL_FILE"):
+# A test must never reach the journal, home or clients that the developer's shell points to.
+for variable in ("REMIT_DATABASE_URL", "REMIT_DATABASE_URL_FILE", "WSL_DISTRO_NAME"):
     os.environ.pop(variable, None)
+os.environ["XDG_STATE_HOME"] = os.devnull
 ports.use_for_new_homes()
 result_schemas.validate_everywhere()
 SHARED_SERVICES = ("wordpress", "github_emulator")

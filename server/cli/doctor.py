@@ -39,13 +39,13 @@ def doctor(
 
     Exits with 1 if a problem is found.
     """
-    from server.configuration.loader import find_home
+    from server.configuration.loader import _existing_home
     from server.doctor import examine
     from server.observability.logs import start_logging
 
     start_logging("error")
     with progress("Running checks", hidden=as_json):
-        report = asyncio.run(examine(find_home(home), offline=offline))
+        report = asyncio.run(examine(_existing_home(home), offline=offline))
     Output(as_json).show(report.document(), *_rendered(report))
     raise typer.Exit(Exit.OK if report.ok else Exit.FAILED)
 

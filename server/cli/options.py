@@ -23,7 +23,7 @@ HomeOption = Annotated[
     Path | None,
     typer.Option(
         "--home",
-        help="Directory with the configuration, keys and database (default: REMIT_HOME, then ./remit-home).",
+        help="Directory with the configuration, keys and database (default: REMIT_HOME, ./remit-home, your only home).",
         readable=False,  # the configuration loader reports an unreadable directory
     ),
 ]

@@ -59,7 +59,7 @@ def init(
     from capabilities.identifiers import is_segment
     from server.admin.init_home import check_unused, create_home
     from server.cli.wordpress_setup import network_of, tested_account
-    from server.configuration.loader import database_from_environment, find_home
+    from server.configuration.loader import _remember_home, database_from_environment, find_home
     from server.machine import SystemClock, Ulids
 
     if not all(is_segment(name) for name in (tenant, operator or "x", site or "x")):
@@ -84,6 +84,7 @@ def init(
             wordpress=account,
             sandbox=intent is None,
         )
+    _remember_home(folder)
     if section:
         with (folder / "remit.toml").open("a", encoding="utf-8") as config:
             config.write(f"\n{section}")
@@ -93,11 +94,12 @@ def init(
 def create_bare_home(folder: Path) -> None:
     """Create a home without WordPress or the sandbox. Raises CommandFailed."""
     from server.admin.init_home import create_home
-    from server.configuration.loader import database_from_environment
+    from server.configuration.loader import _remember_home, database_from_environment
     from server.machine import SystemClock, Ulids
 
     with _creating(folder):
         create_home(folder, clock=SystemClock(), ids=Ulids(), database=database_from_environment(), sandbox=False)
+    _remember_home(folder)
 
 
 def _intent_section(file: Path | None, settings: list[str]) -> str:

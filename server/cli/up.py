@@ -85,6 +85,7 @@ def up(
     from server.admin.tokens import Wanted, issuer_of
     from server.cli._up_servers import Restarts
     from server.cli.renewal import Renewal
+    from server.configuration.loader import _remember_home
     from server.doctor.files import refuse_open
 
     if decision and new_decision:
@@ -95,6 +96,7 @@ def up(
     async def work(at: Installation) -> bool:
         refuse_open(at.config)
         issuer_of(at)
+        _remember_home(at.config.home)
         assert at.config.settings.issuer is not None, "issuer_of checks this"
         who, lifetime_s = acting(at, operator, Verb.TOKEN_ISSUE), ttl_s or at.config.settings.issuer.token_ttl_s
         renewal = Renewal(who=who, agent=name, ttl_s=lifetime_s, allow_rules=allow_rules, home=home)

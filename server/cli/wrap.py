@@ -15,7 +15,7 @@ import typer
 from execution.text.invisible_chars import visible
 from server.cli.options import HomeOption, JsonOption, with_home
 from server.cli.output import Output, line, table
-from server.configuration.loader import CONFIG_NAME, Config, find_home, load_config
+from server.configuration.loader import CONFIG_NAME, Config, _existing_home, load_config
 from server.exits import CommandFailed, Exit
 
 if TYPE_CHECKING:
@@ -79,7 +79,7 @@ def wrap(
     server = _Server(command=command or (), url=url, env=env or (), bearer_env=bearer_env, header_env=header_env or ())
     server = replace(server, openapi=openapi, operations=operation or (), basic_env=basic_env)
     if not trust_folder:
-        check_home_is_private(find_home(home), server.command)
+        check_home_is_private(_existing_home(home), server.command)
     _wrap(name, server, {"read": read or [], "ask": ask or [], "off": off or []}, yes, home, Output(as_json))
 
 
@@ -90,7 +90,7 @@ def _wrap(
     from server.wrapping import _choices, _install, _text
     from server.wrapping._source import Source
 
-    folder = find_home(home)
+    folder = _existing_home(home)
     config = load_config(home) if (folder / CONFIG_NAME).exists() else None
     before = _install.current_text(config, name)
     tables = tomllib.loads(before)["tools"] if before else {}

@@ -26,6 +26,7 @@ from capabilities.errors import KeyFileError
 from capabilities.file_cache import when_changed
 from capabilities.keyfile import read_secret
 from remit import _files, _import_path
+from server.configuration import _known_homes
 from server.configuration.connectors import with_connectors
 from server.configuration.listeners import Section
 from server.configuration.private_files import told
@@ -283,6 +284,29 @@ def find_home(option: Path | None) -> Path:
     return (option or Path(os.environ.get(HOME_VARIABLE) or HOME_DEFAULT)).absolute()
 
 
+def _existing_home(option: Path | None) -> Path:
+    """Like `find_home`, but without a ./remit-home, use the user's only home. Raises ConfigError if there are more."""
+    home = find_home(option)
+    if option or environment_variable(HOME_VARIABLE) or os.path.lexists(home):
+        return home
+    known = _known_homes.existing(_state_folder(), CONFIG_NAME)
+    if len(known) > 1:
+        fix = f"Choose one with --home DIR or {HOME_VARIABLE}: {', '.join(map(str, known))}."
+        raise ConfigError(str(home.parent), "this folder has no home, and you have several elsewhere", fix)
+    return known[0] if known else home
+
+
+def _remember_home(home: Path) -> None:
+    _known_homes.remember(_state_folder(), home)
+
+
+def _state_folder() -> Path:
+    try:
+        return folder_from_environment("XDG_STATE_HOME") or Path.home() / ".local/state"
+    except RuntimeError:  # the account has no home directory, as in some containers
+        return Path(os.devnull)
+
+
 def load_config(
     option: Path | None = None,
     *,
@@ -291,7 +315,7 @@ def load_config(
     http_port: int | None = None,
 ) -> Config:
     """Load the home's configuration and apply command-line overrides. Raises ConfigError."""
-    home = find_home(option)
+    home = _existing_home(option)
     settings, ignored_timings = _settings_of(home / CONFIG_NAME)
     instead = {name: value for name, value in (("host", http_host), ("port", http_port)) if value is not None}
     if instead:

@@ -1,0 +1,30 @@
+"""Remembers the homes that this user has created or started, so that the only one can be found from any folder."""
+
+from __future__ import annotations
+
+import hashlib
+import os
+from contextlib import suppress
+from pathlib import Path
+
+
+def remember(state_folder: Path, home: Path) -> None:
+    """Add a link to the home. A service account may have nowhere to write, and then has to name its home."""
+    links, target = state_folder / "remit/homes", home.resolve()
+    with suppress(OSError):
+        links.mkdir(mode=0o700, parents=True, exist_ok=True)
+        for link in links.iterdir():
+            if not os.path.exists(link):
+                link.unlink()
+        (links / hashlib.sha256(os.fsencode(target)).hexdigest()[:16]).symlink_to(target)
+
+
+def existing(state_folder: Path, config_name: str) -> list[Path]:
+    """Return the remembered homes that still exist. A path that another user has since recreated does not count."""
+    homes = set()
+    with suppress(OSError):
+        for link in (state_folder / "remit/homes").iterdir():
+            with suppress(OSError):
+                if (link / config_name).stat().st_uid == link.lstat().st_uid:
+                    homes.add(link.resolve())
+    return sorted(homes)
