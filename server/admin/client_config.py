@@ -89,8 +89,15 @@ def rendered(host: Host, entry: Mapping[str, Any]) -> str:
     return tomlkit.dumps(entry).rstrip() if host is Host.CODEX else json.dumps(entry, indent=2)
 
 
+def _windows_launcher(host: Host) -> tuple[str, ...]:
+    """Under WSL, desktop clients are Windows programs. Command-line clients run in Linux, like Remit."""
+    from server.admin._wsl import launcher
+
+    return launcher() if host in (Host.CLAUDE_DESKTOP, Host.CURSOR, Host.VSCODE) else ()
+
+
 def _started(host: Host, words: tuple[str, ...]) -> Mapping[str, Any]:
-    command, *arguments = words
+    command, *arguments = (*_windows_launcher(host), *words)
     entry = {"command": command, "args": arguments}
     if host is Host.VSCODE:
         return {"servers": {SERVER: {"type": "stdio", **entry}}}

@@ -22,7 +22,8 @@ from tomlkit.items import InlineTable
 
 from capabilities.keyfile import PRIVATE_MODE, create_private_file, replace_file
 from remit import _files
-from server.admin.client_config import SERVER, Host
+from server.admin._wsl import windows_folder
+from server.admin.client_config import SERVER, Host, _windows_launcher
 from server.configuration.loader import folder_from_environment
 from server.exits import CommandFailed, Exit
 
@@ -42,11 +43,18 @@ class Installed:
 
     file: Path
     backup: Path | None
+    created_folder: bool = False
 
     def summary(self) -> str:
         """Tell the user what happened and what to do next."""
         saved = f" (backup: {self.backup.name})" if self.backup else ""
-        return f"Remit is configured in {self.file}{saved}. Restart the client to load it."
+        warning = (
+            f" Warning: {self.file.parent} did not exist, so the client may not be installed or may read another "
+            "file. Name that file with --install-in."
+        )
+        return (
+            f"Remit is configured in {self.file}{saved}. Restart the client to load it.{warning * self.created_folder}"
+        )
 
 
 def file_of(host: Host) -> Path:
@@ -54,6 +62,11 @@ def file_of(host: Host) -> Path:
     home = Path.home()
     linux = folder_from_environment("XDG_CONFIG_HOME") or home / ".config"
     applications = home / "Library/Application Support" if sys.platform == "darwin" else linux
+    if _windows_launcher(host):
+        home, applications = windows_folder("USERPROFILE"), windows_folder("APPDATA")
+        if host is Host.CLAUDE_DESKTOP:  # Windows gives the MSIX package its own copy of that folder
+            packaged = home.glob("AppData/Local/Packages/Claude_*/LocalCache/Roaming/Claude")
+            applications = next((folder.parent for folder in packaged), applications)
     files = {
         Host.CLAUDE_DESKTOP: applications / "Claude/claude_desktop_config.json",
         Host.CLAUDE_CODE: (folder_from_environment("CLAUDE_CONFIG_DIR") or home) / ".claude.json",
@@ -85,13 +98,14 @@ def install(host: Host, configuration: Mapping[str, Any], file: Path) -> Install
         return Installed(file, None)
     if 0 < text.count("\r\n") == text.count("\n"):
         merged = re.sub(r"\r?\n", "\r\n", merged)
+    created_folder = not file.parent.exists()
     file.parent.mkdir(parents=True, exist_ok=True)
     names = (Path(f"{file}.before-remit{f'-{number}' * (number > 1)}") for number in count(1))
     backup = next(name for name in names if not name.exists()) if before else None
     if backup is not None:
         create_private_file(backup, before)
     replace_file(file, merged.encode(encoding), mode=stat.S_IMODE(file.stat().st_mode) if before else PRIVATE_MODE)
-    return Installed(file, backup)
+    return Installed(file, backup, created_folder)
 
 
 def _entry(document: object, section: str, new: Mapping[str, Any]) -> dict[str, Any] | None:
