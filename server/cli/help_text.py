@@ -11,7 +11,7 @@ from typing import TYPE_CHECKING, Final
 import typer
 from typer.core import TyperGroup
 
-from server.cli.index import SECTIONS
+from server.cli.index import _EVERYDAY, SECTIONS
 
 if TYPE_CHECKING:
     from server.cli._typer_internals import Command, Context, HelpFormatter
@@ -31,6 +31,9 @@ wrap tracker --url https://mcp.example.org/mcp --bearer-env TRACKER_TOKEN
 wrap files --off move_file --yes
 up --for claude-desktop --install
 up --new-decision --days 90
+service install
+service status
+service uninstall
 serve --http
 token issue --agent writer --site blog --uses 5 --open 5 --for claude-code
 token issue --agent anna --query-only --any --out anna.token
@@ -50,6 +53,7 @@ watch COMMAND --timeout 60s
 watch --all
 journal COMMAND
 acts --limit 20
+reads
 plan publish proposal.json --content article.md
 plan propose refund arguments.json
 plan withdraw COMMAND
@@ -130,6 +134,8 @@ simulate --seeds 100 --world all
 prove
 """.splitlines()
 
+_ALL_COMMANDS: Final = "all commands"
+"""The context object that selects the complete list."""
 _NEVER_CUT: Final = 1_000
 
 
@@ -148,7 +154,8 @@ class Verbs(TyperGroup):
 
     def format_commands(self, ctx: Context, formatter: HelpFormatter) -> None:
         """List the commands in sections by task."""
-        sections = WANTED if ctx.parent is None else {"Commands": tuple(self.commands)}
+        top_level = WANTED if ctx.obj == _ALL_COMMANDS else _EVERYDAY
+        sections = top_level if ctx.parent is None else {"Commands": tuple(self.commands)}
         for wanted, names in sections.items():
             with formatter.section(wanted):
                 said = [(name, self.commands[name].get_short_help_str(_NEVER_CUT)) for name in names]
@@ -166,7 +173,7 @@ def explained(app: typer.Typer) -> Command:
     for words, verb in each(root):
         shown = [f"  remit {line}" for line in EXAMPLES if f"{line} ".startswith(f"{words} ")]
         verb.epilog = "\n".join(("\b", "Example:" if len(shown) == 1 else "Examples:", *shown))
-    root.epilog = "Run `remit COMMAND --help` for options and examples."
+    root.epilog = "\b\n`remit COMMAND --help` shows options and examples.\n`remit help --all` lists every command."
     return root
 
 

@@ -16,8 +16,9 @@ SECTIONS: Final = {
     "Get started": {
         "demo": Entry("proofs", "Watch a command survive a worker crash."),
         "init": Entry("setup", "Create a Remit home for your WordPress site or the sandbox."),
-        "wrap": Entry("wrap", "Put an MCP server behind Remit: reads pass, writes need approval."),
+        "wrap": Entry("wrap", "Put an MCP server or an HTTP API behind Remit."),
         "up": Entry("up", "Run the gateway, worker, console and token renewal."),
+        "service": Entry("_service", "Start Remit automatically when you log in."),
         "serve": Entry("processes", "Run the MCP gateway and a worker."),
         "token": Entry("token", "Issue, inspect and revoke agent tokens."),
         "console": Entry("processes", "Run the web console for approvals and reviews."),
@@ -87,4 +88,10 @@ SECTIONS: Final = {
         "prove": Entry("proofs", "Model-check the protocol that prevents duplicate writes."),
     },
 }
+_EVERYDAY: Final = {
+    "Get started": ("demo", "init", "wrap", "up", "service", "login"),
+    "Approve and follow": ("ls", "approve", "reject", "status"),
+    "If something goes wrong": ("freeze", "doctor"),
+}
+"""What `remit --help` shows. `remit help --all` shows `SECTIONS`."""
 COMMANDS: Final = {name: entry for section in SECTIONS.values() for name, entry in section.items()}

@@ -15,7 +15,7 @@ import typer
 
 from server.cli._typer_internals import completion_init
 from server.cli.errors import as_failure, expected_errors
-from server.cli.help_text import Verbs, each, explained
+from server.cli.help_text import _ALL_COMMANDS, Verbs, each, explained
 from server.cli.index import COMMANDS
 from server.cli.options import with_home
 from server.cli.output import Output
@@ -63,7 +63,8 @@ def run(arguments: Sequence[str]) -> int:
 
             version()
             return Exit.OK
-        result = _parser(())(args=words, prog_name="remit", standalone_mode=False)
+        scope = _ALL_COMMANDS if sorted(words) in (["--all", "--help"], ["--all", "-h"]) else None
+        result = _parser(())(args=["--help"] if scope else words, obj=scope, prog_name="remit", standalone_mode=False)
     except typer.TyperException as error:
         return _misused(output, error)
     except BrokenPipeError:

@@ -19,12 +19,19 @@ def test_each_verb_stands_in_one_place_with_all_that_is_said_of_it(
     monkeypatch.setenv("COLUMNS", "80")
     listed = [name for names in WANTED.values() for name in names]
     assert sorted(listed) == sorted(words for words in VERBS if " " not in words)
-    assert run(["--help"]) == 0
+    assert run(["help", "--all"]) == 0
     lines = capsys.readouterr().out.splitlines()
     for name in listed:
         (said,) = [line for line in lines if line.startswith(f"  {name} ")]
         assert said.endswith("."), said
         assert said.split(None, 1)[1] == VERBS[name].get_short_help_str(1_000), "update server/cli/index.py"
+
+
+def test_the_default_help_lists_a_dozen_commands_and_points_to_the_rest(capsys):
+    assert run(["--help"]) == 0
+    shown = capsys.readouterr().out
+    assert sum(f"\n  {name}  " in shown for name in VERBS) == 12
+    assert "remit help --all" in shown
 
 
 @pytest.mark.behaviour("people.help")

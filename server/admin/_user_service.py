@@ -1,0 +1,146 @@
+"""Defines and controls the service that runs `remit up` at login: a systemd user unit or a launchd agent."""
+
+from __future__ import annotations
+
+import hashlib
+import os
+import plistlib
+import re
+import shlex
+import subprocess
+import sys
+from collections.abc import Sequence
+from contextlib import suppress
+from pathlib import Path
+from typing import Final
+
+from capabilities.keyfile import PUBLIC_MODE, replace_file
+from server.configuration.loader import folder_from_environment
+from server.exits import CommandFailed
+
+RESTART_DELAY_S: Final = 10
+_STOP_TIMEOUT_S: Final = 60
+
+
+class SystemdService:
+    """A unit of the user's systemd instance."""
+
+    def __init__(self, name: str) -> None:
+        self._unit = f"{name}.service"
+        self.file = (
+            (folder_from_environment("XDG_CONFIG_HOME") or Path.home() / ".config") / "systemd/user" / self._unit
+        )
+        self.logs = f"journalctl --user -u {self._unit}"
+
+    def definition(self, command: Sequence[str], path: str) -> bytes:
+        program, *arguments = map(_systemd_quoted, command)
+        lines = [
+            "[Unit]",
+            "Description=Remit",
+            "StartLimitIntervalSec=0",
+            "\n[Service]",
+            f"ExecStart={program} {' '.join(arguments).replace('$', '$$')}",
+            f"Environment={_systemd_quoted(f'PATH={path}')}",
+            "Restart=always",
+            f"RestartSec={RESTART_DELAY_S}",
+            "KillMode=mixed",
+            f"TimeoutStopSec={_STOP_TIMEOUT_S}",
+            "\n[Install]",
+            "WantedBy=default.target\n",
+        ]
+        return "\n".join(lines).encode()
+
+    def install(self, definition: bytes) -> None:
+        _run("systemctl", "--user", "show", "--property=Version")  # fails before anything is written
+        _write(self.file, definition)
+        _run("systemctl", "--user", "daemon-reload")
+        _run("systemctl", "--user", "enable", self._unit)
+        _run("systemctl", "--user", "restart", self._unit)
+
+    def uninstall(self) -> None:
+        _run("systemctl", "--user", "disable", "--now", self._unit)
+        self.file.unlink(missing_ok=True)
+        _run("systemctl", "--user", "daemon-reload")
+
+    def is_running(self) -> bool:
+        return _run("systemctl", "--user", "show", "--property=SubState", "--value", self._unit) == "running"
+
+
+class LaunchdService:
+    """An agent in the user's launchd session."""
+
+    def __init__(self, name: str) -> None:
+        self._label, self._domain = f"local.{name}", f"gui/{os.getuid()}"
+        self._log = Path.home() / f"Library/Logs/{name}.log"
+        self.file = Path.home() / f"Library/LaunchAgents/{self._label}.plist"
+        self.logs = shlex.join(("tail", "-f", str(self._log)))
+
+    def definition(self, command: Sequence[str], path: str) -> bytes:
+        return plistlib.dumps(
+            {
+                "Label": self._label,
+                "ProgramArguments": list(command),
+                "EnvironmentVariables": {"PATH": path},
+                "RunAtLoad": True,
+                "KeepAlive": True,
+                "ThrottleInterval": RESTART_DELAY_S,
+                "ExitTimeOut": _STOP_TIMEOUT_S,
+                "StandardOutPath": str(self._log),
+                "StandardErrorPath": str(self._log),
+            }
+        )
+
+    def install(self, definition: bytes) -> None:
+        _run("launchctl", "enable", f"{self._domain}/{self._label}")
+        self.uninstall()
+        _write(self.file, definition)
+        _run("launchctl", "bootstrap", self._domain, str(self.file))
+
+    def uninstall(self) -> None:
+        if self._description():
+            _run("launchctl", "bootout", self._domain, str(self.file))
+        self.file.unlink(missing_ok=True)
+
+    def is_running(self) -> bool:
+        return "state = running" in self._description()
+
+    def _description(self) -> str:
+        with suppress(CommandFailed):  # it is not loaded
+            return _run("launchctl", "print", f"{self._domain}/{self._label}")
+        return ""
+
+
+def service_for(home: Path) -> SystemdService | LaunchdService:
+    """Return the home's service on this operating system. Each home has its own."""
+    name = f"remit-{hashlib.sha256(os.fsencode(home.resolve())).hexdigest()[:8]}"
+    return LaunchdService(name) if _is_macos() else SystemdService(name)
+
+
+def _is_macos() -> bool:
+    return sys.platform == "darwin"
+
+
+def _systemd_quoted(word: str) -> str:
+    escaped = re.sub(r'[\x00-\x1f"\\]', lambda match: f"\\x{ord(match[0]):02x}", word)
+    return '"' + escaped.replace("%", "%%") + '"'
+
+
+def _write(file: Path, content: bytes) -> None:
+    file.parent.mkdir(parents=True, exist_ok=True)
+    replace_file(file, content, mode=PUBLIC_MODE)
+
+
+def _run(*command: str) -> str:
+    try:
+        return subprocess.check_output(  # noqa: S603 (fixed programs, and no shell)
+            command, stdin=subprocess.DEVNULL, stderr=subprocess.PIPE, text=True, timeout=2 * _STOP_TIMEOUT_S
+        ).strip()
+    except subprocess.CalledProcessError as error:
+        cause = error.stderr.strip() or f"exit status {error.returncode}"
+    except (OSError, subprocess.TimeoutExpired) as error:
+        cause = str(error)
+    fix = (
+        "Run this in your own login session, without sudo. WSL needs systemd=true under [boot] in /etc/wsl.conf. "
+        "Without systemd or launchd, start `remit up` with your own process manager."
+    )
+    raise CommandFailed("service_manager_failed", f"`{shlex.join(command)}` failed: {cause.rstrip('.')}.", fix)

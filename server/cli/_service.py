@@ -1,0 +1,111 @@
+"""`remit service`: starts Remit at login."""
+
+from __future__ import annotations
+
+import os
+from pathlib import Path
+from typing import TYPE_CHECKING, Annotated
+
+import typer
+
+from server.cli.decisions import AgentOption, NoReadsOption, agent_named
+from server.cli.help_text import group
+from server.cli.options import HomeOption, JsonOption, OperatorOption, acting, advice, with_installation
+from server.cli.output import Output, fields, line
+from server.cli.up import AGENT_DEFAULT
+from server.configuration.roles import Verb
+from server.exits import CommandFailed
+
+if TYPE_CHECKING:
+    from server.configuration.loader import Config
+    from server.installation import Installation
+
+services = group("Start Remit automatically when you log in.")
+
+
+def register(app: typer.Typer) -> None:
+    app.add_typer(services, name="service")
+
+
+@services.command("install")
+def install(
+    agent: AgentOption = AGENT_DEFAULT,
+    allow_rules: Annotated[bool, typer.Option("--allow-rules", help="Let approval rules approve proposals.")] = False,
+    no_reads: NoReadsOption = False,
+    print_only: Annotated[bool, typer.Option("--print", help="Print the service file and change nothing.")] = False,
+    operator: OperatorOption = None,
+    home: HomeOption = None,
+    as_json: JsonOption = False,
+) -> None:
+    """Run `remit up` now and at every login, with systemd or launchd. Run it again to restart."""
+    from server.admin._user_service import service_for
+    from server.admin.tokens import issuer_of
+    from server.configuration.loader import OPERATOR_KEY_VARIABLE, environment_variable, own_command
+
+    async def check(installation: Installation) -> Config:
+        issuer_of(installation)
+        acting(installation, operator, Verb.TOKEN_ISSUE)
+        _refuse_secrets_in_variables(installation.config)
+        return installation.config
+
+    config = with_installation(home, check)
+    command = [*own_command(), "up", "--home", str(config.home), "--agent", agent_named(agent)]
+    command += ["--allow-rules"] * allow_rules + ["--no-reads"] * no_reads
+    if signer := operator or environment_variable(OPERATOR_KEY_VARIABLE):
+        command += ["--operator", str(Path(signer).absolute()) if Path(signer).is_file() else signer]
+    service = service_for(config.home)
+    definition = service.definition(
+        command, environment_variable("PATH") or os.defpath
+    )  # wrapped servers are found on the PATH
+    if print_only and not as_json:
+        print(definition.decode(), end="")
+        return
+    if not print_only:
+        service.install(definition)
+    Output(as_json).show(
+        {"file": str(service.file), "definition": definition.decode(), "installed": not print_only},
+        line("Remit starts now and at every login. If `remit up` is running in a terminal, stop it there."),
+        fields([("file", str(service.file)), ("logs", service.logs), ("check", advice("`remit service status`"))]),
+    )
+
+
+@services.command("status")
+def status(home: HomeOption = None, as_json: JsonOption = False) -> None:
+    """Show whether the service is installed and running."""
+    from server.admin._user_service import service_for
+    from server.configuration.loader import _existing_home
+
+    service = service_for(_existing_home(home))
+    installed = service.file.exists()
+    running = installed and service.is_running()
+    text = f"The service is {'running' if running else 'installed, but not running'}. Logs: {service.logs}"
+    Output(as_json).show(
+        {"installed": installed, "running": running, "file": str(service.file)},
+        line(text if installed else advice("The service is not installed. Run `remit service install`.")),
+    )
+
+
+@services.command("uninstall")
+def uninstall(home: HomeOption = None, as_json: JsonOption = False) -> None:
+    """Stop the service and remove it. The home is kept."""
+    from server.admin._user_service import service_for
+    from server.configuration.loader import _existing_home
+
+    service = service_for(_existing_home(home))
+    if installed := service.file.exists():
+        service.uninstall()
+    text = "The service is stopped and removed." if installed else "The service is not installed."
+    Output(as_json).show({"removed": installed}, line(text))
+
+
+def _refuse_secrets_in_variables(config: Config) -> None:
+    """A service does not inherit the shell's variables, and its file must not contain secrets."""
+    from server.configuration.loader import DATABASE_URL_VARIABLE, _secret_variables
+
+    names = set(_secret_variables(config.settings.model_dump()))
+    if config.database_override is not None:
+        names.add(DATABASE_URL_VARIABLE)
+    if names:
+        problem = f"A service cannot read your shell's variables, and this home needs {', '.join(sorted(names))}."
+        fix = "Save each secret in a private file, and name that file in remit.toml, for example with password_file."
+        raise CommandFailed("secret_in_environment", problem, fix)

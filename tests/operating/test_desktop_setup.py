@@ -1,0 +1,109 @@
+"""Finding the home from any folder, starting at login, and configuring Windows clients from WSL."""
+
+import json
+import os
+import plistlib
+import shutil
+import subprocess
+import sys
+from pathlib import Path
+
+import pytest
+
+from server.admin import _user_service
+from server.admin.client_config import Host
+from server.admin.client_files import file_of
+from server.configuration.loader import ConfigError, load_config
+from tests.conftest import unavailable
+from tests.desk import Desk
+
+
+@pytest.fixture(autouse=True)
+def account(tmp_path, monkeypatch):
+    for name in ("XDG_STATE_HOME", "XDG_CONFIG_HOME", "REMIT_HOME", "CODEX_HOME"):
+        monkeypatch.delenv(name, raising=False)
+    monkeypatch.setenv("HOME", str(tmp_path))
+    monkeypatch.setenv("PATH", f"{tmp_path}:{os.environ['PATH']}")
+    monkeypatch.chdir(tmp_path)
+
+
+def new_home(folder):
+    desk = Desk(folder)
+    assert desk.remit("init").code == 0
+    return desk
+
+
+def fake_program(name, code=""):
+    record = f"import sys\nprint(*sys.argv[1:], file=open('{name}.calls', 'a'))"
+    Path(name).write_text(f"#!{sys.executable}\n{record}\n{code}")
+    Path(name).chmod(0o755)
+    return Path(f"{name}.calls")
+
+
+def test_the_only_home_is_found_after_the_other_places(tmp_path, monkeypatch):
+    first = new_home(tmp_path / "first").home
+    assert load_config().home == first
+    second = new_home(tmp_path / "second").home
+    with pytest.raises(ConfigError) as several:
+        load_config()
+    assert f"{first}, {second}" in several.value.fix
+    shutil.rmtree(first)
+    assert load_config().home == second
+    assert new_home(tmp_path / "remit-home").home == load_config().home
+    monkeypatch.setenv("REMIT_HOME", "missing")
+    with pytest.raises(ConfigError, match="missing"):
+        load_config()
+
+
+@pytest.mark.services
+def test_systemd_accepts_the_unit_of_a_home_with_special_characters(tmp_path):
+    if not shutil.which("systemd-analyze"):
+        unavailable("systemd is not installed; run `make services`")
+    desk, calls = new_home(tmp_path / 'my "100%n" home'), fake_program("systemctl", "print('running')")
+    unit = Path(desk.remit("service", "install").document["file"])
+    verify = ["systemd-analyze", "verify", unit]
+    parsed = subprocess.run(verify, env={"SYSTEMD_LOG_LEVEL": "debug"}, capture_output=True, text=True, check=True)
+    assert f"up --home {json.dumps(str(desk.home))} --agent writer" in parsed.stdout
+    assert f"--user enable {unit.name}\n--user restart {unit.name}" in calls.read_text()
+    assert desk.remit("service", "status").document["running"]
+    assert desk.remit("service", "uninstall").document["removed"]
+    assert not unit.exists()
+
+
+def test_launchd_loads_an_agent_that_runs_remit_up(tmp_path, monkeypatch):
+    monkeypatch.setattr(_user_service, "_is_macos", lambda: True)
+    desk, calls = new_home(tmp_path / "R&D"), fake_program("launchctl")
+    file = Path(desk.remit("service", "install", "--allow-rules").document["file"])
+    command = plistlib.loads(file.read_bytes())["ProgramArguments"]
+    assert command[command.index("up") :] == ["up", "--home", str(desk.home), "--agent", "writer", "--allow-rules"]
+    assert f"bootstrap gui/{os.getuid()} {file}" in calls.read_text()
+
+
+def test_a_service_that_could_not_run_is_not_installed(tmp_path):
+    desk = new_home(tmp_path / "home")
+    for manager in ("systemctl", "launchctl"):
+        fake_program(manager, "sys.exit('Failed to connect')")
+    assert "Failed to connect" in desk.remit("service", "install").stdout
+    desk.rewrite("\npassword_file = ", '\npassword_env = "BLOG_PASSWORD" # ')
+    assert desk.remit("service", "install").error == "secret_in_environment"
+    assert not desk.remit("service", "status").document["installed"]
+
+
+def test_in_wsl_the_windows_client_starts_remit_through_wsl(tmp_path, monkeypatch):
+    monkeypatch.setenv("WSL_DISTRO_NAME", "Debian")
+    variables = "APPDATA=C:\\Zoë & Co\\AppData\\Roaming\r\nUSERPROFILE=C:\\Zoë & Co\r\n".encode("utf-16-le")
+    fake_program("cmd.exe", f"sys.stdout.buffer.write({variables!r})")
+    fake_program("wslpath", f"print(sys.argv[2].replace('C:', '{tmp_path}').replace(chr(92), '/'))")
+    desk, install = (
+        new_home(tmp_path / "home"),
+        ("token", "issue", "--agent", "a", "--for", "claude-desktop", "--install"),
+    )
+    first = desk.remit(*install, as_json=False)
+    assert "did not exist" in " ".join((first.stdout + first.stderr).split())
+    saved = tmp_path / "Zoë & Co/AppData/Roaming/Claude/claude_desktop_config.json"
+    entry = json.loads(saved.read_text())["mcpServers"]["remit"]
+    assert (entry["command"], entry["args"][:2]) == ("wsl.exe", ["--distribution", "Debian"])
+    assert Path(entry["args"][entry["args"].index("--exec") + 1]).exists()
+    assert file_of(Host.CODEX) == tmp_path / ".codex/config.toml"
+    fake_program("cmd.exe", "sys.exit(1)")
+    assert desk.remit(*install).error == "windows_folder_unknown"
