@@ -16,13 +16,15 @@ from typing import Any, Final
 from capabilities import base64url
 from capabilities.keys import OperatorKey, sign_approval
 from execution.admin.operations import OperationRefused
+from execution.api._compare import DIFF_FIELD
 from execution.core._attachments import full_subject
+from execution.core._tools import tool_of
 from execution.core.command import Approval, Saga
 from execution.core.identity import ARTICLE
-from execution.core.states import Verdict
+from execution.core.states import State, Verdict
 from execution.engine.gates import subject_of
 from execution.policy.approvers import approval_statement
-from execution.proposal import ApprovalView
+from execution.proposal import ApprovalView, CommandView
 from execution.sagas.publishing._draft_revision import revised_subject
 from execution.sagas.publishing.inline_images import InlineImage, inline_images
 from execution.sagas.publishing.params import artifact_ref
@@ -30,6 +32,7 @@ from execution.text.invisible_chars import visible
 from execution.views.deadline import approve_by_ms
 from execution.views.status import approval_of
 from server.admin._approval_pictures import ShownPicture, shown_pictures
+from server.admin._argument_layout import Block, argument_blocks
 from server.admin.blockers import authorization_problem, blockers_of
 from server.admin.diff import LINES_MAX, collapse_whitespace, read_text, unified
 from server.admin.html_text import as_read
@@ -40,6 +43,8 @@ from server.exits import WHICH_COMMAND, CommandFailed, Exit
 from server.installation import Installation
 from server.operators import approvers_of, check_role
 
+RECENT_CALLS_MAX: Final = 5
+RECENT_MS: Final = 7 * 86_400_000
 _SIDES: Final = ("live", "proposed")
 _NO_CATEGORY: Final = ["Uncategorized"]
 """What WordPress reports by default for a post that was given no category."""
@@ -232,6 +237,8 @@ class Shown:
     approve_by_ms: int | None = None
     unauthorized: str | None = None
     """Why the command needs `remit reauthorize` as well as approval."""
+    recent: tuple[CommandView, ...] = ()
+    """The latest other calls of a custom intent's tool in this place. A reworded retry is a separate command."""
 
     @property
     def deadline_ms(self) -> int:
@@ -370,8 +377,33 @@ class CustomShown(Shown):
 
     @property
     def slug(self) -> str:
-        """The object's ID without the hash that some keys need."""
-        return re.sub(r"--[0-9a-f]{24}$", "", self.saga.root.object_id)
+        """A wrapped tool's name, or the object's ID without the hash that some keys need."""
+        root = self.saga.root
+        readable = re.sub(r"(^|--)[0-9a-f]{24,}$", "", root.object_id) or root.object_kind
+        return tool_of(root.command_type) or readable
+
+    def document(self) -> dict[str, Any]:
+        recent = [
+            {"command_id": each.command_id, "title": each.title, "state": each.state, "at": moment(each.created_at_ms)}
+            for each in self.recent
+        ]
+        return Shown.document(self) | {"recent_calls": recent}
+
+    def diff(self, *, whole: bool) -> list[str]:
+        """Return the diffs that checks made. They are signed, so they are never shortened here."""
+        diffs = (result["data"].get(DIFF_FIELD) for result in self.subject["facts"].values())
+        return [line for diff in diffs if diff for line in str(diff).split("\n")]
+
+    def needs_individual_approval(self) -> bool:
+        return bool(self.cautions() or self.diff(whole=True))
+
+    def blocks(self) -> list[Block]:
+        """Return `sections` laid out for a screen that shows only this request."""
+        arguments = self.subject["arguments"]
+        if tool_of(self.saga.root.command_type) and arguments.keys() == {"arguments"}:  # a wrapped tool
+            arguments = arguments["arguments"]
+        others = (Block(heading, rows) for heading, rows in self.sections().items() if heading != "Arguments")
+        return [*argument_blocks(arguments), *others]
 
     def facts(self, without: Collection[str] = ()) -> list[tuple[str, str]]:
         return _facts(self.subject, {*without, "arguments", "facts", "steps", "nested_sagas"})
@@ -379,6 +411,8 @@ class CustomShown(Shown):
     def sections(self) -> dict[str, list[tuple[str, str]]]:
         found = {"Arguments": list(_exact_rows(self.subject["arguments"]))}
         for check, result in self.subject["facts"].items():
+            if DIFF_FIELD in result["data"]:
+                continue
             # A declared check repeats these fields in `data`, and without an ID it uses its own name.
             shown = {"id": check, **result["data"], "data": result["data"]}
             identity = {name: value for name, value in result.items() if value and value != shown.get(name)}
@@ -392,6 +426,11 @@ class CustomShown(Shown):
         found, arguments = {}, _exact_rows(self.subject["arguments"])
         if earlier := self.saga.root.repeat_of:
             found["Deliberate repeat"] = [f"Every step runs again, even if it succeeded in {earlier}."]
+        unknown = [each for each in self.recent if each.answers.executed == "unknown" and each.state != State.RUNNING]
+        if unknown:
+            found["Earlier calls with an unknown outcome"] = [
+                f"{each.command_id} may have taken effect. Check that this is not a retry of it." for each in unknown
+            ]
         if hidden := [f"in {name}" for name, text in arguments if visible(text) != text]:
             found[_CAUTIONS["hidden"]] = hidden
         return found
@@ -528,7 +567,18 @@ async def pending(at: Installation, command_id: str) -> Shown:
         saga=saga,
         approve_by_ms=await at.store.read(lambda conn: approve_by_ms(conn, saga, approval)),
         unauthorized=await authorization_problem(at, saga),
+        recent=await _recent_calls(at, saga) if "arguments" in subject else (),
     )
+
+
+async def _recent_calls(at: Installation, saga: Saga) -> tuple[CommandView, ...]:
+    from execution.store.registry import Filter
+
+    root = saga.root
+    since_ms = root.created_at_ms - RECENT_MS
+    wanted = Filter(tenant=root.tenant, command_type=root.command_type, site=root.site, since_ms=since_ms)
+    views = await at.status.listed(wanted, RECENT_CALLS_MAX + 1)
+    return tuple(view for view in views if view.command_id != root.command_id)[:RECENT_CALLS_MAX]
 
 
 def statement(shown: Shown, name: str) -> bytes:

@@ -9,12 +9,14 @@ from collections.abc import Iterable, Iterator, Mapping
 from typing import Any, Final
 
 from rich.console import RenderableType
+from rich.padding import Padding
 from rich.table import Table
 
 from execution.admission.repeat import proposed_by
 from execution.text.timestamps import age
 from execution.views.status import approval_of
-from server.admin.approvals import FOR_MACHINES, SHOWN_SEPARATELY, Shown, named
+from server.admin._argument_layout import Block
+from server.admin.approvals import FOR_MACHINES, SHOWN_SEPARATELY, CustomShown, Shown, named
 from server.admin.diff import shortened
 from server.admin.html_text import as_read
 from server.agent_api.results import moment
@@ -52,8 +54,8 @@ def rendered(shown: Shown, *, whole: bool, now_ms: int, held: str | None = None)
         ("hash", approval.content_hash),
     ]
     told = [part for name in shown.changes() for part in _changed(shown, name, whole=whole)]
-    for heading, rows in shown.sections().items():
-        told += [line(f"\n{heading}:", "bold"), fields((f"  {name}", value) for name, value in rows)]
+    if isinstance(shown, CustomShown):
+        told += _custom(shown, now_ms)
     return [
         line(f"{proposed_by(shown.saga.root)} asks {_ASKS.get(does, f'for {does}')}:\n", "bold"),
         fields(facts),
@@ -62,6 +64,34 @@ def rendered(shown: Shown, *, whole: bool, now_ms: int, held: str | None = None)
         *_cautions(shown),
         line(""),
     ]
+
+
+def _custom(shown: CustomShown, now_ms: int) -> Iterator[RenderableType]:
+    """The diff follows the arguments, so that a long text cannot scroll it out of view."""
+    for block in shown.blocks():
+        yield from _block(block)
+    if diff := shown.diff(whole=True):
+        yield from (line("\nChanges to the current value:", "bold"), _quoted(diff))
+    if shown.recent:
+        yield line("\nRecent calls of this tool:", "bold")
+    for each in shown.recent:
+        yield line(f"  {each.command_id}, {age((now_ms - each.created_at_ms) / 1000)} ago, {each.state}")
+        yield _quoted([" ".join(each.title.split())], {})
+
+
+def _block(block: Block) -> Iterator[RenderableType]:
+    yield line(f"\n{block.heading}:", "bold")
+    if block.lines:
+        yield _quoted(block.lines, {})
+    elif block.columns:
+        drawn = Table(box=None, pad_edge=False)
+        for name in block.columns:
+            drawn.add_column(line(name), overflow="fold")
+        for row in block.rows:
+            drawn.add_row(*map(line, row))
+        yield Padding.indent(drawn, 2)
+    else:
+        yield fields((f"  {name}", value) for name, value in block.rows)
 
 
 def _when(subject: Mapping[str, Any], held: str | None) -> str | None:

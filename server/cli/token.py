@@ -323,6 +323,8 @@ async def _issue(
     issuing.issuer_of(at)  # fail before opening a decision if there is no issuer key
     if limits["ttl_s"] is None and at.config.settings.issuer is not None:
         limits["ttl_s"] = at.config.settings.issuer.token_ttl_s
+    if servers := tuple(name for name in wanted.intents if name in at.catalog.servers):
+        limits["repeatable"] = servers  # otherwise a wrapped tool could never be called twice with the same arguments
     if named is not None:
         decision = await issuing.believed(at, named)
         check_agent(decision, wanted.agent)

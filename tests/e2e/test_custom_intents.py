@@ -199,7 +199,8 @@ async def test_the_approver_sees_every_argument_and_is_warned_of_a_repeat(desk):
         await call("query_command_status", command_id=repeat)
         for words in ([repeat], ["--many"]):
             screen = " ".join((await desk.asks("approve", *words, "--show", as_json=False)).stdout.split())
-            for row in ("cents 500", 'note ""', "notify false", '"count": 1', "U+202E", "Pay the money back."):
+            count = '"count": 1' if "--many" in words else "count sku 1"
+            for row in ("cents 500", 'note ""', "notify false", count, "U+202E", "Pay the money back."):
                 assert row in screen
         assert first in str((await desk.asks("approve", repeat, "--show")).document["cautions"])
     assert len(ledger(desk)) == 1
@@ -274,7 +275,7 @@ async def test_an_installed_intent_is_approved_in_the_console_killed_and_resumed
             page = await olivia.get(path)
             assert "Refund an order" in text(page)
             assert "article" not in text(page).lower()
-        assert 'cents 500 lines[0] {"count": 1, "sku": "<b>mug</b>"}' in text(page)
+        assert all(row in text(page) for row in ("cents 500", 'lines count sku 1 "<b>mug</b>"'))
         assert (await olivia.submit(page, f"/approvals/{command}", slug="o-1")).status_code == 200
         with pytest.raises(MCPError):
             await Agent(client).settled(command)
