@@ -10,6 +10,7 @@ SLOW = (
     "tests/conformance/test_repository_faults.py",
     "tests/crash/",
     "tests/e2e/",
+    "tests/editorial/",
     "tests/evals/",
     "tests/integration/test_authority.py",
     "tests/integration/test_mending.py",

@@ -176,7 +176,8 @@ class Posts:
             slug = ""
         if not slug and status in ("publish", "future", "private"):
             slug = slugify(title)
-        taken = self._state.slugs(post.post_id)
+        post = self._with_settings(post, fields, account)
+        taken = self._state.slugs(post.post_id, post.parent)
         slug = unique_slug(slug, taken | {slug} if at.rename else taken)
         post = replace(
             post,
@@ -195,6 +196,26 @@ class Posts:
             tags=self._term_ids(fields, "tags", post.tags),
             featured_media=self._featured(fields, post.featured_media),
         )
+
+    def _with_settings(self, post: StoredPost, fields: Mapping[str, JsonValue], account: Account) -> StoredPost:
+        """Apply the author, parent and comment status: WP_REST_Posts_Controller::prepare_item_for_database."""
+        if "author" in fields:
+            if fields["author"] != account.user_id:
+                need(account, "edit_others_posts", "rest_cannot_edit_others", "not allowed to save posts as this user")
+            author = next((each for each in self._accounts if each.user_id == fields["author"]), None)
+            if author is None:
+                raise RestError(400, "rest_invalid_author", "Invalid author ID.")
+            post = replace(post, author=author.login)
+        if self._type == "page" and isinstance(parent_id := fields.get("parent"), int):
+            parent = self._state.post(parent_id)
+            if parent_id and parent is None:
+                raise RestError(400, "rest_post_invalid_id", "Invalid post parent ID.")
+            above = () if parent is None else (*self._state.ancestors(parent), parent)
+            post = replace(post, parent=0 if any(each.post_id == post.post_id for each in above) else parent_id)
+        comments = text_of(fields, "comment_status", post.comment_status)
+        if comments not in ("open", "closed"):
+            raise invalid("comment_status")
+        return replace(post, comment_status=comments)
 
     def _featured(self, fields: Mapping[str, JsonValue], before: int) -> int:
         """An image that does not exist is silently dropped: WP_REST_Posts_Controller::handle_featured_media."""
@@ -228,9 +249,10 @@ class Posts:
             "slug": post.slug,
             "status": post.status,
             "type": self._type,
-            "link": f"{base}/{post.slug}/" if live else f"{base}/?p={post.post_id}",
+            "link": f"{base}/{self._state.path(post)}/" if live else f"{base}/?p={post.post_id}",
             "author": next(a.user_id for a in self._accounts if a.login == post.author),
             "featured_media": post.featured_media,
+            "comment_status": post.comment_status,
             "categories": list(post.categories),
             "tags": list(post.tags),
             "meta": {KEY: "", DESCRIPTION: "", **post.meta} if editing and self._plugin else [],
@@ -239,10 +261,11 @@ class Posts:
             shown: dict[str, JsonValue] = {"rendered": f"<!-- rendered -->{raw}"}
             row[name] = {**shown, "raw": raw} if editing else shown
         if editing:
-            row["permalink_template"] = f"{base}/%{self._type}name%/"
+            template = self._state.path(replace(post, slug=f"%{self._type}name%"))
+            row["permalink_template"] = f"{base}/{template}/"
         if self._type == "page":
             del row["categories"], row["tags"]
-            row["parent"] = 0
+            row["parent"] = post.parent
         return row
 
 

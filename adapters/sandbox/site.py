@@ -122,7 +122,7 @@ class Site:
             )
             index = f"<html><head><title>Blog</title></head><body><ul>{listed}</ul></body></html>"
             return Response(status=200, body=index.encode(), headers={"Content-Type": "text/html; charset=UTF-8"})
-        post = next((p for p in self._state.posts() if p.slug == slug and p.status == "publish"), None)
+        post = next((p for p in self._state.posts() if p.status == "publish" and self._state.path(p) == slug), None)
         headers = {"Content-Type": "text/html; charset=UTF-8"}
         if post is None or request.method != "GET":
             return Response(status=404, body=b"<html><title>Page not found</title></html>", headers=headers)

@@ -58,6 +58,8 @@ class StoredPost:
     featured_media: int = 0
     meta: dict[str, str] = field(default_factory=dict)
     post_type: str = "post"
+    parent: int = 0
+    comment_status: str = "open"
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -159,9 +161,18 @@ class SandboxState:
         )
         return (body for (body,) in rows if body is not None)
 
-    def slugs(self, but: int | None) -> set[str]:
-        """Every slug in use by another post."""
-        return {post.slug for post in self._posts.values() if post.post_id != but}
+    def slugs(self, but: int | None, parent: int = 0) -> set[str]:
+        """Every slug in use by another post with this parent."""
+        return {post.slug for post in self._posts.values() if post.post_id != but and post.parent == parent}
+
+    def ancestors(self, post: StoredPost) -> list[StoredPost]:
+        """The pages above a page, outermost first."""
+        parent = self._posts.get(post.parent)
+        return [] if parent is None else [*self.ancestors(parent), parent]
+
+    def path(self, post: StoredPost) -> str:
+        """A post's URL path, without the outer slashes."""
+        return "/".join(each.slug for each in (*self.ancestors(post), post))
 
     def image_slugs(self, but: int | None) -> set[str]:
         """Every slug in use by another image."""

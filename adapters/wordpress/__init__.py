@@ -27,6 +27,7 @@ from adapters.transport.responses import Reply, Unreadable
 from adapters.wordpress import responses as answers
 from adapters.wordpress._browser import WordPressBrowser
 from adapters.wordpress._named_fields import has_status, observe_edit, request_body, unmet_fields
+from adapters.wordpress._structure import WordPressStructure
 from adapters.wordpress.diagnostics import diagnose
 from adapters.wordpress.media import WordPressMedia
 from adapters.wordpress.posts import (
@@ -76,6 +77,7 @@ class WordPressSite:
     plugin: the must-use plugin is installed (see `key_strategy`).
     own_posts_only: accept an account that cannot see others' drafts (role author). Posts that another account
     created with our marker are then not found.
+    post_types, custom_fields: what reads may return besides posts and pages. The types map to their REST bases.
     """
 
     system: Final = "wordpress"
@@ -94,6 +96,8 @@ class WordPressSite:
         ca_file: str | None = None,
         public_url: str = "",
         network: Network = DIRECT,
+        post_types: Mapping[str, str] = {},
+        custom_fields: tuple[str, ...] = (),
         image_hosts: tuple[str, ...] = (),
     ) -> None:
         login = base64.b64encode(f"{user}:{app_password}".encode()).decode()
@@ -110,7 +114,7 @@ class WordPressSite:
         self._public = PublicSite((url, public_url), ca_file=ca_file, network=network)
         self._kind = "posts"
         self._plugin, self._own_posts_only = plugin, own_posts_only
-        self.browser = WordPressBrowser(self._read, self._public, (public_url or url, url))
+        self.browser = WordPressBrowser(self._read, self._public, (public_url or url, url), post_types, custom_fields)
         self.terms = WordPressTerms(self._system)
         downloads = ImageDownloads((url, public_url, *image_hosts), ca_file=ca_file, network=network)
         self.media = WordPressMedia(self._system, own_posts_only=own_posts_only, downloads=downloads)
@@ -128,6 +132,20 @@ class WordPressSite:
         await self._system.aclose()
         await self._public.aclose()
 
+    @property
+    def structure(self) -> WordPressStructure:
+        return WordPressStructure(self._read, self._kind)
+
+    def custom_type(self, rest_base: str) -> WordPressSite:
+        view = copy.copy(self)
+        view._kind, view._plugin = rest_base, False  # the plugin covers only posts and pages
+        return view
+
+    def in_language(self, code: str) -> WordPressSite:
+        view = copy.copy(self)
+        view._read, view.terms = WordPressReader(self._system, code), WordPressTerms(self._system, code)
+        return view
+
     def pages(self) -> WordPressSite:
         view = copy.copy(self)  # shares the connections
         view._kind = "pages"
@@ -142,7 +160,7 @@ class WordPressSite:
             raise Unprepared(FailureClass.PERMANENT, "malformed_marker")
         own = {"slug": marker_slug(marker), "status": "draft", **self._meta(article, marker)}
         body = request_body({**await self._fields(article), **own}, article, always=(*TEXTS, "slug", "status"))
-        return self._write(f"/{self._kind}", body, partial(answers.created, article=article))
+        return self._write(f"/{self._kind}", body | self._read.language, partial(answers.created, article=article))
 
     async def complete_draft(self, *, post_id: str, expected_version: str, article: Article) -> Prepared:
         _checked(post_id)
@@ -186,7 +204,8 @@ class WordPressSite:
             return replace(seen, unedited=unedited) if isinstance(seen, Present) else seen
         if ours:
             return Foreign(code="trashed", receipt=next(iter(ours.values())).receipt())
-        if article.only is None and (holder := _holder(tuple(row for row in rows if not row.parent), article.slug)):
+        siblings = tuple(row for row in rows if row.parent == article.fields.get("parent", 0))
+        if article.only is None and (holder := _holder(siblings, article.slug)):
             return Foreign(code="slug_taken", receipt=holder.receipt())
         return await self._absent()
 
@@ -228,11 +247,12 @@ class WordPressSite:
 
     async def _unwritten(self, post: Post, article: Article) -> Sighting:
         """Report that the article can be written to this post, unless another post has its slug."""
-        claims_slug = article.writes("slug") or article.writes("status")
+        claims_slug = article.writes("slug") or article.writes("status") or "parent" in article.fields
+        parent = article.fields.get("parent", post.parent)
         rows = await self._read.by_slugs((article.slug,), self._kind) if claims_slug else ()
         if isinstance(rows, CannotTell):
             return rows
-        siblings = tuple(row for row in rows if row.post_id != post.post_id and row.parent == post.parent)
+        siblings = tuple(row for row in rows if row.post_id != post.post_id and row.parent == parent)
         if holder := _holder(siblings, article.slug):
             return Foreign(code="slug_taken", receipt=holder.receipt())
         return Absent(receipt=post.receipt()) if post.keyed or not self._plugin else CannotTell(code="plugin_missing")
@@ -362,10 +382,13 @@ class WordPressSite:
         posts = await self._read.marked("posts", statuses, limit)
         if isinstance(posts, CannotTell):
             return posts
-        pages = await self._read.marked("pages", statuses, limit)
-        if isinstance(pages, CannotTell):
-            return posts if pages.code == "not_authorised" else pages  # an Author cannot have created pages
-        return Listing(marked=(*posts.marked, *pages.marked), whole=posts.whole and pages.whole)
+        for kind in ("pages", *self.browser.post_types.values()):
+            more = await self._read.marked(kind, statuses, limit)
+            if not isinstance(more, CannotTell):
+                posts = Listing(marked=(*posts.marked, *more.marked), whole=posts.whole and more.whole)
+            elif more.code != "not_authorised":  # an account cannot have created what it may not list
+                return more
+        return posts
 
     async def probe(self) -> tuple[Symptom, ...]:
         return await diagnose(self._system, await self.check(), self.key_strategy)
@@ -409,7 +432,7 @@ class WordPressSite:
     def _cleared(self, article: Article) -> dict[str, object]:
         """Return the values that remove terms and the image. WordPress leaves an omitted field unchanged."""
         terms = {"categories": list(article.default_categories or ()), "tags": []}
-        return {"featured_media": 0, **(terms if self._kind == "posts" else {})}
+        return {"featured_media": 0, **(terms if self._kind != "pages" else {})}
 
     async def _term_names(self, taxonomy: str, ids: tuple[int, ...]) -> tuple[str, ...] | CannotTell:
         wanted = {"include": ",".join(map(str, ids)), "context": "view"}

@@ -40,7 +40,8 @@ _COPY_PLUGIN: Final = f"Copy {PLUGIN} into the site's wp-content/mu-plugins fold
 _FIXES: Final = {
     "not_authorised": f"{LOGIN_ADVICE} If they are correct, the header is being removed. {_HEADER}",
     "cannot_publish": f"The account cannot publish posts. {_ROLE}",
-    "cannot_see_others": f"The account cannot see other users' drafts, so Remit cannot rule out duplicates. {_ROLE}",
+    "cannot_see_others": f"The account cannot see other users' drafts, so Remit cannot rule out duplicates. {_ROLE}"
+    " To keep an Author account, set own_posts_only = true.",
     "cannot_upload": f"The account cannot upload images. {_ROLE}",
     "plugin_missing": _COPY_PLUGIN + ' To work without the plugin, set key_strategy = "slug".',
 }

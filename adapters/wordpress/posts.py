@@ -216,7 +216,7 @@ def parse_post(value: JsonValue) -> Post:
         slug=text(value, "slug"),
         title=text(value, "title", "raw"),
         content=text(value, "content", "raw"),
-        excerpt=text(value, "excerpt", "raw"),
+        excerpt=text(value, "excerpt", "raw") if _has_excerpt(value) else "",
         link=text(value, "link"),
         modified_gmt=text(value, "modified_gmt"),
         date_gmt=_text_or_empty(value, "date_gmt"),
@@ -246,11 +246,16 @@ def parse_rendering(value: JsonValue) -> Rendering:
     return Rendering(
         title=text(value, "title", "rendered"),
         content=text(value, "content", "rendered"),
-        excerpt=text(value, "excerpt", "rendered"),
+        excerpt=text(value, "excerpt", "rendered") if _has_excerpt(value) else "",
         permalink=permalink,
         dated=bool(year) and f"/{year}" in permalink,
         categories=_ids(value, "categories"),
     )
+
+
+def _has_excerpt(row: JsonObject) -> bool:
+    """A custom post type need not support excerpts."""
+    return "excerpt" in row or row.get("type", "post") in ("post", "page")
 
 
 def parse_list(body: bytes) -> list[JsonValue]:

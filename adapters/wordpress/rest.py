@@ -7,6 +7,7 @@ the statuses they need, because the default omits drafts and `any` omits the tra
 from __future__ import annotations
 
 import secrets
+from collections.abc import Mapping
 from dataclasses import dataclass
 from typing import Final
 
@@ -54,10 +55,21 @@ class UnknownTerm:
 
 
 class WordPressReader:
-    """Reads of one site."""
+    """Reads of one site. With a `language`, Polylang lists only the terms of that language."""
 
-    def __init__(self, system: HttpSystem) -> None:
+    def __init__(self, system: HttpSystem, language: str = "") -> None:
         self._system = system
+        self.language = {"lang": language} if language else {}
+
+    async def document(self, path: str, params: Mapping[str, str]) -> JsonValue | CannotTell:
+        """Return the JSON of any route below /wp-json."""
+        reply = await self._system.get(path, {**params, "remit_at": secrets.token_hex(8)})
+        if isinstance(reply, NoReply):
+            return CannotTell(code=reply.code)
+        try:
+            return _refused(reply) or parse_answer(reply.body)
+        except Unreadable:
+            return CannotTell(code="unreadable_answer")
 
     async def by_id(self, post_id: str, kind: str = "posts") -> Post | Gone | CannotTell:
         """The post as it is now, whatever its status."""
@@ -153,7 +165,8 @@ class WordPressReader:
 
     async def listed(self, kind: str, params: dict[str, str]) -> list[JsonValue] | CannotTell:
         """One page of objects of that kind."""
-        reply = await self._get(f"/{kind}", {**params, "per_page": str(PER_PAGE)})
+        language = self.language if kind in ("categories", "tags") else {}
+        reply = await self._get(f"/{kind}", {**params, **language, "per_page": str(PER_PAGE)})
         if isinstance(reply, CannotTell):
             return reply
         try:

@@ -19,15 +19,17 @@ from execution.ports.terms import TermMatch, tag_receipt
 class WordPressTerms:
     """Shares its connections and account with the site's post adapter."""
 
-    def __init__(self, system: HttpSystem) -> None:
+    def __init__(self, system: HttpSystem, language: str = "") -> None:
         self._system = system
-        self._read = WordPressReader(system)
+        self._read = WordPressReader(system, language)
 
     async def find(self, taxonomy: str, names: tuple[str, ...]) -> tuple[TermMatch, ...] | CannotTell:
         return await TermLookup(self._read.listed, taxonomy).find(names)
 
     def create_tag(self, name: str) -> Prepared:
-        body = json.dumps({"name": sanitizer_safe(plain_text(name))}, ensure_ascii=False).encode()
+        body = json.dumps(
+            {"name": sanitizer_safe(plain_text(name)), **self._read.language}, ensure_ascii=False
+        ).encode()
         return self._system.write("POST", f"{API}/tags", body, judge=_created)
 
 

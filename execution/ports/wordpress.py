@@ -9,6 +9,7 @@ from typing import Any, Protocol
 from execution.core.outcomes import CannotTell, Receipt, Sighting
 from execution.core.quiescence import Bounds
 from execution.core.request import Prepared
+from execution.ports._site_structure import SiteStructure
 from execution.ports.terms import Terms
 
 
@@ -102,6 +103,19 @@ class WordPress(Protocol):
     @property
     def key_strategy(self) -> str:
         """ "slug" or "plugin": which one is in force."""
+        ...
+
+    @property
+    def structure(self) -> SiteStructure | None:
+        """Authors, parent pages and languages; None if the site has no such things."""
+        ...
+
+    def custom_type(self, rest_base: str) -> WordPress:
+        """Return the same port for a custom post type."""
+        ...
+
+    def in_language(self, code: str) -> WordPress:
+        """Return the same port, with drafts and terms in this language."""
         ...
 
     def pages(self) -> WordPress:

@@ -32,6 +32,7 @@ _PROBLEMS: Final = {
     "image_refused": "The site refused {subject}. Use a smaller file or another image format, or remove it.",
     "nothing_to_take_over": 'No {post_type} has the slug "{slug}". Correct slug or post_type, or remove take_over.',
     "slug_invalid": 'The slug "{slug}" is invalid. Use only a-z, 0-9 and single hyphens.',
+    "field_refused": "The site cannot take the value of {where}. Correct or remove it.",
     "title_missing": "The title is blank.",
     "title_too_long": "The title is too long ({detail} characters).",
     "hidden_character": "The {where} contains an invisible character ({detail}). Remove it.",

@@ -63,6 +63,8 @@ _NOT_COMPARED: Final = frozenset(
     {
         *SHOWN_SEPARATELY,
         "new_tags",
+        "settings",
+        "authorized_until",
         "edits",
         "inline_images",
         "pictures",
@@ -269,7 +271,7 @@ class Shown:
             "command_id": self.approval.root_id,
             "content_hash": self.approval.content_hash,
             "expires_at": moment(self.deadline_ms),
-            "subject": subject_of(self.approval) if "revision" in self.subject else self.subject,
+            "subject": subject_of(self.approval) if {"revision", "settings"} & self.subject.keys() else self.subject,
             "content": self.proposed,
             "cautions": self.cautions(),
             "diff": self.diff(whole=True),
@@ -497,7 +499,7 @@ def _is_lost(path: str, lost: Any) -> bool:
 
 def named(path: str) -> str:
     """Return a field's label."""
-    return _NAMES.get(path, path.removeprefix("fields.").replace("_", " "))
+    return _NAMES.get(path, path.removeprefix("fields.").removeprefix("settings.").replace("_", " "))
 
 
 def _leaves(path: str, value: Any) -> Iterator[tuple[str, str]]:

@@ -76,6 +76,7 @@ class WordPressAccount:
     user: str
     password: str = field(repr=False)
     network: Network
+    own_posts_only: bool = False
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -239,6 +240,7 @@ def _write_site(made: Path, account: WordPressAccount) -> str:
         "public_url": found.public_url,
         "timezone": found.timezone,
         "key_strategy": "plugin" if found.plugin else "",
+        "own_posts_only": account.own_posts_only,
     }
     network = {"ca_file": account.network.ca_file} if account.network.ca_file else {}
     network |= {"proxy": proxy.url} if proxy else {}

@@ -15,7 +15,7 @@ from capabilities._reads import read_resource
 from capabilities.details import Intent
 from capabilities.scope import find_detail
 from capabilities.token import Capability
-from execution.admission.history import history_of
+from execution.admission.history import history_of, standing_of
 from execution.admission.precedence import next_version
 from execution.core.identity import ARTICLE, workflow_id
 from execution.ports._reads import BASE_VERSION, UNPUBLISHED_SCOPE
@@ -211,11 +211,14 @@ def _article(conn: Connection, tenant: str, site: str, article_id: str) -> _Arti
     previous, roots = history_of(conn, tenant, workflow).previous, registry.workflow_roots(conn, tenant, workflow)
     planned: Any = (json.loads(root.params)["plan"].get("post_id") for root in roots)
     author = next((root.principal for root in roots if root.command_id == previous.command_id), None)
+    standing = None if previous.live else standing_of(conn, tenant, workflow)
+    withdrawal = standing.root_id if standing is not None and not standing.saved_as else None
+    unpublished_by = next((root.principal for root in roots if root.command_id == withdrawal), None)
     return _Article(
         article_id=article_id,
         next_version=next_version(conn, tenant, workflow),
         post_id=previous.post_id or next(filter(None, planned), None),
         written_version=previous.external_version,
         pending=any(not (root.is_terminal or root.ending) and root.command_id != previous.command_id for root in roots),
-        draft_of=author if previous.plan.get("status") == "draft" else None,
+        draft_of=author if previous.plan.get("status") == "draft" else unpublished_by,
     )

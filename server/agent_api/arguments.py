@@ -75,7 +75,7 @@ def _slug(text: str, info: ValidationInfo) -> str:
 def _required_title(title: str | None, info: ValidationInfo) -> str | None:
     """Only a whole article needs a title. `info.data` holds the valid arguments that are declared before it."""
     was_read = (info.data.get("base_version") or "").startswith(BASE_PREFIX)
-    if title is None and not was_read and not any(map(info.data.get, ("replacements", "append", "clear"))):
+    if title is None and not was_read and not any(map(info.data.get, ("replacements", "append", "clear", "unpublish"))):
         raise PydanticCustomError("missing", "Field required")
     return title
 
@@ -88,6 +88,11 @@ def _image_source(value: Any) -> Any:
     if len(value) > (2 * CONTENT_BYTES_MAX if value.startswith("data:") else 2_048):
         raise PydanticCustomError("too_large", "It is too large. The user can upload the file in the console")
     return value if value.startswith("data:") else _one_line(value)
+
+
+def _id_as_text(value: Any) -> Any:
+    """Reads return IDs as numbers, and models send them back that way."""
+    return str(value) if type(value) is int else value
 
 
 def _no_nul(text: str) -> str:
@@ -119,6 +124,7 @@ Line = Annotated[str, AfterValidator(_one_line)]
 Title = Annotated[str, Field(min_length=1, max_length=TITLE_CHARS_MAX), AfterValidator(_one_line)]
 Term = Annotated[str, Field(min_length=1, max_length=100), AfterValidator(_one_line)]
 Link = Annotated[str, Field(min_length=1, max_length=2_048), AfterValidator(_one_line)]
+Reference = Annotated[str, Field(max_length=500), BeforeValidator(_id_as_text), AfterValidator(_one_line)]
 Terms = Annotated[tuple[Term, ...], Field(strict=False, max_length=30)]
 Links = Annotated[tuple[Link, ...], Field(strict=False, max_length=50)]
 Lists = Annotated[tuple[Segment, ...], Field(strict=False, max_length=10)]
@@ -181,6 +187,7 @@ class ProposePublish(Arguments):
     clear: Annotated[tuple[Clearable, ...], Field(strict=False, max_length=5)] | None = Field(
         default=None, description="Edit: fields to empty."
     )
+    unpublish: bool = Field(default=False, description="true: take the post down (to draft). Send no changes.")
     title: Annotated[Title | None, AfterValidator(_required_title)] = Field(
         default=None,
         validate_default=True,
@@ -199,8 +206,8 @@ class ProposePublish(Arguments):
         default="markdown",
         description="markdown, html, blocks (WordPress block markup) or text (plain, keeps line breaks).",
     )
-    post_type: Literal["post", "page"] | None = Field(
-        default=None, description="Default: as the previous version, else post. Pages have no tags or categories."
+    post_type: Annotated[str, Field(max_length=20)] | None = Field(
+        default=None, description="post (default), page (no tags or categories) or a custom type of the site."
     )
     take_over: bool = Field(
         default=False,
@@ -235,11 +242,18 @@ class ProposePublish(Arguments):
         description="Earliest publication time, with offset or zone: 2026-12-01T09:00:00+01:00 or "
         "2026-12-01T09:00:00[Europe/Berlin].",
     )
-    unpublish: bool = Field(default=False, description="true: take the post down (to draft). Send no changes.")
     replace_scheduled: bool = Field(default=False, description="true: cancel an approved schedule.")
     notify: Lists | None = Field(
         default=None, description='Names of notification lists (not email addresses), e.g. ["team"].'
     )
+    author: Reference | None = Field(default=None, description="Name or ID of the byline's user.")
+    date: Reference | None = Field(default=None, description="Past date to show, e.g. 2024-05-03.")
+    parent: Reference | None = Field(default=None, description='Parent page: URL, title, ID or "none".')
+    comment_status: Literal["open", "closed"] | None = Field(default=None, description="Allow comments?")
+    custom_fields: Annotated[dict[str, Any], AfterValidator(_plain_json)] | None = Field(
+        default=None, description="Values by key."
+    )
+    language: Reference | None = Field(default=None, description="On a multilingual site, e.g. de.")
     status: Literal["draft", "publish"] | None = Field(
         default=None, description="draft: only save it. Default: publish; an edit keeps the status."
     )

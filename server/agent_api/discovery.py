@@ -121,7 +121,14 @@ class Discovery:
             if name in names:
                 requires = [field for field, required in site.require if required]
                 host = urlsplit(site.public_url or site.url).hostname or ""
-                yield SiteInfo(site=name, host=host, timezone=site.timezone or None, requires=requires)
+                yield SiteInfo(
+                    site=name,
+                    host=host,
+                    timezone=site.timezone or None,
+                    requires=requires,
+                    post_types=list(site.post_types) or None,
+                    custom_fields=list(site.custom_fields) or None,
+                )
 
     async def newest_of_objects(self, query: QueryCommandStatus, capability: Capability) -> list[Command]:
         """Return the newest visible command of each object with the requested ID. Raises GatewayRefused if none."""

@@ -88,7 +88,7 @@ _FIXES: Final[Mapping[str, str]] = MappingProxyType(
         "file.",
         "base_version_unknown": "Remit has no earlier version of this article. Remove `base_version`.",
         "base_version_required": "Set `base_version` to the `external_version` in the status of the previous version.",
-        "invalid_post_type": '`post_type` must be "post" or "page".',
+        "invalid_post_type": '`post_type` must be "post", "page" or a custom type that the site allows.',
         "post_already_managed": "Remit published the post with this slug under another `article_id`. Propose the next "
         "version of that article, or remove `take_over` and use a different slug.",
         "post_type_changed": "An article cannot change between post and page. Remove `post_type`, or use a new "

@@ -215,6 +215,8 @@ class SiteInfo(Result):
     host: str
     timezone: str | None = None
     requires: list[str]
+    post_types: list[str] | None = None
+    custom_fields: list[str] | None = None
 
 
 class CommandList(Result):

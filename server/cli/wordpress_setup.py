@@ -25,6 +25,7 @@ from server.configuration.loader import SECRET_BYTES_MAX
 from server.exits import CommandFailed, Exit
 
 TRIES_MAX: Final = 3
+_AUTHOR: Final = "cannot_see_others"
 _APPLICATION_PASSWORD: Final = re.compile(r"[A-Za-z0-9]{24}")
 _UNREACHABLE: Final = "The connection failed. Check the URL. If this network requires a proxy, add --proxy URL."
 _NOT_FOUND: Final = {
@@ -61,13 +62,13 @@ def tested_account(
     url = _located(pasted, network)
     create = f"Create an application password at {url}/wp-admin/authorize-application.php?app_name=Remit"
     if password_file is None:
-        output.note(f"Found WordPress at {url}. Remit needs an account with the Editor or Administrator role.")
+        output.note(f"Found WordPress at {url}. Remit needs an account that can publish, ideally an Editor.")
         output.note(create)
     for tries_left in reversed(range(1 if password_file else TRIES_MAX)):
         login = (user or typer.prompt("WordPress user name")).strip()
         password = _password(password_file)
         found = asyncio.run(_probe(url, login, password, network))
-        problem = next((each for each in found if each.severity is Severity.PROBLEM), None)
+        problem = next((each for each in found if each.severity is Severity.PROBLEM and each.code != _AUTHOR), None)
         if problem is None:
             break
         if not tries_left:
@@ -75,8 +76,12 @@ def tested_account(
         output.fail(_failure(problem, login, password, create))
     for warning in (each for each in found if each.severity is Severity.WARNING):
         output.note(f"Warning: {warning.detail}. {warning.fix}")
+    if is_author := any(each.code == _AUTHOR for each in found):
+        output.note(f'Warning: "{login}" can work only on its own posts. Pages and other posts need the Editor role.')
     site = asyncio.run(detect(url, login, password, network))
-    return WordPressAccount(name=name, site=site, user=login, password=password, network=network)
+    return WordPressAccount(
+        name=name, site=site, user=login, password=password, network=network, own_posts_only=is_author
+    )
 
 
 def _located(pasted: str, network: Network) -> str:

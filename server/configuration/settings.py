@@ -241,12 +241,35 @@ class Site(Timed):
     """Create missing tags when an approved article is published. If false, a proposal with a missing tag fails."""
     image_hosts: tuple[Annotated[str, AfterValidator(_image_host)], ...] = ()
     """Hosts from which workers may download images: a name, `*.domain`, `*` or an origin such as `http://nas:8080`."""
+    post_types: dict[str, str] = Field(default_factory=dict)
+    """Custom post types that agents may read and write, with their REST bases, such as `{ recipe = "recipes" }`."""
+    custom_fields: tuple[str, ...] = ()
+    """Keys of the custom fields that agents may read and set. They must be registered with `show_in_rest`."""
+    own_posts_only: bool = False
+    """Accept an account with the Author role, which can work only on its own posts."""
     require: Require = Require()
     """Requirements that articles on this site must meet."""
     risk: RiskClass = RiskClass.LOW
     """Minimum risk class of publications on this site."""
     cloudflare: CloudflareSection | None = None
     """The Cloudflare cache in front of this site."""
+
+    @field_validator("post_types")
+    @classmethod
+    def _custom_types(cls, types: dict[str, str]) -> dict[str, str]:
+        for name, rest_base in types.items():
+            if name in ("post", "page") or rest_base in ("posts", "pages"):
+                raise ValueError("posts and pages are always allowed, so list only custom types")
+            if not re.fullmatch(r"[a-z0-9_-]{1,20}", name) or not re.fullmatch(r"[A-Za-z0-9_-]{1,64}", rest_base):
+                raise ValueError('write each type as NAME = "REST_BASE", where REST_BASE follows /wp-json/wp/v2/')
+        return types
+
+    @field_validator("custom_fields")
+    @classmethod
+    def _not_reserved(cls, keys: tuple[str, ...]) -> tuple[str, ...]:
+        if any(key.startswith("_remit_") for key in keys):
+            raise ValueError("keys that begin with _remit_ are reserved")
+        return keys
 
 
 class PolicySection(Section):

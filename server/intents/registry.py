@@ -166,6 +166,8 @@ def _rules(site: Site, least: Least) -> SiteRules:
         least=least,
         verify_page=site.verify_page,
         create_tags=site.create_tags,
+        post_types=site.post_types,
+        custom_fields=site.custom_fields,
         image_hosts=site.image_hosts,
         keep_draft_edits=site.keep_draft_edits,
     )

@@ -87,8 +87,15 @@ def test_init_writes_nothing_unless_the_account_works(tmp_path, wordpress):
     assert Desk(tmp_path / "home").remit("init", "--wordpress", wordpress.url).error == "usage"
     assert init(tmp_path, f"127.0.0.1:{free_port()}", "anna", "hunter2").error == "connect_failed"
     assert "login password" in init(tmp_path, wordpress.url, author.login, "hunter2").stderr
-    assert init(tmp_path, wordpress.url, author.login, author.application_password).error == "cannot_see_others"
+    contributor = wordpress.users["contributor"]
+    assert init(tmp_path, wordpress.url, contributor.login, contributor.application_password).error == "cannot_publish"
     assert os.listdir(tmp_path) == ["password"]
+
+
+def test_init_accepts_an_author_account(tmp_path, wordpress):
+    author = wordpress.users["author"]
+    assert init(tmp_path, wordpress.url, author.login, author.application_password).code == 0
+    assert tomllib.loads((tmp_path / "home/remit.toml").read_text())["site"]["blog"]["own_posts_only"] is True
 
 
 def test_init_asks_again_after_a_wrong_password(tmp_path, wordpress, monkeypatch):

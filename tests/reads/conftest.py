@@ -74,9 +74,10 @@ class Newsroom:
 
 
 @contextlib.asynccontextmanager
-async def newsroom(home, url, user, password):
+async def newsroom(home, url, user, password, site_settings=""):
     desk = furnish(home, installation="test", url=url, smtp_port=1, user=user)
     desk.settings.write_text(desk.settings.read_text().partition("[publications]")[0])
+    desk.rewrite("[site.blog]", f"[site.blog]\n{site_settings}")
     (home / "secrets/blog.password").write_text(password)
     async with contextlib.AsyncExitStack() as stack:
         person = httpx.AsyncClient(base_url=f"{url}/wp-json/wp/v2/", auth=(user, password), timeout=60, trust_env=False)

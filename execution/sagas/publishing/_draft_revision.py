@@ -72,6 +72,7 @@ def revised_subject(subject: Mapping[str, Any]) -> dict[str, Any]:
     if "featured_media" in values:
         media_id = values.pop("featured_media")
         shown |= {"featured_image": f"media library item {media_id}" if media_id else None, "image": None}
-    if others := {name: value for name, value in values.items() if name not in shown}:
-        shown["fields"] = {**subject.get("fields", {}), **others}
+    others = {name: value for name, value in values.items() if name not in shown}
+    if others or "settings" in subject:  # `settings` describes the proposed fields as the site resolved them
+        shown["fields"] = others
     return {**subject, **shown}

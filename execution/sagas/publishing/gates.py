@@ -15,6 +15,7 @@ from execution.core.outcomes import Absent, CannotTell, Present, Receipt
 from execution.ports import Ports
 from execution.ports.wordpress import Rendering
 from execution.sagas.publishing._edit_checks import check_base, introduced
+from execution.sagas.publishing._field_gate import shown_settings
 from execution.sagas.publishing._pictures import featured_item, for_approval
 from execution.sagas.publishing._site_links import gate_warnings
 from execution.sagas.publishing._visibility import visibility_notes
@@ -29,6 +30,7 @@ from execution.sagas.publishing.params import (
     base_content,
     content_of,
     new_tags,
+    site_fields,
     status_of,
 )
 from execution.sagas.publishing.purge_urls import live_address
@@ -64,7 +66,7 @@ async def validate(ports: Ports, context: Context) -> tuple[Finding, ...] | Cann
     found = list(findings(params, html, with_lint=params.exact))
     if params.edit is not None:
         found = introduced(found, params, await base_content(ports, params))
-    moves = params.edit is None or {"slug", "status"} & set(params.named)
+    moves = params.edit is None or {"slug", "status", "parent"} & {*params.named, *site_fields(context)}
     for look in (_draft_unchanged, _image_unchanged, check_base, *((_place_free, _url_free) if moves else ())):
         seen = await look(ports, context, params)
         if isinstance(seen, CannotTell):
@@ -115,19 +117,33 @@ async def _image_unchanged(ports: Ports, context: Context, params: PublishParams
     return () if seen.complete else (Finding(code="image_incomplete", where="featured_image"),)
 
 
+async def _slug_taken(ports: Ports, context: Context, params: PublishParams) -> bool | CannotTell:
+    """Whether another post has the slug. Pages clash only if they have the same parent."""
+    site, own = site_of(ports, context), {draft_of(context).resource_id, params.post_id}
+    if params.post_type == "post" or not params.shared:
+        holder = await site.find_public(slug=params.slug)
+        if not isinstance(holder, Present):
+            return holder if isinstance(holder, CannotTell) else False
+        return holder.receipt.resource_id not in own and "parent" not in holder.receipt.data
+    current = await site.read(post_id=params.post_id) if params.post_id else None
+    if isinstance(current, CannotTell):
+        return current
+    holders = await site.with_slug(slug=params.slug)
+    if isinstance(holders, CannotTell):
+        return holders
+    parent = site_fields(context).get(
+        "parent", current.receipt.data.get("parent", 0) if isinstance(current, Present) else 0
+    )
+    return any(each.resource_id not in own and each.data.get("parent", 0) == parent for each in holders)
+
+
 async def _place_free(ports: Ports, context: Context, params: PublishParams) -> tuple[Finding, ...] | CannotTell:
     """Check that the slug is free and that the post to be replaced has the expected version."""
     site = site_of(ports, context)
-    own = {draft_of(context).resource_id, params.post_id}
-    holder = await site.find_public(slug=params.slug)
-    if isinstance(holder, CannotTell):
-        return holder
-    if (
-        isinstance(holder, Present)
-        and holder.receipt.resource_id not in own
-        and "parent" not in holder.receipt.data
-        and "/" not in params.path
-    ):
+    taken = await _slug_taken(ports, context, params)
+    if isinstance(taken, CannotTell):
+        return taken
+    if taken:
         option = "" if params.post_id else f", or set take_over=true to take over and replace that {params.post_type}"
         detail = f'The slug "{params.slug}" belongs to another {params.post_type}. Use a different slug{option}.'
         return (Finding(code="slug_taken", where="slug", detail=detail),)
@@ -210,6 +226,7 @@ async def subject(ports: Ports, context: Context) -> Mapping[str, Any] | CannotT
         post = await site_of(ports, context).field_values(post_id=target.post_id)
         if isinstance(post, CannotTell):
             return post
+        shown |= await shown_settings(ports, context)
         shown |= visibility_notes(post, status_of(context), is_new=target.post_id == draft.resource_id)
         shown["difference"] = [name for name in seen.difference if name != "status" or not context.revision]
         changed = post["version"] != target.expected_version
@@ -228,7 +245,8 @@ async def _as_rendered(
     permalink = await _permalink(ports, context, rendering)
     if isinstance(permalink, CannotTell):
         return permalink
-    unknown = changed or params.mode is Mode.TAKE_OVER or params.base_edited or rebased_version(context)
+    withdrawn = params.shared and params.mode is Mode.REPUBLISH  # the post may hold text that Remit never wrote
+    unknown = changed or withdrawn or params.mode is Mode.TAKE_OVER or params.base_edited or rebased_version(context)
     replaced = await _replaced(ports, context, params.post_id) if params.post_id and unknown else {}
     if isinstance(replaced, CannotTell):
         return replaced
@@ -251,20 +269,22 @@ async def _as_rendered(
 async def _permalink(ports: Ports, context: Context, draft: Rendering) -> dict[str, str] | CannotTell:
     """Return the `url` that the article will have, with a `url_note` if it can still change.
 
-    The draft has the new slug and categories, but an existing post keeps its own id, date and parent page.
+    The draft has the new slug and categories, but an existing post keeps its own id, date and parent page, unless the
+    proposal names them.
     """
     params, source = resolved(context), draft
     if params.edit is not None and not {"slug", "status", "categories"} & set(params.named) and not params.fields:
         return {"url": live_address(params.edit["url"], params.url)}
+    fields = site_fields(context)
+    moves = "parent" in fields or (draft.dated and "date_gmt" in fields)
     has_id = re.search(rf"(?<![\d.:]){draft_of(context).resource_id}(?!\d)", draft.permalink)
-    if params.post_id is not None and (
-        draft.dated or (params.edit and "categories" not in params.named) or has_id or params.post_type == "page"
-    ):
+    keeps_path = draft.dated or (params.edit and "categories" not in params.named) or params.post_type != "post"
+    if params.post_id is not None and (has_id or (keeps_path and not moves)):
         existing = await site_of(ports, context).rendering(post_id=params.post_id)
         if isinstance(existing, CannotTell):
             return existing
         source = existing
-    note = {"url_note": "The date in this URL will be the date of publication."}
+    note = {"url_note": "The date in this URL will be the date of publication."} if not moves else {}
     return {"url": live_address(_url(source, params), params.url), **(note if source is draft and draft.dated else {})}
 
 

@@ -32,6 +32,7 @@ IMAGE: Final = "UPLOAD_FEATURED_IMAGE"
 INLINE_IMAGE: Final = "UPLOAD_INLINE_IMAGE"
 TERMS: Final = "CHECK_TERMS"
 ATTACH_TAGS: Final = "ATTACH_NEW_TAGS"
+CHECK_FIELDS: Final = "CHECK_POST_FIELDS"
 FIND_POST: Final = "FIND_EXISTING_POST"
 SITE_FIELDS: Final = "site_fields"
 """A key in the `Receipt.data` of a gate that resolves proposed values. It holds `Article.fields` as JSON text."""
@@ -84,6 +85,7 @@ class PublishParams:
     path: the full path of the page to take over. fields: further proposed values, as the approver sees them.
     edit: for an edit, the base's raw `title` and `excerpt`, its `url`, the `stamps` of its fields and the spans of its
     content that are `kept`. named: the fields that the edit writes.
+    rest_base: the REST route of a custom post type.
     """
 
     site: str
@@ -143,6 +145,7 @@ class PublishParams:
     fields: Mapping[str, Any] | None = None
     edit: Mapping[str, Any] | None = None
     named: tuple[str, ...] = ()
+    rest_base: str = ""
     pictures: tuple[Mapping[str, Any], ...] = ()
     site_links: tuple[str, ...] = ()
 

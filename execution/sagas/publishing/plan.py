@@ -24,6 +24,7 @@ from execution.policy.risk import NOTHING, Least
 from execution.proposal import IntakeRefused, Proposal
 from execution.sagas.publishing._data_urls import extract_images
 from execution.sagas.publishing._edit_plan import CHANGES, plan_edit
+from execution.sagas.publishing._field_plan import proposed_fields
 from execution.sagas.publishing._picture_plan import ALT_CHARS_MAX as ALT_CHARS_MAX
 from execution.sagas.publishing._picture_plan import PicturePlanner
 from execution.sagas.publishing._site_links import site_links
@@ -77,6 +78,9 @@ class SiteRules:
     verify_page: bool = True
     create_tags: bool = True
     keep_draft_edits: bool = False
+    post_types: Mapping[str, str] = field(default_factory=dict, hash=False)
+    """The custom post types that agents may write, with their REST bases."""
+    custom_fields: tuple[str, ...] = ()
     image_hosts: tuple[str, ...] = ()
 
     def __post_init__(self) -> None:
@@ -131,6 +135,10 @@ def policy(settings: PublishSettings, params: Mapping[str, Any]) -> str:
     }
     if rules is not None and rules.least != NOTHING:
         judged["least"] = [rules.least.risk.value, rules.least.approvals]
+    if rules is not None and params.get("rest_base"):
+        judged["rest_base"] = rules.post_types.get(params["post_type"])
+    if rules is not None and (keys := (params.get("fields") or {}).get("custom_fields")):
+        judged["custom_fields"] = sorted(set(keys) & set(rules.custom_fields))
     return hashlib.sha256(canonical(judged).encode()).hexdigest()
 
 
@@ -202,7 +210,7 @@ def _plan_whole(settings: PublishSettings, proposal: Proposal, content_sha256: s
         take_over=bool(arguments.get("take_over")),
         create_tags=rules.create_tags,
         site_links=site_links(content.decode(), _base_html(proposal), rules.url or rules.system, slug),
-        post_type=_post_type(arguments, previous),
+        **_type_and_fields(arguments, previous, rules),
         only_if_deleted=previous.live and proposal.version == previous.version,
         base_edited=base_version not in (None, previous.external_version),
         shared=True,
@@ -335,12 +343,19 @@ def _live_slug(previous: Previous) -> str:
     return last if previous.version and is_slug(last) else ""
 
 
-def _post_type(arguments: Mapping[str, Any], previous: Previous) -> str:
-    """Return "post" or "page". WordPress cannot convert one into the other, so later versions inherit the type."""
+def _type_and_fields(arguments: Mapping[str, Any], previous: Previous, rules: SiteRules) -> dict[str, Any]:
+    post_type = _post_type(arguments, previous, (*POST_TYPES, *rules.post_types))
+    fields = proposed_fields(arguments, rules.custom_fields, rules.timezone)
+    return {"post_type": post_type, "rest_base": rules.post_types.get(post_type, ""), "fields": fields}
+
+
+def _post_type(arguments: Mapping[str, Any], previous: Previous, allowed: tuple[str, ...]) -> str:
+    """WordPress cannot convert one type into another, so later versions inherit it."""
     before = str(previous.plan.get("post_type", "post"))
     chosen = _text(arguments, "post_type") or before
-    if chosen not in POST_TYPES:
-        raise IntakeRefused("invalid_post_type", field="post_type")
+    if chosen not in allowed:
+        detail = f"Use one of: {', '.join(allowed)}. The user can add others to the site's post_types in remit.toml."
+        raise IntakeRefused("invalid_post_type", field="post_type", detail=detail)
     if previous.post_id is not None and chosen != before:
         raise IntakeRefused("post_type_changed", field="post_type")
     for name in ("categories", "tags"):

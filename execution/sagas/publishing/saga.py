@@ -22,6 +22,7 @@ from execution.ports import Ports
 from execution.sagas.follow_ups import FINISH_BY_HAND, TAKE_AWAY_BY_HAND
 from execution.sagas.publishing._draft_revision import draft_revision
 from execution.sagas.publishing._edit_checks import MARKUP_STRIPPED
+from execution.sagas.publishing._field_gate import CHECK_POST_FIELDS
 from execution.sagas.publishing._picture_gates import PICTURE_GATES
 from execution.sagas.publishing._site_links import CHECK_SITE_LINKS
 from execution.sagas.publishing.cache_purge import PURGE_STEPS
@@ -96,6 +97,7 @@ SEO_ARTICLE_PUBLISH_V3: Final[SagaDefinition[Ports]] = replace(
     version=3,
     parts=(
         FIND_EXISTING_POST,
+        CHECK_POST_FIELDS,
         CHECK_TERMS,
         *PICTURE_GATES,
         CHECK_SITE_LINKS,

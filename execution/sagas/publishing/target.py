@@ -16,8 +16,8 @@ from execution.core.definition import CheckGate, Finding
 from execution.core.outcomes import BASE_CHANGED, CannotTell, Present, Receipt, needed
 from execution.ports import Ports, WordPress
 from execution.sagas.publishing._visibility import NOT_A_DRAFT
+from execution.sagas.publishing.params import CHECK_FIELDS, Mode, PublishParams
 from execution.sagas.publishing.params import FIND_POST as FIND_POST
-from execution.sagas.publishing.params import Mode, PublishParams
 from execution.sagas.publishing.take_over import has_path
 
 PUBLISH: Final = "PUBLISH_WORDPRESS_POST"
@@ -26,8 +26,12 @@ NEW_POST: Final = frozenset({Mode.FIRST, Mode.RECREATE})
 
 
 def site_of(ports: Ports, context: Context) -> WordPress:
-    """Return the port for the command's site and post type. Raises Unprepared if the site is not configured."""
+    """Return the port for the command's site, post type and language. Raises Unprepared for an unknown site."""
     site = needed(ports.wordpress.get(context.site), "site_not_configured")
+    if (checked := context.receipts.get(CHECK_FIELDS)) and checked.data["language"]:
+        site = site.in_language(str(checked.data["language"]))
+    if rest_base := context.params.get("rest_base"):
+        return site.custom_type(rest_base)
     return site.pages() if context.params.get("post_type") == "page" else site
 
 

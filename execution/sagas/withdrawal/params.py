@@ -20,7 +20,7 @@ from execution.sagas.frozen_params import digest_of, frozen_fields, frozen_json
 from execution.sagas.publishing.mail import NOTIFY
 from execution.sagas.publishing.monitoring import REGISTER
 from execution.sagas.publishing.params import PublishParams, resource
-from execution.sagas.publishing.plan import PublishSettings
+from execution.sagas.publishing.plan import POST_TYPES, PublishSettings
 from execution.sagas.publishing.purge_urls import filled, live_address
 from execution.sagas.publishing.records import RECORD
 from execution.sagas.publishing.webhook import SEND
@@ -108,7 +108,9 @@ def _agent_params(settings: PublishSettings, proposal: Proposal, previous: Previ
     if proposal.version < previous.version:
         raise IntakeRefused("stale_version", field="version", limit=previous.version + 1, actual=proposal.version)
     post = None if proposal.base is None else LivePost.from_json(proposal.base)
-    if post is not None and post.post_id != (previous.post_id or proposal.object_id.removeprefix("post-")):
+    if post is not None and post.post_id != (
+        previous.post_id or proposal.object_id.removeprefix("post-").partition("-")[0]
+    ):
         detail = "This article_id belongs to another post. Use the arguments that the read of the post returned."
         raise IntakeRefused("post_already_managed", field="article_id", detail=detail)
     if previous.live:
@@ -127,6 +129,8 @@ def _agent_params(settings: PublishSettings, proposal: Proposal, previous: Previ
 def _from_post(settings: PublishSettings, proposal: Proposal, post: LivePost) -> WithdrawParams:
     """Remit did not announce, record or monitor this publication, so only the post and the cache change."""
     rules, slug = settings.sites[proposal.site], unquote(post.slug)
+    if post.post_type not in (*POST_TYPES, *rules.post_types):
+        raise IntakeRefused("invalid_post_type", field="base_version")
     url = live_address(post.url, rules.url.replace("{slug}", slug))
     return WithdrawParams(
         site=proposal.site,
@@ -151,6 +155,7 @@ def _from_post(settings: PublishSettings, proposal: Proposal, post: LivePost) ->
         reason=_AGENT_REASON,
         policy_version=settings.policy_version,
         post_type=post.post_type,
+        rest_base=rules.post_types.get(post.post_type, ""),
         by_agent=True,
     )
 
@@ -183,4 +188,5 @@ def _from_publication(settings: PublishSettings, proposal: Proposal, previous: P
         reason=reason,
         policy_version=settings.policy_version,
         post_type=published.post_type,
+        rest_base=published.rest_base,
     )

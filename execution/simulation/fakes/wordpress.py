@@ -107,6 +107,16 @@ class Site:
     def key_strategy(self) -> str:
         return "plugin" if self.plugin else "slug"
 
+    @property
+    def structure(self) -> None:
+        """The fake has one author, no hierarchy and one language."""
+
+    def custom_type(self, rest_base: str) -> Site:
+        return self
+
+    def in_language(self, code: str) -> Site:
+        return self
+
     def pages(self) -> Site:
         """Pages follow the same protocol as posts, so the fake keeps both in one table."""
         return self

@@ -1,0 +1,67 @@
+"""What a site offers besides a post's text: authors, parent pages, the fields of a post type, and languages."""
+
+from __future__ import annotations
+
+from collections.abc import Mapping
+from dataclasses import dataclass
+from typing import Protocol
+
+from execution.core.outcomes import CannotTell
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class Entry:
+    """An author or a page. `name` is plain text."""
+
+    entry_id: int
+    name: str
+    slug: str
+    url: str = ""
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class PostSchema:
+    """A post type's name, its fields in the REST API, and the JSON type of each custom field."""
+
+    post_type: str
+    fields: frozenset[str]
+    custom_fields: Mapping[str, str]
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class Language:
+    """A language of a multilingual site. The URLs of its posts begin with `root_url`."""
+
+    code: str
+    name: str
+    locale: str
+    root_url: str
+    is_default: bool
+
+
+class SiteStructure(Protocol):
+    """Reads for one post type of one site."""
+
+    async def authors(self, reference: str) -> tuple[Entry, ...] | CannotTell:
+        """Return the author with this ID, or those whose names contain this text."""
+        ...
+
+    async def may_assign(self, author_id: int) -> bool | CannotTell:
+        """Return whether the account may make this user the author."""
+        ...
+
+    async def published(self, query: Mapping[str, str]) -> tuple[Entry, ...] | CannotTell:
+        """Return the published posts that match an `include`, `slug` or `search` filter."""
+        ...
+
+    async def schema(self) -> PostSchema | CannotTell | None:
+        """Describe the post type, or return None if the REST API does not have it."""
+        ...
+
+    async def languages(self) -> tuple[Language, ...] | CannotTell:
+        """Return the languages that a new post can be given. There are none without Polylang."""
+        ...
+
+    async def unsupported_translator(self) -> str | CannotTell:
+        """Name an active plugin whose post languages Remit cannot set, or return an empty string."""
+        ...

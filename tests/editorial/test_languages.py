@@ -1,0 +1,50 @@
+"""On a multilingual site, a post gets the right language or is stopped before approval."""
+
+import pytest
+
+from tests.e2e.real import fresh_name
+from tests.e2e.test_real_hosting import hosted_with
+from tests.editorial.steps import edit_of, new_article, problem_of, published
+from tests.services import TESTBEDS
+
+
+@pytest.fixture
+def bilingual(real_room, wordpress):
+    with hosted_with(wordpress, (TESTBEDS / "mu-languages.php").read_text().removeprefix("<?php")):
+        yield real_room
+
+
+async def test_a_german_category_makes_a_german_post_and_no_term_is_copied(bilingual):
+    room, name, article = bilingual, fresh_name(), new_article()
+    category = await room.write("categories", name=f"Rezepte {name}", lang="de")
+    tag = await room.write("tags", name=f"Pflaume {name}", lang="de")
+    shown, post = await published(room, **article, categories=[category["name"]], tags=[tag["name"], f"Neu {name}"])
+    assert (shown["language"], "/de/" in post["link"]) == ("Deutsch", True)
+    assert (post["categories"], len(post["tags"]), tag["id"] in post["tags"]) == ([category["id"]], 2, True)
+    for taxonomy in ("categories", "tags"):
+        assert (await room.person.get(f"{taxonomy}?lang=en&search={name}")).json() == []
+    assert (await published(room, **article | {"version": 2}))[1]["link"] == post["link"]
+
+
+async def test_the_language_is_named_or_comes_from_the_parent_or_is_the_default(bilingual):
+    shown, post = await published(bilingual, **new_article())
+    assert (shown["language"].startswith("English"), "/de/" in post["link"]) == (True, False)
+    _, parent = await published(bilingual, "pages", **new_article(post_type="page", language="de-DE"))
+    _, child = await published(bilingual, "pages", **new_article(post_type="page", parent=parent["link"]))
+    assert ("/de/" in parent["link"], child["link"].startswith(parent["link"])) == (True, True)
+
+
+async def test_mixed_languages_are_stopped_with_the_cause(bilingual):
+    room = bilingual
+    german, english = [(await room.write("categories", name=fresh_name(), lang=code))["name"] for code in ("de", "en")]
+    post = await room.write(title=fresh_name(), content="Plums", lang="en")
+    assert "same language" in await problem_of(room, **new_article(categories=[german, english]))
+    assert "Deutsch (de)" in await problem_of(room, **await edit_of(room, post), categories=[german])
+    assert "cannot change" in await problem_of(room, **await edit_of(room, post), language="de")
+    assert "English (en)" in await problem_of(room, **new_article(language="fr"))
+
+
+async def test_a_language_is_refused_where_another_plugin_decides_it(real_room, wordpress):
+    route = "['callback' => '__return_null', 'permission_callback' => '__return_true']"
+    with hosted_with(wordpress, f"add_action('rest_api_init', fn() => register_rest_route('wpml/v1', '/x', {route}));"):
+        assert "WPML" in await problem_of(real_room, **new_article(language="de"))
