@@ -561,6 +561,7 @@ async def pending(at: Installation, command_id: str) -> Shown:
     if subject is None:
         what = f"The arguments of {command_id} were erased or are damaged, so it cannot be approved."
         raise CommandFailed("artifact_missing", what, f"Cancel it with `remit cancel {command_id}`.")
+    subject = subject if "arguments" in subject else revised_subject(subject)
     return (CustomShown if "arguments" in subject else Shown)(
         approval=approval,
         subject=subject,
