@@ -1,5 +1,6 @@
 """Small real images for tests, made byte by byte."""
 
+import base64
 import struct
 import zlib
 from typing import Final
@@ -20,3 +21,7 @@ def png(seed: int, width: int = 8, height: int = 8) -> bytes:
 def _chunk(part: tuple[bytes, bytes]) -> bytes:
     name, data = part
     return struct.pack(">I", len(data)) + name + data + struct.pack(">I", zlib.crc32(name + data))
+
+
+def data_url(content: bytes) -> str:
+    return f"data:image/png;base64,{base64.b64encode(content).decode()}"

@@ -338,5 +338,6 @@ def _image_effect(image: StoredImage) -> JsonValue:
         "sha256": image.sha256,
         "size": image.size,
         "alt": image.alt,
+        "file": image.file,
         "processed": image.processed,
     }

@@ -54,7 +54,7 @@ _FIXES: Final[Mapping[str, str]] = MappingProxyType(
         "repeat_not_granted": "The token does not allow `repeat_of`. Propose the next version instead, or ask the "
         "user for a token issued with `remit token issue --repeat`.",
         "limit_exceeded": "The content is too large. Shorten it to `limit` bytes, or ask the user for a token with a "
-        "higher `--bytes` (maximum 1 MiB).",
+        "higher `--bytes` (maximum 1 MiB). data: URLs count too; the user can upload pictures in the console.",
         "token_exhausted": "The token has no proposals left (`--uses` sets how many it has). " + _REISSUE,
         "decision_closed": "The decision that authorized this token has expired or was closed. Stop and tell the user.",
         "decision_exhausted": "The decision that authorized this token allows no more proposals. Tell the user.",

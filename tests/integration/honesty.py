@@ -68,7 +68,7 @@ def _is(content: str, plan: Mapping[str, Any], media: tuple[Mapping[str, Any], .
     for image in media:  # the plan has references where the post has URLs and media IDs
         upload = rf'"http[^"]+/{re.escape(image["file"])}"'
         content = re.sub(upload, f'"artifact://sha256/{image["sha256"]}"', content)
-        content = re.sub(r' \{"id":\d+}| class="wp-image-\d+"', "", content)
+        content = content.replace(f' {{"id":{image["id"]}}}', "").replace(f' class="wp-image-{image["id"]}"', "")
     return bool(hashlib.sha256(content.encode()).hexdigest() == plan["content_sha256"])
 
 

@@ -21,7 +21,7 @@ EXTENSIONS: Final[Mapping[str, str]] = MappingProxyType(
 """The accepted media types and their file extensions."""
 _FRAMES: Final = frozenset(range(0xC0, 0xD0)) - {0xC4, 0xC8, 0xCC}
 """JPEG markers that begin a frame."""
-_MARKER_IN_SCAN: Final = re.compile(rb"\xff+[^\x00\xd0-\xd7\xff]")
+_MARKER_IN_SCAN: Final = re.compile(rb"\xff[^\x00\xd0-\xd7\xff]")
 _WEBP_PICTURES: Final[Mapping[bytes, tuple[int, bytes]]] = MappingProxyType(
     {b"VP8 ": (3, b"\x9d\x01\x2a"), b"VP8L": (0, b"\x2f"), b"ANMF": (0, b"")}
 )
