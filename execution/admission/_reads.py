@@ -14,7 +14,7 @@ from typing import Final
 from execution.policy.fence import stop_scopes
 from execution.ports._reads import BASE_PREFIX, BASE_VERSION, ReadFailed, ReadOperation
 from execution.proposal import IntakeRefused, Proposal, Proposer
-from execution.store import _reads, authority, pauses
+from execution.store import _reads, artifacts, authority, pauses, registry
 from execution.store._reads import Read
 from execution.store.connection import Connection
 from execution.store.incarnation import judged_ms
@@ -81,6 +81,8 @@ async def with_base(store: Store, proposal: Proposal, proposer: Proposer, now_ms
     named = proposal.arguments.get(BASE_VERSION)
     if proposal.base is not None or not isinstance(named, str) or not named.startswith(BASE_PREFIX):
         return proposal
+    if proposer.operator and (kept := await store.hot(lambda conn: _base_of(conn, proposal.repeat_of or ""))):
+        return replace(proposal, base=json.loads(kept))
     read = await store.hot(
         lambda conn: _reads.find_base(conn, proposer.tenant, proposer.principal, proposal.site, named, now_ms)
     )
@@ -89,3 +91,11 @@ async def with_base(store: Store, proposal: Proposal, proposer: Proposer, now_ms
     if not (proposer.operator or read.is_covered_by(proposer.reads)):
         raise IntakeRefused("read_not_granted", field=BASE_VERSION)
     return replace(proposal, base=json.loads(read.result))
+
+
+def _base_of(conn: Connection, command_id: str) -> bytes | None:
+    """Return the copy of its read that an edit keeps, so that an operator can repeat it after the read has expired."""
+    root = registry.find(conn, command_id)
+    edit = None if root is None else json.loads(root.params)["plan"].get("edit")
+    stored = artifacts.get(conn, edit["read_sha256"]) if edit else None
+    return None if stored is None else stored.content

@@ -13,6 +13,7 @@ from typing import Final
 from execution.text.html_tokens import VOID, Comment, Tag, meant, pieces_with_source
 
 MATCHES_MAX: Final = 200
+_WORDS: Final = re.compile(r"[\w '-]+")
 _BLOCK: Final = "<!-- wp:"
 _DELIMITER: Final = re.compile(
     r"<!--\s++(?P<ends>/)?wp:(?P<name>[a-z][a-z0-9_/-]*+)\s++(?:(?P<settings>\{.*\})\s++)?(?P<void>/)?-->", re.DOTALL
@@ -53,10 +54,11 @@ def apply_replacements(html: str, replacements: Sequence[Replacement]) -> Edited
     """Apply all replacements to the original text at once. Raises ReplacementRefused."""
     inexact = any(each.old not in html for each in replacements)
     folded = _folded(html) if inexact else ("", [])
+    prose = "".join(text if isinstance(piece, str) else "\0" * len(text) for piece, text in pieces_with_source(html))
     matches = sorted(
         (span, number, each.new)
         for number, each in enumerate(replacements, start=1)
-        for span in _matches(html, folded, each, number)
+        for span in _matches(prose if _is_in_prose(each.old, prose) else html, folded, each, number)
     )
     if len(matches) > MATCHES_MAX:
         raise ReplacementRefused("text_ambiguous", f"The replacements match more than {MATCHES_MAX} places.")
@@ -107,6 +109,11 @@ def check_markup(before: str, after: str) -> None:
 
 def _is_classic(html: str) -> bool:
     return bool(html.strip()) and _BLOCK not in html
+
+
+def _is_in_prose(old: str, prose: str) -> bool:
+    """Plain words mean the visible text, so that correcting one leaves URLs and block names that contain it intact."""
+    return _WORDS.fullmatch(old) is not None and old in prose
 
 
 def _matches(html: str, folded: tuple[str, list[int]], wanted: Replacement, number: int) -> list[Span]:

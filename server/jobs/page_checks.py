@@ -15,7 +15,7 @@ from functools import partial
 from typing import Final
 
 from adapters.page_status import PageStatus
-from execution.admission.history import history_of
+from execution.admission.history import history_of, standing_of
 from execution.catalog import Previous
 from execution.core.identity import ARTICLE, workflow_id
 from execution.ports import Ports
@@ -106,7 +106,10 @@ async def _check(at: Installation, pages: PageStatus, slots: asyncio.Semaphore, 
 
 
 def _publication(conn: Connection, at: Installation, article: objects.Object) -> tuple[str, Previous]:
-    """Return the article's latest publication and its URL, which is empty if it was never published."""
+    """Return the article's latest publication and its URL, which is empty if there is no page to check."""
+    standing = standing_of(conn, at.tenant, workflow_id(at.tenant, ARTICLE, article.site, article.object_id))
+    if standing is not None and standing.saved_as:  # people may publish a saved draft whenever they like
+        return "", Previous()
     published = history_of(conn, at.tenant, workflow_id(at.tenant, ARTICLE, article.site, article.object_id)).previous
     return live_address(published.url or "", published.plan.get("url", "")), published
 

@@ -9,6 +9,7 @@ from __future__ import annotations
 import hashlib
 import json
 from collections.abc import Mapping
+from dataclasses import replace
 from html import unescape
 from typing import Any, Final
 
@@ -16,7 +17,7 @@ from execution.core.command import Context
 from execution.core.outcomes import CannotTell
 from execution.ports import Ports
 from execution.ports._post_fields import changed_fields
-from execution.sagas.publishing.params import DRAFT, artifact_ref, new_tags, status_of
+from execution.sagas.publishing.params import DRAFT, PublishParams, artifact_ref, new_tags, status_of
 from execution.sagas.publishing.target import NEW_POST, rebased_version, resolved, site_of
 
 _NOT_COPIED: Final = frozenset({"status", "protected", "slug", "content", "tags"})
@@ -59,6 +60,16 @@ async def draft_revision(ports: Ports, context: Context) -> Mapping[str, Any] | 
     if values["status"] == "publish":
         revision["public_at"] = values["url"]
     return revision
+
+
+def approved_params(context: Context) -> PublishParams:
+    """Return the parameters with the editor's title and content hash, for records and notifications."""
+    params = PublishParams.of(context.params)
+    if not context.revision:
+        return params
+    shown = revised_subject({"revision": context.revision})
+    sha256 = shown.get("content_ref", params.content_sha256).rpartition("/")[2]
+    return replace(params, title=" ".join(shown.get("title", params.title).split()), content_sha256=sha256)
 
 
 def revised_subject(subject: Mapping[str, Any]) -> dict[str, Any]:

@@ -17,6 +17,7 @@ from execution.text._replacements import keeps
 from execution.text.lint import lint
 
 MARKUP_STRIPPED: Final = "markup_stripped"
+NOTHING_TO_CHANGE: Final = "nothing_to_change"
 
 
 def introduced(found: list[Finding], params: PublishParams, base: str) -> list[Finding]:
@@ -47,6 +48,10 @@ async def check_base(ports: Ports, context: Context, params: PublishParams) -> t
         return live
     if changed_fields(live, article.expected):
         return (Finding(code=BASE_CHANGED, where="base_version"),)
+    unstored = str(draft_of(context).data.get("differs", "")).split(",")
+    if params.named == ("meta_description",) and not params.fields and "meta_description" in unstored:
+        detail = "This site cannot store a meta description. It needs Remit's WordPress plugin or an SEO plugin."
+        return (Finding(code=NOTHING_TO_CHANGE, where="meta_description", detail=detail),)
     stored = await site.texts(post_id=draft_of(context).resource_id)
     if isinstance(stored, CannotTell) or not stored:
         return stored if isinstance(stored, CannotTell) else ()

@@ -16,6 +16,7 @@ from typing import Any, Final
 from urllib.parse import unquote
 
 from execution.catalog import Plan, Previous
+from execution.core.events import canonical
 from execution.ports._live_post import LivePost
 from execution.ports._post_fields import stamps_of
 from execution.proposal import IntakeRefused, Proposal
@@ -52,12 +53,13 @@ def plan_edit(plan_whole: Callable[[Proposal, str, Previous], Plan], proposal: P
         raise IntakeRefused("nothing_to_change", field="replacements", detail=detail)
     known = {each.message for each in render(base.content.encode(), params.content_format, title=title).warnings}
     warnings = (*(each.message for each in text.warnings), *params.warnings)
+    read = canonical(proposal.base)
     params = replace(
         params,
         version=proposal.version,
         slug=params.slug if "slug" in named else unquote(base.slug),
         named=named,
-        edit=_frozen_base(base, kept),
+        edit=_frozen_base(base, kept) | {"read_sha256": _sha256(read)},
         base={"title": title, "excerpt": unescape(base.excerpt), "content_sha256": _sha256(base.content)},
         removed=text.removed,
         hidden=_new_hidden(params.hidden, base, text.html),
@@ -67,7 +69,10 @@ def plan_edit(plan_whole: Callable[[Proposal, str, Previous], Plan], proposal: P
         plan,
         params=params.to_json(),
         resources=(*plan.resources, f"post/{params.site}/{base.post_id}"),
-        artifacts={**plan.artifacts, **{artifact_ref(_sha256(one)): one.encode() for one in (base.content, text.html)}},
+        artifacts={
+            **plan.artifacts,
+            **{artifact_ref(_sha256(one)): one.encode() for one in (base.content, text.html, read)},
+        },
         notes=tuple(dict.fromkeys(note for note in (*params.warnings, *plan.notes) if note not in known)),
     )
 

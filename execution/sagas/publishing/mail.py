@@ -8,7 +8,7 @@ from execution.core.command import Context
 from execution.core.definition import Step
 from execution.ports import Message, Ports
 from execution.sagas.notifications import by_mail, message_id
-from execution.sagas.publishing.params import PublishParams
+from execution.sagas.publishing._draft_revision import approved_params
 from execution.sagas.publishing.wordpress import publication_of
 
 NOTIFY: Final = "SEND_NOTIFICATION"
@@ -16,7 +16,7 @@ NOTIFY: Final = "SEND_NOTIFICATION"
 
 def message_of(context: Context) -> Message:
     """Build the notification mail. Raises Unprepared before the publication."""
-    params = PublishParams.of(context.params)
+    params = approved_params(context)
     live = publication_of(context)
     return Message(
         message_id=message_id(context),

@@ -14,7 +14,8 @@ from execution.core.request import Prepared
 from execution.core.retry import RetryPolicy
 from execution.core.states import EffectClass, Repeat
 from execution.ports import Ports, PublicationRecord, Publications
-from execution.sagas.publishing.params import PublishParams, resource
+from execution.sagas.publishing._draft_revision import approved_params
+from execution.sagas.publishing.params import resource
 from execution.sagas.publishing.wordpress import PUBLISH, draft_marker, draft_of, publication_of
 
 SYSTEM: Final = "publications"
@@ -40,7 +41,7 @@ def record_key(context: Context) -> str:
 
 
 def row_of(context: Context, post_id: str = "", url: str = "") -> PublicationRecord:
-    params = PublishParams.of(context.params)
+    params = approved_params(context)
     return PublicationRecord(
         key=record_key(context),
         site=params.site,

@@ -8,7 +8,7 @@ from execution.core.command import Context
 from execution.core.definition import Step
 from execution.ports import Event, Ports
 from execution.sagas.notifications import by_webhook, event_id, moment_of
-from execution.sagas.publishing.params import PublishParams
+from execution.sagas.publishing._draft_revision import approved_params
 from execution.sagas.publishing.purge_urls import live_address
 from execution.sagas.publishing.wordpress import publication_of
 
@@ -18,7 +18,7 @@ KIND: Final = "article.published"
 
 def event_of(context: Context) -> Event:
     """Build the webhook event. Raises Unprepared before the publication."""
-    params = PublishParams.of(context.params)
+    params = approved_params(context)
     live = publication_of(context)
     return Event(
         event_id=event_id(context),
