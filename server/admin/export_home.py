@@ -15,6 +15,7 @@ from server.configuration.home_role import MANIFEST_NAME
 from server.configuration.loader import CONFIG_NAME, POSTGRESQL_MARKER, Config
 from server.configuration.settings import has_password
 from server.exits import CommandFailed
+from server.intents.declared import _sign_ins
 from server.intents.declared.loader import HISTORY_FOLDER
 from server.intents.registry import catalog_of
 from server.intents.sharing import ensure_key
@@ -128,6 +129,8 @@ def _database_urls(config: Config) -> dict[str, str]:
 
 def _local_systems(config: Config) -> Iterator[str]:
     """Warn about systems of which each worker would get its own copy."""
+    if any(config.home.glob(f"{_sign_ins.FOLDER}/*.json")):
+        yield "Sign-ins are not copied, because a refresh token works once. Run `remit sign-in` in each worker's home."
     if config.settings.sandbox.start:
         yield "Each worker host would start its own sandbox. Configure real systems and set [sandbox] start = false."
     for name, url in _database_urls(config).items():

@@ -81,6 +81,7 @@ SECTIONS: Final = {
         "version": Entry("version", "Show the version and install path."),
     },
     "Extend": {
+        "sign-in": Entry("_sign_in", "Sign in to a hosted MCP server again."),
         "intent": Entry("intent", "Create, validate and test your own intents."),
     },
     "Test the engine": {

@@ -13,6 +13,7 @@ from typing import TYPE_CHECKING, Annotated, Any, Final
 import typer
 
 from execution.text.invisible_chars import visible
+from server.cli._sign_in import ClientIdOption, ClientSecretOption
 from server.cli.options import HomeOption, JsonOption, with_home
 from server.cli.output import Output, line, table
 from server.configuration.loader import CONFIG_NAME, Config, _existing_home, load_config
@@ -40,6 +41,9 @@ class _Server:
     env: Sequence[str]
     bearer_env: str | None
     header_env: Sequence[str]
+    sign_in: bool
+    client_id: str | None
+    client_secret_env: str | None
     openapi: str | None = None
     operations: Sequence[str] = ()
     basic_env: str | None = None
@@ -57,6 +61,9 @@ def wrap(
     bearer_env: Annotated[str | None, typer.Option(metavar="VAR", help="Variable with a bearer token.")] = None,
     basic_env: Annotated[str | None, typer.Option(metavar="VAR", help="Variable with an API's USER:PASSWORD.")] = None,
     header_env: Annotated[Words, typer.Option(metavar="HEADER=VAR", help="Secret header. Repeatable.")] = None,
+    sign_in: Annotated[bool, typer.Option("--sign-in", help="Sign in even if the tool list is public.")] = False,
+    client_id: ClientIdOption = None,
+    client_secret_env: ClientSecretOption = None,
     read: Annotated[Words, typer.Option(metavar="TOOL", help="Run this tool without approval. Repeatable.")] = None,
     ask: Annotated[Words, typer.Option(metavar="TOOL", help="Ask for approval of this tool. Repeatable.")] = None,
     off: Annotated[Words, typer.Option(metavar="TOOL", help="Hide this tool. Repeatable.")] = None,
@@ -76,7 +83,16 @@ def wrap(
     from server.wrapping._install import check_home_is_private
 
     check_name(name)
-    server = _Server(command=command or (), url=url, env=env or (), bearer_env=bearer_env, header_env=header_env or ())
+    server = _Server(
+        command=command or (),
+        url=url,
+        env=env or (),
+        bearer_env=bearer_env,
+        header_env=header_env or (),
+        sign_in=bool(sign_in or client_id or client_secret_env),
+        client_id=client_id,
+        client_secret_env=client_secret_env,
+    )
     server = replace(server, openapi=openapi, operations=operation or (), basic_env=basic_env)
     if not trust_folder:
         check_home_is_private(_existing_home(home), server.command)
@@ -133,6 +149,10 @@ def _source(name: str, server: _Server, config: Config | None, tables: dict[str,
     from server.wrapping import _mcp_source
 
     network = config.network() if config else DIRECT
+    has_key = bool(server.bearer_env or server.header_env)
+    if server.sign_in and (has_key or server.openapi or not server.url):
+        fix = f"Use it with --url only. To sign in again, run `remit sign-in {name}`."
+        raise usage("A sign-in needs a hosted MCP server without another credential.", fix)
     if server.openapi:
         return _api_source(name, server, config, tables)
     if server.operations or server.basic_env:
@@ -145,7 +165,13 @@ def _source(name: str, server: _Server, config: Config | None, tables: dict[str,
     if server.command:
         return _mcp_source.from_command(server.command, server.env, network)
     if server.url:
-        return _mcp_source.from_url(server.url, server.bearer_env, server.header_env, network)
+        try:
+            if not server.sign_in:
+                return _mcp_source.from_url(server.url, server.bearer_env, server.header_env, network)
+        except CommandFailed as error:
+            if has_key or error.code != "not_authenticated":
+                raise
+        return _mcp_source.from_sign_in(name, server.url, network, server.client_id, server.client_secret_env)
     if config is None or name not in config.settings.intent or not tables:
         raise usage(f'"{name}" is not wrapped yet.', "Add -- COMMAND..., --url URL or --openapi FILE_OR_URL.")
     return _mcp_source.from_file(config, name) if any("tool" in each for each in tables.values()) else None

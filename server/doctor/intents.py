@@ -9,6 +9,8 @@ from execution.ports import Severity, Symptom
 from server.configuration.home_role import has_role
 from server.configuration.loader import Config, ConfigError
 from server.doctor.report import UNTESTED
+from server.intents._accounts import sign_ins_of
+from server.intents.declared.messages import SIGN_IN_NEEDED
 from server.intents.places import secret_sources
 from server.intents.registry import custom_intent, wrapped_server
 
@@ -20,12 +22,16 @@ def symptoms(config: Config) -> Iterator[Symptom]:
             server = wrapped_server(config, name)
             intents = [each for each in server.intents if each.tool] if server else [custom_intent(config, name)]
             secrets = [source.read() for source in secret_sources(config, name) if has_role(config.home, "worker")]
+            sign_ins = list(sign_ins_of(config, name)) if has_role(config.home, "worker") else []
         except ConfigError as error:
             yield Symptom(code=error.code, severity=Severity.PROBLEM, detail=str(error), fix=error.fix)
             continue
         loaded = f"{len(server.tools)} tools of {name}" if server else intents[0].name
         places = ", ".join(config.settings.intent[name].places())
         yield Symptom(code="intent_loaded", detail=f"{loaded} for {places}; not contacted")
+        for place in (place for place, stored in sign_ins if not stored.is_usable()):
+            detail, fix = f"the sign-in of {name} for {place} is missing or has ended", f"Run `remit sign-in {name}`."
+            yield Symptom(code=SIGN_IN_NEEDED, severity=Severity.PROBLEM, detail=detail, fix=fix)
         if secrets:
             detail = f"the secrets of {name} are readable, but were not tested against its systems"
             fix = "Check `remit status` after the next proposal."

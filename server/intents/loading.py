@@ -133,7 +133,9 @@ def _runtime(config: Config | None) -> Runtime:
     from server.intents.declared.loader import HISTORY_FOLDER
     from server.intents.declared.runtime import Runtime
 
-    return Runtime(history=config.home / HISTORY_FOLDER, network=config.network) if config else Runtime()
+    return (
+        Runtime(history=config.home / HISTORY_FOLDER, network=config.network, home=config.home) if config else Runtime()
+    )
 
 
 def _python_file(config: Config | None, name: str, path: Path) -> Intent:

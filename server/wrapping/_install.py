@@ -5,6 +5,7 @@ Each file is replaced atomically, and all are put back if the home does not load
 
 from __future__ import annotations
 
+import asyncio
 import os
 import stat
 from collections.abc import Mapping, Sequence
@@ -22,6 +23,7 @@ from server.configuration.loader import CONFIG_BYTES_MAX, CONFIG_NAME, Config, C
 from server.exits import CommandFailed
 from server.intents._wrapped.compiler import WrappedServer
 from server.intents._wrapped.file import parse, with_history
+from server.intents.declared._sign_ins import StoredSignIn
 from server.intents.declared.runtime import Runtime
 from server.intents.declared.schema import suggest
 from server.intents.loading import SERVER_BYTES_MAX, load_file, load_server_file, server_text
@@ -80,6 +82,8 @@ def install(home: Path, name: str, source: Source, text: str, before: str | None
         _write(undo, config.path(keys["file"]), text)
         _write(undo, home / CONFIG_NAME, _with_section(home, name, keys))
         catalog_of(load_config(home))
+        if tokens := source.sign_in:
+            asyncio.run(StoredSignIn(home, source.system["sign_in"], tokens.url, config.network()).save(tokens))
         undo.pop_all()
     return config.path(keys["file"])
 

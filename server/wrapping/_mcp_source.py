@@ -20,8 +20,10 @@ from server.authoring.workspace import usage
 from server.configuration.loader import Config
 from server.exits import CommandFailed
 from server.intents.declared.mcp_client import list_tools, schema_digest
+from server.intents.declared.messages import SIGN_IN_NEEDED
 from server.intents.loading import load_server
 from server.intents.places import places_of
+from server.wrapping._sign_in import sign_in
 from server.wrapping._source import Source, SourceTool, http_source, literal, secret_key, variable
 
 TIMEOUT_S: Final = 60
@@ -74,6 +76,19 @@ def from_url(url: str, bearer_env: str | None, header_env: Sequence[str], networ
     return replace(source, system={**source.system, "timeout_s": TIMEOUT_S}, tools=tools)
 
 
+def from_sign_in(name: str, url: str, network: Network, client_id: str | None, client_secret_env: str | None) -> Source:
+    """Let the operator sign in to a hosted server, and connect to it. Raises CommandFailed."""
+    source, _ = http_source(url, None, ())
+    tokens = sign_in(url, network, client_id, client_secret_env)
+    try:
+        tools = _list(url=url, headers={"Authorization": f"Bearer {tokens.access_token}"}, network=network)
+    except Unprepared as error:
+        raise _unlisted(error, "Check the URL, and that this account may use the server.") from None
+    notes = [f"Signed in. If the server ends this sign-in, run `remit sign-in {name}`."]
+    system = {**source.system, "sign_in": name, "timeout_s": TIMEOUT_S}
+    return replace(source, system=system, tools=tools, sign_in=tokens, notes=notes)
+
+
 def from_file(config: Config, name: str) -> Source:
     """Ask a server that is already wrapped, in its first place. Raises CommandFailed or ConfigError."""
     server = load_server(config, name)
@@ -89,6 +104,8 @@ def from_file(config: Config, name: str) -> Source:
     try:
         return Source(system={}, tools=list(map(_source_tool, asyncio.run(listed()))))
     except Unprepared as error:
+        if error.code == SIGN_IN_NEEDED:
+            raise _unlisted(error, f"Run `remit sign-in {name}`.") from None
         raise _unlisted(error, f"Check [systems] in {server.file.source}, or give the command or URL again.") from None
 
 

@@ -10,6 +10,7 @@ from typing import Any
 
 from server.authoring.workspace import check_address, usage
 from server.configuration.loader import environment_variable
+from server.intents.declared._sign_ins import SignIn
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -34,6 +35,7 @@ class Source:
     secrets: values by key, which are saved in private files.
     notes: sentences for the operator.
     directory: the folder in which its command runs.
+    sign_in: the tokens for the system's `sign_in`.
     """
 
     system: Mapping[str, Any]
@@ -42,6 +44,7 @@ class Source:
     secrets: Mapping[str, str] = field(default_factory=dict, repr=False)
     notes: Sequence[str] = ()
     directory: Path | None = None
+    sign_in: SignIn | None = None
 
 
 def http_source(url: str, bearer_env: str | None, header_env: Sequence[str]) -> tuple[Source, dict[str, str]]:

@@ -9,10 +9,11 @@ from typing import Any
 from execution.api.redaction import secrets_of
 from execution.api.user_code import UserCodeError
 from execution.catalog import Place
+from execution.core.outcomes import Unprepared
 from execution.ports import Ports
 from execution.ports._reads import ReadFailed, ReadOperation, ReadRequest
 from server.intents._wrapped.file import WrappedTool
-from server.intents.declared.expressions import BadValue
+from server.intents.declared.messages import SIGN_IN_NEEDED
 from server.intents.declared.models import settings_scope
 from server.intents.declared.systems import SCHEMA_CHANGED, Systems
 
@@ -44,7 +45,9 @@ async def _run(tool: WrappedTool, places: Mapping[str, Place], ports: Ports, req
         response = await systems[declaration.system_of(call)].query(call, scope, read_only=tool.read_only_hint)
     except UserCodeError:
         raise ReadFailed("secret_unreadable", "An operator must run `remit doctor`.") from None
-    except BadValue as error:
+    except Unprepared as error:
+        if error.code == SIGN_IN_NEEDED:
+            raise ReadFailed(error.code, f"An operator must run `remit sign-in {declaration.name}`.") from None
         if error.code not in (SCHEMA_CHANGED, "tool_not_found"):
             raise
         advice = f"The server has changed or removed this tool. An operator must run `remit wrap {declaration.name}`."

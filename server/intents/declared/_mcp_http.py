@@ -4,10 +4,11 @@ from __future__ import annotations
 
 from collections.abc import AsyncIterator, Callable, Mapping
 from typing import Any, Final
+from urllib.parse import urlsplit
 
 import httpx2
 
-from adapters.transport.network import Network, tls_context
+from adapters.transport.network import LOOPBACK, Network, tls_context
 from adapters.transport.responses import BODY_BYTES_MAX, Reply, retry_after_s
 from server.intents.declared._mcp_stdio import TOO_LARGE
 
@@ -31,6 +32,35 @@ def mcp_http_client(
         on_response(response.request.method, head)
 
     return _client(network, event_hooks={"request": [authenticate], "response": [inspect]})
+
+
+async def run_oauth_flow(url: str, provider: httpx2.Auth, network: Network) -> None:
+    """Make the SDK's OAuth client sign in, with a request that changes nothing. Also raises ConnectionError."""
+
+    async def check(request: httpx2.Request) -> None:
+        require_https(str(request.url))
+
+    async def challenge(response: httpx2.Response) -> None:
+        # Only a 401 starts the flow, but some servers ask for a token only when a tool is called.
+        if response.request is first and "authorization" not in first.headers:
+            response.status_code = 401
+
+    async with _client(network, auth=provider, event_hooks={"request": [check], "response": [challenge]}) as client:
+        listing = {"jsonrpc": "2.0", "id": 1, "method": "tools/list"}
+        first = client.build_request(
+            "POST", url, json=listing, headers={"accept": "application/json, text/event-stream"}
+        )
+        try:
+            await client.send(first)
+        except (httpx2.HTTPError, httpx2.StreamError, httpx2.InvalidURL) as error:
+            raise ConnectionError(f"the server or its OAuth server did not respond ({type(error).__name__})") from None
+
+
+def require_https(url: str) -> None:
+    """Raise ValueError unless a sign-in may use this URL. The server chooses most of them."""
+    parts = urlsplit(url)
+    if parts.scheme != "https" and not (parts.scheme == "http" and parts.hostname in LOOPBACK):
+        raise ValueError(f"{parts.scheme}://{parts.hostname or ''} does not use HTTPS")
 
 
 def _client(network: Network, **options: Any) -> httpx2.AsyncClient:

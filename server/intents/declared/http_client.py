@@ -15,8 +15,10 @@ from execution.api.redaction import protect
 from execution.core.outcomes import Answer, FailureClass, Unprepared, Unsent
 from execution.core.quiescence import Bounds
 from execution.core.request import Prepared
+from server.intents.declared._sign_ins import StoredSignIn
 from server.intents.declared.encoding import render_headers
 from server.intents.declared.expressions import Scope, render_text
+from server.intents.declared.messages import SIGN_IN_NEEDED
 from server.intents.declared.runtime import Request
 from server.intents.declared.schema import System
 
@@ -24,7 +26,7 @@ from server.intents.declared.schema import System
 class Credentials:
     """The headers that every request to a system carries."""
 
-    def __init__(self, system: System, scope: Scope, network: Network) -> None:
+    def __init__(self, system: System, scope: Scope, network: Network, sign_in: StoredSignIn | None = None) -> None:
         text = partial(render_text, scope=scope)
         bearer = {"authorization": f"Bearer {system.bearer}"} if system.bearer else {}
         self._headers = render_headers(system.headers | bearer, scope)
@@ -33,7 +35,7 @@ class Credentials:
             encoded = base64.b64encode(login.encode()).decode()
             self._headers["authorization"] = f"Basic {encoded}"
             protect(self, encoded.rstrip("="))
-        self._tokens: AccessTokens | None = None
+        self._tokens: AccessTokens | StoredSignIn | None = sign_in
         if oauth := system.oauth:
             self._tokens = AccessTokens(
                 text(oauth.token_url),
@@ -53,7 +55,7 @@ class Credentials:
             return self._headers
         token = await self._tokens.get()
         if isinstance(token, Unsent):
-            code = token.code if token.code == "not_authenticated" else "connect_oauth_failed"
+            code = token.code if token.code in ("not_authenticated", SIGN_IN_NEEDED) else "connect_oauth_failed"
             raise Unprepared(FailureClass.TRANSIENT, code)
         protect(self, token)
         return self._headers | {"authorization": f"Bearer {token}"}

@@ -81,9 +81,24 @@ class McpServer:
         if self.credentials:
             self._login = await self.credentials.headers()
 
+    async def has_new_token(self) -> bool:
+        """After a 401, whether a read is worth repeating. Raises Unprepared."""
+        rejected = self._login
+        await self.authenticate()
+        return self._login != rejected
+
     async def tools(self) -> tuple[ClientSession, list[Tool]]:
         """Return a session that has just responded, and its current tools. Raises Unprepared."""
         await self.authenticate()
+        try:
+            return await self._tools(keep_after=(401, 429))
+        except Unprepared as error:
+            if error.code != "not_authenticated" or not await self.has_new_token():
+                raise
+        return await self._tools(keep_after=(429,))
+
+    async def _tools(self, keep_after: tuple[int, ...]) -> tuple[ClientSession, list[Tool]]:
+        """A failed session is closed, except after those statuses: other commands may have writes in flight on it."""
         if self._ready is None or self._stop.is_set():
             self._ready, self._stop, self._reply = asyncio.get_running_loop().create_future(), asyncio.Event(), None
             owner = asyncio.create_task(self._own(self._ready, self._stop))
@@ -91,6 +106,7 @@ class McpServer:
             owner.add_done_callback(self._owners.discard)
         stop = self._stop
         if session := await asyncio.shield(self._ready):
+            self._reply = None
             try:
                 return session, await asyncio.wait_for(_list(session), READ_S)
             except TimeoutError:
@@ -98,11 +114,15 @@ class McpServer:
                     stop.set()
                 raise Unprepared(FailureClass.TRANSIENT, "no_answer_in_time") from None
             except (MCPError, ValueError):
-                stop.set()
+                if self._last_status() not in keep_after:
+                    stop.set()
         if self._reply and self._reply.status in _NOT_ADMITTED:
             refusal = Response.of(self._reply)
             raise Unprepared(FailureClass.TRANSIENT, refusal.retry_code, refusal.retry_after_s)
         raise Unprepared(FailureClass.TRANSIENT, "connect_failed", message=self._reason)
+
+    def _last_status(self) -> int | None:
+        return self._reply.status if self._reply else None
 
     async def aclose(self) -> None:
         self._stop.set()
@@ -116,7 +136,7 @@ class McpServer:
         cause: BaseException | None = None
         try:
             for mode, sse in (("legacy", False), ("auto", False), ("legacy", True)):
-                if sse and not (self._reply and self._reply.status in _MAYBE_SSE):
+                if sse and self._last_status() not in _MAYBE_SSE:
                     break
                 try:
                     transport, start_s = self._transport(sse=sse), READ_S if sse else START_S

@@ -2,6 +2,7 @@
 
 from typing import Final
 
+SIGN_IN_NEEDED: Final = "sign_in_not_configured"
 _SEE_LOG: Final = "The worker's log names it."
 MESSAGES: Final = {
     "already_exists": "The system says that the object exists, but the lookup did not find this command's object.",
@@ -35,6 +36,7 @@ MESSAGES: Final = {
     "result_id_missing": "The response lacks the ID that the step's `result` declares, so it does not prove success.",
     "result_too_large": "The step's `result` exceeds 16 KiB. Keep fewer fields.",
     "setting_not_configured": f"A setting that this command needs was removed from remit.toml. {_SEE_LOG}",
+    SIGN_IN_NEEDED: "The sign-in to the server is missing or has ended. An operator must run `remit sign-in`.",
     "tool_argument_missing": f"The MCP tool requires an argument that the step does not pass. {_SEE_LOG}",
     "tool_error": "The MCP tool reported an error.",
     "tool_not_found": f"The MCP server no longer has a tool that this intent calls. {_SEE_LOG}",

@@ -41,9 +41,11 @@ class Runtime:
     network: returns the proxy and CA settings. Only workers call it, because it reads a secret.
     exchange: returns a replacement for real HTTP, given a system's name.
     directory: the working directory of MCP servers.
+    home: where operators' sign-ins are stored.
     """
 
     history: Path | None = None
     network: Callable[[], Network] = Network
     exchange: Callable[[str], Exchange] | None = None
     directory: Path | None = None
+    home: Path | None = None

@@ -134,6 +134,7 @@ class System(Behaviour):
     bearer: str | None = None
     basic: Basic | None = None
     oauth: OAuth | None = None
+    sign_in: str | None = Field(None, min_length=1)
     headers: dict[str, str] = Field(default_factory=dict)
     command: list[str] | None = Field(None, min_length=1)
     env: dict[str, str] = Field(default_factory=dict)
@@ -141,7 +142,7 @@ class System(Behaviour):
     probe: Read | None = None
 
     def templates(self) -> dict[str, Any]:
-        return self.model_dump(include={"url", "bearer", "basic", "oauth", "headers", "command", "env"})
+        return self.model_dump(include={"url", "bearer", "basic", "oauth", "sign_in", "headers", "command", "env"})
 
 
 class Call(Table):

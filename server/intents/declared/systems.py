@@ -22,6 +22,7 @@ from execution.core.request import Prepared
 from server.intents.declared import history
 from server.intents.declared.encoding import build_request
 from server.intents.declared.expressions import BadValue, Scope, references, render, render_text
+from server.intents.declared.messages import SIGN_IN_NEEDED
 from server.intents.declared.models import check_url, settings_scope
 from server.intents.declared.outcomes import Response, UnusableLookup
 from server.intents.declared.runtime import Exchange, Runtime
@@ -31,6 +32,7 @@ if TYPE_CHECKING:
     from mcp import ClientSession
     from mcp_types import Tool
 
+    from server.intents.declared._sign_ins import StoredSignIn
     from server.intents.declared.mcp_client import McpServer, ToolCall
 
 SCHEMA_CHANGED: Final = "tool_schema_changed"
@@ -87,10 +89,13 @@ class Connection:
         tool = self._unchanged_tool(call, tools, scope["place"])
         if read_only and not (tool.annotations and tool.annotations.read_only_hint):
             raise BadValue(SCHEMA_CHANGED, f'tool "{tool.name}" is no longer marked as read-only')
-        result = await ToolCall(self._mcp(), session, tool.name, render(call.arguments, scope)).run(QUERY_S)
+        read = ToolCall(self._mcp(), session, tool.name, render(call.arguments, scope))
+        result = await read.run(QUERY_S)
+        if isinstance(result, Response) and result.status == 401 and await self._mcp().has_new_token():
+            result = await read.run(QUERY_S)
         if isinstance(result, Lost):
             self._listed = None
-            if result.code == "connection_lost":
+            if result.code in ("connection_lost", "http_400", "http_404"):
                 with suppress(Unprepared):  # drops a dead connection, so that the next read gets a new one
                     await self._mcp().tools()
             raise Unprepared(FailureClass.TRANSIENT, result.code)
@@ -126,6 +131,16 @@ class Connection:
         _, tools = await self._mcp().tools()
         for call in calls:
             self._unchanged_tool(call, tools, place)
+
+    def sign_in(self) -> StoredSignIn | None:
+        """Return the operator's sign-in, if the system uses one."""
+        from server.intents.declared._sign_ins import StoredSignIn
+
+        if self.system.sign_in is None:
+            return None
+        if self._runtime.home is None:
+            raise BadValue(SIGN_IN_NEEDED, f"systems.{self.name}.sign_in works only for an intent of a home")
+        return StoredSignIn(self._runtime.home, render_text(self.system.sign_in, self._scope), self._url, self.network)
 
     async def aclose(self) -> None:
         for client in (self._exchange, self._server):
@@ -163,7 +178,7 @@ class Connection:
         if self._exchange is None:
             from server.intents.declared.http_client import Credentials, HttpExchange
 
-            credentials = Credentials(self.system, self._scope, self.network)
+            credentials = Credentials(self.system, self._scope, self.network, self.sign_in())
             self._exchange = HttpExchange(self._url, credentials, self.network, plain_http=self.system.plain_http)
         return self._exchange
 
@@ -178,7 +193,7 @@ class Connection:
                 env={name: render_text(value, self._scope) for name, value in self.system.env.items()},
                 directory=self._runtime.directory,
                 url=self._url,
-                credentials=Credentials(self.system, self._scope, self.network),
+                credentials=Credentials(self.system, self._scope, self.network, self.sign_in()),
                 network=self.network,
             )
         return self._server
@@ -196,6 +211,10 @@ class Systems:
         if key not in self._connections:
             self._connections[key] = Connection(name, self._declaration, self._settings, self._runtime)
         return self._connections[key]
+
+    def sign_ins(self) -> list[StoredSignIn]:
+        names = (name for name, system in self._declaration.systems.items() if system.sign_in)
+        return [stored for name in names if (stored := self[name].sign_in())]
 
     async def aclose(self) -> None:
         await asyncio.gather(*(connection.aclose() for connection in self._connections.values()))

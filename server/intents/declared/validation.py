@@ -82,9 +82,9 @@ class _Validator:
         key = f"systems.{name}"
         require(re.fullmatch(r"[a-z0-9_-]{1,64}", name), key, "invalid name", "Use only a-z, 0-9, _ and -.")
         require(bool(system.url) != bool(system.command), key, "needs either url or command", "Set exactly one.")
-        logins = [system.bearer, system.basic, system.oauth]
-        require(logins.count(None) >= 2, key, "has several logins", "Keep one of bearer, basic and oauth.")
-        _only_with(key, system, "url", ("bearer", "basic", "oauth", "headers"))
+        logins = [system.bearer, system.basic, system.oauth, system.sign_in]
+        require(logins.count(None) >= 3, key, "has several logins", "Keep one of bearer, basic, oauth and sign_in.")
+        _only_with(key, system, "url", ("bearer", "basic", "oauth", "sign_in", "headers"))
         _only_with(key, system, "command", ("env",))
         _header_names(f"{key}.headers", system.headers)
         self.templates(key, system.templates(), {"settings": None, "secrets": None})

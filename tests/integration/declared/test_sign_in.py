@@ -1,0 +1,190 @@
+"""Signing in to a hosted MCP server, and refreshing its single-use tokens."""
+
+import asyncio
+import json
+import os
+import re
+
+import httpx
+import pytest
+from mcp.shared.auth import OAuthClientInformationFull
+
+from adapters.transport.network import DIRECT
+from execution.core.outcomes import Unsent
+from remit.testing import Harness, Hooks, WrappedRequest
+from server.exits import CommandFailed
+from server.intents.declared._sign_ins import StoredSignIn
+from server.intents.declared.loader import parse
+from server.intents.declared.messages import SIGN_IN_NEEDED
+from server.intents.declared.runtime import Runtime
+from server.wrapping import _sign_in
+from tests.e2e.world import REMIT, Home, agent, answer, environment
+from tests.integration.declared.test_mcp_failures import serving
+from tests.services import free_port
+from tests.testbeds.oauth_mcp import HostedServer
+
+NOTE = """name = "note"\nsummary = "Add a note"\nkey = "text"\narguments.text = "string"
+systems.notes = { url = "URL", sign_in = "notes" }
+steps = [{ name = "add", tool = "add_note", arguments.text = "${args.text}" }]"""
+
+
+def redirect_of(page):
+    return httpx.get(page, trust_env=False, timeout=60).headers["location"]
+
+
+def visit(page):
+    """Act as the browser. A callback with another state comes first, and must be ignored."""
+    redirect = redirect_of(page)
+    for url in (redirect.replace("state=", "state=other"), redirect):
+        httpx.get(url, trust_env=False, timeout=60)
+
+
+@pytest.fixture
+async def hosted(monkeypatch):
+    monkeypatch.setenv("BROWSER", "true")
+    monkeypatch.setattr("webbrowser.open", visit)
+    server = HostedServer()
+    async with serving(server.app):
+        yield server
+
+
+async def sign_in(hosted, home, *client):
+    stored = StoredSignIn(home, "notes", hosted.url, DIRECT)
+    await stored.save(await asyncio.to_thread(_sign_in.sign_in, hosted.url, DIRECT, *client))
+    return stored
+
+
+async def make_due(stored, **changes):
+    await stored.save(stored.read().model_copy(update={"renew_at_s": 0, **changes}))
+
+
+def worker(hosted, home, hooks=None):
+    return Harness(parse(NOTE.replace("URL", hosted.url), Runtime(home=home)), hooks=hooks)
+
+
+async def test_workers_share_one_refresh(hosted, tmp_path):
+    stored = await sign_in(hosted, tmp_path)
+    workers = [StoredSignIn(tmp_path, "notes", hosted.url, DIRECT) for _ in range(5)]
+    for refreshes in (1, 2, 3):
+        await make_due(stored)
+        tokens = await asyncio.gather(*(each.get() for each in workers * 2))
+        assert (set(tokens), hosted.refreshes) == ({hosted.issued[-2]}, refreshes)
+    for each in workers:  # all of them got a 401 for the same token
+        each.discard()
+        assert (await each.get() in hosted.access, hosted.refreshes) == (True, 4)
+    assert stored.file.stat().st_mode & 0o777 == 0o600
+    assert await StoredSignIn(tmp_path, "notes", f"{hosted.url}/other", DIRECT).get() == Unsent(code=SIGN_IN_NEEDED)
+
+
+async def test_a_cancelled_caller_does_not_lose_the_rotated_token(hosted, tmp_path):
+    await make_due(stored := await sign_in(hosted, tmp_path))
+    caller = asyncio.create_task(stored.get())
+    hosted.on_refresh = caller.cancel
+    await asyncio.wait([caller])
+    assert (caller.cancelled(), await stored.get() in hosted.access, hosted.refreshes) == (True, True, 1)
+
+
+async def test_an_outage_of_the_token_endpoint_keeps_the_sign_in(hosted, tmp_path):
+    await make_due(stored := await sign_in(hosted, tmp_path))
+    hosted.overrides["/token"] = 503
+    assert await stored.get() == hosted.issued[0]
+    await make_due(stored, expires_at_s=0)
+    assert await stored.get() == Unsent(code="oauth_unavailable")
+    hosted.overrides.clear()
+    assert await stored.get() == hosted.issued[2]
+
+
+async def test_a_token_that_ends_after_the_fence_is_refreshed_only_for_the_next_attempt(hosted, tmp_path):
+    stored, refreshes_after_send = await sign_in(hosted, tmp_path), []
+
+    class Expiring(WrappedRequest):
+        async def send(self, deadline_s):
+            if not refreshes_after_send:
+                hosted.access.clear()
+                await make_due(stored)
+            response = await super().send(deadline_s)
+            refreshes_after_send.append(hosted.refreshes)
+            return response
+
+    hooks = Hooks()
+    hooks.write = lambda ctx, prepared: Expiring(prepared)
+    async with worker(hosted, tmp_path, hooks) as h:
+        assert (await h.run(text="one")).state == "SUCCESS"
+    assert (hosted.notes, refreshes_after_send) == (["one"], [0, 1])
+
+
+async def test_an_approved_command_waits_for_a_new_sign_in(short_waits, hosted, tmp_path):
+    await sign_in(hosted, tmp_path)
+    async with worker(hosted, tmp_path) as h:
+        command = (await h.settle(await h.propose(text="one"))).command_id
+        hosted.revoke_all()
+        assert ((await h.approve(command)).state, hosted.refreshes) == ("RUNNING", 1)
+        assert "remit sign-in" in (await h.status(command)).say_to_user
+        await sign_in(hosted, tmp_path)
+        assert ((await h.settle(command)).state, hosted.notes) == ("SUCCESS", ["one"])
+
+
+async def test_a_client_that_was_registered_by_hand_works(hosted, tmp_path, monkeypatch):
+    monkeypatch.setattr(_sign_in, "REGISTERED_PORT", free_port())
+    monkeypatch.setenv("NOTES_SECRET", "the-client-secret")
+    hosted.overrides["/register"] = 404
+    with pytest.raises(CommandFailed) as caught:
+        await sign_in(hosted, tmp_path)
+    hosted.clients["mine"] = OAuthClientInformationFull(
+        client_id="mine",
+        client_secret="the-client-secret",
+        token_endpoint_auth_method="client_secret_post",
+        redirect_uris=re.findall(r"http\S+", caught.value.fix),
+    )
+    await make_due(stored := await sign_in(hosted, tmp_path, "mine", "NOTES_SECRET"))
+    assert await stored.get() == hosted.issued[2]
+
+
+async def test_a_sign_in_does_not_need_a_challenge_from_the_server(hosted, tmp_path):
+    hosted.overrides["/mcp"] = 200
+    assert await (await sign_in(hosted, tmp_path)).get() in hosted.access
+
+
+async def remit(home, *words, signs_in=False):
+    """Run a command in a terminal, and paste the redirect like an operator whose browser is elsewhere."""
+    keyboard, terminal = os.openpty()
+    pipes = {"stdin": terminal, "stdout": asyncio.subprocess.PIPE, "stderr": asyncio.subprocess.PIPE}
+    env = {**environment(), "BROWSER": "true"}
+    process = await asyncio.create_subprocess_exec(*REMIT, *words, "--home", home, "--json", env=env, **pipes)
+    try:
+        while signs_in and (printed := await process.stderr.readline()):
+            if printed.startswith(b"http"):
+                os.write(keyboard, f"oops\n{await asyncio.to_thread(redirect_of, printed.decode().strip())}\n".encode())
+        return json.loads((await process.communicate())[0])
+    finally:
+        os.close(keyboard)
+        os.close(terminal)
+        if process.returncode is None:
+            process.kill()
+
+
+@pytest.mark.slow
+async def test_an_operator_wraps_a_hosted_server_and_signs_in_again(hosted, tmp_path):
+    folder, wrap = tmp_path / "home", ("wrap", "notes", "--url", hosted.url, "--yes")
+    home, hosted.consents = Home(folder), False
+    assert "access_denied" in str(await remit(folder, *wrap, signs_in=True))
+    assert not folder.exists()
+    hosted.consents = True
+    assert [tool["mode"] for tool in (await remit(folder, *wrap, signs_in=True))["tools"]] == ["ask", "read"]
+    await remit(folder, "token", "issue", "--agent", "writer", "--intent", "notes", "--out", home.token)
+    async with agent(home) as client:
+        hosted.access.clear()
+        assert "read with" in str(await client.call("query_notes_list_notes", arguments={}))
+        proposed = answer(await client.call("propose_notes_add_note", arguments={"text": "one"}, wait_seconds=20))
+        command = proposed["command_id"]
+        hosted.revoke_all()
+        assert "remit sign-in" in str(await client.call("query_notes_list_notes", arguments={}))
+        assert SIGN_IN_NEEDED in str(await remit(folder, "doctor"))
+        await remit(folder, "sign-in", "notes", signs_in=True)
+        shown = await remit(folder, "approve", command, "--show")
+        await remit(folder, "approve", command, "--hash", shown["content_hash"], "--operator-key", home.operator_key)
+        status = answer(await client.call("query_command_status", command_id=command, wait_seconds=20))
+        read = str(await client.call("query_notes_list_notes", arguments={}))
+    assert (status["state"], hosted.notes, "read with" in read) == ("SUCCESS", ["one"], True)
+    others = [file.read_bytes() for file in folder.rglob("*") if file.is_file() and file.parent.name != "sign-ins"]
+    assert [token for token in hosted.issued if token in f"{status}{read}{others}"] == []
