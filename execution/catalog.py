@@ -82,6 +82,8 @@ class Tool:
     description: str
     arguments: type[BaseModel]
     proposal: Callable[[str, Any], Proposal]
+    input_schema: Mapping[str, Any] | None = None
+    """For a wrapped tool, the schema of the server's own arguments."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)

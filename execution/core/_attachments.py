@@ -15,6 +15,7 @@ from enum import StrEnum
 from functools import lru_cache
 from typing import Any, Final
 
+from execution.core._tools import TOOL_ERROR
 from execution.core.command import Approval, Command, Saga, params_of, receipt_from, receipt_json, receipt_of
 from execution.core.events import canonical
 from execution.core.outcomes import Receipt
@@ -70,7 +71,9 @@ def seal_subject(saga: Saga, subject: Mapping[str, Any], planned: Mapping[str, A
 def seal_receipt(receipt: Receipt, plan: Mapping[str, Any]) -> Receipt:
     """Keep the object's version and ID. An ID that repeats an argument, such as an email address, is hashed."""
     text, kept_id = canonical({SALT: plan[SALT], "receipt": receipt_json(receipt)}), receipt.resource_id
-    if any(len(each) >= _ECHO_CHARS_MIN and each.lower() in kept_id.lower() for each in _strings(plan["arguments"])):
+    if kept_id != TOOL_ERROR and any(
+        len(each) >= _ECHO_CHARS_MIN and each.lower() in kept_id.lower() for each in _strings(plan["arguments"])
+    ):
         kept_id = f"id--{digest(kept_id)[:24]}"
     return replace(receipt, resource_id=kept_id, reference="", data={SEALED: digest(text)}, sealed=text)
 

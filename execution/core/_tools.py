@@ -7,11 +7,13 @@ from __future__ import annotations
 
 from typing import Final
 
-from execution.core.command import Command, Saga, receipt_of
+from execution.core.command import Command, Saga
 
-TOOL_ERROR_FIELD: Final = "is_error"
 TOOL_ERROR: Final = "TOOL_ERROR"
-"""Shown for a call that returned an error. It may have had an effect, so the registry stores it as SUCCESS."""
+"""Shown for a call that returned an error. It may have had an effect, so the registry stores it as SUCCESS.
+
+It is also the ID in that call's receipt, which remains when the result is erased.
+"""
 
 
 def action_of(intent: str) -> str:
@@ -31,5 +33,4 @@ def intent_name(root: Command) -> str:
 
 def has_tool_error(saga: Saga) -> bool:
     """Whether the command called a wrapped tool, and that tool returned an error."""
-    receipts = (receipt_of(row.receipt) for row in saga.members if row.receipt)
-    return bool(tool_of(saga.root.command_type)) and any(each.data.get(TOOL_ERROR_FIELD) is True for each in receipts)
+    return bool(tool_of(saga.root.command_type)) and any(row.external_resource_id == TOOL_ERROR for row in saga.members)

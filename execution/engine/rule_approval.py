@@ -14,7 +14,7 @@ from functools import partial
 from capabilities.details import RULE_OR_HUMAN
 from capabilities.issuer import RiskClass
 from execution.core._attachments import SEALED, digest, full_subject
-from execution.core._tools import action_of
+from execution.core._tools import action_of, intent_name
 from execution.core.command import Approval, Command, Saga
 from execution.core.events import Fact, canonical
 from execution.core.next_action import Next
@@ -85,7 +85,7 @@ def _candidates(
     drive: LeasedSaga, request: Approval, approvers: Approvers, conn: Connection
 ) -> tuple[list[Rule], list[str]]:
     """Return the matching rules, oldest first, and why the others do not apply."""
-    stored = rules_of(*acts.about(conn, drive.saga.root.object_kind, ADD))
+    stored = rules_of(*acts.about(conn, intent_name(drive.saga.root), ADD))
     states = [(rule, _state(conn, drive, rule, approvers)) for rule in stored]
     active = [rule for rule, state in reversed(states) if state is RuleState.ACTIVE]
     if not active:

@@ -15,6 +15,7 @@ from decimal import Decimal
 from enum import StrEnum
 from typing import Any, Final
 
+from execution.core._tools import intent_name
 from execution.core.command import Saga
 from execution.core.events import canonical
 from execution.policy import signed_acts
@@ -111,7 +112,7 @@ class Rule:
     def mismatch(self, saga: Saga, subject: Mapping[str, Any], approvers: Approvers) -> str | None:
         """Return why the request is outside the rule's scope or its limit per command, or None."""
         root, terms = saga.root, self.terms
-        if (root.tenant, root.object_kind) != (terms.tenant, self.act.subject) or root.site not in terms.places:
+        if (root.tenant, intent_name(root)) != (terms.tenant, self.act.subject) or root.site not in terms.places:
             return "it does not cover this place"
         if terms.agents and root.principal not in terms.agents:
             return "it does not cover this agent"
@@ -175,7 +176,8 @@ def _text_at(subject: Mapping[str, Any], field: str) -> str | None:
     """Return a string field as it is and any other as JSON, or None if the field is missing."""
     names = field.split(".")
     value: Any = subject
-    for name in (*names[:2], "data", *names[2:]) if field.startswith(FACTS) else ("arguments", *names):
+    arguments = ("arguments", "arguments") if "tool" in subject else ("arguments",)
+    for name in (*names[:2], "data", *names[2:]) if field.startswith(FACTS) else (*arguments, *names):
         if not isinstance(value, Mapping) or name not in value:
             return None
         value = value[name]

@@ -7,7 +7,20 @@ from dataclasses import dataclass, fields
 from functools import lru_cache
 from typing import Any, Final, TypeVar
 
-from sqlalchemy import ColumnElement, Connection, and_, bindparam, func, literal, literal_column, or_, select
+from sqlalchemy import (
+    ColumnElement,
+    Connection,
+    and_,
+    bindparam,
+    case,
+    false,
+    func,
+    literal,
+    literal_column,
+    or_,
+    select,
+    true,
+)
 
 from execution.core._attachments import sealed_digest
 from execution.core.command import Approval, Attempt, Command, Due, Review, Saga
@@ -200,7 +213,7 @@ def _due(count: int, tenants: int) -> Query:
     names = [(f"type_{index}", f"version_{index}") for index in range(count)]
     each = [and_(C.command_type == bindparam(t), C.definition_version == bindparam(v)) for t, v in names]
     others = [f"tenant_{index}" for index in range(tenants)]
-    due = select(C.command_id, C.tenant).where(ROOTS, C.next_check_at_ms <= bindparam("now_"), or_(*each))
+    due = select(C.command_id, C.tenant).where(ROOTS, C.next_check_at_ms <= bindparam("now_"), _any(each))
     due = due.where(*(C.tenant != bindparam(name) for name in others))
     flat = [*(name for pair in names for name in pair), *others]
     return Query(due.order_by(C.next_check_at_ms).limit(bindparam("limit_")), "now_", *flat, "limit_")
@@ -412,7 +425,12 @@ def _many(
 
 def _defined(definitions: Collection[tuple[str, int]]) -> ColumnElement[bool]:
     each = sorted(definitions)
-    return or_(*(and_(C.command_type == type_, C.definition_version == version) for type_, version in each))
+    return _any([and_(C.command_type == type_, C.definition_version == version) for type_, version in each])
+
+
+def _any(conditions: list[ColumnElement[bool]]) -> ColumnElement[bool]:
+    """Each OR deepens the expression, and SQLite allows 1,000 levels. Wrapped servers can have more definitions."""
+    return or_(*conditions) if len(conditions) < 100 else case(*((each, true()) for each in conditions), else_=false())
 
 
 def _conditions(wanted: Filter) -> list[ColumnElement[bool]]:

@@ -46,6 +46,7 @@ from execution.store.connection import Connection
 from execution.store.writer import Store
 from execution.tracing import trace_id
 from execution.views._responses import messages_of, results_of
+from execution.views._tool_calls import with_tool_error
 from execution.views.deadline import approve_by_ms
 from execution.views.follow_ups import follow_ups
 from execution.views.messages import Told, next_action, poll_after_s, presenter_of, say_to_user
@@ -232,7 +233,7 @@ def view_of(
         content=content,
         follow_ups=_duties(saga, definition),
     )
-    return with_outage_advice(view)
+    return with_outage_advice(with_tool_error(view, saga))
 
 
 def _told(

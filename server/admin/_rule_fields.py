@@ -81,7 +81,7 @@ def _value_rules(option: _Schema) -> dict[str, Any]:
 
 def _argument_schema(intent: Intent) -> _Schema:
     assert intent.tool is not None, "every custom intent has a tool"
-    return intent.tool.arguments.model_json_schema()
+    return intent.tool.input_schema or intent.tool.arguments.model_json_schema()
 
 
 def _schemas_of(intent: Intent, field: str) -> list[_Schema]:
@@ -108,8 +108,18 @@ def _schemas_of(intent: Intent, field: str) -> list[_Schema]:
 
 
 def _alternatives(node: _Schema, schema: _Schema) -> list[_Schema]:
-    options = node.get("anyOf") or node.get("oneOf") or [node]
-    return [schema["$defs"][each["$ref"].rpartition("/")[2]] if "$ref" in each else each for each in options]
+    node = _resolved(node, schema)
+    options = node.get("anyOf") or node.get("oneOf") or [{}]
+    return [{**node, **_resolved(each, schema)} for each in options]
+
+
+def _resolved(node: object, schema: _Schema) -> _Schema:
+    """Follow a local reference. A boolean schema, or any other kind of reference, counts as allowing everything."""
+    if isinstance(node, Mapping) and "$ref" in node:
+        names, node = node["$ref"].removeprefix("#/").split("/"), schema
+        for name in names:
+            node = node.get(name) if isinstance(node, Mapping) else None
+    return node if isinstance(node, Mapping) else {"additionalProperties": True}
 
 
 def _usage(problem: str, fix: str) -> CommandFailed:

@@ -95,7 +95,11 @@ def _view(conn: Connection, at: Installation, rule: Rule) -> RuleView:
 
 
 def _intents(at: Installation) -> dict[str, Intent]:
-    return {name: at.catalog.intents[f"propose_{name}"] for name in at.config.settings.intent}
+    return {
+        name.removeprefix("propose_"): intent
+        for name, intent in at.catalog.intents.items()
+        if intent.tool and intent.grant in at.config.settings.intent
+    }
 
 
 async def add_rule(who: Acting, intent_name: str, places: Sequence[str], **limits: Any) -> RuleView:
@@ -103,6 +107,8 @@ async def add_rule(who: Acting, intent_name: str, places: Sequence[str], **limit
     at, intents = who.at, _intents(who.at)
     if (intent := intents.get(intent_name)) is None:
         fix = f"Rules apply to the [intent.NAME] sections of remit.toml: {', '.join(intents) or 'there are none'}."
+        if tools := [name for name in intents if name.startswith(f"{intent_name.partition('.')[0]}.")]:
+            fix = f"A rule approves one tool of a wrapped server. Use one of: {', '.join(tools)}."
         raise _usage(f'A rule cannot approve "{intent_name}".', fix)
     terms = Terms(
         installation=at.identity.installation,

@@ -14,6 +14,7 @@ from typing import Any, Final
 from pydantic import BaseModel, ConfigDict, Field
 from pydantic.json_schema import GenerateJsonSchema
 
+from execution.core._tools import TOOL_ERROR
 from execution.core.identity import ARTICLE
 from execution.proposal import CommandView, StepView
 from execution.text.timestamps import spelt
@@ -373,6 +374,11 @@ def _notices(notices: tuple[str, ...], detailed: bool) -> list[str] | None:
 
 
 def _fix(view: CommandView) -> str | None:
+    if view.state == TOOL_ERROR:
+        return (
+            "Read the error in `untrusted`, check the current state if needed, and propose a corrected call. To send "
+            f'the same arguments again, add repeat_of="{view.command_id}".'
+        )
     if not view.problems or view.next_version is None or view.next_action not in ("fix_input", "tell_user"):
         return None
     advice = f"Correct the problems and propose this article_id as version {view.next_version}"

@@ -21,6 +21,7 @@ from execution.store.errors import StoreError
 from server.admin import tokens
 from server.admin._read_grants import check_drafts
 from server.admin.signing import Acting
+from server.cli._up_servers import EVIDENCE, with_new_servers
 from server.cli.decisions import check_approvers, decide
 from server.cli.errors import as_failure
 from server.cli.options import with_home
@@ -88,14 +89,19 @@ class Renewal:
             budget = tokens.TOKENS_DEFAULT + int(days * 86_400 / renewed_after_s(self.ttl_s))
             uses = int(max(days, 1) * USES_PER_DAY)
             opened = await decide(
-                self.who, replace(wanted, evidence=("remit up",), unpublish=True), tokens=budget, uses=uses, days=days
+                self.who, replace(wanted, evidence=EVIDENCE, unpublish=True), tokens=budget, uses=uses, days=days
             )
             named = opened.decision_id
         else:
             if UNPUBLISHED_SCOPE in self.read_scopes:
                 with suppress(IssueError):  # `check` reports a decision that has ended
                     check_drafts(await tokens.believed(at, self._decision_id()), self.read_scopes)
-            return
+            with suppress(IssueError):  # a decision that has ended is not extended
+                decision = await tokens.believed(at, self._decision_id())
+                await tokens.check_issuable(at, decision, self._request(decision))
+                named = await with_new_servers(self.who, decision, wanted)
+            if named is None:
+                return
         self.file.parent.mkdir(mode=0o700, exist_ok=True)
         replace_file(self._decision_file, f"{named}\n".encode(), mode=PRIVATE_MODE)
 

@@ -37,7 +37,7 @@ def register(app: typer.Typer) -> None:
 @rules.command("add")
 def add(
     name: Annotated[str, typer.Argument(help="Name shown in the journal and in status.")],
-    intent: Annotated[str, typer.Option("--intent", help="The intent to approve.")],
+    intent: Annotated[str, typer.Option("--intent", help="The intent, or SERVER.TOOL, to approve.")],
     amount: Annotated[
         str | None, typer.Option("--amount", metavar="FIELD", help="The argument that --each and --total limit.")
     ] = None,

@@ -23,7 +23,7 @@ def accepting_short_names(name: str, run: Callable[..., Any]) -> Callable[..., A
     def resolved(**arguments: Any) -> Any:
         for parameter, kind in _KINDS.items():
             typed = arguments.get(parameter)
-            if typed and not _FULL_ID.fullmatch(typed):
+            if isinstance(typed, str) and typed and not _FULL_ID.fullmatch(typed):
                 from server.admin.names import resolve
 
                 work = partial(resolve, kind=kind, typed=typed, took_effect=name.endswith("withdraw"))

@@ -198,6 +198,6 @@ def _as_tool(compiled: catalog.Intent, name: str, tool: WrappedTool | None, plac
         older=tuple(older),
         plan=plan,
         revised_by=compiled.revised_by if has_key else "",
-        tool=proposing if tool else None,
+        tool=replace(proposing, input_schema=tool.input_schema.nested_at("")) if tool else None,
         ports=None,
     )

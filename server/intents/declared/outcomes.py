@@ -11,7 +11,7 @@ from typing import Any, Final
 from adapters.transport.responses import Reply, limit_over_s
 from execution.api.model import Result
 from execution.api.redaction import reveals, safe_fields
-from execution.core._tools import TOOL_ERROR_FIELD
+from execution.core._tools import TOOL_ERROR
 from execution.core.outcomes import IN_PROGRESS, Answer, FailureClass, Landed, Lost, Refused, Unprepared
 from server.intents.declared import _graphql, _jobs
 from server.intents.declared._excerpts import explanation_in
@@ -139,8 +139,8 @@ def judge(
     try:
         outcome = _outcome(write, system, scope, response)
         if outcome == "unknown" and _ends_command(write, system, scope, response):
-            data = {TOOL_ERROR_FIELD: True} if response.is_error else {}
-            return Landed(receipt=Result(scope["key"], data=data, output=response.whole()).receipt())
+            result_id = TOOL_ERROR if response.is_error else scope["key"]
+            return Landed(receipt=Result(result_id, output=response.whole()).receipt())
         if outcome == "success" or (outcome == "exists" and write.lookup is None):
             answer = _applied(write, outcome, {**scope, "item": evaluate(write.item, scope)}, secrets)
         elif outcome == "conflict" and is_resend and _is_key_in_use(write, system, scope):

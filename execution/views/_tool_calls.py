@@ -1,0 +1,28 @@
+"""The status of a wrapped tool's call that has returned."""
+
+from __future__ import annotations
+
+from dataclasses import replace
+
+from execution.core._tools import TOOL_ERROR, has_tool_error, tool_of
+from execution.core.command import Saga
+from execution.core.states import State
+from execution.proposal import CommandView
+
+
+def with_tool_error(view: CommandView, saga: Saga) -> CommandView:
+    """Show an error result as neither a success nor a failure, because the tool may have done part of its work."""
+    if not has_tool_error(saga):
+        return view
+    tool, ended = tool_of(saga.root.command_type), saga.root.state is State.SUCCESS
+    *gates, call = view.steps
+    return replace(
+        view,
+        state=TOOL_ERROR if ended else view.state,
+        say_to_user=f"The tool {tool} was called once and returned an error. Remit cannot tell if it changed anything.",
+        next_action="fix_input" if ended else view.next_action,
+        error_code="tool_error",
+        verified=None,
+        steps=(*gates, replace(call, state=TOOL_ERROR)),
+        answers=replace(view.answers, executed="unknown", succeeded=view.answers.succeeded[:-1]),
+    )
