@@ -79,7 +79,7 @@ EffectsOption = Annotated[
         "--effects",
         help=(
             "Time allowed to approve and execute (default: [engine] approval_ttl_s plus one day, normally 4d; "
-            "maximum 7d)."
+            "maximum 7d). If given, it also limits schedules, which may otherwise be a year ahead."
         ),
     ),
 ]

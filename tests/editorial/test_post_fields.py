@@ -9,11 +9,12 @@ from tests.reads.conftest import newsroom
 
 RECIPES = """
 add_action('init', function () {
-  register_post_type('recipe', ['public' => true, 'show_in_rest' => true, 'rest_base' => 'recipes', 'rewrite' => false,
+  register_post_type('recipe', ['public' => true, 'show_in_rest' => true, 'rest_base' => 'recipes',
     'supports' => ['title', 'editor', 'custom-fields']]);
   foreach (['price' => 'number', 'origin' => 'string', 'margin' => 'string'] as $key => $type)
     register_post_meta('recipe', $key, ['type' => $type, 'single' => true, 'show_in_rest' => true]);
 });
+add_filter('option_rewrite_rules', fn($all) => ['recipe/([^/]+)/?$' => 'index.php?recipe=$matches[1]'] + ($all ?: []));
 """
 ALLOWED = 'post_types = { recipe = "recipes", event = "events" }\ncustom_fields = ["price", "origin", "colour"]'
 

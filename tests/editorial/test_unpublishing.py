@@ -77,3 +77,11 @@ async def test_the_post_of_another_article_cannot_be_reached_under_a_new_name(ro
     _, post = await published(room, **new_article())
     edit = await edit_of(room, post) | {"article_id": f"post-{post['id']}"}
     assert (await room.propose(**edit, unpublish=True))["code"] == "post_already_managed"
+
+
+async def test_the_approver_sees_the_current_title_and_url_of_a_renamed_article(room):
+    await room.token("--site blog --unpublish")
+    _, post = await published(room, **new_article())
+    renamed = await room.write(f"posts/{post['id']}", title="Damsons", slug="damsons")
+    subject, done = await approve(room, await room.propose(**await edit_of(room, post), unpublish=True))
+    assert (subject["title"], subject["target"]["url"], done["state"]) == ("Damsons", renamed["link"], "SUCCESS")

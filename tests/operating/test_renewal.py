@@ -83,3 +83,7 @@ def test_only_the_worker_inherits_production_credentials(desk, monkeypatch):
     monkeypatch.setenv("BLOG", "secret")
     config = load_config(desk.home)
     assert ["BLOG" in service_environment(config, credentials=worker) for worker in (True, False)] == [True, False]
+
+
+async def test_a_new_decision_allows_unpublishing(at):
+    assert (await started(at)).decision.may_unpublish

@@ -114,7 +114,9 @@ def _agent_params(settings: PublishSettings, proposal: Proposal, previous: Previ
         detail = "This article_id belongs to another post. Use the arguments that the read of the post returned."
         raise IntakeRefused("post_already_managed", field="article_id", detail=detail)
     if previous.live:
-        return replace(_from_publication(settings, proposal, previous, _AGENT_REASON), by_agent=True)
+        known = _from_publication(settings, proposal, previous, _AGENT_REASON)
+        now = known if post is None else _from_post(settings, proposal, post)  # a person may have renamed it
+        return replace(known, by_agent=True, title=now.title, slug=now.slug, url=now.url, purge=now.purge)
     if post is None:
         detail = (
             "Remit has no published version of this article. If the post is public, read it with query_command_status "
