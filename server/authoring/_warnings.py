@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterator
 
 from execution.api.model import Effect, Intent, Step
+from server.intents._wrapped.compiler import TURNED_OFF
 from server.intents.declared.expressions import references
 from server.intents.declared.operations import Operation
 from server.intents.declared.systems import SCHEMA_CHANGED
@@ -12,7 +13,7 @@ from server.intents.declared.systems import SCHEMA_CHANGED
 
 def check_warnings(intent: Intent) -> Iterator[str]:
     """Warn about checks that the intent's own writes can make fail."""
-    checks = [check for check in intent.checks if check.name != SCHEMA_CHANGED]
+    checks = [check for check in intent.checks if check.name not in (SCHEMA_CHANGED, TURNED_OFF)]
     for step in intent.all_steps:
         if checks and step.idempotent and step.lookup is None:
             names = ", ".join(f'"{check.name}"' for check in checks)
@@ -29,6 +30,13 @@ def check_warnings(intent: Intent) -> Iterator[str]:
                     f'The compensation of "{step.name}" restores a value that the check "{check.name}" read. If the '
                     f'step changes that value, the check fails and the command is undone. Set until = "{step.name}".'
                 )
+
+
+def tool_warnings(intent: Intent) -> Iterator[str]:
+    """Warn about one tool of a wrapped server."""
+    yield from check_warnings(intent)
+    if intent.all_steps[-1].compensation:
+        yield "The compensation of the last step never runs, because no later step can fail."
 
 
 def _restored_results(step: Step) -> set[str]:

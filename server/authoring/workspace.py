@@ -17,7 +17,7 @@ from execution.api.model import Intent, secret_fields
 from execution.core.outcomes import Unprepared
 from remit import _files
 from server.authoring import skeletons
-from server.authoring._warnings import check_warnings
+from server.authoring._warnings import check_warnings, tool_warnings
 from server.authoring.fixtures import words_of
 from server.authoring.probe import Write, writes_of
 from server.configuration.loader import CONFIG_BYTES_MAX, CONFIG_NAME, Config, ConfigError, load_config
@@ -169,7 +169,10 @@ def describe(home: Path | None, target: str) -> dict[str, Any]:
         steps.append({"name": name, "effect": effect, "verified": lookup, "after_lost_response": recovery})
         if not lookup:
             warnings.append(f'"{name}" has no lookup, so Remit cannot verify or audit it.')
-    warnings += check_warnings(intent)
+    if isinstance(intent, Intent):
+        warnings += check_warnings(intent)
+    else:
+        warnings += [f"{tool}: {text}" for tool, each in intent.intents().items() for text in tool_warnings(each)]
     return {"name": intent.name, "valid": True, "places": list(places), "steps": steps, "warnings": warnings}
 
 
