@@ -6,6 +6,7 @@ from dataclasses import dataclass
 from typing import Final
 
 from execution.catalog import Wording
+from execution.core._tools import has_tool_error
 from execution.core.command import Saga
 from execution.core.identity import ARTICLE
 from execution.core.states import IN_DOUBT, Because, Blocker, EffectClass, Phase, State
@@ -217,6 +218,8 @@ def poll_after_s(word: str, done: bool, ruled: bool) -> float:
 
 def standing(saga: Saga) -> str:
     """Say how far a command has got, for an operator whose action came too late."""
+    if has_tool_error(saga):
+        return "the tool was called and returned an error"
     pivot = next((row for row in saga.members if row.effect_class is EffectClass.PIVOT), None)
     if pivot is not None and pivot.state is State.SUCCESS:
         at = f" at {spelt(pivot.completed_at_ms)}" if pivot.completed_at_ms is not None else ""

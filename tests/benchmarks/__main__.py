@@ -8,7 +8,17 @@ import sys
 import tempfile
 from pathlib import Path
 
-from tests.benchmarks import large_registry, overhead, publication, rendering, scaling, serving, startup, throughput
+from tests.benchmarks import (
+    large_registry,
+    overhead,
+    publication,
+    rendering,
+    scaling,
+    serving,
+    startup,
+    throughput,
+    wrapping,
+)
 from tests.benchmarks.baselines import Unavailable
 from tests.benchmarks.measure import fsync_ms
 
@@ -22,6 +32,7 @@ SECTIONS = {
     "overhead": overhead.report,
     "gateway": serving.report,
     "startup": startup.report,
+    "wrapping": wrapping.report,
     "rendering": lambda _: rendering.report(),
 }
 

@@ -1,0 +1,103 @@
+import asyncio
+import contextlib
+from dataclasses import dataclass
+
+import pytest
+import tomlkit
+
+from execution.api._read_runner import ReadRunner
+from execution.bus.memory import MemoryBus
+from server.agent_api.tools import Call
+from server.app import opened
+from server.cli.main import run
+from server.configuration.loader import load_config
+from server.intents.ports import outside_of
+from tests.desk import Desk, Finished, _captured, _text
+from tests.e2e.test_custom_intents import issue
+
+
+class WrapDesk(Desk):
+    def wrap(self, *words, command=()):
+        """The options must come before the server's command."""
+        with _captured() as (out, err):
+            code = run(["wrap", *words, "--home", str(self.home), "--json", "--", *map(str, command)])
+            out.flush()
+            err.flush()
+            return Finished(int(code), _text(out), _text(err))
+
+    def modes(self, *words, command=()):
+        done = self.wrap(*words, "--yes", command=command)
+        assert done.code == 0, done.stdout
+        return {tool["name"]: tool["mode"] for tool in done.document["tools"]}
+
+    async def wrapped(self, *words, command=()):
+        return await asyncio.to_thread(self.modes, *words, command=command)
+
+    def edit(self, server, tool, **keys):
+        file = self.home / f"intents/{server}.toml"
+        document = tomlkit.parse(file.read_text())
+        document["tools"][tool].update(keys)
+        file.write_text(tomlkit.dumps(document))
+
+    async def approve(self, status):
+        assert status["state"] == "AWAITING_APPROVAL", status
+        shown = (await self.asks("approve", status["command_id"], "--show")).document
+        signed = ("--hash", shown["content_hash"], "--operator-key", str(next(self.home.glob("operators/*.pem"))))
+        assert (await self.asks("approve", status["command_id"], *signed)).code == 0
+
+    @contextlib.asynccontextmanager
+    async def serving(self, *options):
+        """Yield an agent. The gateway and a worker run in this process."""
+        await issue(self, "--intent", ",".join(load_config(self.home).settings.intent), "--repeat", *options)
+        async with opened(load_config(self.home, token_file=self.home / "tokens/writer")) as at:
+            tools, outside, stop = at.tools(), outside_of(at), asyncio.Event()
+            worker = at.worker(outside.ports, MemoryBus())
+
+            async def send(name, given):
+                done = await tools.call(Call(name=name, arguments=given, caller=at.token_file(), envelope=given))
+                return done.result.model_dump(mode="json", exclude_none=True)
+
+            working = asyncio.create_task(worker.run(stop, grace_s=1))
+            reading = asyncio.create_task(ReadRunner(worker.env, outside.ports).run(stop))
+            try:
+                yield Agent(self, send, {text.name: text for text in tools.texts_for(at.token_file())})
+            finally:
+                stop.set()
+                await working
+                reading.cancel()
+                await asyncio.wait([reading])
+                await outside.aclose()
+
+
+@dataclass
+class Agent:
+    desk: WrapDesk
+    send: object
+    tools: dict
+
+    async def read(self, tool, /, **arguments):
+        return await self.send(f"query_{tool}", {"arguments": arguments})
+
+    async def propose(self, tool, arguments, **options):
+        status = await self.send(f"propose_{tool}", {"arguments": arguments, "wait_seconds": 20, **options})
+        return await self.settled(status) if status.get("next_action") == "wait" else status
+
+    async def settled(self, status):
+        for _ in range(9):
+            status = await self.send("query_command_status", {"command_id": status["command_id"], "wait_seconds": 20})
+            if status["next_action"] != "wait":
+                return status
+        pytest.fail(f"the command did not settle: {status}")
+
+    async def run(self, tool, arguments, **options):
+        await self.desk.approve(status := await self.propose(tool, arguments, **options))
+        return await self.settled(status)
+
+
+def output(status):
+    return status["untrusted"]["results"]["call"]["output"]
+
+
+@pytest.fixture
+def desk(tmp_path):
+    return WrapDesk(tmp_path / "home")

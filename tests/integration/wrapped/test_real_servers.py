@@ -1,0 +1,142 @@
+"""Wraps the reference filesystem, everything and Git servers, with default settings."""
+
+import asyncio
+import json
+import os
+import signal
+import subprocess
+import sys
+
+import pytest
+from mcp import Client, StdioServerParameters
+
+from tests.e2e.test_first_site import installed_wheel, is_listening
+from tests.integration.wrapped.conftest import Agent, WrapDesk, output
+from tests.services import free_port, wait_until
+from tests.testbeds.third_party.servers import HERE, installed, running
+
+pytestmark = [pytest.mark.slow, pytest.mark.services]
+WAIT_S = 180
+
+
+def git(repository, *words):
+    return subprocess.check_output(["git", "-C", repository, *words], text=True).splitlines()
+
+
+@pytest.fixture
+def repository(tmp_path):
+    (folder := tmp_path / "app").mkdir()
+    (folder / "app.ini").write_text("workers = 2\n")
+    for words in (
+        "init -q",
+        "config user.name Test",
+        "config user.email test@example.org",
+        "add .",
+        "commit -qm Start",
+    ):
+        git(folder, *words.split())
+    return folder
+
+
+@pytest.fixture
+def relay(tmp_path_factory):
+    return tmp_path_factory.mktemp("relay")
+
+
+def losing(folder, tool, *command):
+    return [sys.executable, HERE / "stdio_relay.py", folder, tool, *command]
+
+
+def edit(file, old, new):
+    return {"path": str(file), "edits": [{"oldText": old, "newText": new}]}
+
+
+async def until(condition):
+    await asyncio.to_thread(wait_until, condition, timeout_s=WAIT_S)
+
+
+async def connected(desk, client):
+    async def send(name, given):
+        return (await client.call_tool(name, given)).structured_content
+
+    return Agent(desk, send, {tool.name: tool for tool in (await client.list_tools()).tools})
+
+
+async def test_wrap_and_up_are_enough_and_a_killed_worker_commits_once(tmp_path, relay, repository):
+    remit, desk, file = installed_wheel(tmp_path / "venv"), WrapDesk(tmp_path / "remit-home"), repository / "app.ini"
+    shell = {"cwd": tmp_path, "env": {"HOME": str(tmp_path), "PATH": os.environ["PATH"]}}
+    up, out, at = ["up", "--for", "cursor", "--install", "--json"], tmp_path / "out", {"repo_path": str(repository)}
+
+    async def run(*words):
+        await asyncio.to_thread(subprocess.run, [remit, *words], check=True, **shell)
+
+    await run("wrap", "files", "--yes", "--", installed("mcp-servers", "mcp-server-filesystem"), "app")
+    with out.open("w") as stdout, running([remit, *up], stdout=stdout, **shell):
+        await until(lambda: out.read_text().endswith("\n}\n"))
+        entry = StdioServerParameters(**json.loads((tmp_path / ".cursor/mcp.json").read_text())["mcpServers"]["remit"])
+        async with Client(entry) as client:
+            agent = await connected(desk, client)
+            assert (await agent.read("files_read_text_file", path=str(file)))["untrusted"] == {"text": "workers = 2\n"}
+            wrong = await agent.run("files_edit_file", edit(file, "workers = 3", "workers = 8"))
+            assert (wrong["state"], "workers = 3" in output(wrong)["text"]) == ("TOOL_ERROR", True)
+            corrected = await agent.propose("files_edit_file", edit(file, "workers = 2", "workers = 8"))
+
+        (relay / "hang").touch()
+        server = losing(relay, "git_commit", installed("mcp-server-git", "mcp-server-git"))
+        await run("wrap", "git", "--yes", "--", *server)
+        await run(*up)
+        started = json.loads(out.read_text().partition("\n}\n")[2])
+        async with Client(entry) as client:
+            agent = await connected(desk, client)
+            await desk.approve(corrected)
+            assert "+workers = 8" in output(await agent.settled(corrected))["text"]
+            assert "app.ini" in (await agent.read("git_status", **at))["untrusted"]["text"]
+            await agent.run("git_add", at | {"files": ["app.ini"]})
+            await desk.approve(
+                commit := await agent.propose("git_commit", at | {"message": "More workers", "id": 2**53 + 1})
+            )
+            await until((relay / "calls").exists)
+            os.kill(started["processes"]["worker"], signal.SIGKILL)
+            assert (await agent.settled(commit))["state"] == "NEEDS_REVIEW"
+            assert (await agent.propose("git_commit", at | {"message": "More workers", "id": 2**53 + 1}))[
+                "deduplicated"
+            ]
+    await until(lambda: not is_listening(started["url"]))
+    assert git(repository, "log", "--format=%s") == ["More workers", "Start"]
+    calls = map(json.loads, (relay / "calls").read_text().splitlines())
+    assert [call["params"]["arguments"]["id"] for call in calls] == [2**53 + 1]
+
+
+async def test_a_lost_response_is_never_sent_again_and_a_lookup_resolves_it(desk, relay, repository):
+    server, file = installed("mcp-servers", "mcp-server-filesystem"), repository / "app.ini"
+    await desk.wrapped("files", command=losing(relay, "edit_file", *losing(relay, "write_file", server, repository)))
+    lookup = {"tool": "read_text_file", "arguments": {"path": "${args.path}"}, "match": "text == args.content"}
+    desk.edit("files", "write_file", target="path", lookup=lookup | {"absent": "is_error && contains(text, 'ENOENT')"})
+    async with desk.serving() as agent:
+        written = await agent.run("files_write_file", {"path": str(repository / "new.txt"), "content": "new\n"})
+        assert (written["state"], written["live"]) == ("SUCCESS", True)
+        lost = await agent.run("files_edit_file", edit(file, "2", "22"))
+        again = await agent.propose("files_edit_file", edit(file, "2", "22"), repeat_of=lost["command_id"])
+        assert (lost["state"], again["code"]) == ("NEEDS_REVIEW", "not_repeatable_yet")
+    assert (file.read_text(), len((relay / "calls").read_text().splitlines())) == ("workers = 22\n", 2)
+
+
+async def test_results_of_every_kind_arrive_over_stdio_and_http_without_the_credential(desk, monkeypatch):
+    server, port = installed("mcp-servers", "mcp-server-everything"), free_port()
+    monkeypatch.setenv("API_KEY", "the-upstream-secret")
+    await desk.wrapped("local", "--env", "API_KEY", "--read", "get-env", command=[server])
+    monkeypatch.delenv("API_KEY")
+    with running([server, "streamableHttp"], env={"PATH": os.environ["PATH"], "PORT": str(port)}):
+        await until(lambda: is_listening(f"http://127.0.0.1:{port}"))
+        assert (await desk.wrapped("hosted", "--url", f"http://127.0.0.1:{port}/mcp"))["get_env"] == "off"
+        async with desk.serving() as agent:
+            environment = json.dumps(await agent.read("local_get_env"))
+            assert ("API_KEY" in environment, "the-upstream-secret" in environment) == (True, False)
+            blocks = (await agent.read("local_get_tiny_image"))["untrusted"]["content"]
+            assert [block["mimeType"] for block in blocks if block["type"] == "image"] == ["image/png"]
+            weather = await agent.read("hosted_get_structured_content", location="Chicago")
+            assert "temperature" in weather["untrusted"]["structured"]
+            first = await agent.run("hosted_toggle_simulated_logging", {})
+            assert (await agent.propose("hosted_toggle_simulated_logging", {}))["deduplicated"]
+            second = await agent.run("hosted_toggle_simulated_logging", {}, repeat_of=first["command_id"])
+            assert [output(each)["text"].split()[0] for each in (first, second)] == ["Started", "Stopped"]
