@@ -10,12 +10,13 @@ import json
 from collections.abc import Callable
 from dataclasses import replace
 from functools import partial
+from typing import Final
 
 from capabilities.details import RULE_OR_HUMAN
 from capabilities.issuer import RiskClass
 from execution.core._attachments import SEALED, digest, full_subject
-from execution.core._tools import action_of, intent_name
-from execution.core.command import Approval, Command, Saga
+from execution.core._tools import action_of, has_tool_error, intent_name
+from execution.core.command import Approval, Command, Saga, params_of
 from execution.core.events import Fact, canonical
 from execution.core.next_action import Next
 from execution.core.states import ApprovalState, State
@@ -24,10 +25,12 @@ from execution.engine.leased_saga import Guard, LeasedSaga
 from execution.policy.approval_rules import ADD, REASONS, RULE_AMOUNT, Rule, RuleState, rules_of
 from execution.policy.approvers import RULE_PREFIX, Approvers, as_shown, needed, rule_name, taken_back
 from execution.policy.fence import hold_scope
-from execution.store import acts, authority, registry, rule_usage
+from execution.store import _tool_calls, acts, authority, registry, rule_usage
 from execution.store.connection import Connection
 from execution.store.errors import FenceRefused, Refusal
 
+REJECTION_MS: Final = 30 * 86_400_000
+"""How long a rejection keeps rules from approving the same agent's calls of a wrapped tool."""
 Record = Callable[[UnitOfWork, Approval], None]
 """Adds an approval request to a unit of work."""
 
@@ -93,7 +96,7 @@ def _candidates(
             return [], []
         newest = [_declined(rule, REASONS[state]) for rule, state in states[:1]]
         return [], newest or ["No approval rule exists for this intent."]
-    if why := _needs_person(conn, drive) or _history_needs_person(conn, drive.saga):
+    if why := _needs_person(conn, drive) or _history_needs_person(conn, drive.saga) or _may_be_retry(conn, drive):
         return [], [why]
     checked = [(rule, _mismatch(rule, drive.saga, request, approvers)) for rule in active]
     return [rule for rule, why in checked if why is None], [_declined(rule, why) for rule, why in checked if why]
@@ -139,6 +142,20 @@ def _history_needs_person(conn: Connection, saga: Saga) -> str | None:
         roots = tuple(root for root in roots if root.created_at_ms >= since_ms)
     if any(_was_stopped(conn, root) for root in roots if root.command_id != saga.root.command_id):
         return "Approval rules do not apply because an operator stopped an earlier proposal for this object."
+    return None
+
+
+def _may_be_retry(conn: Connection, drive: LeasedSaga) -> str | None:
+    """Without a business key, a reworded retry is a new command. Only a person can recognize it."""
+    root, now_ms = drive.saga.root, drive.env.clock.now_ms()
+    if not params_of(root.params)["plan"].get("by_arguments"):
+        return None
+    if _tool_calls.has_unknown_outcome(conn, root, now_ms):
+        return "Approval rules do not apply while an earlier call of this tool has an unknown outcome."
+    if _tool_calls.was_last_rejected(conn, root, rule_prefix=RULE_PREFIX, since_ms=now_ms - REJECTION_MS):
+        return "Approval rules do not apply after a rejection, until a person approves a call of this tool."
+    if root.repeat_of is not None and has_tool_error(registry.load_saga(conn, root.repeat_of)):
+        return "Approval rules do not repeat a call that returned an error, because it may have had an effect."
     return None
 
 

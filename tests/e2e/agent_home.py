@@ -4,6 +4,7 @@ import asyncio
 import contextlib
 import re
 
+from execution.api._read_runner import ReadRunner
 from execution.bus.memory import MemoryBus
 from server.agent_api.tools import Call
 from server.app import opened
@@ -67,18 +68,20 @@ class Session:
 
 
 @contextlib.asynccontextmanager
-async def session(desk, worker=True, **options):
+async def session(desk, **options):
     migrated = await desk.asks("migrate")
     assert migrated.code == 0, migrated.stdout
     async with opened(load_config(desk.home, token_file=desk.home / "tokens/current")) as at:
         made, outside, stop = Session(desk, at), adapters_of(at), asyncio.Event()
         await made.become("writer", **options)
-        task = asyncio.create_task(
-            at.worker(outside.ports, MemoryBus()).run(stop, grace_s=1) if worker else stop.wait()
-        )
+        worker = at.worker(outside.ports, MemoryBus())
+        task = asyncio.create_task(worker.run(stop, grace_s=1))
+        reading = asyncio.create_task(ReadRunner(worker.env, outside.ports).run(stop))
         try:
             yield made
         finally:
             stop.set()
             await task
+            reading.cancel()
+            await asyncio.wait([reading])
             await outside.aclose()

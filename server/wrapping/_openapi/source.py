@@ -20,10 +20,7 @@ from server.wrapping._source import Source, SourceTool, http_source, variable
 UNCHOSEN_MAX: Final = 100
 """A description with more operations needs `--operation`, because models handle only so many tools."""
 LISTED_MAX: Final = 30
-_REJECTED: Final = (
-    "contains(`[409, 412, 423]`, status) || "
-    """(status == `403` && !headers."retry-after" && headers."x-ratelimit-remaining" != '0')"""
-)
+_REJECTED: Final = [403, 409, 412, 423]
 """These refusals go back to the agent. By default they would open a review or be retried for a day."""
 _MALFORMED: Final = (AttributeError, LookupError, TypeError, ValueError, RecursionError)
 """What reading raises if a part of the description has the wrong type."""

@@ -1,0 +1,98 @@
+"""The real Gitea, wrapped from the description that it serves. Effects are counted in Gitea."""
+
+import base64
+import contextlib
+import re
+import signal
+import time
+
+import pytest
+
+from tests.e2e.agent_home import advised
+from tests.e2e.test_examples import COMMAND_MAX_S, Deployment
+from tests.e2e.world import REMIT, Home, answer, environment
+from tests.repo.tree import text
+from tests.testbeds.third_party import servers
+
+pytestmark = [pytest.mark.slow, pytest.mark.services]
+BASE, REPOSITORY = "/api/v1/repos/acme/ops", {"owner": "acme", "repo": "ops"}
+OPERATIONS = "issueCreate*,issueEditIssue,repoCreateFile,repoGetRawFile"
+BINARY = bytes(range(256))
+
+
+class Wrapped(Deployment):
+    async def propose(self, tool, arguments, **options):
+        given = {"arguments": REPOSITORY | arguments, "wait_seconds": 0, **options}
+        return answer(await self.agent.call(f"propose_gitea_{tool}", **given))
+
+    async def write(self, tool, arguments, until="SUCCESS", **options):
+        command = (await self.propose(tool, arguments, **options))["command_id"]
+        await self.reach(command, "AWAITING_APPROVAL")
+        self.shown = (await self.desk.asks("approve", command, "--show")).document
+        key = ("--operator-key", str(Home(self.desk.home).operator_key))
+        await self.desk.asks("approve", command, "--hash", self.shown["content_hash"], *key)
+        return await self.reach(command, until)
+
+    async def reach(self, command, state):
+        deadline = time.monotonic() + COMMAND_MAX_S
+        while True:
+            if self.worker is None or self.worker.poll() == -signal.SIGKILL:
+                words = [*REMIT, "worker", "--home", self.desk.home]
+                self.worker = self.stack.enter_context(servers.running(words, env=environment()))
+            status = answer(await self.agent.call("query_command_status", command_id=command, wait_seconds=1))
+            if status["state"] == state:
+                return status
+            assert not status["done"], status
+            assert time.monotonic() < deadline, status
+
+
+@pytest.fixture
+def remit(tmp_path, monkeypatch):
+    with contextlib.ExitStack() as stack:
+        made = Wrapped(tmp_path, stack)
+        made.gitea = stack.enter_context(servers.gitea())
+        made.gitea.post("/api/v1/user/repos", json={"name": "ops", "auto_init": True})
+        made.proxy = made.proxy_to(made.gitea)
+        monkeypatch.setenv("GITEA_TOKEN", made.gitea.headers["Authorization"].split()[1])
+        options = ("--openapi", f"{made.proxy.url}/swagger.v1.json", "--bearer-env", "GITEA_TOKEN", "--yes")
+        done = made.desk.remit("wrap", "gitea", *options, "--operation", OPERATIONS)
+        assert done.code == 0, done.stdout
+        documented = re.search(r"\[tools.issue_create_label\]\n[^`]*", text("docs/openapi.md"))[0]
+        file = tmp_path / "intents/gitea.toml"
+        file.write_text(file.read_text().replace("[tools.issue_create_label]\n", documented))
+        yield made
+
+
+async def test_gitea_is_read_and_changed_and_no_fault_repeats_an_effect(remit):
+    gitea = remit.gitea
+    async with remit.serving("gitea"):
+        created = await remit.write("issue_create_issue", {"body": {"title": "Café ${key}"}})
+        issue = {"index": created["untrusted"]["results"]["call"]["output"]["body"]["number"]}
+        close = issue | {"body": {"state": "closed"}}
+        await remit.write("issue_edit_issue", close)
+        assert {'-  "state": "open"', '+  "state": "closed"'} <= set(remit.shown["diff"])
+        await remit.write("issue_edit_issue", issue | {"body": {"state": "open"}})
+        await remit.write("issue_edit_issue", close, **advised(await remit.propose("issue_edit_issue", close)))
+
+        attachment = {"filename": "dump.zip", "base64": base64.b64encode(BINARY).decode()}
+        await remit.write("issue_create_issue_attachment", issue | {"body": {"attachment": attachment}})
+        stored = gitea.get(f"{BASE}/issues/1").json()
+        assert (stored["title"], stored["state"]) == ("Café ${key}", "closed")
+        assert gitea.get(stored["assets"][0]["browser_download_url"]).content == BINARY
+
+        path = {"filepath": "docs/run book.md"}
+        await remit.write("repo_create_file", path | {"body": {"content": base64.b64encode(b"Restart it.").decode()}})
+        refused = await remit.write("repo_create_file", path | {"body": {"content": "eA=="}}, until="FAILED")
+        assert "already exists" in str(refused["untrusted"])
+        read = answer(await remit.agent.call("query_gitea_repo_get_raw_file", arguments=REPOSITORY | path))
+        assert read["untrusted"]["text"] == "Restart it."
+
+        for kind in ("lost", "killed"):
+            remit.faults(remit.proxy, kind, f"POST {BASE}/labels", f"POST {BASE}/issues/1/comments")
+            assert (await remit.write("issue_create_label", {"body": {"name": kind, "color": "#00aabb"}}))["verified"]
+            comment = issue | {"body": {"body": kind}}
+            unknown = await remit.write("issue_create_comment", comment, until="NEEDS_REVIEW")
+            assert (await remit.propose("issue_create_comment", comment))["command_id"] == unknown["command_id"]
+    assert remit.kills == 2
+    assert sorted(each["name"] for each in gitea.get(f"{BASE}/labels").json()) == ["killed", "lost"]
+    assert [each["body"] for each in gitea.get(f"{BASE}/issues/1/comments").json()] == ["lost", "killed"]
