@@ -402,8 +402,8 @@ class Intent:
         settings: The pydantic model of `[intent.NAME.PLACE]` in remit.toml. Use `Secret` for credentials.
         connect: Takes the settings and returns `ctx.client`. A worker calls it on first use and after a secret changes,
             and calls the client's `aclose` or `close` when it stops. Concurrent commands share the client.
-        object_version: An integer argument that versions the object. Without it a key can succeed only once, and the
-            tool has a `revision` argument for correcting a proposal that did not.
+        object_version: An integer argument that versions the object. Without it a key succeeds once unless it is
+            repeated deliberately, and the tool has a `revision` argument for proposing other values.
         title: Takes the arguments and returns a heading for the approver.
         noun: What status messages call the object.
         past: What they call success, such as "refunded".

@@ -48,6 +48,11 @@ def collapse_whitespace(text: str) -> str:
     return _BLANK_RUN.sub(marker, text)
 
 
+def mark_tabs_and_crlf(text: str) -> str:
+    """Give these characters short symbols. They are common in files, where code points would hide the text."""
+    return text.replace("\t", "⇥   ").replace("\r\n", "␍\n")
+
+
 def unified(before: str, after: str, names: tuple[str, str], *, whole: bool = False) -> list[str]:
     """Return a unified diff, shortened unless `whole`."""
     old, new = list(_pieces(collapse_whitespace(before))), list(_pieces(collapse_whitespace(after)))

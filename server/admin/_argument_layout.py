@@ -12,7 +12,7 @@ from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import dataclass
 from typing import Any, Final
 
-from server.admin.diff import collapse_whitespace
+from execution.text._line_diff import collapse_whitespace, mark_tabs_and_crlf
 
 VALUE_CHARS_MAX: Final = 200
 COLUMNS_MAX: Final = 6
@@ -35,14 +35,14 @@ def argument_blocks(arguments: Mapping[str, Any]) -> list[Block]:
     rows, blocks = [], []
     for path, value in (leaf for name, each in arguments.items() for leaf in _leaves(_name(name), each)):
         if _is_long(value):
-            blocks.append(Block(f"Argument {path}", lines=collapse_whitespace(value).split("\n")))
+            blocks.append(Block(f"Argument {path}", lines=_lines(value)))
         elif columns := _columns(value):
             cells = [[_json(record[name]) if name in record else "" for name in columns] for record in value]
             blocks.append(Block(f"Argument {path}", rows=cells, columns=list(map(_name, columns))))
         else:
             rows.append((path, _json(value)))
         if text := _decoded(value):
-            blocks.append(Block(f"Argument {path}, decoded from base64", lines=collapse_whitespace(text).split("\n")))
+            blocks.append(Block(f"Argument {path}, decoded from base64", lines=_lines(text)))
     return [Block("Arguments", rows=rows), *blocks] if rows else blocks
 
 
@@ -90,6 +90,10 @@ def _is_long(value: Any) -> bool:
 def _name(name: str) -> str:
     """Quote an unusual name, so that it cannot be mistaken for a path."""
     return name if re.fullmatch(r"[\w-]+", name) else _json(name)
+
+
+def _lines(text: str) -> list[str]:
+    return mark_tabs_and_crlf(collapse_whitespace(text)).split("\n")
 
 
 def _json(value: Any) -> str:

@@ -381,7 +381,7 @@ class CustomShown(Shown):
     def slug(self) -> str:
         """A wrapped tool's name, or the object's ID without the hash that some keys need."""
         root = self.saga.root
-        readable = re.sub(r"(^|--)[0-9a-f]{24,}$", "", root.object_id) or root.object_kind
+        readable = re.sub(r"(^key)?--[0-9a-f]{24}$", "", root.object_id) or root.object_kind
         return tool_of(root.command_type) or readable
 
     def document(self) -> dict[str, Any]:
@@ -428,7 +428,8 @@ class CustomShown(Shown):
         found, arguments = {}, _exact_rows(self.subject["arguments"])
         if earlier := self.saga.root.repeat_of:
             found["Deliberate repeat"] = [f"Every step runs again, even if it succeeded in {earlier}."]
-        unknown = [each for each in self.recent if each.answers.executed == "unknown" and each.state != State.RUNNING]
+        stalled = (each for each in self.recent if not each.done and each.state != State.RUNNING)
+        unknown = [each for each in stalled if each.answers.executed == "unknown"]
         if unknown:
             found["Earlier calls with an unknown outcome"] = [
                 f"{each.command_id} may have taken effect. Check that this is not a retry of it." for each in unknown

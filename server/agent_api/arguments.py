@@ -130,9 +130,7 @@ Links = Annotated[tuple[Link, ...], Field(strict=False, max_length=50)]
 Lists = Annotated[tuple[Segment, ...], Field(strict=False, max_length=10)]
 CommandId = Annotated[str, Field(pattern=r"^cmd" + _ULID)]
 Preview = Annotated[bool, Field(description="true: dry run. Returns the plan and warnings; records nothing.")]
-RepeatOf = Annotated[
-    CommandId | None, Field(description="ID of a finished command to run again. Only if the user asks.")
-]
+RepeatOf = Annotated[CommandId | None, Field(description="ID of a finished command to run again. Never for a retry.")]
 WaitSeconds = Annotated[
     int,
     Field(ge=0, le=WAIT_S_MAX, description="Seconds to wait for a result (0 to 20). The proposal is saved first."),

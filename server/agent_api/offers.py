@@ -39,7 +39,8 @@ Use propose_provisioning to provision a service that a customer applied for. The
 
 GENERAL_INSTRUCTIONS: Final = """\
 Remit makes the changes that you propose, once they are approved. You cannot make or approve them yourself.
-1. Call a propose_* tool. Retrying with the same values is safe: nothing happens twice.
+1. Call a propose_* tool. Retrying with the same values is safe: nothing happens twice. If the task needs the same \
+change again, follow `to_repeat` instead of `next_action`.
 2. Tell the user `say_to_user` and any `warnings`. Never claim more than it says; a change is confirmed only if `live` \
 is true.
 """ + INSTRUCTIONS[INSTRUCTIONS.index("3. Follow") :]

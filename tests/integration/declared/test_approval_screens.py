@@ -28,7 +28,7 @@ CALL = {"request_id": "r1", "path": "app.ini", "content": NEW}
 OPTIONS = {
     "owner": {"name": "Ann", "id": 7},
     "grants": [{"user": "ben", "write": True}, {"user": "cy"}],
-    "banner": base64.b64encode(b"Keep out").decode(),
+    "banner": base64.b64encode(b"\tKeep out\r\n").decode(),
 }
 
 
@@ -52,7 +52,7 @@ async def test_both_screens_show_the_title_lines_tables_diff_and_recent_calls(de
         words = " ".join(shown.split())
         for part in ("Write a file: app.ini", "Write a file: new.ini", "-setting_250 = the", "setting_499", "[red]"):
             assert part in words
-        for part in ("options.owner.id 7", "user write", "Keep out"):
+        for part in ("options.owner.id 7", "user write", "⇥ Keep out␍"):
             assert part in words
         assert "\\nsetting" not in words
     assert "<b>[red]" not in page
