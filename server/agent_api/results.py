@@ -374,6 +374,11 @@ def _notices(notices: tuple[str, ...], detailed: bool) -> list[str] | None:
 
 
 def _fix(view: CommandView) -> str | None:
+    if view.messages and view.done and view.ending == "failed":
+        return (
+            "The system's reason is in `untrusted.messages`. If the arguments were wrong, propose corrected ones. "
+            "With the same key, that needs a higher revision or version."
+        )
     if view.state == TOOL_ERROR:
         return (
             "Read the error in `untrusted`, check the current state if needed, and propose a corrected call. To send "

@@ -79,7 +79,7 @@ async def test_a_shortage_deducts_nothing_and_the_order_can_be_revised(shop, har
 @pytest.mark.parametrize(("status", "body"), [(404, "<h1>Not found</h1>"), (200, "{}"), (401, "")])
 async def test_an_undocumented_lookup_response_does_not_mean_absent(shop, server, harness, status, body):
     server.faults.arm(Fault(match="GET /", kind=FaultKind.STATUS_BEFORE, status=status, body=body, left=0))
-    assert (await harness.run(**ORDER)).state == ("FAILED" if status == 404 else "RUNNING")
+    assert (await harness.run(**ORDER)).state == "RUNNING"
     assert shop.log == []
 
 

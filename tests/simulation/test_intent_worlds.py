@@ -4,6 +4,7 @@ import pytest
 
 from execution.core import compensation, decide, nested
 from execution.core.quiescence import Bounds
+from execution.core.transitions import Trigger
 from execution.simulation.bench import Bench
 from execution.simulation.intents._jobs import JobWorld
 from execution.simulation.intents.nested import NestedWorld
@@ -41,12 +42,12 @@ def restocks_on_every_cancellation(patch):
     patch.setattr(MemoryShop, "cancel", again)
 
 
-def blames_a_retry_for_an_earlier_failure(patch):
-    patch.setattr(decide, "_is_own_failure", lambda at: at.unproven > 0 or at.landed is not None)
+def takes_a_pending_job_for_done(patch):
+    patch.setattr(decide, "after_verify", lambda at, *_: decide.Decision(moves=(Trigger.SUCCEEDED,), receipt=at.landed))
 
 
 INTENT_MUTANTS = [
-    (blames_a_retry_for_an_earlier_failure, JobWorld, Law.CONSISTENT),
+    (takes_a_pending_job_for_done, JobWorld, Law.CONSISTENT),
     (leaves_a_failed_child_uncompensated, NestedWorld, Law.CONSISTENT),
     (continues_without_asking, NestedWorld, Law.CONSISTENT),
     (always_fails_the_parent, NestedWorld, Law.CONSISTENT),

@@ -38,9 +38,10 @@ intent = remit.Intent(
     summary="Refund the postage of a parcel",
     arguments=Parcel,
     key="order_id",
-    title=lambda args: f"canary-title of {args.order_id}",
+    title=lambda args: args.order_id.replace("key", "title"),
     settings=Settings,
     erasable=True,
+    target="address",
     checks=[remit.Check("known", lambda ctx: remit.Result("owner", data={"name": "canary-fact"}))],
     steps=[
         remit.Step(
