@@ -1,10 +1,13 @@
-"""A home written by the last release opens, and its in-flight commands finish with one effect each.
+"""A home written by a release opens, and its in-flight commands finish with one effect each.
 
 A changed marker would duplicate a post here, a changed key or fingerprint would break deduplication, and a changed
 policy hash or signed text would leave a command waiting.
 """
 
 import asyncio
+import contextlib
+import json
+import re
 import subprocess
 import sys
 from dataclasses import dataclass
@@ -14,8 +17,11 @@ import pytest
 
 from tests.desk import Desk, Finished
 from tests.e2e.http_world import http_agent, reachable, token_of
-from tests.e2e.world import COMMAND_MAX_S, Home, environment
+from tests.e2e.world import COMMAND_MAX_S, REMIT, Home, answer, environment
+from tests.integration.declared.conftest import api as api
+from tests.integration.declared.test_http_steps import shop as shop
 from tests.pictures import png
+from tests.repo.tree import ROOT
 from tests.services import wait_until
 
 pytestmark = pytest.mark.xdist_group("compat")
@@ -92,6 +98,7 @@ async def test_a_released_home_opens_and_its_commands_finish(release, tmp_path):
         async with http_agent(server.mcp, token) as agent:
             for name, proposal in proposals.items():
                 assert (await agent.propose(**proposal))["command_id"] == ids[name]
+            assert (await agent.refused("query_command_status", read="posts"))["code"] == "read_not_granted"
             assert new.remit("reject", ids["rejected"], "--reason", "not needed").code == 0
             for name in ("waiting", "queued"):
                 assert (await agent.settled(ids[name]))["state"] == "AWAITING_APPROVAL"
@@ -111,11 +118,94 @@ async def test_a_released_home_opens_and_its_commands_finish(release, tmp_path):
     assert new.remit("verify").code == 0
 
 
+@contextlib.contextmanager
+def running_up(home, command=REMIT, variables=None):
+    """Run `remit up`, and yield its MCP endpoint."""
+    out = home.path.parent / "up.json"
+    with out.open("w") as stdout:
+        words = [*command, "up", "--allow-rules", "--home", str(home.path), "--json"]
+        process = subprocess.Popen(words, stdout=stdout, env=variables or environment())
+    try:
+        wait_until(lambda: out.read_text().endswith("\n}\n") or process.poll() is not None, timeout_s=180)
+        yield json.loads(out.read_text())["url"]
+    finally:
+        process.terminate()
+        process.wait(timeout=COMMAND_MAX_S)
+
+
+def add_documented_refund(home, url):
+    manual = subprocess.check_output(["git", "show", "f4ef66b:docs/declared-intents.md"], cwd=ROOT, text=True)
+    (home.path / "refund.toml").write_text(re.search(r'title="refund.toml"\n(.*?)```', manual, re.DOTALL)[1])
+    (home.path / "secrets/shop").touch(mode=0o600)
+    (home.path / "secrets/shop").write_text("the-shop-secret\n")
+    with (home.path / "remit.toml").open("a") as settings:
+        settings.write(f'\n[intent.refund]\nfile = "refund.toml"\nurl = "{url}"\napi_key_file = "secrets/shop"\n')
+
+
+@pytest.mark.parametrize("release", ["f4ef66b"], indirect=True)
+async def test_up_migrates_a_home_whose_rules_still_match_and_whose_agent_gains_no_reads(release, tmp_path, shop):
+    old, new = ReleasedHome(tmp_path / "home", release), Home(tmp_path / "home")
+    assert old.remit("init", "--operator", "olivia").code == 0
+    add_documented_refund(old, shop.url)
+    limits = ("--amount", "amount", "--each", "10", "--total", "100")
+    assert old.remit("rule", "add", "small", "--intent", "refund", *limits).code == 0
+    amounts = {"finished": 1, "waiting": 15, "queued": 2, "later": 3}
+    shop.routes |= {f"GET /orders/{name}": (200, {"paid": True, "total": 20}) for name in amounts}
+
+    async def refund(agent, name):
+        proposed = answer(await agent.call("propose_refund", order_id=name, amount=amounts[name]))
+        return await agent.settled(proposed["command_id"])
+
+    with running_up(old, RELEASED, old.variables) as url:
+        async with http_agent(url, old.token.read_text().strip()) as agent:
+            before = {name: await refund(agent, name) for name in ("finished", "waiting")}
+        assert [each["state"] for each in before.values()] == ["SUCCESS", "AWAITING_APPROVAL"]
+        assert new.remit("up").error == "store_unavailable"
+    with reachable(old, "--no-worker", command=RELEASED, PYTHONPATH=str(old.source)) as server:
+        async with http_agent(server.mcp, old.token.read_text().strip()) as agent:
+            before["queued"] = answer(await agent.call("propose_refund", order_id="queued", amount=2, wait_seconds=0))
+
+    with running_up(new) as url:
+        assert new.approve(before["waiting"]["command_id"]).code == 0
+        async with http_agent(url, token := new.token.read_text().strip()) as agent:
+            after = {name: await refund(agent, name) for name in amounts}
+            assert "remit up --new-decision" in (await agent.refused("query_command_status", read="posts"))["fix"]
+        assert new.remit("up", "--new-decision").code == 0
+        wait_until(lambda: new.token.read_text().strip() != token, timeout_s=COMMAND_MAX_S)
+        async with http_agent(url, new.token.read_text().strip()) as agent:
+            assert answer(await agent.call("query_command_status", read="authors"))["untrusted"]["authors"]
+    assert {each["state"] for each in after.values()} == {"SUCCESS"}
+    assert all(after[name]["command_id"] == each["command_id"] for name, each in before.items())
+    assert sorted(row["amount"] for row in shop.refunds) == sorted(amounts.values())
+    assert new.remit("verify").code == 0
+
+    (backup,) = (new.path / "backups").iterdir()
+    assert backup.stat().st_mode & 0o777 == 0o600
+    for file in new.path.glob("remit.db-*"):
+        file.unlink()
+    backup.replace(new.path / "remit.db")
+    assert len(old.remit("ls").document["commands"]) == len(before)
+
+
+@pytest.mark.services
+@pytest.mark.parametrize("release", ["f4ef66b"], indirect=True)
+def test_a_released_journal_in_postgresql_is_migrated_without_a_freeze(release, tmp_path, postgres_url):
+    old, new = ReleasedHome(tmp_path / "home", release), Desk(tmp_path / "home")
+    assert old.remit("init", "--operator", "olivia").code == 0
+    assert old.remit("move-to-postgresql", postgres_url).code == 0
+    old.issue()
+    assert new.remit("up").error == "store_too_old"
+    assert new.remit("migrate").document == {"before": "0013", "after": "0014"}
+    assert (new.remit("ls").document["frozen"], new.remit("reads").document["reads"]) == ([], [])
+    assert new.remit("token", "inspect", str(old.token)).document["reads"] == []
+
+
 @pytest.mark.services
 def test_the_release_cannot_open_a_journal_that_moved_to_postgresql(release, tmp_path, postgres_url):
     old, new = ReleasedHome(tmp_path / "home", release), Desk(tmp_path / "home")
     assert old.remit("init", "--operator", "olivia").code == 0
+    assert new.remit("migrate").code == 0
     original = new.settings.read_text()
     assert new.remit("move-to-postgresql", postgres_url).code == 0
     new.settings.write_text(original)
-    assert old.remit("ls").error == "store_too_new"
+    assert old.remit("ls").error == ("store_too_new" if release.name == "becd991" else "store_unusable")

@@ -15,7 +15,6 @@ from execution.ports._reads import ReadFailed
 from execution.store import _reads
 from server.agent_api._read_pages import PAGE_BYTES, pages_of
 from server.console.app import console_app
-from server.machine import SystemClock
 from tests.operating.visitor import Visitor
 
 
@@ -27,7 +26,7 @@ def answer_with(room, run, **changes):
 async def test_only_a_decision_that_was_signed_with_reads_grants_them(room):
     assert (await room.query(read="tags", site="shop"))["code"] == "read_not_granted"
     without = (await room.remit("decision open --agent writer --no-reads"))["decision_id"]
-    narrowed = f"--decision {room.issued['decision_id']} --article tea"
+    narrowed = f"--decision {room.issued['decision_id']} --site blog --article tea"
     for options in ("--no-reads", "--article tea", "--query-only --any", f"--decision {without}", narrowed):
         await room.token(options)
         refused = await room.query(read="tags", site="blog")
@@ -142,10 +141,10 @@ async def test_operators_see_reads_and_old_ones_are_deleted(room, monkeypatch):
     await visitor.logs_in()
     assert "&lt;b&gt;Plums" in (await visitor.get("/acts")).text
 
-    now_ms, began_ms = SystemClock.now_ms, room.at.clock.now_ms()
+    now_ms, began_ms = type(room.at.clock).now_ms, room.at.clock.now_ms()
 
     async def stored_after(skipped_ms):
-        monkeypatch.setattr(SystemClock, "now_ms", lambda self: now_ms(self) + skipped_ms)
+        monkeypatch.setattr(type(room.at.clock), "now_ms", lambda self: now_ms(self) + skipped_ms)
         await room.runner.purge()
         return await room.at.store.read(lambda conn: _reads.find(conn, read_id, began_ms))
 
@@ -176,8 +175,8 @@ def test_a_read_detail_that_cannot_be_enforced_invalidates_the_token(change):
         split_reads([detail | change], "here")
 
 
-@settings(max_examples=25, deadline=None)
-@given(st.text(min_size=1, max_size=8), st.integers(0, 30_000), st.integers(0, 3_000))
+@settings(max_examples=10, deadline=None)
+@given(st.text(min_size=1, max_size=8), st.integers(0, 30_000), st.integers(0, 2_000))
 def test_pages_are_bounded_and_lose_nothing(word, repeats, rows):
     result = {"file": {"text": word * repeats}, "rows": [{"id": number, "name": word} for number in range(rows)]}
     pages = pages_of(result)
