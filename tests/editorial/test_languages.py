@@ -5,6 +5,8 @@ import pytest
 from tests.e2e.real import fresh_name
 from tests.e2e.test_real_hosting import hosted_with
 from tests.editorial.steps import edit_of, new_article, problem_of, published
+from tests.editorial.test_post_fields import ALLOWED, RECIPES
+from tests.reads.conftest import newsroom
 from tests.services import TESTBEDS
 
 
@@ -42,6 +44,13 @@ async def test_mixed_languages_are_stopped_with_the_cause(bilingual):
     assert "Deutsch (de)" in await problem_of(room, **await edit_of(room, post), categories=[german])
     assert "cannot change" in await problem_of(room, **await edit_of(room, post), language="de")
     assert "English (en)" in await problem_of(room, **new_article(language="fr"))
+
+
+async def test_a_type_without_translations_cannot_be_german(bilingual, wordpress, tmp_path_factory):
+    user, home = wordpress.users["editor"], tmp_path_factory.mktemp("recipes")
+    with hosted_with(wordpress, RECIPES):
+        async with newsroom(home, wordpress.url, user.login, user.application_password, ALLOWED) as room:
+            assert "enable translations" in await problem_of(room, **new_article(post_type="recipe", language="de"))
 
 
 async def test_a_language_is_refused_where_another_plugin_decides_it(real_room, wordpress):

@@ -19,7 +19,7 @@ from execution.ports import Ports, WordPress
 from execution.ports._post_fields import META
 from execution.ports._site_structure import Entry, SiteStructure
 from execution.sagas.publishing._field_lookup import FieldRefused, custom_values, find_author, find_parent, known
-from execution.sagas.publishing._languages import choose_language
+from execution.sagas.publishing._languages import choose_language, has_language
 from execution.sagas.publishing.params import CHECK_FIELDS, DRAFT, SITE_FIELDS, Mode, PublishParams, status_of
 from execution.sagas.publishing.target import resolved, site_of
 from execution.text.timestamps import instant
@@ -129,6 +129,21 @@ async def _check(ports: Ports, context: Context) -> Receipt | tuple[Finding, ...
         return await _Resolver(site, site.structure, params, params.fields or {}, post).receipt(context)
     except FieldRefused as refused:
         return (Finding(code=FIELD_REFUSED, where=refused.field, detail=str(refused)),)
+
+
+async def check_draft_language(
+    ports: Ports, context: Context, params: PublishParams
+) -> tuple[Finding, ...] | CannotTell:
+    """Check that the draft got its language. Polylang ignores it for a post type that it does not translate."""
+    checked, structure = context.receipts.get(CHECK_FIELDS), site_of(ports, context).structure
+    code = str(checked.data["language"]) if checked else ""
+    if not code or structure is None or await has_language(structure, context.receipts[DRAFT].reference, code):
+        return ()
+    detail = (
+        f'The site did not give the draft the language "{code}". Remove language, or ask the user to enable '
+        f'translations for the type "{params.post_type}" in Polylang.'
+    )
+    return (Finding(code=FIELD_REFUSED, where="language", detail=detail),)
 
 
 async def shown_settings(ports: Ports, context: Context) -> dict[str, Any]:

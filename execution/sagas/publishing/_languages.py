@@ -43,6 +43,11 @@ async def choose_language(
     return possible[0]
 
 
+async def has_language(structure: SiteStructure, url: str, code: str) -> bool:
+    """Return whether a post's URL is consistent with this language."""
+    return any(each.code == code for each in _of_url(url, known(await structure.languages())))
+
+
 def _named(asked: str, languages: Sequence[Language]) -> Language:
     wanted = asked.strip().casefold().replace("_", "-")
     for name in (wanted, wanted.partition("-")[0]):

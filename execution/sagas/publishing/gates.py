@@ -15,7 +15,7 @@ from execution.core.outcomes import Absent, CannotTell, Present, Receipt
 from execution.ports import Ports
 from execution.ports.wordpress import Rendering
 from execution.sagas.publishing._edit_checks import check_base, introduced
-from execution.sagas.publishing._field_gate import shown_settings
+from execution.sagas.publishing._field_gate import check_draft_language, shown_settings
 from execution.sagas.publishing._pictures import featured_item, for_approval
 from execution.sagas.publishing._site_links import gate_warnings
 from execution.sagas.publishing._visibility import visibility_notes
@@ -67,7 +67,13 @@ async def validate(ports: Ports, context: Context) -> tuple[Finding, ...] | Cann
     if params.edit is not None:
         found = introduced(found, params, await base_content(ports, params))
     moves = params.edit is None or {"slug", "status", "parent"} & {*params.named, *site_fields(context)}
-    for look in (_draft_unchanged, _image_unchanged, check_base, *((_place_free, _url_free) if moves else ())):
+    for look in (
+        _draft_unchanged,
+        _image_unchanged,
+        check_draft_language,
+        check_base,
+        *((_place_free, _url_free) if moves else ()),
+    ):
         seen = await look(ports, context, params)
         if isinstance(seen, CannotTell):
             return seen

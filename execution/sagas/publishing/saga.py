@@ -22,7 +22,7 @@ from execution.ports import Ports
 from execution.sagas.follow_ups import FINISH_BY_HAND, TAKE_AWAY_BY_HAND
 from execution.sagas.publishing._draft_revision import draft_revision
 from execution.sagas.publishing._edit_checks import MARKUP_STRIPPED, NOTHING_TO_CHANGE
-from execution.sagas.publishing._field_gate import CHECK_POST_FIELDS
+from execution.sagas.publishing._field_gate import CHECK_POST_FIELDS, FIELD_REFUSED
 from execution.sagas.publishing._picture_gates import PICTURE_GATES
 from execution.sagas.publishing._site_links import CHECK_SITE_LINKS
 from execution.sagas.publishing.cache_purge import PURGE_STEPS
@@ -107,7 +107,10 @@ SEO_ARTICLE_PUBLISH_V3: Final[SagaDefinition[Ports]] = replace(
         *INLINE_IMAGE_STEPS,
         CREATE_WORDPRESS_DRAFT,
         STAGE_PUBLICATION_RECORD,
-        replace(VALIDATE_PUBLICATION, ends=frozenset({"slug_taken", BASE_CHANGED, MARKUP_STRIPPED, NOTHING_TO_CHANGE})),
+        replace(
+            VALIDATE_PUBLICATION,
+            ends=frozenset({"slug_taken", BASE_CHANGED, MARKUP_STRIPPED, FIELD_REFUSED, NOTHING_TO_CHANGE}),
+        ),
         replace(HUMAN_APPROVAL, revision=draft_revision),
         PUBLISH_WORDPRESS_POST,
         *TAG_STEPS,
