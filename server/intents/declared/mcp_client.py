@@ -121,6 +121,10 @@ class McpServer:
             raise Unprepared(FailureClass.TRANSIENT, refusal.retry_code, refusal.retry_after_s)
         raise Unprepared(FailureClass.TRANSIENT, "connect_failed", message=self._reason)
 
+    def is_open(self, session: ClientSession) -> bool:
+        """Whether a session from `tools` has been neither closed nor replaced."""
+        return bool(self._ready and self._ready.done() and self._ready.result() is session and not self._stop.is_set())
+
     def _last_status(self) -> int | None:
         return self._reply.status if self._reply else None
 

@@ -83,7 +83,7 @@ class Connection:
         from server.intents.declared.mcp_client import ToolCall
 
         now_s = asyncio.get_running_loop().time()
-        if self._listed is None or now_s - self._listed[0] > LISTING_S:
+        if self._listed is None or now_s - self._listed[0] > LISTING_S or not self._mcp().is_open(self._listed[1]):
             self._listed = (now_s, *await self._mcp().tools())
         _, session, tools = self._listed
         tool = self._unchanged_tool(call, tools, scope["place"])

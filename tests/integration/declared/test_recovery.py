@@ -5,6 +5,8 @@ import json
 import pytest
 from pydantic import ValidationError
 
+from server.authoring.fault_test import FaultTest, scenarios
+from server.authoring.fixtures import Fixtures
 from server.configuration.loader import ConfigError
 from server.intents.declared.loader import parse
 from tests.integration.declared.test_http_steps import BRANCH, POST, POST_KEY, one_step
@@ -203,3 +205,20 @@ def test_a_syntax_error_from_copying_names_its_cause(text, cause):
     with pytest.raises(ConfigError) as caught:
         parse(text)
     assert cause in caught.value.fix
+
+
+async def test_the_fault_test_waits_for_a_job_in_real_time(api):
+    jobs, _ = job_step(api, "/jobs", BY_KEY, "running")
+
+    def listed(_):
+        jobs[-1]["reads"] = jobs[-1].get("reads", 0) + 1
+        jobs[-1]["status"] = "done" if jobs[-1]["reads"] > 4 else "running"
+        return 200, jobs
+
+    api.routes["GET /jobs"] = listed
+    intent = parse(f"""name = "thing"\nsummary = "Make it"\nkey = "ref"\narguments.ref = "string"
+        systems.api = {{ url = "{api.url}", lag_s = 0 }}\n[[steps]]\nname = "make"\nrequest = "POST /jobs"
+        json.ref = "${{key}}"\n[steps.lookup]\nrequest = "GET /jobs"\nitems = "body"\n{BY_KEY}""")
+    test = FaultTest(intent, "test", intent.settings(), Fixtures(template={"ref": "{id}"}, setup=None, count=None))
+    results = [report.result async for report in test.run(scenarios(intent, ["lost-response"], ()))]
+    assert (results, len(api.sent("POST /jobs"))) == (["passed"] * 2, 2)

@@ -18,6 +18,7 @@ from server.intents.declared.loader import parse
 from server.intents.declared.messages import SIGN_IN_NEEDED
 from server.intents.declared.runtime import Runtime
 from server.wrapping import _sign_in
+from tests.desk import Desk
 from tests.e2e.world import REMIT, Home, agent, answer, environment
 from tests.integration.declared.test_mcp_failures import serving
 from tests.services import free_port
@@ -145,14 +146,14 @@ async def test_a_sign_in_does_not_need_a_challenge_from_the_server(hosted, tmp_p
     assert await (await sign_in(hosted, tmp_path)).get() in hosted.access
 
 
-async def remit(home, *words, signs_in=False):
+async def in_terminal(home, *words):
     """Run a command in a terminal, and paste the redirect like an operator whose browser is elsewhere."""
     keyboard, terminal = os.openpty()
     pipes = {"stdin": terminal, "stdout": asyncio.subprocess.PIPE, "stderr": asyncio.subprocess.PIPE}
     env = {**environment(), "BROWSER": "true"}
     process = await asyncio.create_subprocess_exec(*REMIT, *words, "--home", home, "--json", env=env, **pipes)
     try:
-        while signs_in and (printed := await process.stderr.readline()):
+        while printed := await process.stderr.readline():
             if printed.startswith(b"http"):
                 os.write(keyboard, f"oops\n{await asyncio.to_thread(redirect_of, printed.decode().strip())}\n".encode())
         return json.loads((await process.communicate())[0])
@@ -166,25 +167,27 @@ async def remit(home, *words, signs_in=False):
 @pytest.mark.slow
 async def test_an_operator_wraps_a_hosted_server_and_signs_in_again(hosted, tmp_path):
     folder, wrap = tmp_path / "home", ("wrap", "notes", "--url", hosted.url, "--yes")
-    home, hosted.consents = Home(folder), False
-    assert "access_denied" in str(await remit(folder, *wrap, signs_in=True))
+    home, remit, hosted.consents = Home(folder), Desk(folder).asks, False
+    assert "access_denied" in (await remit(*wrap)).stdout
     assert not folder.exists()
     hosted.consents = True
-    assert [tool["mode"] for tool in (await remit(folder, *wrap, signs_in=True))["tools"]] == ["ask", "read"]
-    await remit(folder, "token", "issue", "--agent", "writer", "--intent", "notes", "--out", home.token)
-    async with agent(home) as client:
+    assert [tool["mode"] for tool in (await in_terminal(folder, *wrap))["tools"]] == ["ask", "read"]
+    assert (await remit("intent", "check")).code == 0
+    await remit("token", "issue", "--agent", "writer", "--intent", "notes", "--out", str(home.token))
+    async with agent(home, "--stdio") as client:
         hosted.access.clear()
         assert "read with" in str(await client.call("query_notes_list_notes", arguments={}))
         proposed = answer(await client.call("propose_notes_add_note", arguments={"text": "one"}, wait_seconds=20))
         command = proposed["command_id"]
         hosted.revoke_all()
         assert "remit sign-in" in str(await client.call("query_notes_list_notes", arguments={}))
-        assert SIGN_IN_NEEDED in str(await remit(folder, "doctor"))
-        await remit(folder, "sign-in", "notes", signs_in=True)
-        shown = await remit(folder, "approve", command, "--show")
-        await remit(folder, "approve", command, "--hash", shown["content_hash"], "--operator-key", home.operator_key)
+        assert SIGN_IN_NEEDED in (await remit("doctor")).stdout
+        assert (await remit("sign-in", "notes")).code == 0
+        shown, (key,) = (await remit("approve", command, "--show")).document, folder.glob("operators/*.pem")
+        await remit("approve", command, "--hash", shown["content_hash"], "--operator-key", str(key))
         status = answer(await client.call("query_command_status", command_id=command, wait_seconds=20))
         read = str(await client.call("query_notes_list_notes", arguments={}))
-    assert (status["state"], hosted.notes, "read with" in read) == ("SUCCESS", ["one"], True)
+    assert (status["state"], hosted.notes) == ("SUCCESS", ["one"])
+    assert "read with" in read
     others = [file.read_bytes() for file in folder.rglob("*") if file.is_file() and file.parent.name != "sign-ins"]
     assert [token for token in hosted.issued if token in f"{status}{read}{others}"] == []
