@@ -7,9 +7,10 @@ from __future__ import annotations
 
 import json
 from collections.abc import Iterator, Mapping
-from typing import Any
+from typing import Any, Final
 
 from execution.core._attachments import SEALED, AttachmentKind, full_receipt
+from execution.core._tools import TOOL_ERROR, has_tool_error
 from execution.core.command import Command, Saga, params_of, receipt_of
 from execution.core.identity import BusinessKey, marker
 from execution.core.states import CompensationState, Kind, State
@@ -17,6 +18,8 @@ from execution.proposal import SystemMessage
 from execution.store import _attachments, artifacts
 from execution.store.connection import Connection
 from execution.store.incarnation import installation_of
+
+_EXCERPT_CHARS_MAX: Final = 1_000
 
 
 def results_of(conn: Connection, saga: Saga) -> dict[str, dict[str, Any]]:
@@ -38,7 +41,7 @@ def _fields(conn: Connection, saga: Saga, row: Command) -> dict[str, Any]:
     if SEALED in receipt.data or (receipt.resource_id == "ruled" and receipt.data.get("ruled")):
         return {}
     identity = {"id": receipt.resource_id, "url": receipt.reference, "version": receipt.version}
-    if receipt.resource_id == _step_key(conn, saga, row):
+    if receipt.resource_id in (TOOL_ERROR, _step_key(conn, saga, row)):
         del identity["id"]
     return {**{name: value for name, value in identity.items() if value}, **receipt.data}
 
@@ -60,6 +63,11 @@ def _step_key(conn: Connection, saga: Saga, row: Command) -> str:
 def messages_of(conn: Connection, saga: Saga) -> tuple[SystemMessage, ...]:
     """Return the latest messages about the steps and checks that have not succeeded."""
     newest = _attachments.newest(conn, saga.root.command_id) if _is_custom(saga) else {}
+    if has_tool_error(saga):
+        step, result = next(iter(results_of(conn, saga).items()), ("", {}))
+        output = result.get("output", "")
+        text = str(output.get("text", output) if isinstance(output, dict) else output)[:_EXCERPT_CHARS_MAX]
+        return (SystemMessage(step=step, code="tool_error", text=text),) if text else ()
     unsuccessful = (row for row in saga.members if row.state is not State.SUCCESS)
     return tuple(dict.fromkeys(message for row in unsuccessful for message in _messages(conn, row, newest)))
 

@@ -14,8 +14,9 @@ from execution.text.timestamps import instant
 from server.admin.lookup import find, saga_of
 from server.admin.proposals import is_for_another_reason, own_proposer, published_by, refusals_said
 from server.agent_api import request
+from server.agent_api._wrapped import wrapped_offers
 from server.agent_api.errors import GatewayRefused
-from server.agent_api.offers import offers_of
+from server.agent_api.offers import Offer, offers_of
 from server.agent_api.preview import plan_of_command, plan_of_proposal, preview_of
 from server.agent_api.records import StoreRecords
 from server.agent_api.results import Preview
@@ -30,7 +31,7 @@ async def publication(at: Installation, given: Mapping[str, Any], operator: str)
 
 async def of_arguments(at: Installation, grant: str, given: Mapping[str, Any], operator: str) -> Preview:
     """Preview a call of an intent's tool. Raises CommandFailed."""
-    (offer,) = offers_of(at.catalog, [grant])
+    offer = _offer(at, grant)
     try:
         wanted = offer.request(offer.normalize(given)).proposal
         payload = await request.find_payload(wanted, StoreRecords(at.store, at.clock))
@@ -43,6 +44,16 @@ async def of_arguments(at: Installation, grant: str, given: Mapping[str, Any], o
     proposal = request.with_payload(wanted, payload)
     publish_at = proposal.arguments.get("publish_at") if grant == Intent.PUBLISH else None
     return await _dry_run(at, proposal, _assumed_proposer(at, operator, publish_at), content_bytes=payload.size)
+
+
+def _offer(at: Installation, name: str) -> Offer:
+    """Return the tool of the intent `NAME` or `SERVER.TOOL`. Raises CommandFailed."""
+    grant, _, tool = name.partition(".")
+    if (server := at.catalog.servers.get(grant)) is None:
+        return offers_of(at.catalog, [name])[0]
+    if tool not in (writes := [each for each, found in server.tools.items() if not found.read_only]):
+        raise CommandFailed("usage", f"Name a write tool, as {grant}.TOOL.", f"Tools: {', '.join(writes)}.", Exit.USAGE)
+    return next(offer for offer in wrapped_offers(at.catalog) if offer.text.name == server.tools[tool].name)
 
 
 def _assumed_proposer(at: Installation, operator: str, publish_at: str | None) -> Proposer:

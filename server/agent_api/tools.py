@@ -24,7 +24,7 @@ from execution.store.errors import StoreError
 from server.agent_api._duplicates import as_duplicate
 from server.agent_api._reads import Reads
 from server.agent_api._site_queries import SiteQueries
-from server.agent_api._wrapped import READS_TOO, Query, ToolOffer, normalized
+from server.agent_api._wrapped import WRAPPED_TOO, Query, ToolOffer, normalized
 from server.agent_api.arguments import (
     QueryCommandStatus,
     normalize,
@@ -176,7 +176,8 @@ class Tools:
     def instructions(self) -> str:
         """The server instructions sent to the model."""
         general = instructions_for(self._offers) if self._offers else GENERAL_INSTRUCTIONS
-        return general + READS_TOO * bool(self._queries)
+        wraps = self._queries or any(isinstance(offer, ToolOffer) for offer in self._offers)
+        return general + WRAPPED_TOO if wraps else general
 
     async def call(self, call: Call) -> Answer:
         """Run a tool. Refusals are returned, not raised."""

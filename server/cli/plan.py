@@ -63,7 +63,7 @@ def publish(
 
 @plan.command("propose")
 def propose(
-    intent: Annotated[str, typer.Argument(help="Name of the intent, such as provision or refund.")],
+    intent: Annotated[str, typer.Argument(help="Name of the intent, such as refund or files.write_file.")],
     file: Annotated[Path, typer.Argument(help="JSON file with the tool's arguments, or - for stdin.")],
     operator: NameOption = None,
     home: HomeOption = None,
@@ -75,7 +75,8 @@ def propose(
     async def work(at: Installation) -> Preview:
         from server.admin import plans
 
-        grant = intent_named(intent, at.config.settings.intent)
+        is_wrapped = intent.partition(".")[0] in at.catalog.servers
+        grant = intent if is_wrapped else intent_named(intent, at.config.settings.intent)
         return await plans.of_arguments(at, grant, given, _whoever(at, operator))
 
     _show(home, as_json, work)

@@ -93,7 +93,13 @@ def _in_set(key: SigningKey, keys: KeySet) -> bool:
 
 def _tokens(config: Config, keys: KeySet, clock: Clock) -> Iterator[Symptom]:
     gateway, now_s = config.settings.gateway, clock.now_ms() // 1000
-    verifier = Verifier(keys=keys, issuer=gateway.issuer, audience=gateway.audience, tenant=gateway.tenant)
+    verifier = Verifier(
+        keys=keys,
+        issuer=gateway.issuer,
+        audience=gateway.audience,
+        tenant=gateway.tenant,
+        custom=tuple(config.settings.intent),
+    )
     lying = sorted((config.home / "tokens").glob("[!.]*"))[:TOKENS_LOOKED_AT_MAX]
     named = config.token_file
     if named is not None and named not in lying:

@@ -12,6 +12,7 @@ from mcp import Client, StdioServerParameters
 
 from tests.e2e.test_first_site import installed_wheel, is_listening
 from tests.integration.wrapped.conftest import Agent, WrapDesk, output
+from tests.repo.tree import ROOT
 from tests.services import free_port, wait_until
 from tests.testbeds.third_party.servers import HERE, installed, running
 
@@ -62,7 +63,7 @@ async def connected(desk, client):
     return Agent(desk, send, {tool.name: tool for tool in (await client.list_tools()).tools})
 
 
-async def test_wrap_and_up_are_enough_and_a_killed_worker_commits_once(tmp_path, relay, repository):
+async def test_wrap_and_up_are_enough_for_a_first_and_a_second_server(tmp_path, repository):
     remit, desk, file = installed_wheel(tmp_path / "venv"), WrapDesk(tmp_path / "remit-home"), repository / "app.ini"
     shell = {"cwd": tmp_path, "env": {"HOME": str(tmp_path), "PATH": os.environ["PATH"]}}
     up, out, at = ["up", "--for", "cursor", "--install", "--json"], tmp_path / "out", {"repo_path": str(repository)}
@@ -81,9 +82,7 @@ async def test_wrap_and_up_are_enough_and_a_killed_worker_commits_once(tmp_path,
             assert (wrong["state"], "workers = 3" in output(wrong)["text"]) == ("TOOL_ERROR", True)
             corrected = await agent.propose("files_edit_file", edit(file, "workers = 2", "workers = 8"))
 
-        (relay / "hang").touch()
-        server = losing(relay, "git_commit", installed("mcp-server-git", "mcp-server-git"))
-        await run("wrap", "git", "--yes", "--", *server)
+        await run("wrap", "git", "--yes", "--", installed("mcp-server-git", "mcp-server-git"))
         await run(*up)
         started = json.loads(out.read_text().partition("\n}\n")[2])
         async with Client(entry) as client:
@@ -91,20 +90,29 @@ async def test_wrap_and_up_are_enough_and_a_killed_worker_commits_once(tmp_path,
             await desk.approve(corrected)
             assert "+workers = 8" in output(await agent.settled(corrected))["text"]
             assert "app.ini" in (await agent.read("git_status", **at))["untrusted"]["text"]
-            await agent.run("git_add", at | {"files": ["app.ini"]})
-            await desk.approve(
-                commit := await agent.propose("git_commit", at | {"message": "More workers", "id": 2**53 + 1})
-            )
-            await until((relay / "calls").exists)
-            os.kill(started["processes"]["worker"], signal.SIGKILL)
-            assert (await agent.settled(commit))["state"] == "NEEDS_REVIEW"
-            assert (await agent.propose("git_commit", at | {"message": "More workers", "id": 2**53 + 1}))[
-                "deduplicated"
-            ]
+            add = await agent.propose("git_add", at | {"files": ["app.ini"], "id": 2**53 + 1})
+            assert str(2**53 + 1) in (await desk.asks("approve", add["command_id"], "--show")).stdout
     await until(lambda: not is_listening(started["url"]))
+    assert file.read_text() == "workers = 8\n"
+
+
+async def test_a_worker_that_is_killed_during_a_commit_does_not_commit_again(desk, relay, repository):
+    await desk.wrapped("git", command=losing(relay, "git_commit", installed("mcp-server-git", "mcp-server-git")))
+    at, message = {"repo_path": str(repository)}, {"message": "More workers"}
+    (repository / "app.ini").write_text("workers = 8\n")
+    (relay / "hang").touch()
+    async with desk.serving() as agent:
+        await agent.run("git_add", at | {"files": ["app.ini"]})
+        commit = await agent.propose("git_commit", at | message)
+    await desk.approve(commit)
+    with running([sys.executable, "-m", "server", "worker", "--home", desk.home], cwd=ROOT) as worker:
+        await until((relay / "calls").exists)
+        worker.send_signal(signal.SIGKILL)
+    async with desk.serving() as agent:
+        assert (await agent.settled(commit))["state"] == "NEEDS_REVIEW"
+        assert (await agent.propose("git_commit", at | message))["deduplicated"]
     assert git(repository, "log", "--format=%s") == ["More workers", "Start"]
-    calls = map(json.loads, (relay / "calls").read_text().splitlines())
-    assert [call["params"]["arguments"]["id"] for call in calls] == [2**53 + 1]
+    assert len((relay / "calls").read_text().splitlines()) == 1
 
 
 async def test_a_lost_response_is_never_sent_again_and_a_lookup_resolves_it(desk, relay, repository):

@@ -7,7 +7,10 @@ from jsonschema import Draft202012Validator
 
 from execution.store import registry
 from server.app import opened
+from server.cli.options import acting
+from server.cli.renewal import Renewal
 from server.configuration.loader import load_config
+from server.configuration.roles import Verb
 from tests.integration.wrapped.conftest import output
 from tests.testbeds.tools_mcp import Upstream, tool
 
@@ -90,6 +93,31 @@ async def test_a_tool_error_reaches_the_agent_and_is_not_called_a_failure(desk, 
         await agent.run("notes_save", {"error": "disk full"}, repeat_of=status["command_id"])
     assert names(upstream) == ["save"] * 3
     assert "TOOL_ERROR" in (await desk.asks("ls", as_json=False)).stdout
+    assert "disk full" in (await desk.asks("why", status["command_id"], as_json=False)).stdout
+
+
+def test_an_operator_previews_one_tool(desk, upstream, tmp_path):
+    (file := tmp_path / "call.json").write_text('{"arguments": {"text": "a"}}')
+    assert desk.remit("plan", "propose", "notes.save", str(file)).document["steps"]
+    assert desk.remit("plan", "propose", "notes", str(file)).document["error"]["fix"] == "Tools: save, drop."
+
+
+async def test_up_adds_a_later_server_only_to_a_decision_that_is_still_open(desk, upstream):
+    async def chosen(**options):
+        async with opened(load_config(desk.home)) as at:
+            renewal = Renewal(who=acting(at, None, Verb.TOKEN_ISSUE), agent="writer", ttl_s=900, **options)
+            await renewal.choose_decision(None, new=False, days=30)
+            await renewal.check()
+            return renewal.decision
+
+    first = await chosen(read_scopes=())
+    await desk.wrapped("second", command=upstream.command)
+    second = await chosen()
+    assert [str(each.intent) for each in second.permissions] == ["notes", "second"]
+    assert (second.valid_until_s, second.reads) == (first.valid_until_s, ("second/default/default",))
+    assert (await desk.asks("decision", "close", second.dec)).code == 0
+    await desk.wrapped("third", command=upstream.command)
+    assert await chosen() is None
 
 
 async def test_declared_rules_decide_what_an_error_means(desk, upstream):
