@@ -59,7 +59,7 @@ def expand_detail(value: JsonValue) -> list[JsonValue]:
             raise CredentialError(CredentialCode.INVALID_DETAILS, field="intents")
         for name in names:
             patterns.setdefault(str(name), []).append(pattern)
-    shared = {member: value[member] for member in _SHARED if member in value}
+    shared: dict[str, Any] = {member: value[member] for member in _SHARED if member in value}
     return [_detail(name, own, shared) for name, own in patterns.items()]
 
 

@@ -37,6 +37,8 @@ REPRESENTATIVE = (
     "tests/e2e/test_readme.py",
 )
 ALSO_ON_POSTGRESQL = (
+    "tests/integration/declared/test_openapi.py::test_no_rule_approves",
+    "tests/integration/declared/test_repeats.py::test_a_restart_recurs",
     "tests/e2e/test_erasable_intents.py::test_the_approver",
     "tests/e2e/test_erasable_intents.py::test_a_later_command",
     "tests/integration/test_orders.py::test_a_declined_payment",

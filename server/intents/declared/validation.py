@@ -157,8 +157,8 @@ class _Validator:
         _only_with(key, call, "tool", ("arguments", "schema_digest"))
         _header_names(f"{key}.headers", call.headers)
         self.templates(key, call.templates(), names)
-        rules = (*OUTCOMES, "error_code") if isinstance(call, schema.Write) else ("success", "absent")
-        rules = tuple(rule for rule in rules if hasattr(call, rule))
+        keys = (*OUTCOMES, "error_code") if isinstance(call, schema.Write) else ("success", "absent")
+        rules = tuple(rule for rule in keys if hasattr(call, rule))
         self.expressions(key, call, (*rules, "item"), {**names, **_RESPONSE})
         self.expressions(key, call, ("result",), {**names, **_RESPONSE, "item": None})
         if not call.is_remote:
