@@ -134,9 +134,10 @@ class Intake:
 
     async def _under_known_id(self, intent: Intent, proposal: Proposal, tenant: str) -> Proposal:
         """Keep an existing object's ID after `erasable` was changed, so that a retry still finds its command."""
-        if proposal.other_id and await self._store.hot(partial(_has_other_id, intent, proposal, tenant)):
-            return replace(proposal, object_id=proposal.other_id, other_id="")
-        return proposal
+        if not proposal.other_id:
+            return proposal
+        is_known = await self._store.hot(partial(_has_other_id, intent, proposal, tenant))
+        return replace(proposal, object_id=proposal.other_id, other_id="") if is_known else proposal
 
     def _intent(self, proposal: Proposal) -> Intent:
         intent = self._catalog.intents.get(proposal.intent)

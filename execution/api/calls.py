@@ -404,7 +404,7 @@ def _lookup_result(value: object, ctx: AnyContext) -> Sighting:
     known = ctx.results.get(ctx.step, Result(ctx.key)).receipt()
     if value is True:
         return Present(receipt=known)
-    listed = value if isinstance(value, list) else [value]
+    listed: list[Any] = value if isinstance(value, list) else [value]
     if pending := next((match for match in listed if isinstance(match, Pending)), None):
         return replace(pending, receipt=_receipt(pending.receipt) or known)
     matches = [match for match in listed if not isinstance(match, Failed)]

@@ -5,7 +5,7 @@ A root's `external_resource_id` holds the hash of the target that its intent nam
 
 from __future__ import annotations
 
-from sqlalchemy import Connection, or_, select
+from sqlalchemy import Connection, and_, or_, select
 
 from execution.core.command import Saga
 from execution.core.states import EffectClass, Phase, State
@@ -22,7 +22,7 @@ def replaced_by(conn: Connection, saga: Saga, *, or_under_way: bool = False) -> 
     if own.completed_at_ms is None:
         return None
     pivots = schema.COMMANDS.alias("pivots")
-    later = (pivots.c.state == State.SUCCESS.value) & (pivots.c.completed_at_ms > own.completed_at_ms)
+    later = and_(pivots.c.state == State.SUCCESS.value, pivots.c.completed_at_ms > own.completed_at_ms)
     if or_under_way:
         later = or_(later, UNFINISHED & (C.phase == Phase.POST_PIVOT.value) & (pivots.c.state != State.SUCCESS.value))
     found = (

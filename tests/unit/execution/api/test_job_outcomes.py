@@ -9,7 +9,9 @@ import pytest
 from pydantic import BaseModel
 
 import remit
+from execution.catalog import Catalog
 from remit.testing import Harness
+from server.jobs.outages import outage_alerts
 
 DAY_S = 86_400
 SECRET = "sk_live/4eC39Hq+LyjW"
@@ -197,6 +199,9 @@ async def test_a_lookup_that_cannot_answer_is_waited_for(failure, writes_before)
         outcome = await harness.run(ref="a")
         assert (outcome.state, len(sent)) == ("RUNNING", writes_before)
         assert (await harness.status(outcome.command_id)).waiting_for.system == "job/test"
+        for expected in (1, 0):
+            assert len(await outage_alerts(harness.store, Catalog([]), harness.clock.now_ms())) == expected
+            await harness.settle(outcome.command_id, within_s=120)
         down = False
         assert ((await harness.settle(outcome.command_id)).state, len(sent)) == ("SUCCESS", 1)
 
