@@ -28,7 +28,7 @@ A: Final = schema.ARCHIVED.c
 E: Final = schema.EVENTS.c
 R: Final = schema.REVIEWS.c
 _BESIDE: Final = (schema.ATTEMPTS, schema.APPROVALS, schema.REVIEWS, schema.GRANTS)
-_NAMING: Final = ("params", "payload_ref", "facts")
+_NAMING: Final = ("params", "payload_ref", "receipt", "facts")
 """Command and review columns that reference artifacts."""
 _DIGEST: Final = re.compile("[0-9a-f]{64}")
 PAGE: Final = 500
@@ -158,7 +158,8 @@ def naming(conn: Connection, after: str, limit: int = PAGE) -> Mapping[str, froz
     texts = {root_id: list(said) for root_id, *said in conn.execute(wanted.order_by(C.command_id).limit(limit))}
     if texts:
         asked = select(R.root_id, R.facts).where(R.root_id >= min(texts), R.root_id <= max(texts))
-        for root_id, facts in conn.execute(asked):
+        receipts = select(C.root_id, C.receipt).where(C.root_id.in_(list(texts)), C.receipt.is_not(None))
+        for root_id, facts in (*conn.execute(asked), *conn.execute(receipts)):
             texts.get(root_id, []).append(facts)
     return {root_id: _named(said) for root_id, said in texts.items()}
 

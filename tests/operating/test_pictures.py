@@ -1,11 +1,13 @@
 """Picture sources, reuse and console uploads, counted in the sandbox site."""
 
 import hashlib
+from functools import partial
 
 import pytest
 
 from execution.proposal import IntakeRefused
 from execution.sagas.publishing.images import IMAGE_BYTES_MAX
+from execution.store import archives
 from server.agent_api.arguments import ProposePublish, parse
 from server.agent_api.errors import GatewayRefused
 from server.agent_api.request import publish_proposal
@@ -38,6 +40,8 @@ async def test_a_library_item_is_shown_to_the_approver_and_survives_a_rejection(
     for number, source in enumerate((f"media:{item['id']}", path, world.sandbox.url + path)):
         command_id = await world.until_approval(proposal(article=f"a{number}", title="Tea", featured_image=source))
         assert (await olivia.get(f"/pictures/{command_id}")).content == png(1)
+        archived = await world.store.read(partial(archives.read, root_id=command_id))
+        assert png(1) in [each.content for each in archived.contents]
         await world.operations.reject(command_id, operator="operator:olivia", reason="no")
         assert ((await world.settle(command_id)).state, media(world)) == ("COMPENSATED", [item])
 
