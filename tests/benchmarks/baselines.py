@@ -5,9 +5,9 @@ import subprocess
 import sys
 from pathlib import Path
 
-from tests.compat.conftest import RELEASE
 from tests.repo.tree import ROOT
 
+RELEASE = "becd991"
 SCRIPTS = Path(__file__).with_name("scripts")
 PINS = Path(__file__).with_name("peers.txt")
 RUN_MAX_S = 600

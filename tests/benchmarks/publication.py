@@ -9,8 +9,7 @@ import subprocess
 import sys
 from pathlib import Path
 
-from tests.benchmarks.baselines import SCRIPTS, Unavailable, print_ratio, release_source
-from tests.compat.conftest import RELEASE
+from tests.benchmarks.baselines import RELEASE, SCRIPTS, Unavailable, print_ratio, release_source
 from tests.e2e.world import ROUNDS_MAX, Home, environment, served
 from tests.repo.tree import ROOT
 

@@ -4,8 +4,7 @@ import resource
 import statistics
 import sys
 
-from tests.benchmarks.baselines import output_of, print_ratio, release_source
-from tests.compat.conftest import RELEASE
+from tests.benchmarks.baselines import RELEASE, output_of, print_ratio, release_source
 from tests.repo.tree import ROOT
 
 ROUNDS = 5

@@ -8,8 +8,15 @@ import json
 import sys
 import tempfile
 
-from tests.benchmarks.baselines import SCRIPTS, Unavailable, output_of, peers_python, print_ratio, release_source
-from tests.compat.conftest import RELEASE
+from tests.benchmarks.baselines import (
+    RELEASE,
+    SCRIPTS,
+    Unavailable,
+    output_of,
+    peers_python,
+    print_ratio,
+    release_source,
+)
 from tests.e2e.world import environment
 from tests.repo.tree import ROOT
 from tests.testbeds.postgres_cluster import private_postgres, program

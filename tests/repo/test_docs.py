@@ -45,7 +45,9 @@ def unknown_words(command, line):
 @every_document
 def test_documented_commands_and_flags_exist(document, cli):
     found = re.findall(r"`remit ([^`]+)`|^(?:\$ )?remit ([^#\n]+)", text(document), re.MULTILINE)
-    assert {line: unknown for line in map("".join, found) if (unknown := unknown_words(cli, line))} == {}
+    assert {
+        line: unknown for line in map("".join, found) if (unknown := unknown_words(cli, line.partition(" -- ")[0]))
+    } == {}
 
 
 def merged(base, extra):
