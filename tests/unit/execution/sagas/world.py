@@ -122,6 +122,7 @@ class Site:
     calls: list[tuple[str, Mapping[str, Any]]] = field(default_factory=list)
     bounds: Bounds = BOUNDS
     key_strategy: str = "slug"
+    structure: None = None
     written: Mapping[str, str] = field(default_factory=dict)
 
     def _request(self, name: str, **given: Any) -> Request:
