@@ -5,6 +5,7 @@ from __future__ import annotations
 import asyncio
 from pathlib import Path
 
+from execution.store.errors import StoreError
 from execution.store.opening import HEAD, REVISIONS, read_as_it_is, stored_version
 from execution.text.timestamps import spelt
 from server.configuration.loader import Config
@@ -16,7 +17,10 @@ def migrate_if_needed(config: Config) -> Path | None:
     """Back up and migrate an older journal, and return the backup. Raises CommandFailed or StoreError."""
     if config.uses_postgresql:
         return None
-    version = asyncio.run(read_as_it_is(config.journal, stored_version))
+    try:
+        version = asyncio.run(read_as_it_is(config.journal, stored_version))
+    except StoreError:
+        return None  # opening the journal reports the cause
     if version == HEAD or version not in REVISIONS:
         return None
     from execution.store._exclusive import migrate_with_backup

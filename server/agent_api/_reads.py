@@ -157,7 +157,8 @@ class Reads:
             await asyncio.sleep(pause_s)
             pause_s = min(pause_s * 1.2, POLL_MAX_S)
             find = partial(_reads.find, command_id=read.command_id, now_ms=self.clock.now_ms())
-            read = await self.store.read(find) or read
+            found = await self.store.read(find)
+            read = found or read
         return read
 
     def _give_up(self, command_id: str, conn: Connection) -> None:

@@ -274,16 +274,16 @@ class ProposeProvisioning(Arguments):
 class QueryCommandStatus(Arguments):
     """Arguments of query_command_status."""
 
-    command_id: CommandId | None = Field(default=None, description="ID from a proposal, e.g. cmd_01kb9zq3….")
+    command_id: CommandId | None = Field(default=None, description="ID from a proposal, cmd_….")
     idempotency_key: Annotated[str, Field(min_length=1, max_length=400)] | None = Field(
-        default=None, description="Instead of command_id: the idempotency_key of an earlier result."
+        default=None, description="Instead of command_id."
     )
     detail: Literal["concise", "detailed"] = Field(
         default="concise",
         description="detailed adds every step and warning; without an ID, the names and limits of your token.",
     )
     cursor: Annotated[str, Field(max_length=35, pattern=r"^([0-9]+|cmd_[0-9a-z]{26}(\.[0-9]+)?)$")] | None = Field(
-        default=None, description="The cursor from the previous page. Repeat the other arguments."
+        default=None, description="From the previous page. Repeat the other arguments."
     )
     wait_seconds: int = Field(
         default=0, ge=0, le=WAIT_S_MAX, description="Seconds to wait for a status change (0 to 20)."
@@ -297,10 +297,10 @@ class QueryCommandStatus(Arguments):
     unfinished: bool = Field(default=False, description="true: list only what is waiting or running.")
     search: Link | None = Field(default=None, description="Find by words or by URL.")
     post: Annotated[Link, BeforeValidator(lambda given: str(given) if type(given) is int else given)] | None = Field(
-        default=None, description="Read this post or page from the live site: its URL, ID, path, slug or title."
+        default=None, description="Read a post by URL, ID, path, slug or title."
     )
     read: Literal["posts", "pages", "categories", "tags", "authors", "media"] | None = Field(
-        default=None, description="List these from the live site; `search` narrows the list."
+        default=None, description="List these; `search` narrows the list."
     )
 
 

@@ -193,7 +193,11 @@ def test_the_way_to_a_token_is_told_and_nothing_else(program: Program) -> None:
     assert found[1] == program.gateway.url + "/.well-known/oauth-protected-resource/mcp"
     assert told["resource"] == program.gateway.mcp
     assert told["authorization_servers"] == [program.issuer.url]
-    assert told["authorization_details_types_supported"] == ["urn:remit:intent:publish:1", "urn:remit:intent:query:1"]
+    assert told["authorization_details_types_supported"] == [
+        "urn:remit:intent:publish:1",
+        "urn:remit:intent:query:1",
+        "urn:remit:read:1",
+    ]
     issuer = program.issuer.get("/.well-known/oauth-authorization-server").document
     assert (issuer["issuer"], issuer["token_endpoint"]) == (program.issuer.url, program.issuer.url + "/token")
     assert issuer["token_endpoint_auth_methods_supported"] == ["private_key_jwt"]
@@ -449,3 +453,15 @@ def test_without_a_token_endpoint_nothing_speaks_of_one(tmp_path: Path) -> None:
         assert "resource_metadata" not in refused.headers["www-authenticate"]
         assert gateway.get("/.well-known/oauth-protected-resource").status == 404
     assert home.remit("issuer").document["error"]["code"] == "no_token_endpoint"
+
+
+def test_a_client_can_narrow_its_reads_but_not_widen_them(program):
+    publish, _, reads = program.ask().document["authorization_details"]
+    assert reads["resources"] == ["publish/blog/default"]
+
+    def granted(*details):
+        return program.ask(authorization_details=json.dumps(details)).document
+
+    assert reads not in granted(publish)["authorization_details"]
+    assert granted(reads)["authorization_details"][1:] == [reads]
+    assert granted(reads | {"resources": ["publish/blog/unpublished"]})["error"] == "invalid_authorization_details"

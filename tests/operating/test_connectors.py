@@ -131,6 +131,16 @@ async def flow(enabled):
         yield made
 
 
+async def test_a_connector_reads_only_what_the_operator_chose(flow):
+    for choices, scopes in (
+        ({}, []),
+        ({"reads": "on"}, ["default"]),
+        ({"read_drafts": "on"}, ["default", "unpublished"]),
+    ):
+        claims = await flow.claims(await flow.exchange(await flow.code(**choices)))
+        assert claims.reads == tuple(f"publish/blog/{scope}" for scope in scopes)
+
+
 async def test_tokens_have_the_signed_scope_and_survive_restarts_and_key_rotation(flow, caplog):
     caplog.set_level(logging.DEBUG)
     code = await flow.code()

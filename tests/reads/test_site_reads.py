@@ -2,9 +2,11 @@
 
 import asyncio
 import json
+import re
 
 import pytest
 
+from server.transport.mcp_server import listed as as_listed
 from tests.e2e.real import fresh_name
 from tests.pictures import png
 
@@ -158,3 +160,14 @@ async def test_with_several_sites_the_agent_is_asked_to_choose(room):
     assert (await room.query(read="tags"))["fix"].endswith("blog, shop.")
     assert (await room.query(search="jam"))["note"].endswith("blog, shop.")
     assert "tags" in (await room.query(read="tags", site="shop"))["untrusted"]
+
+
+async def test_the_tool_list_stays_small_and_its_examples_work(room):
+    tools = [as_listed(text).model_dump(mode="json", by_alias=True, exclude_none=True) for text in room.tools.texts]
+    assert [tool["name"] for tool in tools] == ["propose_publish", "query_command_status"]
+    assert len(json.dumps({"tools": tools})) <= 23_500
+    examples = [(tool["name"], json.loads(text)) for tool in tools for text in re.findall("{.*}", tool["description"])]
+    assert {"post", "search", "read", "content"} <= {name for _, arguments in examples for name in arguments}
+    for tool, arguments in examples:
+        expected = "command_not_found" if "command_id" in arguments else None
+        assert (await room.call(tool, arguments)).get("code") == expected, arguments

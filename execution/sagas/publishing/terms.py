@@ -79,7 +79,8 @@ def _existing(match: TermMatch) -> str:
     """List as many of the site's categories as fit in a message, the most similar first."""
 
     def similarity(path: str) -> float:
-        return SequenceMatcher(None, *(each.rpartition(">")[2].strip().lower() for each in (match.name, path))).ratio()
+        wanted, name = (each.rpartition(">")[2].strip().lower() for each in (match.name, path))
+        return SequenceMatcher(None, wanted, name).ratio()
 
     names = [f'"{path}"' for path in sorted(match.existing, key=similarity, reverse=True)]
     fitting = sum(end <= EXISTING_CHARS_MAX for end in accumulate(len(name) + 2 for name in names))
