@@ -44,7 +44,7 @@ class ReleasedHome(Home):
 
 
 def article(name, **changes):
-    content = "A wrapped\nline with `code` and a note.[^1]\n\n[^1]: The note."
+    content = "A wrapped\nline with `code` and a note.[^1]\n\n[^1]: The note.\n\nBest regards,\nThe team"
     return {"article_id": name, "title": f"Über 咖啡 & {name}", "content": content, "notify": ["team"], **changes}
 
 
@@ -84,6 +84,9 @@ async def test_a_released_home_opens_and_its_commands_finish(release, tmp_path):
     token = token_of(old, "--uses", "20", "--open", "20")
     proposals = {name: article(name) for name in ("finished", "waiting", "approved", "rejected", "interrupted")}
     proposals["queued"] = article("queued", featured_image=old.stored("lead.png", png(1)))
+    proposals["finished"]["featured_image"] = cover = old.stored("cover.png", png(2))
+    if (release / "execution/sagas/publishing/inline_images.py").exists():
+        proposals["approved"]["content"] += f"\n\n![Beds]({old.stored('beds.png', png(3))})"
     ids = await write_history(old, token, proposals)
 
     reads = [*LISTINGS, *((verb, ids["finished"]) for verb in ("status", "why", "journal"))]
@@ -109,11 +112,13 @@ async def test_a_released_home_opens_and_its_commands_finish(release, tmp_path):
             assert sorted(post["status"] for post in effects["posts"]) == ["publish"] * 5 + ["trash"]
             assert len(effects["messages"]) == 5
 
-            update = (await agent.propose(**article("finished", version=2, content="Updated.")))["command_id"]
+            revised = article("finished", version=2, content="Updated.", featured_image=cover)
+            update = (await agent.propose(**revised))["command_id"]
             assert (await agent.settled(update))["state"] == "AWAITING_APPROVAL"
             assert new.approve(update).code == 0
             updated = await agent.settled(update)
             assert (updated["state"], updated["url"]) == ("SUCCESS", before["status", ids["finished"]]["url"])
+            assert new.sandbox.effects()["media"] == effects["media"]
         assert new.remit("audit", "--pace", "0").document["findings"] == []
     assert new.remit("verify").code == 0
 
