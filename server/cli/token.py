@@ -146,15 +146,9 @@ def issue(
     _check_query_only(query_only, any_query, {"--intent": intent is not None, "--read-drafts": read_drafts})
     if allow_rules and approvals > 1:
         raise CommandFailed("usage", "A rule cannot replace several approvers.", "Remove --allow-rules.", Exit.USAGE)
-    wanted = Wanted(
-        agent=agent_named(agent),
-        intents=(),
-        site=repeated(site),
-        article=repeated(article),
-        any_query=any_query,
-        unpublish=unpublish,
-    )
-    wanted = replace(wanted, read_scopes=read_scopes(no_reads=no_reads, drafts=read_drafts, objects=wanted.objects))
+    wanted = Wanted(agent=agent_named(agent), intents=(), site=repeated(site), article=repeated(article))
+    scopes = read_scopes(no_reads=no_reads, drafts=read_drafts, objects=wanted.objects)
+    wanted = replace(wanted, any_query=any_query, unpublish=unpublish, read_scopes=scopes)
     limits = {
         "ttl_s": None if ttl is None else seconds(ttl),
         "uses": uses,

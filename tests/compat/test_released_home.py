@@ -15,6 +15,7 @@ from pathlib import Path
 
 import pytest
 
+from server.configuration.loader import POSTGRESQL_MARKER
 from tests.desk import Desk, Finished
 from tests.e2e.http_world import http_agent, reachable, token_of
 from tests.e2e.world import COMMAND_MAX_S, REMIT, Home, answer, environment
@@ -213,4 +214,5 @@ def test_the_release_cannot_open_a_journal_that_moved_to_postgresql(release, tmp
     original = new.settings.read_text()
     assert new.remit("move-to-postgresql", postgres_url).code == 0
     new.settings.write_text(original)
+    (new.home / POSTGRESQL_MARKER).unlink()  # the journal itself must refuse
     assert old.remit("ls").error == ("store_too_new" if release.name == "becd991" else "store_unusable")
