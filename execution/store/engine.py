@@ -199,4 +199,4 @@ def _begin(conn: Connection) -> None:
 
 
 def _begin_reading(conn: Connection) -> None:
-    conn.exec_driver_sql("BEGIN")
+    statements.fetch(conn, "BEGIN")

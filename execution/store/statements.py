@@ -299,6 +299,8 @@ def fetch(conn: Connection, statement: str, values: Sequence[Any] = ()) -> Seque
     """All rows of a query, as plain tuples."""
     if hasattr(driver := conn.connection.dbapi_connection, "run"):
         return _run(conn, driver, statement, values)[0]
+    if conn.dialect.driver == "aiosqlite":
+        return _fetch_at_once(conn, driver, statement, values)
     cursor = conn.connection.cursor()
     try:
         cursor.execute(statement, values)
@@ -307,6 +309,14 @@ def fetch(conn: Connection, statement: str, values: Sequence[Any] = ()) -> Seque
         raise _wrapped(conn, statement, error) from error
     finally:
         cursor.close()
+
+
+def _fetch_at_once(conn: Connection, driver: Any, statement: str, values: Sequence[Any]) -> Sequence[Any]:
+    """Switch to aiosqlite's thread once, where a cursor needs four switches."""
+    try:
+        return list(driver.run_async(lambda connection: connection.execute_fetchall(statement, values)))
+    except _driver_error(conn) as error:
+        raise _wrapped(conn, statement, error) from error
 
 
 def _run(conn: Connection, driver: Any, statement: str, values: Sequence[Any]) -> tuple[list[Any], int]:

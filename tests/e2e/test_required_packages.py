@@ -23,6 +23,7 @@ def observe(owner, name, describe):
 
 observe(httpx.AsyncClient, "send", lambda request: f"httpx {request.method} {request.url}")
 observe(aiosqlite.Cursor, "execute", lambda statement: f"aiosqlite {statement}")
+observe(aiosqlite.Connection, "execute_fetchall", lambda statement: f"aiosqlite {statement}")
 observe(jwt.PyJWS, "decode_complete", lambda token: "pyjwt verify")
 runpy.run_module("server", run_name="__main__")
 """
