@@ -6,7 +6,7 @@ from collections.abc import Callable
 from dataclasses import dataclass
 from typing import Final
 
-from execution.admission.history import Standing
+from execution.admission.history import Standing, _is_saved
 from execution.core import nested
 from execution.core.apply import REBASED, is_refusal_unconfirmed, landed_receipt
 from execution.core.command import Command, Saga
@@ -14,7 +14,6 @@ from execution.core.definition import CheckGate, SagaDefinition
 from execution.core.stale_gates import is_overtaken
 from execution.core.states import IN_DOUBT, ApprovalState, Blocker, EffectClass, Kind, ReviewKind, State
 from execution.ports import Ports
-from execution.views.articles import saved_as
 
 _BLOCKING: Final = (
     Blocker.HELD,
@@ -70,7 +69,7 @@ def fold(saga: Saga, definition: SagaDefinition[Ports] | None, standing: Standin
     return Folded(
         word=_word(saga),
         proven=proven,
-        live=proven and not takes_down and not saved_as(saga) and not is_replaced(saga, standing),
+        live=proven and not takes_down and not _saved_only(saga) and not is_replaced(saga, standing),
         done=saga.root.is_terminal and not open_reviews and not saga.removing,
         unknown=_names(own, lambda row: row.state in IN_DOUBT and not row.is_pending),
         review=_names(own, lambda row: _in_review(saga, row)),
@@ -82,6 +81,11 @@ def fold(saga: Saga, definition: SagaDefinition[Ports] | None, standing: Standin
         unproven=pivot is not None and _unproven(saga, pivot),
         ruled=(bool(open_reviews) or saga.removing) and all(review.verdict is not None for review in open_reviews),
     )
+
+
+def _saved_only(saga: Saga) -> bool:
+    """Whether the command saved its object without making it public."""
+    return any(row.state is State.SUCCESS and _is_saved(row) for row in saga.members)
 
 
 def _preconditions(definition: SagaDefinition[Ports] | None) -> set[str]:
@@ -116,7 +120,7 @@ def later(saga: Saga, standing: Standing | None, past: str = "published") -> str
         return f"Version {standing.version} was saved since, and is not public."
     if not standing.live:
         return "It was withdrawn since."
-    past = "published" if saved_as(saga) else past
+    past = "published" if _saved_only(saga) else past
     if saga.root.external_resource_id is not None:
         return "A later command has changed the same object."
     again = standing.version == saga.root.object_version

@@ -284,7 +284,7 @@ async def issue(
     def count(conn: Connection) -> bool | None:
         return authority.spend_token(conn, decision.dec, now_ms) if once(conn) else None
 
-    spent = already_counted or await at.store.transact(count)
+    spent: bool | None = True if already_counted else await at.store.transact(count)
     if spent is None:
         raise AskedTwice
     if not spent:

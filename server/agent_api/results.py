@@ -317,7 +317,8 @@ class _CompactSchema(GenerateJsonSchema):
 
 def output_schema(*models: type[Result]) -> dict[str, Any]:
     """The schema of a tool that returns one of these models or a `Problem`: some clients also validate refusals."""
-    schemas = [model.model_json_schema(schema_generator=_CompactSchema) for model in dict.fromkeys((*models, Problem))]
+    models = models if Problem in models else (*models, Problem)
+    schemas = [model.model_json_schema(schema_generator=_CompactSchema) for model in models]
     definitions: dict[str, Any] = {}
     for schema in schemas:
         definitions |= schema.pop("$defs", {})

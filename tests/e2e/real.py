@@ -21,6 +21,7 @@ from typing import Any, Final
 from adapters.sql.publications import SqlPublications
 from tests.e2e.world import COMMAND_MAX_S, REMIT, Home, environment
 from tests.services import Mailbox, PostRow, WordPress, wait_until
+from tests.stage.starter import launching
 
 UP_MAX_S: Final = 60.0
 TAKEN_MAX_S: Final = 60.0
@@ -115,7 +116,7 @@ class RealHome(Home):
     @contextlib.contextmanager
     def approving(self, command_id: str, content_hash: str) -> Iterator[None]:
         """The same; an approval is in force before its process ends, and the block runs meanwhile."""
-        words = [*REMIT, "approve", command_id, "--hash", content_hash, "--operator-key", str(self.operator_key)]
+        words = [*launching(), "approve", command_id, "--hash", content_hash, "--operator-key", str(self.operator_key)]
         with subprocess.Popen(
             [*words, "--home", str(self.path), "--json"],
             stdin=subprocess.DEVNULL,

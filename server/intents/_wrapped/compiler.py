@@ -146,7 +146,8 @@ def _allows(settings: Any, tool: str) -> bool:
 
 def _identity(tool: WrappedTool, args: ToolArguments) -> str:
     """Return the object ID: the tool and a hash of its business key or, without one, of all its arguments."""
-    values = [reduce(_member, path.split("."), args.arguments) for path in tool.declaration.key] or [args.arguments]
+    keys: list[Any] = [reduce(_member, path.split("."), args.arguments) for path in tool.declaration.key]
+    values = keys or [args.arguments]
     if all(value in (None, "") for value in values):
         return ""
     return f"{tool.name.strip('_')[:39]}-{digest(canonical([tool.name, values]))[:24]}"

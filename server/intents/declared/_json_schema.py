@@ -82,7 +82,8 @@ class JsonSchema:
         for draft in drafts:
             try:
                 draft.check_schema(own, format_checker=None)
-                return validators.extend(draft, {"pattern": _pattern})(own, registry=Registry())
+                extend: Any = validators.extend  # it has no type annotations
+                return extend(draft, {"pattern": _pattern})(own, registry=Registry())
             except SchemaError as error:
                 errors.append(f"{error.json_path}: {error.message[:MESSAGE_CHARS_MAX]}")
         raise Invalid(self._key, f"is not a valid JSON Schema at {errors[0]}", "Correct the schema.")
