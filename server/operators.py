@@ -16,6 +16,7 @@ from typing import Any, Final
 
 from capabilities.file_cache import stamp
 from capabilities.keys import OperatorKey, decode_operator_key, load_operator_key
+from execution.core.command import Command
 from execution.policy.approvers import Approver, Approvers, others
 from server.configuration.loader import (
     CONFIG_NAME,
@@ -31,15 +32,16 @@ from server.exits import CommandFailed, Exit
 
 KEYS_FOLDER: Final = "operators"
 KEY_SUFFIX: Final = ".pem"
-_ANOTHER: Final = "Add an operator with the approve role (`remit keys operator NAME`)"
+_ANOTHER: Final = "Add an operator with the approve role (`remit operator invite NAME`)"
 
 log = logging.getLogger("remit.operators")
 
 
 def named_operator(settings: Settings, named: str | None) -> str:
-    """Validate an operator name, defaulting to the only configured one. Raises CommandFailed."""
+    """Validate an operator name, defaulting to the only one with a key file. Raises CommandFailed."""
     known = sorted(settings.operator)
-    name = (named or "").removeprefix("operator:") or (known[0] if len(known) == 1 else "")
+    with_key = [each for each in known if settings.operator[each].key]
+    name = (named or "").removeprefix("operator:") or (with_key[0] if len(with_key) == 1 else "")
     if name not in known:
         fix = f"Use one of: {', '.join(known) or '(none is configured: add [operator.NAME])'}."
         said = f'Unknown operator "{name}".' if name else "Choose an operator with --operator."
@@ -108,6 +110,18 @@ def approvers_of(settings: Settings) -> Approvers:
     return _believed(settings, having(settings, Role.APPROVE))
 
 
+def may_approve(settings: Settings, name: str, intent: str, site: str) -> bool:
+    """Whether the operator's role and limits allow approving that intent, such as `publish`, on that site."""
+    approver = approvers_of(settings).get(f"operator:{name}")
+    return approver is not None and approver.covers(intent, site)
+
+
+def approvers_for(settings: Settings, root: Command) -> tuple[str, ...]:
+    """Return the names of the operators whose role and limits allow approving that command."""
+    approvers = approvers_of(settings).items()
+    return tuple(name.removeprefix("operator:") for name, approver in approvers if approver.covers_command(root))
+
+
 def check_others_approve(settings: Settings, chain: Collection[str], people: int) -> None:
     """Raise CommandFailed unless at least `people` operators outside `chain`, the proposers, can approve."""
     could = others(chain, approvers_of(settings))
@@ -174,7 +188,16 @@ def _believed(settings: Settings, names: Iterable[str]) -> Approvers:
         try:
             key = decode_operator_key(name, section.key)
         except ValueError:
+            key = None
+        if key is None and not section.passkeys:
             continue
         may = frozenset(verb.value for verb, role in ROLES.items() if role in section.roles)
-        found[f"operator:{name}"] = Approver(key=key, aliases=section.aliases, may=may)
+        found[f"operator:{name}"] = Approver(
+            key=key,
+            aliases=section.aliases,
+            may=may,
+            passkeys=tuple(each.passkey() for each in section.passkeys),
+            intents=section.intents,
+            sites=section.sites,
+        )
     return MappingProxyType(found)

@@ -120,6 +120,8 @@ class Rule:
             return "it does not cover repeats (--repeats)"
         if not others(proposers(saga), {self.act.by: approvers[self.act.by]}):
             return "its signer cannot approve their own proposal"
+        if not approvers[self.act.by].covers_command(root):
+            return "its signer cannot approve this intent or place"
         if (root.definition_version, subject["policy_hash"]) != (terms.definition, terms.places[root.site]):
             return REASONS[RuleState.OUTDATED]
         for field, allowed in terms.where.items():

@@ -2,7 +2,7 @@
 
 Anyone who can write to the database can insert an approval, so the worker checks against its own configuration that:
 
-* each approver has the approve role and did not propose the command;
+* each approver has the approve role for this intent and site, and did not propose the command;
 * each signature covers this request's hash, bytes and expiry, and the hash matches what was shown;
 * as many different people approved as the signed text requires;
 * the journal records no withdrawal.
@@ -20,9 +20,9 @@ from dataclasses import dataclass, replace
 from typing import Any, Final, TypeAlias
 
 from capabilities import base64url
-from capabilities.errors import ApprovalSignatureError
+from capabilities._passkeys import PREFIX, Passkey
 from capabilities.issuer import RiskClass
-from capabilities.keys import OperatorPublicKey, verify_approval
+from capabilities.keys import APPROVAL_DOMAIN, OperatorPublicKey, _is_over
 from execution.core.apply import gate_of, step_of
 from execution.core.command import Approval, Command, Saga, Yes, params_of, plan_hash
 from execution.core.definition import ApprovalGate, SagaDefinition
@@ -35,15 +35,50 @@ from execution.store.errors import FenceRefused, Refusal
 from execution.store.journal import of_types, verify_chain
 
 _LOG: Final = logging.getLogger("remit.approvers")
+_BUILT_IN_INTENTS: Final = {
+    "SEO_ARTICLE_PUBLISH": "publish",
+    "ARTICLE_WITHDRAW": "publish",
+    "SERVICE_PROVISION": "provision",
+}
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Approver:
-    """An operator trusted by workers. `aliases` are their agent names and `may` their permitted verbs."""
+    """An operator trusted by workers. `aliases` are their agent names and `may` their permitted verbs.
 
-    key: OperatorPublicKey
+    `intents` and `sites` limit what they can approve. None means no limit.
+    """
+
+    key: OperatorPublicKey | None
     aliases: tuple[str, ...] = ()
     may: frozenset[str] = frozenset()
+    passkeys: tuple[Passkey, ...] = ()
+    intents: tuple[str, ...] | None = None
+    sites: tuple[str, ...] | None = None
+
+    def has_signed(self, message: bytes, signature: str) -> bool:
+        """Whether their key or one of their passkeys signed the message, which includes its domain prefix."""
+        if signature.startswith(PREFIX):
+            return any(passkey.has_signed(message, signature) for passkey in self.passkeys)
+        return self.key is not None and _is_over(self.key, message, base64url.decode(signature) or b"")
+
+    def public_keys(self) -> set[str]:
+        """Return the public keys of all their credentials."""
+        return {passkey.public_key for passkey in self.passkeys} | ({self.key.encode()} if self.key else set())
+
+    def covers(self, intent: str, site: str) -> bool:
+        """Whether their limits include this intent and site. A wrapped server's name covers all of its tools."""
+        named = self.intents is None or intent in self.intents or intent.partition(".")[0] in self.intents
+        return named and (self.sites is None or site in self.sites)
+
+    def covers_command(self, root: Command) -> bool:
+        """Like `covers`. The plan decides where requests go, so its site counts as well as the row's."""
+        if self.intents is None and self.sites is None:
+            return True
+        plan = params_of(root.params)["plan"]
+        sites = {root.site, *(plan[name] for name in ("site", "service", "place") if name in plan)}
+        intent = _BUILT_IN_INTENTS.get(root.command_type, root.command_type.lower())
+        return all(self.covers(intent, site) for site in sites)
 
 
 Approvers: TypeAlias = Mapping[str, Approver]
@@ -112,8 +147,8 @@ def awaited(saga: Saga) -> str:
 def invalid(approval: Approval, saga: Saga, approvers: Approvers) -> str | None:
     """Return why the approval is invalid, or None if it is valid.
 
-    The codes are proposer_cannot_approve, unknown_approver, bad_signature, not_what_was_shown, same_person and
-    too_few.
+    The codes are proposer_cannot_approve, unknown_approver, bad_signature, outside_limits, not_what_was_shown,
+    same_person and too_few.
     """
     refused = (_refused(approval, yes, saga, approvers) for yes in approval.given)
     why = next((why for why in refused if why is not None), None)
@@ -142,15 +177,15 @@ def joined(approval: Approval, yes: Yes, saga: Saga, approvers: Approvers) -> Ap
 
 
 def different(names: Iterable[str], approvers: Approvers) -> tuple[str, ...]:
-    """Return the distinct approvers. Operators who share a key, name or alias count as one person."""
-    found: dict[str, tuple[set[str], str]] = {}
+    """Return the distinct approvers. Operators who share a key, passkey, name or alias count as one person."""
+    found: dict[str, tuple[set[str], set[str]]] = {}
     for name in names:
         known = approvers.get(name)
         if known is None:
             continue
-        goes_by, key = {_bare(each) for each in (name, *known.aliases)}, known.key.encode()
-        if not any(goes_by & others or key == theirs for others, theirs in found.values()):
-            found[name] = goes_by, key
+        goes_by, keys = {_bare(each) for each in (name, *known.aliases)}, known.public_keys()
+        if not any(goes_by & others or keys & theirs for others, theirs in found.values()):
+            found[name] = goes_by, keys
     return tuple(found)
 
 
@@ -162,11 +197,9 @@ def _refused(approval: Approval, yes: Yes, saga: Saga, approvers: Approvers) -> 
         return "proposer_cannot_approve"
     if approver is None:
         return "unknown_approver"
-    try:
-        verify_approval(approver.key, approval_statement(approval, name), base64url.decode(signature) or b"")
-    except ApprovalSignatureError:
+    if not approver.has_signed(APPROVAL_DOMAIN + approval_statement(approval, name), signature):
         return "bad_signature"
-    return None
+    return None if approver.covers_command(saga.root) else "outside_limits"
 
 
 def check_approval(

@@ -11,7 +11,7 @@ from dataclasses import replace
 from typing import Any, Final
 
 from capabilities import base64url
-from capabilities.keys import OperatorKey, is_act_of, sign_act
+from capabilities.keys import ACT_DOMAIN, OperatorKey, sign_act
 from execution.core.command import Review
 from execution.core.duplicates import named_extra
 from execution.core.events import canonical
@@ -50,8 +50,7 @@ def invalid(act: Act, believed: Approvers) -> str | None:
     known = believed.get(act.by)
     if known is None:
         return "unknown_operator"
-    signature = base64url.decode(act.signature) or b""
-    return None if is_act_of(known.key, statement(act), signature) else "bad_signature"
+    return None if known.has_signed(ACT_DOMAIN + statement(act), act.signature) else "bad_signature"
 
 
 def refused(act: Act, operators: Approvers) -> str | None:

@@ -442,6 +442,15 @@ INTENT_FILES: Final = Table(
     *map(_text, ("path", "content")),
 )
 
+INVITATIONS: Final = Table(
+    "invitations",
+    METADATA,
+    Column("invitation_id", Text, primary_key=True),
+    _text("operator"),
+    _int("expires_at_ms"),
+    *map(_maybe, ("registration", "proof")),
+)
+
 HOST_MARKS: Final = Table(
     "host_marks", METADATA, Column("host", Text, primary_key=True), _int("serial"), _int("worked_ms")
 )

@@ -15,9 +15,9 @@ from execution.store.connection import Connection
 from server.admin._rule_fields import _usage, check_fields, currency_warnings
 from server.admin.signing import Acting
 from server.agent_api.results import moment
-from server.exits import CommandFailed
+from server.exits import CommandFailed, Exit
 from server.installation import Installation
-from server.operators import approvers_of
+from server.operators import approvers_of, may_approve
 
 
 @dataclass(frozen=True, slots=True)
@@ -118,6 +118,10 @@ async def add_rule(who: Acting, intent_name: str, places: Sequence[str], **limit
         **limits,
     )
     _check_terms(intent, terms)
+    for place in terms.places:
+        if not may_approve(at.config.settings, who.key.name, intent_name, place):
+            said = f"Operator {who.key.name} cannot approve {intent_name} on {place}."
+            raise CommandFailed("outside_limits", said, "Ask another approver, or choose other places.", Exit.AUTH)
     signed = {name: value for name, value in asdict(terms).items() if value or name != "repeats"}
     act = await who.signed(intent_name, act_id=at.ids.new("rul"), **signed)
 

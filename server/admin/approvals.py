@@ -14,6 +14,7 @@ from dataclasses import dataclass, replace
 from typing import Any, Final
 
 from capabilities import base64url
+from capabilities.issuer import RiskClass
 from capabilities.keys import OperatorKey, sign_approval
 from execution.admin.operations import OperationRefused
 from execution.api._compare import DIFF_FIELD
@@ -175,7 +176,14 @@ _EFFECTS: Final = {
     "IRREVERSIBLE": "cannot be undone",
 }
 _AUTH: Final = frozenset(
-    {"proposer_cannot_approve", "unknown_approver", "bad_signature", "not_what_was_shown", "same_person"}
+    {
+        "proposer_cannot_approve",
+        "unknown_approver",
+        "bad_signature",
+        "not_what_was_shown",
+        "same_person",
+        "outside_limits",
+    }
 )
 _REFUSALS: Final = {
     "unknown_command": ("the command does not exist", WHICH_COMMAND),
@@ -191,6 +199,7 @@ _REFUSALS: Final = {
     ),
     "approval_expired": ("the approval request has expired", "Run `remit repeat COMMAND` to request approval again."),
     "proposer_cannot_approve": ("you cannot approve your own proposal", "Ask another approver."),
+    "outside_limits": ("you cannot approve proposals for this intent or site", "Ask another approver."),
     "same_person": ("you have already approved this", "The next approval must come from a different person."),
     "unknown_approver": ("the operator's configured public key cannot be read", "Run `remit doctor`."),
     "not_what_was_shown": ("the approval request was altered in the journal", "Run `remit verify`."),
@@ -241,6 +250,12 @@ class Shown:
     """Why the command needs `remit reauthorize` as well as approval."""
     recent: tuple[CommandView, ...] = ()
     """The latest other calls of a custom intent's tool in this place. A reworded retry is a separate command."""
+    high_risk: bool = False
+
+    @property
+    def confirmation(self) -> str:
+        """The four digits that the approver of a high-risk request must type. Empty at lower risk."""
+        return f"{int(self.approval.content_hash, 16) % 10_000:04}" if self.high_risk else ""
 
     @property
     def deadline_ms(self) -> int:
@@ -249,7 +264,7 @@ class Shown:
 
     @property
     def slug(self) -> str:
-        """The word that the approver types to confirm. For an article it is part of the public URL."""
+        """The object's short name, which is also accepted as confirmation. An article's is part of its URL."""
         return str(self.subject["target"]["slug"] or self.saga.root.object_id)
 
     @property
@@ -572,7 +587,15 @@ async def pending(at: Installation, command_id: str) -> Shown:
         approve_by_ms=await at.store.read(lambda conn: approve_by_ms(conn, saga, approval)),
         unauthorized=await authorization_problem(at, saga),
         recent=await _recent_calls(at, saga) if "arguments" in subject else (),
+        high_risk=await _is_high_risk(at, saga),
     )
+
+
+async def _is_high_risk(at: Installation, saga: Saga) -> bool:
+    from execution.store.authority import find_decision
+
+    decision = await at.store.read(lambda conn: find_decision(conn, saga.root.decision_id))
+    return RiskClass.HIGH in (at.catalog.least(saga.root).risk, decision and decision.risk_class)
 
 
 async def _recent_calls(at: Installation, saga: Saga) -> tuple[CommandView, ...]:

@@ -21,7 +21,7 @@ from server.agent_api.errors import from_intake
 from server.exits import CommandFailed
 from server.installation import Installation
 from server.intents.registry import policy_hash
-from server.operators import check_others_approve
+from server.operators import check_others_approve, known_operators
 
 
 async def repeat(at: Installation, command_id: str, *, operator: str, reason: str) -> Accepted:
@@ -67,7 +67,7 @@ async def withdraw(at: Installation, command_id: str, *, operator: str, reason: 
     await at.store.transact(lambda conn: authority.open_decision(conn, decision))
     used = False
     try:
-        proposer = own_proposer(at, operator, decision.decision_id)
+        proposer = own_proposer(at, operator, decision.decision_id, publication.root.site)
         accepted = await propose(at, withdrawal_of(publication, reason=reason), proposer)
         used = not accepted.deduplicated
     finally:
@@ -76,14 +76,16 @@ async def withdraw(at: Installation, command_id: str, *, operator: str, reason: 
     return accepted
 
 
-def own_proposer(at: Installation, operator: str, decision_id: str) -> Proposer:
-    """Return the proposer for an operator's own proposal."""
+def own_proposer(at: Installation, operator: str, decision_id: str, site: str | None = None) -> Proposer:
+    """Return the proposer for an operator's own proposal. Colleagues whose limits exclude `site` need not approve."""
+    known = known_operators(at.config.settings)
+    excluded = [name for name in known if name != operator and site and not known[name].covers("publish", site)]
     return proposer_for(
         operator,
         tenant=at.tenant,
         principal=operator,
         decision_id=decision_id,
-        four_eyes=len(at.config.settings.operator) > 1,
+        four_eyes=len(at.config.settings.operator) - len(excluded) > 1,
         now_ms=at.clock.now_ms(),
     )
 

@@ -30,7 +30,7 @@ from server.configuration.loader import ConfigError
 from server.configuration.roles import Verb
 from server.exits import CommandFailed, Exit
 from server.installation import Installation
-from server.operators import check_role, known_operators, named_operator, proven_operator
+from server.operators import approvers_for, check_role, known_operators, named_operator, proven_operator
 
 OPERATOR: Final = "operator:"
 """Prefix of operator names in the journal."""
@@ -70,6 +70,8 @@ async def asked(
         raise CommandFailed(
             "reason_too_long", f"The reason is longer than {REASON_CHARS_MAX} characters.", "Shorten it and try again."
         )
+    if verb in (Verb.REJECT, Verb.UNAPPROVE):
+        await _check_limits(at, name, subject)
     if verb in OF_ONE_COMMAND:
         subject = (await saga_of(at, subject)).root.command_id
     by, at_ms = OPERATOR + name, max(at.clock.now_ms(), await following_ms(at, verb, subject))
@@ -77,6 +79,15 @@ async def asked(
         question = await question_of(at, subject)
         return signed_acts.ruling(subject, by=by, at_ms=at_ms, **signed_acts.answer(question.review, **what))
     return Act(act_id=act_id or at.ids.new("act"), verb=verb, subject=subject, by=by, at_ms=at_ms, what=canonical(what))
+
+
+async def _check_limits(at: Installation, name: str, command_id: str) -> None:
+    section = at.config.settings.operator[name]
+    if section.intents is None and section.sites is None:
+        return
+    if name not in approvers_for(at.config.settings, (await saga_of(at, command_id)).root):
+        said = f"Operator {name} cannot decide on proposals for this intent or site."
+        raise CommandFailed("outside_limits", said, "Ask another approver.", Exit.AUTH)
 
 
 def believe(at: Installation, act: Act) -> None:

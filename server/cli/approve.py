@@ -13,7 +13,6 @@ from typing import TYPE_CHECKING, Annotated
 
 import typer
 
-from execution.text.invisible_chars import visible
 from server.cli.options import (
     FullOption,
     HomeOption,
@@ -143,7 +142,7 @@ def _approve_one(
                 raise CommandFailed(
                     "hash_needed", "Nothing was approved: --hash is required in non-interactive use.", fix, Exit.USAGE
                 )
-            if typer.prompt(f"Type {visible(shown.slug)} to approve exactly this") != shown.slug:
+            if not _confirmed(shown.confirmation, shown.slug):
                 raise CommandFailed("not_confirmed", "Nothing was approved: the confirmation did not match.")
         key = _key(at.config, operator_key)
         given = content_hash or shown.approval.content_hash
@@ -274,6 +273,11 @@ def _key_file(config: Config, named: Path | None, *, picks: bool) -> Path | None
     path = named or operator_key_from_environment()
     found = sorted((config.home / "operators").glob("*.pem")) if path is None and picks else []
     return found[0] if len(found) == 1 else path
+
+
+def _confirmed(code: str, slug: str) -> bool:
+    typed = typer.prompt(f"High risk: type {code} to approve exactly this" if code else "Approve exactly this? [y/n]")
+    return typed == slug or typed.strip().lower() in ((code,) if code else ("y", "yes"))
 
 
 def _key(config: Config, named: Path | None) -> OperatorKey:

@@ -99,6 +99,12 @@ keys ls
 keys rotate
 keys retire KID --now
 keys operator ben
+operator invite ben
+operator invite carla --intent publish --site blog
+operator confirm ben CODE
+operator ls
+operator remove ben
+operator remove carla --passkey CODE
 worker
 workers --json
 connect https://remit.example.org/mcp --token-file writer.token

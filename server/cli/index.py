@@ -50,6 +50,7 @@ SECTIONS: Final = {
         "repeat": Entry("repeat_withdraw", "Run a finished command again as a new command."),
     },
     "Manage access": {
+        "operator": Entry("_operator", "Invite, list and remove the people who approve."),
         "decision": Entry("decisions", "Manage decisions, which set what an agent may propose."),
         "rule": Entry("rule", "Manage rules that approve within limits."),
         "reauthorize": Entry("revoke", "Renew a command's expired authorization."),
@@ -91,7 +92,7 @@ SECTIONS: Final = {
 }
 _EVERYDAY: Final = {
     "Get started": ("demo", "init", "wrap", "up", "service", "login"),
-    "Approve and follow": ("ls", "approve", "reject", "status"),
+    "Approve and follow": ("ls", "approve", "status", "operator"),
     "If something goes wrong": ("freeze", "doctor"),
 }
 """What `remit --help` shows. `remit help --all` shows `SECTIONS`."""

@@ -185,7 +185,7 @@ def issuer(home: HomeOption = None, as_json: JsonOption = False) -> None:
 def console(home: HomeOption = None, as_json: JsonOption = False) -> None:
     """Run the web console for approvals and reviews.
 
-    Operators log in and sign their actions with their own key.
+    Operators log in and sign their actions with their own passkey or key file.
     """
     from server.cli.output import line
     from server.configuration.loader import load_config
@@ -200,7 +200,7 @@ def console(home: HomeOption = None, as_json: JsonOption = False) -> None:
     listener = listening(section.host, section.port, "[console] port in remit.toml")
     start_logging(config.log_level)
     address = section.url(listener.getsockname()[1])
-    told = f"Open {address} in a browser and log in with your operator key (operators/NAME.pem in the Remit home)."
+    told = f"Open {address} in a browser and log in with your passkey or operator key, or run `remit login`."
     Output(as_json).show({"url": address}, line(told))
     asyncio.run(run_console(config, listener))
 

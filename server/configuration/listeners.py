@@ -96,6 +96,10 @@ class ConsoleSection(ListenerSection):
         """The console's URL."""
         return self.public_url or f"http://{CONSOLE_NAME if self.local else self.host}:{port}"
 
+    def origin(self) -> str | None:
+        """Return the console's origin as browsers report it, or None if its address is unknown."""
+        return self.url(self.port).removesuffix(":443" if self.public_url else ":80") if self.link() else None
+
     def link(self, *path: str) -> str | None:
         """Return the URL of a page, such as `link("approvals", command_id)`. Opening it requires a login.
 

@@ -13,6 +13,7 @@ from urllib.parse import unquote
 from pydantic import AfterValidator, ConfigDict, Field, field_validator
 
 from adapters.transport.network import LOOPBACK, Proxy
+from capabilities._passkeys import Passkey
 from capabilities.details import APPROVERS_MAX, Intent
 from capabilities.issuer import RiskClass
 from server.configuration.listeners import (
@@ -153,15 +154,38 @@ class ClientSection(Section):
     """Whether approval rules may approve the client's proposals. Has no effect if `approvals` is above 1."""
 
 
+class PasskeySection(Section):
+    """An operator's passkey. `remit operator` writes these entries."""
+
+    id: str = Field(pattern=r"^[A-Za-z0-9_-]+$")
+    """WebAuthn credential ID, in base64url."""
+    public_key: str = Field(pattern=r"^[A-Za-z0-9_-]+$")
+    """COSE public key, in base64url."""
+    origin: str = Field(pattern=r"^https?://[a-z0-9._-]+(:[0-9]{1,5})?$")
+    """URL of the console where the passkey was created. It is valid only there."""
+    added: str = ""
+    """When the passkey was added."""
+
+    def passkey(self) -> Passkey:
+        """Return the passkey that verifies signatures."""
+        return Passkey(id=self.id, public_key=self.public_key, origin=self.origin)
+
+
 class OperatorSection(Section):
     """A person who operates this installation."""
 
-    key: str
-    """The operator's public key (`ed25519:...`)."""
+    key: str = ""
+    """The public key (`ed25519:...`) of the operator's key file. Required unless `passkeys` is set."""
+    passkeys: tuple[PasskeySection, ...] = ()
+    """Passkeys for the console, each with `id`, `public_key`, `origin` and `added`. `remit operator` writes them."""
     aliases: tuple[str, ...] = ()
     """Agent names that this person also acts as, so that they cannot approve those agents' proposals."""
     roles: tuple[Role, ...] = tuple(Role)
     """What the operator may do: any of `issue`, `approve`, `repair` and `audit`."""
+    intents: tuple[str, ...] | None = None
+    """Limit the `approve` role to these intents, such as `publish`, a wrapped server or `SERVER.TOOL`."""
+    sites: tuple[str, ...] | None = None
+    """Limit the `approve` role to these sites, services or places."""
 
 
 class Require(Section):

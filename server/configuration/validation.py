@@ -68,6 +68,7 @@ def problems(settings: Settings) -> Iterator[Problem]:
     yield from _mail_login(settings)
     yield from _services(settings)
     yield from _told(settings)
+    yield from _operators(settings)
     yield from _policy(settings)
     yield from _passwords(settings)
     for where, timed in _timed(settings):
@@ -124,6 +125,13 @@ def _told(settings: Settings) -> Iterator[Problem]:
         for name in sorted(set(told) - set(settings.notify)):
             fix = f"Add [notify.{name}], or use one of: {lists}."
             yield Problem(f"{where}.notify", f"notification list {name} does not exist", fix)
+
+
+def _operators(settings: Settings) -> Iterator[Problem]:
+    for name, section in settings.operator.items():
+        if section.model_fields_set.isdisjoint(("key", "passkeys")):
+            fix = f"Add the public key, or delete the section and run `remit operator invite {name}`."
+            yield Problem(f"operator.{name}.key", "the operator has no key or passkey", fix)
 
 
 def _policy(settings: Settings) -> Iterator[Problem]:

@@ -19,13 +19,14 @@ from starlette.responses import RedirectResponse, Response
 from starlette.routing import Route, Router
 from starlette.types import ASGIApp, Message, Receive, Scope, Send
 
+from capabilities._passkeys import BATCH_MAX, PREFIX, SIGNATURE_CHARS_MAX
 from execution.store.errors import StoreError
 from server.agent_api.errors import Refusal
 from server.configuration.listeners import CONSOLE_NAME, LOOPBACK
 from server.configuration.loader import ConfigError, load_config
-from server.console import _pictures, pages, signing
+from server.console import _enrollment, _pictures, pages, signing
 from server.console.consent import ConsentPages
-from server.console.login import ATTEMPTS_MAX, Challenges, login_message, signer_of
+from server.console.login import ATTEMPTS_MAX, Challenges, login_message, passkey_signer, signer_of
 from server.console.login_link import Pads, link_id
 from server.console.preview import picture, preview
 from server.console.rendering import Visit, rendered, static
@@ -41,6 +42,8 @@ COOKIE: Final = "__Host-remit"
 LOCAL_COOKIE: Final = "remit-local"
 FORM_BYTES_MAX: Final = 16_384
 FIELDS_MAX: Final = 128
+_SIGNED_FORM_BYTES_MAX: Final = FORM_BYTES_MAX + BATCH_MAX * SIGNATURE_CHARS_MAX
+_SIGNED_FIELDS_MAX: Final = 1_024
 PASSIVE: Final = "again"
 """Query parameter that marks an automatic refresh, which does not extend the session."""
 HEADERS: Final[Mapping[str, str]] = {
@@ -74,6 +77,9 @@ def console_app(at: Installation) -> ASGIApp:
         Route("/login", door.login, methods=["GET", "POST"]),
         Route("/login/links", door.add_link, methods=["POST"]),
         Route("/login/pad", door.use_link, methods=["POST"]),
+        Route("/join", door.join, methods=["GET", "POST"]),
+        Route("/passkeys", door.showing(_enrollment.page), methods=["GET"]),
+        Route("/passkeys", door.taking(_enrollment.enroll), methods=["POST"]),
         Route("/logout", door.logout, methods=["POST"]),
         Route("/session", door.session, methods=["GET"]),
         *(Route(path, door.showing(show), methods=["GET"]) for path, show in pages.PAGES.items()),
@@ -138,9 +144,10 @@ class Door:
 
         async def answer(request: Request) -> Response:
             _from_our_page(self._at, request)
-            visit, form = self._visit(request, active=True), await _form(request)
+            visit = self._visit(request, active=True)
             if visit is None:
                 return document(401, {"go": "/login"})
+            form = await _form(request, signed=deed is not signing.prepare)
             if not hmac.compare_digest(form.get("csrf", "").encode(), visit.session.csrf.encode()):
                 raise _refused("foreign_form")
             try:
@@ -173,28 +180,50 @@ class Door:
         return answer
 
     async def login(self, request: Request) -> Response:
-        """Show the login form, or log in the operator whose key signed the challenge."""
+        """Show the login form, or log in the operator whose key or passkey signed the challenge."""
+        settings = self._now().config.settings
         if request.method != "POST":
             to = _inside(request.query_params.get("to", "/"))
             challenge = self._challenges.new()
-            return rendered("login.html", None, challenge=challenge, message=login_message(challenge), to=to)
+            return rendered(
+                "login.html",
+                None,
+                challenge=challenge,
+                message=login_message(challenge),
+                to=to,
+                passkeys=any(section.passkeys for section in settings.operator.values()),
+            )
         _from_our_page(self._at, request)
         form = await _form(request)
-        settings, challenge = self._now().config.settings, form.get("challenge", "")
-        operator = signer_of(settings, challenge, form.get("signature", ""))
+        challenge, signature, origin = form.get("challenge", ""), form.get("signature", ""), request.headers["origin"]
+        by_passkey = passkey_signer(settings, challenge, signature, origin)
+        operator, passkey = by_passkey or (signer_of(settings, challenge, signature), None)
         if operator is None and self._rates.take(request.client.host if request.client else "", ATTEMPTS_MAX) > 0:
             return _problem(429, "rate_limited", "Too many failed login attempts. Try again in 15 minutes.")
         fresh = self._challenges.take(challenge)
         if operator is None or not fresh:
             log.warning("a login failed")
-            code, said = _NO_OPERATOR if fresh else _OVER
+            unknown = _NO_PASSKEY if signature.startswith(PREFIX) else _NO_OPERATOR
+            code, said = unknown if fresh else _OVER
             anew = self._challenges.new()
             return document(403, {"error": code, "say": said, "challenge": anew, "sign": login_message(anew)})
         self._sessions.end(request.cookies.get(_cookie(request), ""))
-        answered = document(200, {"go": _inside(form.get("to", "/"))})
-        _remember(request, answered, self._sessions.begin(operator, settings.operator[operator].key))
+        section, go = settings.operator[operator], _inside(form.get("to", "/"))
+        has_passkey = any(each.origin == origin for each in section.passkeys)
+        answered = document(200, {"go": "/passkeys" if "by_link" in form and go == "/" and not has_passkey else go})
+        _remember(request, answered, self._sessions.begin(operator, section.key, passkey))
         log.info("%s logged in", operator)
         return answered
+
+    async def join(self, request: Request) -> Response:
+        """Show the invitation page, or handle its requests. Neither needs nor starts a session."""
+        if request.method != "POST":
+            return rendered("join.html", None)
+        _from_our_page(self._at, request)
+        try:
+            return document(200, await _enrollment.join(self._now(), request, await _form(request)))
+        except CommandFailed as error:
+            return _problem(403, error.code, error.message)
 
     async def add_link(self, request: Request) -> Response:
         """Keep the pad of a login link that an operator has signed."""
@@ -275,8 +304,11 @@ def _from_our_page(at: Installation, request: Request) -> None:
         raise _refused("origin_not_allowed")
 
 
-async def _form(request: Request) -> dict[str, str]:
+async def _form(request: Request, *, signed: bool = False) -> dict[str, str]:
+    """Read a form. A `signed` one may hold a batch, with one signature per item."""
     try:
+        if signed:
+            return await form_of(request, bytes_max=_SIGNED_FORM_BYTES_MAX, fields_max=_SIGNED_FIELDS_MAX)
         return await form_of(request, bytes_max=FORM_BYTES_MAX, fields_max=FIELDS_MAX)
     except BadForm as error:
         raise HttpRefused(error.status, Refusal(code=error.code, fix="")) from None
@@ -300,6 +332,10 @@ def _refused(code: str) -> HttpRefused:
 
 
 _NO_OPERATOR: Final = "not_an_operator", "This key does not match any operator in remit.toml."
+_NO_PASSKEY: Final = (
+    "not_an_operator",
+    "This passkey was not accepted. It may have been removed, or the person who invited you has not confirmed it yet.",
+)
 _OVER: Final = "challenge_over", "The login form expired. Try again."
 
 

@@ -1,4 +1,4 @@
-"""Challenge-response login: the browser signs a single-use challenge with the operator's key.
+"""Challenge-response login: the browser signs a single-use challenge with the operator's key or passkey.
 
 Challenges are not stored, so requesting many cannot exhaust memory. Each carries its expiry under an HMAC. Used
 challenges are remembered until they expire.
@@ -12,6 +12,7 @@ from collections.abc import Callable
 from typing import Final
 
 from capabilities import base64url
+from capabilities._passkeys import Passkey
 from capabilities.keys import LOGIN_DOMAIN, is_login_of
 from execution.ports import Clock
 from server.configuration.settings import Settings
@@ -60,9 +61,18 @@ def login_message(challenge: str) -> str:
 
 
 def signer_of(settings: Settings, challenge: str, signature: str) -> str | None:
-    """Return the name of the operator who signed the challenge, or None."""
+    """Return the name of the operator whose key file signed the challenge, or None."""
     given = base64url.decode(signature) or b""
     for named, known in known_operators(settings).items():
-        if is_login_of(known.key, challenge.encode(), given):
+        if known.key is not None and is_login_of(known.key, challenge.encode(), given):
             return named.removeprefix("operator:")
+    return None
+
+
+def passkey_signer(settings: Settings, challenge: str, signature: str, origin: str) -> tuple[str, Passkey] | None:
+    """Return the operator and the passkey that signed the challenge at this origin, or None."""
+    for name, section in settings.operator.items():
+        for passkey in (each.passkey() for each in section.passkeys if each.origin == origin):
+            if passkey.has_signed(LOGIN_DOMAIN + challenge.encode(), signature):
+                return name, passkey
     return None

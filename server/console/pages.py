@@ -33,7 +33,7 @@ from server.admin.freezes import in_words, stopping
 from server.admin.lookup import find, question_of
 from server.admin.names import workflows_named
 from server.admin.signing import as_document as act_document
-from server.configuration.roles import ROLES, Role, Verb
+from server.configuration.roles import ROLES, Verb
 from server.console import signing
 from server.console.health import health_of
 from server.console.pending import needs_of
@@ -44,7 +44,7 @@ from server.console.wording import STATES, review_summary
 from server.exits import CommandFailed
 from server.jobs.archive import journal_of
 from server.jobs.outages import current_outages
-from server.operators import having, known_operators
+from server.operators import approvers_for, known_operators
 
 LISTED_MAX: Final = 50
 ACTS_MAX: Final = 100
@@ -165,7 +165,7 @@ async def approval(visit: Visit) -> Response:
         statement=statement.decode(),
         message=signing.approval_message(statement),
         may=_may(visit),
-        approvers=having(visit.at.config.settings, Role.APPROVE),
+        approvers=approvers_for(visit.at.config.settings, shown.saga.root),
     )
 
 

@@ -30,7 +30,7 @@ KINDS: Final[Mapping[str, str]] = {
     ".js": "text/javascript; charset=utf-8",
     ".svg": "image/svg+xml",
 }
-FILES: Final = frozenset({"console.css", "console.js", "live.js", "icon.svg"})
+FILES: Final = frozenset({"console.css", "console.js", "live.js", "passkeys.js", "icon.svg"})
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)

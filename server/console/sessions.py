@@ -1,7 +1,7 @@
 """In-memory console sessions. The browser holds only a random session ID.
 
-A session is tied to an operator and a key. It ends after 15 idle minutes, after 8 hours, or as soon as that operator or
-key is removed from the configuration.
+A session is tied to an operator and a key or passkey. It ends after 15 idle minutes, after 8 hours, or as soon as
+that operator or credential is removed from the configuration.
 """
 
 from __future__ import annotations
@@ -11,6 +11,7 @@ from collections.abc import Callable
 from dataclasses import dataclass, field
 from typing import Final
 
+from capabilities._passkeys import Passkey
 from execution.ports import Clock
 from execution.store.acts import Act
 from server.configuration.settings import Settings
@@ -25,8 +26,8 @@ ASKED_MAX: Final = 20
 class Session:
     """One login.
 
-    `key` is the public key used to log in, `asked` holds actions awaiting a signature, and `told` is the message to
-    show on the next page. `upload` is the action that awaits its file.
+    The operator logged in with `passkey`, or else with `key`. `asked` holds actions awaiting a signature, and `told`
+    is the message to show on the next page. `upload` is the action that awaits its file.
     """
 
     operator: str
@@ -37,6 +38,7 @@ class Session:
     asked: OrderedDict[str, Act] = field(default_factory=OrderedDict)
     told: str = ""
     upload: Act | None = None
+    passkey: Passkey | None = None
 
     def tell(self) -> str:
         """Return and clear the pending message."""
@@ -58,10 +60,10 @@ class Sessions:
         self._secret = secret
         self._known: OrderedDict[str, Session] = OrderedDict()
 
-    def begin(self, operator: str, key: str) -> str:
+    def begin(self, operator: str, key: str, passkey: Passkey | None = None) -> str:
         """Start a session and return its ID."""
         now_s = self._clock.boot_s()
-        session = Session(operator=operator, key=key, csrf=self._secret(), begun_s=now_s, seen_s=now_s)
+        session = Session(operator=operator, key=key, csrf=self._secret(), begun_s=now_s, seen_s=now_s, passkey=passkey)
         return self._named(session)
 
     def find(self, name: str, settings: Settings, *, active: bool) -> Session | None:
@@ -69,8 +71,7 @@ class Sessions:
         session = self._known.get(name)
         if session is None:
             return None
-        configured = settings.operator.get(session.operator)
-        if self.left_s(session) <= 0 or configured is None or configured.key != session.key:
+        if self.left_s(session) <= 0 or not _is_configured(session, settings):
             self.end(name)
             return None
         if active:
@@ -97,3 +98,12 @@ class Sessions:
         while len(self._known) > SESSIONS_MAX:
             self._known.popitem(last=False)
         return name
+
+
+def _is_configured(session: Session, settings: Settings) -> bool:
+    section = settings.operator.get(session.operator)
+    if section is None:
+        return False
+    if session.passkey is None:
+        return section.key == session.key
+    return any(each.passkey() == session.passkey for each in section.passkeys)

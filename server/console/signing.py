@@ -1,8 +1,8 @@
 """Handles operator actions in the console.
 
 A form prepares the action, a confirmation page shows the exact text to sign, the browser signs it, and
-`server.admin.apply_act` applies it. An approval is signed on the proposal's own page, after the operator types the
-slug.
+`server.admin.apply_act` applies it. An approval is signed on the proposal's own page. At high risk the operator
+first types a short code.
 """
 
 from __future__ import annotations
@@ -150,15 +150,16 @@ async def _withdraw(visit: Visit, act: Act) -> str:
 
 
 async def approve(visit: Visit, form: Mapping[str, str]) -> str:
-    """Record a signed approval, if the typed slug matches and the request is still current."""
+    """Record a signed approval, if any required code was typed and the request is still current."""
     command_id = visit.request.path_params["command_id"]
     shown = await approvals.pending(visit.at, command_id)
-    if form.get("slug", "").strip().lower() != shown.slug.lower():
-        raise CommandFailed("not_confirmed", f'Nothing was approved: type "{shown.slug}" to confirm.')
     if form.get("approval") != shown.approval.approval_id:
         raise CommandFailed(
             "asked_anew", "Nothing was approved: a newer approval request replaced this one. Reload the page."
         )
+    if form.get("slug", "").strip().lower() not in (shown.confirmation, shown.slug.lower()):
+        fix = f"type {shown.confirmation} to confirm" if shown.confirmation else "reload the page and try again"
+        raise CommandFailed("not_confirmed", f"Nothing was approved: {fix}.")
     signature = form.get("signature", "")
     decided = await approvals.approve(visit.at, shown, form.get("hash", ""), visit.operator, signature)
     waiting = [] if decided.enough else [f"{decided.progress}: another operator must also approve."]

@@ -47,8 +47,23 @@ def operator_symptoms(config: Config) -> Iterator[Symptom]:
         return
     broken = [problem for name, section in known.items() for problem in _operator(config, name, section)]
     yield from broken
+    yield from _passkeys_and_limits(config)
     if not broken:
         yield Symptom(code="operators_can_approve", detail=", ".join(sorted(known)))
+
+
+def _passkeys_and_limits(config: Config) -> Iterator[Symptom]:
+    settings, origin = config.settings, config.settings.console.origin()
+    for name, section in settings.operator.items():
+        if origin and (section.passkeys or not section.key) and all(p.origin != origin for p in section.passkeys):
+            fix = f"Run `remit operator invite {name} --add-device`."
+            detail = f"{name} has no passkey for {origin}"
+            yield Symptom(code="passkey_missing", severity=Severity.WARNING, detail=detail, fix=fix)
+        unknown = [each for each in section.intents or () if each.partition(".")[0] not in settings.grants()]
+        unknown += [each for each in section.sites or () if each not in settings.places()]
+        if unknown:
+            fix = f"Correct intents or sites in [operator.{name}]."
+            yield Symptom(code="operator_limit_unknown", severity=Severity.WARNING, detail=", ".join(unknown), fix=fix)
 
 
 def _issuer(config: Config, keys: KeySet, clock: Clock) -> Iterator[Symptom]:
@@ -130,6 +145,8 @@ def _token(verifier: Verifier, path: Path, now_s: int, *, served: bool) -> Sympt
 
 
 def _operator(config: Config, name: str, section: OperatorSection) -> Iterator[Symptom]:
+    if not section.key and "passkeys" in section.model_fields_set:
+        return
     try:
         public = decode_operator_key(name, section.key)
     except ValueError:

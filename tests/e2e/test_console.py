@@ -42,13 +42,10 @@ def approve(window: Browser, url: str, home: Home, command_id: str, strangers: P
     assert window.text(".refused:not([hidden])") == "This key does not match any operator in remit.toml."
     window.write("#key", str(home.operator_key))
     window.click("button.main")
-    window.write("#slug", "how-to-brew-tea")
-    window.click(".decide button.main")
-    assert "Nothing was approved" in window.text(".decide .refused:not([hidden])")
+    window.find(".decide")
     assert window.wait_for(KEPT) is False
     window.open(f"{url}/approvals/{command_id}")
     assert SLUG in window.text("aside")
-    window.write("#slug", SLUG)
     window.click(".decide button.main")
     assert window.text(".told") == "Approved and signed. A worker will carry out the change."
     assert window.url == f"{url}/commands/{command_id}"

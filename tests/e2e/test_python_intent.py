@@ -63,7 +63,7 @@ def approve_in_console(home, command_id, installed, profile):
         window.open(f"{console.url.replace('127.0.0.1', 'remit.localhost')}/approvals/{command_id}")
         window.write("#key", str(home.operator_key))
         window.click("button.main")
-        window.write("#slug", "o-1")
+        window.find(".decide")
         assert "4321" in window.text()
         assert "Pay the money back" in window.text()
         window.click(".decide button.main")

@@ -104,7 +104,6 @@ def documented_proxy(folder, listener, ports):
 
 async def approve_reject_and_review(world, window, url, command_id):
     """Start on the command's approval page. Return the slugs that are public afterwards."""
-    await window.write("#slug", SLUG)
     await window.press(".decide button.main")
     await window.find(".told")
     await world.settle(command_id)
@@ -134,6 +133,7 @@ async def test_a_desktop_logs_in_with_a_single_use_link_and_decides(world, offic
     command_id = await world.until_approval()
     link = (await office.asks("login")).document["url"]
     await window.open(link)
+    await window.press("#enroll a")
     await window.find("#overview")
     await window.open(f"{local_url}/approvals/{command_id}")
     assert await approve_reject_and_review(world, window, local_url, command_id) == [SLUG, "mailed"]
@@ -169,8 +169,9 @@ async def test_live_updates_keep_input_and_the_signed_text_but_not_the_session(w
     command_id = await world.until_approval()
     await window.open(f"{local_url}/approvals/{command_id}")
     await window.log_in(office)
-    await window.write("#slug", "how")
-    form = "const slug = document.getElementById('slug'); return [slug.value, slug.form.dataset.sign]"
+    await window.press(".other summary")
+    await window.write(".other [name=reason]", "off to")
+    form = "return [...document.querySelectorAll('[name=reason], [data-sign]')].map(e => e.value ?? e.dataset.sign)"
     before = await window.run(form)
     await world.approve(command_id)
     await world.operations.unapprove(command_id, operator="operator:olivia", reason="check again")

@@ -1,5 +1,6 @@
 "use strict";
-// Signs operator actions. The key is kept in IndexedDB as a non-extractable CryptoKey until the session ends.
+// Logs in and signs operator actions, with a passkey (passkeys.js) or a key file.
+// A key file's key is kept in IndexedDB as a non-extractable CryptoKey until the session ends.
 
 const resultOf = (request) =>
   new Promise((resolve, reject) => {
@@ -62,9 +63,32 @@ async function linkedKey(fragment) {
   return decoded(encrypted).map((byte, index) => byte ^ pad[index]);
 }
 
-async function send(form, key) {
-  const fields = new FormData(form);
-  if (key) fields.set("signature", encoded(await crypto.subtle.sign("Ed25519", key, decoded(form.dataset.sign))));
+// A signer takes a list of messages and returns a signature for each.
+const keySigner = (key) => (messages) =>
+  Promise.all(messages.map(async (message) => encoded(await crypto.subtle.sign("Ed25519", key, message))));
+
+// Return the signer for the credential that this session logged in with, or nothing if the key is gone.
+async function sessionSigner() {
+  const { passkey } = document.body.dataset;
+  if (passkey) return async (messages) => Array(messages.length).fill(await signWithPasskey(messages, passkey));
+  const key = await inStore((keys) => keys.get("operator"));
+  return key && keySigner(key);
+}
+
+// A form signs its own data-sign or, with data-signs-batch, the data-message of each checked or hidden input.
+function itemsToSign(form) {
+  if (form.dataset.sign) return [{ message: form.dataset.sign, signatureName: "signature" }];
+  if (!("signsBatch" in form.dataset)) return [];
+  const chosen = [...form.elements].filter((input) => input.dataset.message && (input.checked || input.type === "hidden"));
+  if (!chosen.length) throw new Error("Select at least one item.");
+  return chosen.map((input) => input.dataset);
+}
+
+async function send(form, sign, extra = {}) {
+  const fields = new URLSearchParams([...new FormData(form), ...Object.entries(extra)]);
+  const items = itemsToSign(form);
+  const signatures = items.length ? await sign(items.map((item) => decoded(item.message))) : [];
+  items.forEach((item, index) => fields.set(item.signatureName, signatures[index]));
   const result = await post(form.getAttribute("action"), fields);
   if (result.challenge) {
     form.dataset.sign = result.sign;
@@ -73,36 +97,42 @@ async function send(form, key) {
   return result;
 }
 
-async function logIn(keyBytes) {
+async function logIn(keyBytes, extra) {
   await staleKeyDeleted;
   if (!globalThis.crypto?.subtle) throw new Error("To sign, open the console over HTTPS or on localhost.");
   const key = await crypto.subtle.importKey("pkcs8", await keyBytes(), "Ed25519", false, ["sign"]).catch(() => {
     throw new Error("Cannot load the key. Update this browser: it must support Ed25519.");
   });
-  let result = await send(loginForm, key);
-  if (result.error === "challenge_over") result = await send(loginForm, key);
+  const go = await startSession(keySigner(key), extra);
+  await inStore((keys) => keys.put(key, "operator"));
+  location.replace(go);
+}
+
+// Log in and return the path to open.
+async function startSession(sign, extra) {
+  let result = await send(loginForm, sign, extra);
+  if (result.error === "challenge_over") result = await send(loginForm, sign, extra);
   if (!result.go) throw new Error(result.say);
   if (!(await secondsLeft())) {
     throw new Error("The browser did not keep the session. Allow cookies for this site.");
   }
-  await inStore((keys) => keys.put(key, "operator"));
-  location.replace(result.go);
+  return result.go;
 }
 
 async function act(form) {
-  const key = form.dataset.sign && (await inStore((keys) => keys.get("operator")));
-  if (form.dataset.sign && !key) return location.assign(loginUrl());
+  const sign = await sessionSigner();
+  if (itemsToSign(form).length && !sign) return location.assign(loginUrl());
   const logsOut = "ends" in form.dataset;
   if (logsOut) await forget();
-  const result = await send(form, key);
+  const result = await send(form, sign);
   if (!result.go) throw new Error(result.say);
   location.assign(result.go === "/login" && !logsOut ? loginUrl() : result.go);
 }
 
 // See _pictures.py.
 async function upload(form) {
-  const key = await inStore((keys) => keys.get("operator"));
-  if (!key) return location.assign(loginUrl());
+  const sign = await sessionSigner();
+  if (!sign) return location.assign(loginUrl());
   const [file] = form.elements.namedItem("picture").files;
   if (file.size > Number(form.dataset.bytesMax)) throw new Error("The file is too large. Use a smaller one.");
   const content = await file.arrayBuffer();
@@ -111,7 +141,7 @@ async function upload(form) {
   const headers = { "X-CSRF": form.elements.namedItem("csrf").value };
   let result = await request(`/pictures?${new URLSearchParams({ name: file.name, sha256 })}`, "", headers);
   if (result.sign) {
-    headers["X-Signature"] = encoded(await crypto.subtle.sign("Ed25519", key, decoded(result.sign)));
+    headers["X-Signature"] = (await sign([decoded(result.sign)]))[0];
     result = await request("/uploads", content, headers);
   }
   if (!result.go) throw new Error(result.say);
@@ -130,15 +160,19 @@ async function submit(form, work) {
     if (!refused) return;
     refused.textContent = error.message;
     refused.hidden = false;
+    refused.closest("details")?.setAttribute("open", "");
     refused.scrollIntoView({ block: "nearest" });
   }
 }
+
+// Handlers by form ID. Other forms use act().
+const formHandlers = new Map([["login", () => logIn(enteredKey)], ["upload", upload]]);
 
 document.addEventListener("submit", (event) => {
   const form = event.target;
   if (form.method !== "post") return;
   event.preventDefault();
-  submit(form, () => (form === loginForm ? logIn(enteredKey) : form.id === "upload" ? upload(form) : act(form)));
+  submit(form, () => (formHandlers.get(form.id) ?? act)(form));
 });
 
 // A page that the Back button restores still has its disabled button and its old state.
@@ -169,7 +203,7 @@ function followLoginLink() {
   const fragment = location.hash.slice(1);
   if (!loginForm || !/^[\w-]+\.[\w-]{64}$/.test(fragment)) return;
   history.replaceState(null, "", location.pathname + location.search);
-  submit(loginForm, () => logIn(() => linkedKey(fragment)));
+  submit(loginForm, () => logIn(() => linkedKey(fragment), { by_link: "yes" }));
 }
 addEventListener("hashchange", followLoginLink);
 followLoginLink();

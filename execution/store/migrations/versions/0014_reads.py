@@ -16,6 +16,7 @@ def upgrade() -> None:
     _add_reads()
     _add_refresh_rotations()
     _add_attachments()
+    _add_invitations()
     targets = _where("parent_id IS NULL AND external_resource_id IS NOT NULL")
     op.create_index("ix_commands_target", "commands", ["tenant", "external_resource_id", "created_at_ms"], **targets)
 
@@ -52,6 +53,16 @@ def _adopt_tables() -> None:
     adopt("host_marks", ["host"], *_texts("host"), *_numbers("serial", "worked_ms"))
     adopt("erasures", ["sha256", "at_ms"], *_texts("sha256", "by", "reason"), *_numbers("at_ms"))
     adopt("refresh_tokens", ["decision_id"], *_texts("decision_id", "sha256"))
+
+
+def _add_invitations() -> None:
+    op.create_table(
+        "invitations",
+        *_texts("invitation_id", "operator"),
+        *_numbers("expires_at_ms"),
+        *_texts("registration", "proof", nullable=True),
+        sa.PrimaryKeyConstraint("invitation_id", name="pk_invitations"),
+    )
 
 
 def _add_attachments() -> None:

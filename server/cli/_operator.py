@@ -1,0 +1,193 @@
+"""`remit operator`: invites, lists and removes operators."""
+
+from __future__ import annotations
+
+from collections.abc import Collection
+from typing import TYPE_CHECKING, Annotated, Any, Final
+
+import typer
+
+from server.cli.help_text import group
+from server.cli.options import HomeOption, JsonOption, duration_s, repeated, with_home, with_installation
+from server.cli.output import Output, line, table
+from server.configuration.roles import Role
+from server.exits import CommandFailed, Exit
+
+if TYPE_CHECKING:
+    from server.installation import Installation
+
+operator = group("Invite, list and remove the people who approve.")
+Name = Annotated[str, typer.Argument(help="Name of the operator, e.g. ben.")]
+INVITATION_S_MAX: Final = 30 * 86_400
+
+
+def register(app: typer.Typer) -> None:
+    app.add_typer(operator, name="operator")
+
+
+@operator.command("invite")
+def invite(
+    name: Name,
+    intent: Annotated[
+        list[str] | None, typer.Option(help="Limit approvals to this intent or SERVER.TOOL. Repeatable.")
+    ] = None,
+    site: Annotated[
+        list[str] | None, typer.Option("--site", "--place", help="Limit approvals to this site or place. Repeatable.")
+    ] = None,
+    role: Annotated[list[Role] | None, typer.Option(help="Role to give (default: approve). Repeatable.")] = None,
+    add_device: Annotated[bool, typer.Option("--add-device", help="Add a passkey to an existing operator.")] = False,
+    ttl: Annotated[str, typer.Option(help="Time allowed to use the link and confirm it, at most 30d.")] = "3d",
+    home: HomeOption = None,
+    as_json: JsonOption = False,
+) -> None:
+    """Print a single-use link with which a colleague creates a passkey.
+
+    They need only a browser. It shows them a code, which you pass to `remit operator confirm`.
+    """
+    from server.admin import _invitations
+    from server.agent_api.results import moment
+    from server.operators import named_operator
+
+    if not 0 < duration_s(ttl) <= INVITATION_S_MAX:
+        raise CommandFailed("usage", f'Invalid --ttl "{ttl}".', "Use 1s to 30d.", Exit.USAGE)
+    if add_device and (intent or site or role):
+        fix = "Leave out --role, --intent and --site."
+        raise CommandFailed("usage", "--add-device keeps the operator's roles and limits.", fix, Exit.USAGE)
+
+    async def work(at: Installation) -> None:
+        settings, output, section = at.config.settings, Output(as_json), None
+        if add_device:
+            named_operator(settings, name)
+        else:
+            section = _new_section(at, name, repeated(role) or (Role.APPROVE,), repeated(intent), repeated(site))
+        invitation = await _invitations.invite(at, name, section, duration_s(ttl))
+        until = moment(invitation.expires_at_ms)
+        if as_json:
+            output.show({"operator": name, "url": invitation.url, "expires_at": until, **(section or {})})
+            return
+        print(f"Send this link to {name}. It works once, until {until}.\n\n  {invitation.url}\n")
+        print(with_home(f"When {name} sends you their code, run `remit operator confirm {name} CODE`.", home))
+        if section:
+            output.note("Every operator can read all commands, including those that they cannot approve.")
+        if settings.console.public_url is None:
+            output.note("This link works only on this machine. Other devices need HTTPS and [console] public_url.")
+
+    with_installation(home, work)
+
+
+def _new_section(
+    at: Installation, name: str, roles: Collection[str], intents: Collection[str], sites: Collection[str]
+) -> dict[str, list[str]]:
+    settings = at.config.settings
+    if name in settings.operator:
+        fix = "Choose another name, or use --add-device to give this operator another passkey."
+        raise CommandFailed("operator_exists", f"Operator {name} already exists.", fix, Exit.USAGE)
+    tools = [each.removeprefix("propose_") for each in at.catalog.intents if "." in each]
+    _check_known("intent", intents, [*settings.grants(), *tools])
+    grants = [each.partition(".")[0] for each in intents or settings.grants()]
+    _check_known("site", sites, {place for grant in grants for place in settings.places(grant)})
+    section = {"roles": roles, "intents": intents, "sites": sites}
+    return {key: list(map(str, values)) for key, values in section.items() if values}
+
+
+def _check_known(kind: str, names: Collection[str], known: Collection[str]) -> None:
+    for name in names:
+        if name not in known:
+            fix = f"Use one of: {', '.join(sorted(known))}."
+            raise CommandFailed(f"unknown_{kind}", f'Unknown {kind} "{name}".', fix, Exit.USAGE)
+
+
+@operator.command("confirm")
+def confirm(
+    name: Name,
+    code: Annotated[str, typer.Argument(help="The code that their browser showed.")],
+    home: HomeOption = None,
+    as_json: JsonOption = False,
+) -> None:
+    """Add an invited colleague who has created a passkey.
+
+    Make sure that the code comes from them. No restart is needed.
+    """
+    from server.admin import _invitations
+
+    async def work(at: Installation) -> None:
+        passkey, output = await _invitations.confirm(at, name, code), Output(as_json)
+        output.show({"operator": name, "passkey": passkey.code}, line(f"{name} can now log in at {passkey.origin}"))
+        _note_other_hosts(at, output)
+
+    with_installation(home, work)
+
+
+@operator.command("ls")
+def list_operators(home: HomeOption = None, as_json: JsonOption = False) -> None:
+    """List operators, their passkeys and open invitations."""
+    from server.admin._invitations import invitations_of, state_of
+    from server.agent_api.results import moment
+
+    async def work(at: Installation) -> None:
+        people: list[dict[str, Any]] = [
+            {
+                "name": name,
+                **section.model_dump(mode="json", include={"roles", "intents", "sites", "key"}),
+                "passkeys": [
+                    {"code": p.passkey().code, "origin": p.origin, "added": p.added} for p in section.passkeys
+                ],
+            }
+            for name, section in sorted(at.config.settings.operator.items())
+        ]
+        invited = [
+            {"name": each.name, "state": await state_of(at, each), "expires_at": moment(each.expires_at_ms)}
+            for each in invitations_of(at)
+        ]
+        shown = [table(("operator", "roles", "intents", "sites", "key file"), map(_row, people))]
+        if passkeys := [(each["name"], *passkey.values()) for each in people for passkey in each["passkeys"]]:
+            shown += [line(""), table(("passkey of", "code", "console", "added"), passkeys)]
+        if invited:
+            shown += [line(""), table(("invitation", "state", "expires"), (tuple(each.values()) for each in invited))]
+        Output(as_json).show({"operators": people, "invitations": invited}, *shown)
+
+    with_installation(home, work, urgent=True)
+
+
+def _row(person: dict[str, Any]) -> tuple[str, ...]:
+    lists = ("all" if person[key] is None else ", ".join(person[key]) for key in ("roles", "intents", "sites"))
+    return person["name"], *lists, "yes" if person["key"] else "no"
+
+
+@operator.command("remove")
+def remove(
+    name: Name,
+    passkey: Annotated[
+        str | None, typer.Option(metavar="CODE", help="Remove only this passkey (see `remit operator ls`).")
+    ] = None,
+    home: HomeOption = None,
+    as_json: JsonOption = False,
+) -> None:
+    """Remove an operator, one of their passkeys, or an invitation.
+
+    Their sessions end immediately, and workers stop accepting their approvals and rules. No restart is needed.
+    """
+    from server.admin._invitations import cancel
+    from server.admin._operator_config import remove_operator, remove_passkey
+
+    async def work(at: Installation) -> None:
+        output = Output(as_json)
+        if passkey is not None:
+            remove_passkey(at.config.home, name.removeprefix("operator:"), passkey)
+            removed, what = "passkey", f"passkey {passkey} of {name}"
+        elif await cancel(at, name) and name not in at.config.settings.operator:
+            output.show({"operator": name, "removed": "invitation"}, line(f"Cancelled the invitation for {name}."))
+            return
+        else:
+            remove_operator(at.config.home, name)
+            removed, what = "operator", f"operator {name}"
+        said = f"Removed {what}. Approvals, rules and decisions signed by this {removed} are no longer valid."
+        output.show({"operator": name, "removed": removed}, line(said))
+        _note_other_hosts(at, output)
+
+    with_installation(home, work, urgent=True)
+
+
+def _note_other_hosts(at: Installation, output: Output) -> None:
+    if at.config.uses_postgresql:
+        output.note("If workers or consoles run on other hosts, copy the [operator] sections to their remit.toml.")

@@ -1,0 +1,96 @@
+"""The pages on which people create passkeys.
+
+An invited person's passkey waits in the database for `remit operator confirm`. A logged-in operator can add one
+directly, but only where the console could read that operator's key file anyway, as under `remit up`. Any other console
+never writes the configuration.
+"""
+
+from __future__ import annotations
+
+import asyncio
+import logging
+import os
+from collections.abc import Mapping
+from typing import Any, Final
+
+from starlette.requests import Request
+from starlette.responses import Response
+
+from capabilities import base64url
+from capabilities._passkeys import Passkey, registered_passkey
+from execution.store import _invitations
+from execution.text.timestamps import spelt
+from server.admin._operator_config import add_passkey, is_writable
+from server.configuration.loader import Config
+from server.console.rendering import Visit, rendered
+from server.exits import CommandFailed
+from server.installation import Installation
+from server.operators import KEY_SUFFIX, KEYS_FOLDER, known_operators
+
+ENROLL_DOMAIN: Final = b"remit-enroll-v1\x00"
+_UNUSABLE: Final = "invitation_expired", "This invitation was already used or has expired. Ask for a new link."
+
+log = logging.getLogger("remit.console")
+
+
+def can_enroll(config: Config, name: str) -> bool:
+    """Whether this console may add a passkey for the operator."""
+    return os.access(config.home / KEYS_FOLDER / f"{name}{KEY_SUFFIX}", os.R_OK) and is_writable(config.home)
+
+
+async def page(visit: Visit) -> Response:
+    """List the operator's passkeys and offer to add one."""
+    return rendered(
+        "passkeys.html",
+        visit,
+        passkeys=visit.at.config.settings.operator[visit.operator].passkeys,
+        can_enroll=_may_enroll(visit),
+        domain=base64url.encode(ENROLL_DOMAIN),
+    )
+
+
+async def enroll(visit: Visit, form: Mapping[str, str]) -> str:
+    """Add a passkey whose registration the operator signed with their key file. A session alone is not enough."""
+    config, name, registration = visit.at.config, visit.operator, form.get("registration", "")
+    if not _may_enroll(visit):
+        raise CommandFailed("invitation_needed", "You need an invitation to add a passkey here.")
+    signer = known_operators(config.settings)[f"operator:{name}"]
+    if not signer.has_signed(ENROLL_DOMAIN + registration.encode(), form.get("signature", "")):
+        raise CommandFailed("bad_signature", "The passkey was not added: the request was not signed with your key.")
+    passkey = _verified(registration, visit.session.csrf, visit.request)
+    await asyncio.to_thread(add_passkey, config.home, name, passkey, spelt(visit.now_ms))
+    log.info("%s added passkey %s", name, passkey.code)
+    visit.session.told = "Passkey added. Use it the next time you log in."
+    if config.uses_postgresql:
+        visit.session.told += " If Remit also runs on other hosts, first copy your section of remit.toml to them."
+    return "/"
+
+
+def _may_enroll(visit: Visit) -> bool:
+    """A passkey cannot add another, or removing a stolen one would not lock the thief out."""
+    return visit.session.passkey is None and can_enroll(visit.at.config, visit.operator)
+
+
+async def join(at: Installation, request: Request, form: Mapping[str, str]) -> dict[str, Any]:
+    """Describe an unused invitation or, given a registration, use it and return the passkey's code."""
+    invitation_id, registration, proof = (form.get(name, "") for name in ("invitation", "registration", "proof"))
+    if not base64url.ALPHABET.issuperset(invitation_id + proof):
+        raise CommandFailed(*_UNUSABLE)
+    row = await at.store.read(lambda conn: _invitations.find(conn, invitation_id))
+    if row is None or row.registration is not None or row.expires_at_ms <= at.clock.now_ms():
+        raise CommandFailed(*_UNUSABLE)
+    if not registration:
+        section = at.config.settings.operator.get(row.operator)
+        return {"operator": row.operator, "existing": " ".join(p.id for p in section.passkeys) if section else ""}
+    passkey = _verified(registration, invitation_id, request)
+    if not await at.store.transact(lambda conn: _invitations.use(conn, invitation_id, registration, proof)):
+        raise CommandFailed(*_UNUSABLE)
+    return {"code": passkey.code}
+
+
+def _verified(registration: str, challenge: str, request: Request) -> Passkey:
+    passkey = registered_passkey(registration, challenge, request.headers["origin"])
+    if passkey is None:
+        message = "The passkey could not be verified. It must be protected by a PIN, fingerprint or face recognition."
+        raise CommandFailed("bad_passkey", message)
+    return passkey
