@@ -89,7 +89,8 @@ def configuration() -> Iterator[str]:
 
 def cli() -> Iterator[str]:
     yield "# Command-line reference"
-    yield "`--home DIR` selects the home and `--json` prints JSON. See the [exit codes](../operations.md#scripting)."
+    yield "`--home DIR` selects the home and `--json` prints JSON."
+    yield "See [Scripting](../guides/operations.md#scripting) for the exit codes."
     for words, command in sorted(each(explained(app))):
         yield f"## `remit {words}`"
         yield inspect.cleandoc(command.help or "").replace("\b\n", "")

@@ -1,4 +1,4 @@
-"""The bundled `propose_order`, written with the public API only. docs/orders.md has the contract for a shop.
+"""The bundled `propose_order`, written with the public API only. docs/guides/orders.md has the contract for a shop.
 
 Confirming the payment is the pivot and comes last, so a customer is never charged for an order that is rolled back.
 Every step creates one record under its key, and its compensation cancels that record. Remit never asks a shop to add

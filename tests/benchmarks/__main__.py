@@ -1,4 +1,4 @@
-"""Runs the benchmarks. docs/benchmarks.md describes the method."""
+"""Runs the benchmarks. docs/reference/benchmarks.md describes the method."""
 
 import argparse
 import os

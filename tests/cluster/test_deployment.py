@@ -101,7 +101,7 @@ def test_compose_runs_the_commands_of_the_units_in_the_matching_homes():
 
 def test_the_documented_settings_serve_every_role_through_haproxy(cluster_packages, postgres_url, tmp_path):
     port = free_port()
-    documented = re.search(r"```toml\n(.*?)\[sandbox\]", text("docs/deployment.md"), re.DOTALL)[1]
+    documented = re.search(r"```toml\n(.*?)\[sandbox\]", text("docs/guides/deployment.md"), re.DOTALL)[1]
     sections = tomllib.loads(
         documented.replace("0.0.0.0", "127.0.0.1").replace("remit.example.org", f"localhost:{port}")
     )

@@ -19,7 +19,7 @@ EXAMPLE = ROOT / "examples/refund"
 
 
 def blocks(language, shop):
-    tutorial = text("docs/python-intents.md").replace(":8900", f":{shop.server_port}")
+    tutorial = text("docs/tutorials/python-intents.md").replace(":8900", f":{shop.server_port}")
     return re.findall(rf"^```{language}\n(.*?)^```", tutorial, re.MULTILINE | re.DOTALL)
 
 

@@ -21,7 +21,7 @@ from tests.services import wait_until
 
 
 def commands() -> list[str]:
-    pages = sorted(documents(), key=lambda name: name != "docs/getting-started.md")
+    pages = sorted(documents(), key=lambda name: name != "docs/tutorials/getting-started.md")
     shown = [block for document in pages for language, block in blocks(document) if language == "console"]
     return [line.split("#")[0].strip() for block in shown for line in block.splitlines()]
 

@@ -15,7 +15,7 @@ async def test_a_file_goes_from_a_to_b_and_back_and_no_rule_repeats_an_error(tmp
     desk, file = home_with(tmp_path), tmp_path_factory.mktemp("files") / "app.ini"
     server = [str(installed("mcp-servers", "mcp-server-filesystem")), str(file.parent)]
     assert (await desk.asks("wrap", "files", "--yes", *server)).code == 0
-    documented = re.search(r"\[tools.write_file\]\n[^`]*", text("docs/approval-screens.md"))[0]
+    documented = re.search(r"\[tools.write_file\]\n[^`]*", text("docs/guides/approval-screens.md"))[0]
     tools = tmp_path / "intents/files.toml"
     tools.write_text(tools.read_text().replace("[tools.write_file]\n", documented))
     async with session(desk, allow_rules=True) as s:

@@ -57,7 +57,7 @@ def remit(tmp_path, monkeypatch):
         options = ("--openapi", f"{made.proxy.url}/swagger.v1.json", "--bearer-env", "GITEA_TOKEN", "--yes")
         done = made.desk.remit("wrap", "gitea", *options, "--operation", OPERATIONS)
         assert done.code == 0, done.stdout
-        documented = re.search(r"\[tools.issue_create_label\]\n[^`]*", text("docs/openapi.md"))[0]
+        documented = re.search(r"\[tools.issue_create_label\]\n[^`]*", text("docs/guides/openapi.md"))[0]
         file = tmp_path / "intents/gitea.toml"
         file.write_text(file.read_text().replace("[tools.issue_create_label]\n", documented))
         yield made

@@ -82,18 +82,18 @@ def test_the_readme_links_every_page():
 
 
 def test_the_state_diagram_matches_the_transition_table():
-    assert f"```mermaid\n{diagram()}\n```" in text("docs/architecture.md")
+    assert f"```mermaid\n{diagram()}\n```" in text("docs/explanations/architecture.md")
 
 
 def test_the_guarantees_are_the_invariants_of_the_simulation():
-    assert sorted(re.findall(r"^\| `([A-Z_]+)` \|", text("docs/guarantees.md"), re.MULTILINE)) == sorted(
+    assert sorted(re.findall(r"^\| `([A-Z_]+)` \|", text("docs/explanations/guarantees.md"), re.MULTILINE)) == sorted(
         Law.__members__
     )
 
 
 def test_the_reference_pages_are_up_to_date(tmp_path):
     subprocess.run([sys.executable, ROOT / "docs/generate_reference.py", tmp_path], check=True)
-    pages = list((ROOT / "docs/reference").iterdir())
+    pages = [ROOT / "docs/reference" / page.name for page in tmp_path.iterdir()]
     assert [page.name for page in pages if page.read_text() != (tmp_path / page.name).read_text()] == [], (
         "run make docs"
     )

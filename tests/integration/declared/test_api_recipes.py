@@ -13,7 +13,9 @@ from server.intents.declared.loader import parse
 from tests.integration.declared.test_http_steps import POST, harness, one_step
 
 ROOT = Path(__file__).parents[3]
-RECIPES = dict(re.findall(r'```toml title="(.*?)"\n(.*?)```', (ROOT / "docs/api-recipes.md").read_text(), re.DOTALL))
+RECIPES = dict(
+    re.findall(r'```toml title="(.*?)"\n(.*?)```', (ROOT / "docs/guides/api-recipes.md").read_text(), re.DOTALL)
+)
 REFUND = (ROOT / "examples/stripe/refund.toml").read_text()
 REFUND_WITHOUT_LOOKUP = REFUND.partition("[steps.lookup]")[0]
 

@@ -334,7 +334,7 @@ GITHUB = MINIMAL + '[github]\nowner = "o"\nrepo = "r"\n'
 
 def test_the_repository_of_the_first_page_is_a_usable_one() -> None:
     shown = re.search(
-        r"^(\[github\].*?)^```", (ROOT / "docs" / "integrations.md").read_text(), re.DOTALL | re.MULTILINE
+        r"^(\[github\].*?)^```", (ROOT / "docs/guides/integrations.md").read_text(), re.DOTALL | re.MULTILINE
     )
     assert shown is not None
     section = parse_settings(MINIMAL + shown[1], Path("remit.toml")).github
