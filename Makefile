@@ -11,7 +11,7 @@ PIP = $(BIN)/python -m pip --disable-pip-version-check --no-input --quiet
 # The locks are complete, so dependencies are not resolved again and a new upstream release cannot break the install.
 INSTALL = $(PIP) install --no-deps --require-hashes --only-binary=:all:
 COMPILE = $(BIN)/uv pip compile --quiet --universal --python-version 3.11 --generate-hashes --no-header --no-emit-index-url \
-  --no-annotate pyproject.toml build-requirements.in
+  --fork-strategy fewest --no-annotate pyproject.toml build-requirements.in
 # Many tests wait for other processes, so four jobs keep two cores busy. TESTS="-k name" narrows a run.
 JOBS ?= 4
 TESTS ?=
