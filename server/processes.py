@@ -120,14 +120,16 @@ async def run_connect(
     url: str, token_file: Path, wire: Wire, version: str, ca: Path | None, proxy: Proxy | None = None
 ) -> None:
     """Proxy one agent's stdio to a remote gateway, until EOF or a signal."""
+    from server.agent_api._wrapped import WRAPPED_TOO
     from server.agent_api.offers import GENERAL_INSTRUCTIONS
-    from server.transport.mcp_server import server_of
+    from server.transport.mcp_server import _server
     from server.transport.mcp_stdio import serve
     from server.transport.stdio_proxy import remote
 
     stop = stop_on_signals()
     async with remote(url, token_file, version, ca, proxy) as gateway:
-        await serve(server_of(version, gateway.listing, gateway.calling, GENERAL_INSTRUCTIONS), wire, stop)
+        server = _server(version, gateway.listing, gateway.calling, GENERAL_INSTRUCTIONS + WRAPPED_TOO)
+        await serve(server, wire, stop, tools_change=True)
 
 
 async def run_issuer(config: Config, listener: socket.socket) -> None:

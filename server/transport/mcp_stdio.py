@@ -22,7 +22,7 @@ from typing import Any, Final, TypeVar
 
 import anyio
 from anyio.streams.memory import MemoryObjectReceiveStream, MemoryObjectSendStream
-from mcp.server.lowlevel import Server
+from mcp.server.lowlevel import NotificationOptions, Server
 from mcp.shared.message import SessionMessage
 
 from remit import _platform
@@ -61,11 +61,16 @@ def take_wire() -> Wire:
 
 
 async def serve(
-    server: Server[Any], wire: Wire, stop: asyncio.Event, drained: Callable[[], Awaitable[None]] | None = None
+    server: Server[Any],
+    wire: Wire,
+    stop: asyncio.Event,
+    drained: Callable[[], Awaitable[None]] | None = None,
+    *,
+    tools_change: bool = False,
 ) -> None:
     """Serve one client until EOF or `stop`; sets `stop` at the end. `drained` waits for what must not be cut off."""
     no_more = asyncio.Event()
-    session = asyncio.create_task(_session(server, wire, no_more), name="mcp session")
+    session = asyncio.create_task(_session(server, wire, no_more, tools_change), name="mcp session")
     stopped = asyncio.create_task(stop.wait(), name="stop")
     silent = asyncio.create_task(no_more.wait(), name="end of input")
     try:
@@ -90,7 +95,7 @@ async def _end(*tasks: asyncio.Task[Any]) -> None:
             log.error("the connection ended with %s", type(ended).__name__, exc_info=ended)
 
 
-async def _session(server: Server[Any], wire: Wire, no_more: asyncio.Event) -> None:
+async def _session(server: Server[Any], wire: Wire, no_more: asyncio.Event, tools_change: bool) -> None:
     to_server, incoming = anyio.create_memory_object_stream[Incoming](0)
     outgoing, from_server = anyio.create_memory_object_stream[SessionMessage](0)
     out = await _writer(wire.writes)
@@ -98,7 +103,8 @@ async def _session(server: Server[Any], wire: Wire, no_more: asyncio.Event) -> N
         async with anyio.create_task_group() as group:
             group.start_soon(_read, wire.reads, to_server, out, no_more)
             group.start_soon(_write, from_server, out)
-            await server.run(incoming, outgoing, server.create_initialization_options())
+            options = server.create_initialization_options(NotificationOptions(tools_changed=tools_change))
+            await server.run(incoming, outgoing, options)
             group.cancel_scope.cancel()
     except* BrokenPipeError:
         log.info("the client closed the connection")

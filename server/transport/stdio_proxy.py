@@ -13,7 +13,7 @@ import logging
 import re
 import ssl
 from collections.abc import AsyncIterator, Mapping, Sequence
-from contextlib import asynccontextmanager
+from contextlib import aclosing, asynccontextmanager
 from dataclasses import dataclass
 from pathlib import Path
 from typing import Any, Final, TypeVar
@@ -30,8 +30,9 @@ from server.agent_api.arguments import WAIT_S_MAX
 from server.agent_api.callers import read_token
 from server.agent_api.errors import GatewayRefused, Refusal, from_credential, from_token_file, refusal
 from server.agent_api.results import Problem
-from server.agent_api.tools import PROPOSE, QUERY
-from server.transport.mcp_server import CALL_TOOL, LIST_TOOLS, Context, listed, refused_result
+from server.agent_api.tools import QUERY
+from server.transport._saved_tools import built_in_tools, save_tools, saved_tools
+from server.transport.mcp_server import CALL_TOOL, LIST_TOOLS, Context, refused_result
 
 CONNECT_S_MAX: Final = 5.0
 LIST_S_MAX: Final = 5.0
@@ -42,6 +43,7 @@ ANSWER_BYTES_MAX: Final = 8 * 1_048_576
 IDLE_S_MAX: Final = 5.0
 """Drop idle connections before the gateway closes them."""
 READS: Final = frozenset({QUERY.name})
+_RELIST_S: Final = 5.0
 _COMPACT: Final = re.compile(r"[A-Za-z0-9_-]+\.[A-Za-z0-9_-]+\.[A-Za-z0-9_-]+")
 _TRACE: Final = ("traceparent", "tracestate")
 _UNSENT: Final = (httpx2.ConnectError, httpx2.ConnectTimeout, httpx2.PoolTimeout, httpx2.UnsupportedProtocol)
@@ -72,20 +74,51 @@ class Remote:
         self._client = client
         self._info = {"name": "remit-connect", "version": version}
         self._sent = 0
+        self._recovery: asyncio.Task[None] | None = None
 
-    async def listing(self) -> Sequence[mcp_types.Tool]:
+    async def listing(self, context: Context | None = None) -> Sequence[mcp_types.Tool]:
         """List the gateway's tools.
 
-        If it is unreachable, list the standard tools, whose calls then report the error.
+        If it cannot be asked, list the last known or the built-in tools, whose calls then report the error. The client
+        of `context` is notified once the real list is available.
         """
         try:
-            told = await self._exchange(LIST_TOOLS, {}, LIST_S_MAX)
-            return _answer(told, mcp_types.ListToolsResult).tools
+            return await self._tools()
         except GatewayRefused as error:
-            log.warning("using the built-in tool list: %s. %s", error.refusal.code, error.refusal.fix)
+            cause = f"{error.refusal.code}. {error.refusal.fix}"
         except Unanswered as error:
-            log.warning("using the built-in tool list: no response from the gateway (%s)", error)
-        return [listed(PROPOSE), listed(QUERY)]
+            cause = f"no response from the gateway ({error})"
+        if context is not None and (self._recovery is None or self._recovery.done()):
+            self._recovery = asyncio.create_task(self._announce_tools(context), name="wait for the tool list")
+        saved = saved_tools(self._url, self._token_file)
+        log.warning("using the %s tool list: %s", "saved" if saved else "built-in", cause)
+        return saved or built_in_tools(self._token_file)
+
+    async def aclose(self) -> None:
+        """Stop waiting for the tool list."""
+        if self._recovery is not None:
+            self._recovery.cancel()
+            await asyncio.gather(self._recovery, return_exceptions=True)
+
+    async def _tools(self) -> list[mcp_types.Tool]:
+        tools = _answer(await self._exchange(LIST_TOOLS, {}, LIST_S_MAX), mcp_types.ListToolsResult).tools
+        save_tools(self._url, self._token_file, tools)
+        return tools
+
+    async def _announce_tools(self, context: Context) -> None:
+        """Wait for the gateway and a valid token. The gateway records refusals, so a refused token is not resent."""
+        token = refused = None
+        while True:
+            await asyncio.sleep(_RELIST_S)
+            try:
+                if (token := _token(self._token_file)) != refused:
+                    await self._tools()
+                    break
+            except GatewayRefused as error:
+                refused = token if error.refusal.code in tuple(CredentialCode) else refused
+            except Unanswered:
+                continue
+        await context.session.send_tool_list_changed()
 
     async def calling(self, context: Context, params: mcp_types.CallToolRequestParams) -> mcp_types.CallToolResult:
         """Forward a call to the gateway."""
@@ -100,7 +133,8 @@ class Remote:
             return refused_result(error.refusal)
         except Unanswered as error:
             log.warning("no response to a call of %s: %s", params.name[:64], error)
-            return refused_result(refusal("no_answer" if params.name in READS else "outcome_unknown"))
+            is_read = params.name in READS or params.name.startswith("query_")
+            return refused_result(refusal("no_answer" if is_read else "outcome_unknown"))
 
     async def _exchange(self, method: str, params: Mapping[str, Any], seconds: float) -> Told:
         """One request, one answer. Raises GatewayRefused for what was not sent or was refused, and Unanswered."""
@@ -159,10 +193,11 @@ async def remote(
     timeout = httpx2.Timeout(WAIT_S_MAX + ANSWER_S_MAX, connect=CONNECT_S_MAX, pool=CONNECT_S_MAX)
     proxy_tls = tls_context(also=None if ca is None else str(ca)) if proxy and proxy.url.startswith("https:") else None
     via = None if proxy is None else httpx2.Proxy(proxy.url, auth=proxy.login, ssl_context=proxy_tls)
-    async with httpx2.AsyncClient(
+    client = httpx2.AsyncClient(
         proxy=via, verify=trusted, trust_env=False, follow_redirects=False, limits=limits, timeout=timeout
-    ) as client:
-        yield Remote(url, token_file, client, version)
+    )
+    async with client, aclosing(Remote(url, token_file, client, version)) as gateway:
+        yield gateway
 
 
 def _token(path: Path) -> str:

@@ -1,0 +1,62 @@
+"""The tools that `remit connect` lists while it cannot ask the gateway.
+
+Many clients start before Remit does and ask only once, so the gateway's last list is kept beside the token file.
+"""
+
+from __future__ import annotations
+
+import base64
+import json
+import os
+import tempfile
+from contextlib import suppress
+from pathlib import Path
+from typing import Final
+
+from mcp_types import Tool
+from pydantic import BaseModel
+
+from capabilities.errors import CredentialError, KeyFileError
+from capabilities.keyfile import read_private_file
+from server.agent_api.callers import read_token
+from server.agent_api.offers import PROPOSE, QUERY, QUERY_WITHOUT_SITES
+from server.transport.mcp_server import listed
+
+FILE_BYTES_MAX: Final = 16 * 1_048_576
+
+
+class _Saved(BaseModel):
+    url: str
+    tools: list[Tool]
+
+
+def save_tools(url: str, token_file: Path, tools: list[Tool]) -> None:
+    """Keep the list if the folder is writable. Unlike `replace_file`, this also works on Windows."""
+    if tools != saved_tools(url, token_file):
+        text = _Saved(url=url, tools=tools).model_dump_json(by_alias=True, exclude_unset=True)
+        with suppress(OSError), tempfile.TemporaryDirectory(prefix=".remit-", dir=token_file.parent) as folder:
+            with tempfile.NamedTemporaryFile(dir=folder, delete=False) as file:
+                file.write(text.encode())
+            os.replace(file.name, _file(token_file))
+
+
+def saved_tools(url: str, token_file: Path) -> list[Tool]:
+    """Return that gateway's last list, or an empty one. Models read it, so a file that is not private is ignored."""
+    try:
+        saved = _Saved.model_validate_json(read_private_file(_file(token_file), bytes_max=FILE_BYTES_MAX))
+    except (KeyFileError, ValueError):
+        return []
+    return saved.tools if saved.url == url else []
+
+
+def built_in_tools(token_file: Path) -> list[Tool]:
+    """Leave publishing out if the token evidently lacks it. Listing grants nothing, so the token is not verified."""
+    with suppress(KeyFileError, CredentialError, ValueError, LookupError, TypeError):
+        claims = json.loads(base64.urlsafe_b64decode(read_token(token_file).split(".")[1] + "=="))
+        if f'"{PROPOSE.name}"' not in json.dumps(claims["authorization_details"]):
+            return [listed(QUERY_WITHOUT_SITES)]
+    return [listed(PROPOSE), listed(QUERY)]
+
+
+def _file(token_file: Path) -> Path:
+    return token_file.parent / f".{token_file.name}.tools"
