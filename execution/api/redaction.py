@@ -22,6 +22,14 @@ T = TypeVar("T")
 REDACTED: Final = "code_redacted"
 _LOG: Final = logging.getLogger("remit.intents")
 _SECRET_LENGTH_MIN: Final = 8  # a shorter one occurs in ordinary values by chance
+_INNER_SECRET: Final = re.compile(
+    r"(?:\b(?:bearer|basic|token|bot|ssws|\w{0,16}key) +|\b(?:password|pwd|token|api_?key)=)([\w.~+/=-]+)"
+    r"|://[^/\s:@]*:([^/\s@]+)@",
+    re.IGNORECASE,
+)
+"""The credential inside a header value or connection string. A system that quotes it omits the rest."""
+_JSON_ESCAPE: Final = re.compile(r"\\{1,8}(?:u([0-9a-fA-F]{4})|/)")
+"""Encoders escape characters such as + and /, and JSON inside a JSON string has its backslashes doubled."""
 _DERIVED_MAX: Final = 64
 _DERIVED: Final[WeakKeyDictionary[object, deque[str]]] = WeakKeyDictionary()
 
@@ -47,20 +55,27 @@ def reveals(value: object, secrets: Collection[str]) -> bool:
     """Whether a value contains a secret or a protected credential: in any case, URL-encoded or in base64."""
     text = json.dumps(value, default=str, ensure_ascii=False)
     texts = {each.lower() for each in (text, unquote(text), unquote_plus(text), unquote(unquote(text)))}
-    known = (*secrets, *(credential for recent in _DERIVED.values() for credential in recent))
+    texts.add(_JSON_ESCAPE.sub(lambda found: chr(int(found[1] or "2f", 16)), text).lower())
+    known = _known(secrets)
     forms = (form for secret in known if _SECRET_LENGTH_MIN <= len(secret) <= len(text) for form in _forms(secret))
     return any(form.lower() in each for form in forms for each in texts)
 
 
 def mask(text: str, secrets: Collection[str]) -> str:
     """Replace the secrets in a text. If one is encoded in a way that cannot be cut out, the whole text is withheld."""
-    known = (*secrets, *(credential for recent in _DERIVED.values() for credential in recent))
-    forms = {form for secret in known if len(secret) >= _SECRET_LENGTH_MIN for form in _forms(secret)}
+    forms = {form for secret in _known(secrets) if len(secret) >= _SECRET_LENGTH_MIN for form in _forms(secret)}
     forms |= {encode(form, errors="replace") for form in forms for encode in (quote, quote_plus)}
     forms |= {form.replace("/", "\\/") for form in forms}  # PHP escapes slashes in JSON
     pattern = "|".join(map(re.escape, sorted(forms, key=len, reverse=True)))
     masked = re.sub(pattern, "[redacted]", text, flags=re.IGNORECASE) if forms else text
     return "[withheld: the text contains a secret]" if reveals(masked, secrets) else masked
+
+
+def _known(secrets: Collection[str]) -> list[str]:
+    """Add inner and protected credentials. A plain word, such as the password `postgres`, would hide ordinary text."""
+    inner = (unquote(found[1] or found[2]) for secret in secrets for found in _INNER_SECRET.finditer(secret))
+    derived = (credential for recent in _DERIVED.values() for credential in recent)
+    return [*secrets, *(each for each in inner if not re.fullmatch("[a-z]{1,12}", each)), *derived]
 
 
 def _forms(secret: str) -> Iterator[str]:
