@@ -15,11 +15,13 @@ _PAGING_OBJECTS: Final = re.compile(r"(response)?meta(data)?|links|paging|pagina
 _CUT_SHORT: Final = re.compile(r"incomplete(results?|search)|partialresults?")
 _CUT_SHORT_IF_LIST: Final = re.compile(r"timedout|terminatedearly|(is)?(partial|incomplete)")
 _MORE: Final = re.compile(r"has(more|next)(pages?|results|items)?|more(results|items|records)?|(is)?truncated")
-_LAST: Final = re.compile(r"islast(page)?")
+_LAST: Final = re.compile(r"(is)?last(page)?")
 _NEXT: Final = re.compile(
-    r"(odata)?next(page|records)?(cursor|link|ur[il]|token|marker|continuationtoken)?"
+    r"(odata)?next(page|records)?(cursor|link|ur[il]|token|marker|offset|continuationtoken)?"
     r"|continue|continuation(token)?|lastevaluatedkey"
 )
+_TOTAL: Final = re.compile(r"total(count|results|elements|items|entries|records|hits)|odatacount|nbhits")
+_PAGE_COUNT: Final = re.compile(r"(total|num|nb)?pages|pagecount|lastpage")
 
 
 class Envelope:
@@ -42,19 +44,25 @@ class Envelope:
         return True in self._values(re.compile("haspreviouspage"))
 
     def names_next_page(self) -> bool:
-        return any(self._values(_NEXT))
+        """An `offset` that is not a number is a cursor, as in Airtable."""
+        offsets = self._values(re.compile("offset"))
+        return any(self._values(_NEXT)) or any(isinstance(each, str) and each.strip("0123456789") for each in offsets)
+
+    def has_several_pages(self, headers: Mapping[str, str]) -> bool:
+        counts = [*self._values(_PAGE_COUNT), *map(headers.get, ("x-total-pages", "x-wp-totalpages", "x-next-page"))]
+        return _largest(counts) > 1
 
     def total(self, headers: Mapping[str, str]) -> int:
         """Return the number of items that are said to exist. A `total` without paging fields may be a price."""
-        totals: list[object] = [headers.get(name) for name in ("x-total-count", "x-total")]
+        totals: list[object] = [headers.get(name) for name in ("x-total-count", "x-total", "x-wp-total")]
+        totals += [headers.get("content-range", "").rpartition("/")[2], *self._values(_TOTAL)]
         for fields, is_paging in self._objects:
-            totals += [fields.get(name) for name in ("totalcount", "totalresults", "totalelements")]
             total = fields.get("total")
             if isinstance(total, dict) and "relation" in total:  # Elasticsearch
                 totals.append(total.get("value"))
             elif is_paging or fields.keys() & {"page", "offset", "limit", "startat"}:
                 totals.append(total)
-        return max((int(total[:18]) for total in map(str, totals) if total.isdecimal()), default=0)
+        return _largest(totals)
 
     def _values(self, names: re.Pattern[str]) -> list[Any]:
         return [value for fields, _ in self._objects for name, value in fields.items() if names.fullmatch(name)]
@@ -77,6 +85,10 @@ def _objects(
                 yield from _objects(member, path, items, depth + 1)
             elif holds_list and _PAGING_OBJECTS.fullmatch(_plain(name)):
                 yield from _objects(member, set(), items, depth + 1, is_paging=True)
+
+
+def _largest(values: list[object]) -> int:
+    return max((int(value[:18]) for value in map(str, values) if value.isdecimal()), default=0)
 
 
 def _plain(name: str) -> str:

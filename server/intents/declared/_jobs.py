@@ -19,7 +19,9 @@ ACCEPTED_FIELD: Final = "http_status"
 _STATUS_FIELDS: Final = ("status", "state", "phase")
 _PENDING: Final = re.compile(r"pending|queued|waiting|start(ed|ing)|running|processing|in.?progress|requires_action")
 _FAILED: Final = re.compile(r"failed|failure|error(ed)?|cancell?ed|aborted|timed.?out")
-_JOB_REQUEST: Final = re.compile(r"POST .*/(jobs|operations|exports|imports|refunds)/?(\?.*)?")
+_JOB_REQUEST: Final = re.compile(
+    r"POST .*/(jobs|operations|builds|runs|executions|backups|restores|exports|imports|refunds)/?(\?.*)?"
+)
 
 
 class Progress(Enum):

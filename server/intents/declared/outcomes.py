@@ -139,8 +139,7 @@ def judge(
     try:
         outcome = _outcome(write, system, scope, response)
         if outcome == "unknown" and _ends_command(write, system, scope, response):
-            result_id = TOOL_ERROR if response.is_error else scope["key"]
-            return Landed(receipt=Result(result_id, output=response.whole()).receipt())
+            return Landed(receipt=Result(TOOL_ERROR, output=response.whole()).receipt())
         if outcome == "success" or (outcome == "exists" and write.lookup is None):
             answer = _applied(write, outcome, {**scope, "item": evaluate(write.item, scope)}, secrets)
         elif outcome == "conflict" and is_resend and _is_key_in_use(write, system, scope):
@@ -217,7 +216,7 @@ def result_of(fields: Mapping[str, str], scope: Scope, fallback_id: str, secrets
 
 
 def _ends_command(write: Write, system: System, scope: Scope, response: Response) -> bool:
-    """A wrapped tool that returned any result was called. That counts as its effect, so it is never sent again."""
+    """A wrapped tool that reported an error, even only in its JSON, was called. It is therefore never sent again."""
     if not (isinstance(write, ToolStep) and write.reports_errors and response.status is None):
         return False
     return not any(table.success or _applies(table.unknown, scope) for table in (write, system))

@@ -14,6 +14,7 @@ from server.intents.declared.schema import Lookup
 from server.intents.declared.systems import Connection
 
 _NEXT_LINK: Final = re.compile(r'<([^<>]*)>[^<]*?;\s*rel\s*=\s*(?:"(?:[^"]* )?)?next(?![\w-])', re.IGNORECASE)
+_PROJECTION: Final = re.compile(r"(?<!`)\[[]*?]")
 
 
 async def candidates(lookup: Lookup, connection: Connection, scope: Scope) -> AsyncIterator[Scope]:
@@ -59,6 +60,9 @@ def _one_object(lookup: Lookup, page: Scope) -> Scope:
         envelope = Envelope(page["body"], f"{lookup.item} {lookup.match}")
         _require(not envelope.is_cut_short(is_list=False), "lookup_incomplete", temporary=True)
         _require(not envelope.has_more(), "lookup_incomplete")
+        if _PROJECTION.search(f"{lookup.item} {lookup.match}"):
+            has_next = envelope.names_next_page() or _NEXT_LINK.search(page["headers"].get("link", ""))
+            _require(not has_next, "lookup_incomplete")
     return found
 
 
@@ -80,6 +84,7 @@ def _following(lookup: Lookup, page: Scope, items: list[Any], envelope: Envelope
     else:
         following = link[1] if link else None
         _require(following or envelope.total(page["headers"]) <= page["offset"] + len(items), "lookup_incomplete")
+        _require(following or page["cursor"] or not envelope.has_several_pages(page["headers"]), "lookup_incomplete")
     _require(following or not (lookup.more or announced), "lookup_incomplete")
     return following or None
 

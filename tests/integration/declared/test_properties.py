@@ -148,6 +148,12 @@ SIGNS = [
     ({"IsTruncated": True}, {"IsTruncated": False}),
     ({"@odata.nextLink": "/x"}, {"total": 99}),
     ({"meta": {"pagination": {"next_cursor": "x"}}}, {"meta": {"pagination": {"next_cursor": ""}}}),
+    ({"offset": "itrX/recY"}, {"offset": "0"}),
+    ({"next_offset": 1}, {"next_offset": None}),
+    ({"total_pages": 2}, {"total_pages": 1}),
+    ({"meta": {"last_page": 2}}, {"meta": {"last_page": 1}}),
+    ({"last": False}, {"last": True}),
+    ({"totalItems": 2}, {"totalItems": 1}),
     ({"totalCount": 2}, {"totalCount": 1}),
 ]
 

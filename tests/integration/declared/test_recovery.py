@@ -37,6 +37,7 @@ def job_step(api, path, lookup, status, code=202):
     ("path", "lookup", "running", "failed", "fault"),
     [
         ("/jobs", BY_KEY, "running", "failed", "lose_response"),
+        ("/builds", BY_KEY, "running", "failed", "lose_response"),
         ("/cakes", BY_KEY, "QUEUED", "failed", None),
         ("/cakes", WHEN_DONE, "running", "failed", None),
         ("/cakes", WHEN_DONE, "running", "failed", "lose_response"),
@@ -94,6 +95,23 @@ async def test_an_incomplete_search_never_causes_a_second_write(api, search, com
         out = await h.run(ref="a")
         h.clock.skip(86_400)
         out = await h.settle(out.command_id)
+    assert (len(rows), out.error) == (1, "lookup_incomplete")
+
+
+@pytest.mark.parametrize(
+    ("search", "header"),
+    [
+        ('match = "contains(body[].ref, key)"', ("Link", '</things?page=2>; rel="next"')),
+        (BY_KEY + 'items = "body"', ("Content-Range", "0-0/2")),
+        (BY_KEY + 'items = "body"', ("X-Next-Page", "2")),
+    ],
+)
+async def test_a_page_that_only_a_header_announces_is_not_overlooked(api, search, header):
+    rows = api.collection("/things")
+    api.routes["GET /things"] = lambda _: (200, [{"ref": "another"}], *([header] if rows else []))
+    async with one_step(api, f'{POST_KEY}[steps.lookup]\nrequest = "GET /things"\n{search}', system=RESENDS) as h:
+        h.lose_response("make")
+        out = await h.run(ref="a")
     assert (len(rows), out.error) == (1, "lookup_incomplete")
 
 
