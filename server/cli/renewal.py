@@ -7,12 +7,13 @@ restart or after its rows were deleted from the database.
 from __future__ import annotations
 
 import logging
+from collections.abc import Iterable
 from contextlib import suppress
 from dataclasses import dataclass, replace
 from pathlib import Path
 from typing import Final
 
-from capabilities.details import grant_named
+from capabilities.details import IntentName, grant_named
 from capabilities.errors import CapabilityError, IssueCode, IssueError
 from capabilities.issuer import DecisionRecord, TokenRequest
 from capabilities.keyfile import PRIVATE_MODE, replace_file
@@ -32,6 +33,8 @@ from server.exits import CommandFailed
 USES_PER_TOKEN: Final = 20
 OPEN_COMMANDS_MAX: Final = 20
 USES_PER_DAY: Final = 100
+_WRAPPED_FACTOR: Final = 10
+"""Multiplies both limits on uses for a wrapped server, where one task takes many small calls."""
 RETRY_MS: Final = 30_000
 _ENDED: Final = {
     IssueCode.DECISION_CLOSED: "was closed",
@@ -87,7 +90,7 @@ class Renewal:
         elif new or not self._decision_file.exists():
             check_approvers(at, wanted, (self.who.by,))
             budget = tokens.TOKENS_DEFAULT + int(days * 86_400 / renewed_after_s(self.ttl_s))
-            uses = int(max(days, 1) * USES_PER_DAY)
+            uses = int(max(days, 1) * USES_PER_DAY) * self._factor(wanted.intents)
             opened = await decide(
                 self.who, replace(wanted, evidence=EVIDENCE, unpublish=True), tokens=budget, uses=uses, days=days
             )
@@ -147,10 +150,14 @@ class Renewal:
 
     def _request(self, decision: DecisionRecord) -> TokenRequest:
         settings, client = self.who.at.config.settings, f"mcp-host:{self.agent}"
+        uses = USES_PER_TOKEN * self._factor(each.intent for each in decision.permissions)
         request = tokens.renewal_request(
-            settings, decision, client, ttl_s=self.ttl_s, uses=USES_PER_TOKEN, open_commands_max=OPEN_COMMANDS_MAX
+            settings, decision, client, ttl_s=self.ttl_s, uses=uses, open_commands_max=OPEN_COMMANDS_MAX
         )
         return replace(request, allow_rules=self.allow_rules, reads=request.reads if self.read_scopes else ())
+
+    def _factor(self, intents: Iterable[IntentName]) -> int:
+        return _WRAPPED_FACTOR if any(str(each) in self.who.at.catalog.servers for each in intents) else 1
 
     def _explain(self, error: Exception, decision_id: str) -> str:
         if isinstance(error, IssueError) and error.field in ("agent", "client"):

@@ -1,0 +1,29 @@
+"""What a wrapped server gets without any rules or options."""
+
+import pytest
+
+from server.app import opened
+from server.cli.options import acting
+from server.cli.renewal import Renewal
+from server.configuration.loader import load_config
+from server.configuration.roles import Verb
+from tests.testbeds.tools_mcp import Upstream, tool
+
+
+@pytest.fixture
+def upstream(desk, tmp_path):
+    desk.modes("notes", command=Upstream(tmp_path / "server", tool("save")).command)
+
+
+async def test_an_error_that_is_only_in_the_results_json_is_no_success(desk, upstream):
+    async with desk.serving() as agent:
+        assert (await agent.run("notes_save", {"ok": False}))["state"] == "TOOL_ERROR"
+
+
+async def test_up_allows_a_wrapped_server_many_calls(desk, upstream):
+    async with opened(load_config(desk.home)) as at:
+        renewal = Renewal(who=acting(at, None, Verb.TOKEN_ISSUE), agent="writer", ttl_s=900)
+        await renewal.choose_decision(None, new=False, days=365)
+        await renewal.check()
+        claims = at.verifier().verify(renewal.file.read_text().strip(), at.clock.now_ms() // 1000).claims
+    assert (claims.details[0].limits.max_uses, renewal.decision.budget.uses) == (200, 365_000)
