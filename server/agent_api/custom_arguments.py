@@ -12,6 +12,7 @@ from typing import Any, Final
 from pydantic import BaseModel, Field, ValidationError
 
 from execution.api.user_code import UserCodeError, guarded
+from server.agent_api._nullable import nullable
 from server.agent_api.arguments import (
     Arguments,
     Preview,
@@ -108,22 +109,27 @@ def _types(schema: Mapping[str, Any]) -> frozenset[str]:
     return frozenset([named] if isinstance(named, str) else named)
 
 
-def _inline(schema: Any, definitions: Mapping[str, Any]) -> Any:
-    """Remove titles, references and the null of optional values, for hosts that support none. Recursion stays."""
+def _inline(schema: Any, definitions: Mapping[str, Any], depth: int = 0) -> Any:
+    """Remove titles, references and the unions of optional values, for hosts that support none. Recursion stays.
+
+    A nested field keeps its null, which is how a strict client omits it. Top-level ones get it when they are listed.
+    """
     if isinstance(schema, list):
-        return [_inline(each, definitions) for each in schema]
+        return [_inline(each, definitions, depth) for each in schema]
     if not isinstance(schema, dict):
         return schema
     flat = {key: value for key, value in schema.items() if key not in ("title", "discriminator")}
     if (name := flat.get("$ref", "").rpartition("/")[2]) in definitions:
         del flat["$ref"]
-        return _inline(definitions[name] | flat, {key: each for key, each in definitions.items() if key != name})
+        others = {key: each for key, each in definitions.items() if key != name}
+        return _inline(definitions[name] | flat, others, depth)
     variants = [each for each in flat.get("anyOf", ()) if each != {"type": "null"}]
     if len(variants) == 1 and flat.get("default", 0) is None:
         del flat["anyOf"], flat["default"]
-        return _inline(variants[0] | flat, definitions)
+        plain = _inline(variants[0] | flat, definitions, depth)
+        return nullable(plain) if depth > 1 else plain
     for key in flat.keys() & {"items", "prefixItems", "additionalProperties", "anyOf", "oneOf", "allOf"}:
-        flat[key] = _inline(flat[key], definitions)
+        flat[key] = _inline(flat[key], definitions, depth)
     if "properties" in flat:
-        flat["properties"] = {key: _inline(each, definitions) for key, each in flat["properties"].items()}
+        flat["properties"] = {key: _inline(each, definitions, depth + 1) for key, each in flat["properties"].items()}
     return flat
