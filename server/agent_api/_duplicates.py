@@ -2,17 +2,20 @@
 
 from __future__ import annotations
 
-from typing import Any
+from typing import Any, Final
 
 from execution.proposal import Accepted, CommandView
 from server.agent_api.results import CommandStatus
 
+RETRY_MS: Final = 300_000
+"""For this long after an article or service was verified, a duplicate gets the response that its first call missed."""
 
-def as_duplicate(answer: CommandStatus, view: CommandView, accepted: Accepted) -> CommandStatus:
+
+def as_duplicate(answer: CommandStatus, view: CommandView, accepted: Accepted, now_ms: int) -> CommandStatus:
     """Say that this call started nothing, and how to ask again.
 
-    Remit follows an article or a service across commands, so their status stays valid. The effect of a custom intent
-    can be undone by a command with another key, so a duplicate of a finished command does not claim `live`.
+    An effect may have been removed since it was verified, so only a prompt retry of a built-in intent claims `live`.
+    A custom intent never does, because even Remit's next command can undo it under another key.
     """
     if not view.done:
         opening = "This was already proposed, so nothing new was started."
@@ -21,10 +24,16 @@ def as_duplicate(answer: CommandStatus, view: CommandView, accepted: Accepted) -
     changes: dict[str, Any] = {"say_to_user": f"{opening} {answer.say_to_user}"}
     if accepted.repeat_advice and view.done:
         changes["to_repeat"] = accepted.repeat_advice
-        if view.answers.executed == "yes":
-            changes |= {
-                "say_to_user": f"{opening} It ran then. Remit has not checked whether it is still in effect.",
-                "live": False,
-                "verified": None if answer.verified else answer.verified,
-            }
+    is_old = view.done and now_ms - (view.answers.checked_at_ms or 0) > RETRY_MS
+    if view.answers.diverged:
+        caveat = "The system has since been found to differ, and an operator must review that."
+    else:
+        caveat = "Remit has not checked whether it is still in effect."
+    is_custom_effect = accepted.repeat_advice and view.answers.executed == "yes"
+    if is_custom_effect or (view.live and (is_old or view.answers.diverged)):
+        changes |= {
+            "say_to_user": f"{opening} It ran then. {caveat}",
+            "live": False,
+            "verified": None if answer.verified else answer.verified,
+        }
     return answer.model_copy(update=changes)

@@ -234,7 +234,7 @@ class Tools:
         answer = status(view, deduplicated=accepted.deduplicated, original_ms=accepted.original_at_ms)
         answer = await self._finish(answer, view, call, detailed=False)
         answer = answer.model_copy(update={"untrusted": untrusted(view)})  # admission returns only its own commands
-        return as_duplicate(answer, view, accepted) if accepted.deduplicated else answer
+        return as_duplicate(answer, view, accepted, self._clock.now_ms()) if accepted.deduplicated else answer
 
     async def _read(self, query: Query, call: Call) -> Result:
         assert self.reads is not None, "queries are offered together with reads"

@@ -3,10 +3,15 @@
 import asyncio
 import json
 import shutil
+from dataclasses import replace
 
 import pytest
 
-from execution.store import registry
+from execution.core.identity import generation_suffix
+from execution.proposal import Accepted
+from execution.store import registry, schema
+from server.agent_api._duplicates import as_duplicate
+from server.agent_api.results import status
 from tests.e2e.agent_home import advised, home_with, session
 from tests.repo.tree import ROOT
 
@@ -65,6 +70,43 @@ async def test_a_restart_recurs_and_parallel_retries_of_it_are_one_command(api, 
         stale = await s.call("propose_restart", service="web", repeat_of=first["command_id"])
     assert (stale["code"], advised(stale)) == ("repeat_of_not_newest", {"repeat_of": command})
     assert len(api.sent("POST /restart")) == 5
+
+
+def copy_as_repeats(conn, first, count):
+    """Store a chain of finished repeats without running them, and return the ID of the last."""
+    rows = conn.execute(schema.COMMANDS.select().order_by("position")).mappings().all()
+    copies, previous = [], first
+    for number in range(1, count + 1):
+        root, suffix = f"cmd_{number:024}00", generation_suffix(previous)
+        for row in rows:
+            ids = {"command_id": f"{root[:-1]}{row['position']}", "parent_id": row["parent_id"] and root}
+            key = {"idempotency_key": row["idempotency_key"] + suffix, "generation": suffix, "repeat_of": previous}
+            copies.append({**row, **ids, **key, "root_id": root, "created_at_ms": row["created_at_ms"] + 1})
+        previous = root
+    conn.execute(schema.COMMANDS.insert(), copies)
+    return previous
+
+
+async def test_a_key_is_repeated_more_than_a_thousand_times(api, desk):
+    async with session(desk) as s:
+        first = (await s.run("propose_restart", service="web"))["command_id"]
+        last = await s.at.store.transact(lambda conn: copy_as_repeats(conn, first, 1_100))
+        assert advised(await s.call("propose_restart", service="web")) == {"repeat_of": last}
+        assert (await s.run("propose_restart", service="web", repeat_of=last))["state"] == "SUCCESS"
+        assert (await s.call("propose_restart", service="web", repeat_of=last))["deduplicated"]
+    assert len(api.sent("POST /restart")) == 2
+
+
+async def test_a_duplicate_does_not_claim_an_effect_that_may_be_gone(api, tmp_path):
+    api.routes["PUT /keys/mode"] = lambda _: (200, api.routes.update({"GET /keys/mode": (200, {"value": "A"})}) or {})
+    async with session(home_with(tmp_path, api.url, set=SET % '"name"')) as s:
+        command = (await s.run("propose_set", name="mode", value="A"))["command_id"]
+        built_in = Accepted(command_id=command, idempotency_key="", deduplicated=True, original_at_ms=0)
+        view = await s.tools.gateway.status_of(built_in)
+    drifted = replace(view, done=False, answers=replace(view.answers, diverged=True))
+    for shown, age_s, live in [(view, 30, True), (view, 3_600, False), (drifted, 0, False)]:
+        answer = as_duplicate(status(shown), shown, built_in, view.answers.checked_at_ms + age_s * 1000)
+        assert (answer.live, "verified" in answer.say_to_user) == (live, live)
 
 
 async def test_an_unknown_outcome_cannot_be_repeated(api, desk):
