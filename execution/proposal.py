@@ -320,6 +320,7 @@ class CommandView:
     publish_at_ms: int | None
     publish_at_local: str | None
     say_to_user: str
+    revision_advice: str | None = None
     next_action: str
     next_poll_after_s: float
     external_version: str | None

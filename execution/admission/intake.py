@@ -21,6 +21,7 @@ from weakref import WeakValueDictionary
 from execution.admission._reads import with_base
 from execution.admission._repeat_advice import ADVISED_CODES, add_advice, advice_for_duplicate
 from execution.admission._schedules import check_approved_schedules, check_time
+from execution.admission._spent_tokens import token_exhausted
 from execution.admission._stored_files import CONTENT_REFS_MAX as CONTENT_REFS_MAX
 from execution.admission._stored_files import HEAD_BYTES as HEAD_BYTES
 from execution.admission._stored_files import with_stored
@@ -241,7 +242,7 @@ class Intake:
     def _dry_run(self, conn: Connection, incoming: PlannedProposal) -> PlannedProposal | None:
         checked = self._check(conn, incoming)
         if checked is not None and checked.existing is None:
-            _check_uses_left(conn, incoming.proposer)
+            _check_uses_left(conn, incoming.proposer, self._clock.now_ms())
         return checked
 
     def _check(self, conn: Connection, incoming: PlannedProposal, *, lock: bool = False) -> PlannedProposal | None:
@@ -328,7 +329,7 @@ class Intake:
         roots, _ = registry.page(conn, wanted, limit=limit + 1 + len(replaced))
         open_now = sum(root.command_id not in replaced for root in roots)
         if open_now >= limit:
-            _check_uses_left(conn, proposer)  # waiting would not help a token that has no uses left
+            _check_uses_left(conn, proposer, self._clock.now_ms())  # a free slot would not help a spent token
             raise IntakeRefused("too_many_open_commands", limit=limit, actual=open_now, retryable=True)
 
     def _open_decision(self, conn: Connection, proposer: Proposer) -> authority.Decision | None:
@@ -358,7 +359,7 @@ class Intake:
             max_uses=proposer.max_uses,
             now_ms=self._clock.now_ms(),
         ):
-            raise IntakeRefused("token_exhausted", limit=proposer.max_uses)
+            raise token_exhausted(conn, proposer, self._clock.now_ms())
 
     def _store_content(self, conn: Connection, incoming: PlannedProposal) -> None:
         now, proposal = self._clock.now_ms(), incoming.proposal
@@ -420,10 +421,10 @@ def _suggest_version(error: IntakeRefused, argument: str, tenant: str, workflow:
     error.next_version = next_version(conn, tenant, workflow)
 
 
-def _check_uses_left(conn: Connection, proposer: Proposer) -> None:
+def _check_uses_left(conn: Connection, proposer: Proposer, now_ms: int) -> None:
     limit = proposer.max_uses
     if limit is not None and authority.token_uses(conn, proposer.issuer, proposer.token_id) >= limit:
-        raise IntakeRefused("token_exhausted", limit=limit)
+        raise token_exhausted(conn, proposer, now_ms)
 
 
 def _check_same_arguments(conn: Connection, known: Command, incoming: PlannedProposal) -> None:

@@ -170,7 +170,12 @@ def release_held_steps(draft: UnitOfWork) -> None:
 
 
 def ended(draft: UnitOfWork) -> None:
-    """Clear an ended saga's blockers, except for open findings."""
+    """Clear an ended saga's blockers, except for open findings. An expired proposal is no longer overdue."""
+    root = draft.root
+    if root.ending == "approval_expired":
+        waiting = [review for review in draft.saga.reviews if review.closed_at_ms is None]
+        if waiting and all(review.cause == "deadline_passed" and review.verdict is None for review in waiting):
+            close_reviews(draft, root.command_id, root.ending)
     for blocker in sorted(draft.root.blocked_by - {Blocker.FINDING_OPEN}):
         draft.unblock(blocker)
 

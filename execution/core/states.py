@@ -173,6 +173,7 @@ class Because(StrEnum):
     DUPLICATE = "duplicate"
     STYLE = "style"
     POLICY = "policy"
+    CHANGES_REQUESTED = "changes_requested"
     OTHER = "other"
 
     @property

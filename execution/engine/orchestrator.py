@@ -58,6 +58,8 @@ from execution.store.registry import load_if
 from execution.store.units import FREEZING, HOLDING
 from execution.tracing import working
 
+_ROLLBACK_MS: Final = 3_600_000
+"""How long a proposal that expired while Remit was stopped may take to roll back before it counts as stuck."""
 _UNSETTLED: Final = IN_DOUBT | {State.RUNNING}
 """States whose outcome has to be established."""
 
@@ -239,6 +241,13 @@ def _deadline(draft: UnitOfWork, env: WorkerContext) -> None:
     """Open a review if the saga has passed its deadline. The saga keeps running."""
     root = draft.root
     if root.is_terminal or root.deadline_at_ms is None or root.deadline_at_ms > draft.now_ms:
+        return
+    request = draft.saga.approval_pending_or_given()
+    unanswered = (
+        request is not None and request.state is ApprovalState.PENDING and request.expires_at_ms <= draft.now_ms
+    )
+    if unanswered and root.blocked_by == {Blocker.AWAITING_APPROVAL}:
+        draft.set(root.command_id, deadline_at_ms=draft.now_ms + _ROLLBACK_MS)
         return
     draft.set(root.command_id, deadline_at_ms=None)
     draft.note(root.command_id, Fact.DEADLINE_PASSED, {"deadline": root.deadline_at_ms})

@@ -48,6 +48,7 @@ _REJECTIONS: Final = {
     Because.DUPLICATE.code: "An approver rejected it as a duplicate.",
     Because.STYLE.code: "An approver rejected it because of its style.",
     Because.POLICY.code: "An approver rejected it because it violates a policy.",
+    Because.CHANGES_REQUESTED.code: "An approver requested changes.",
 }
 """By error code. The approver's own words are returned separately, in `approval.rejection`."""
 

@@ -22,6 +22,7 @@ from execution.core.command import Command, Saga, params_of, receipt_of
 from execution.core.definition import SagaDefinition
 from execution.core.states import (
     ApprovalState,
+    Because,
     Blocker,
     CompensationState,
     Kind,
@@ -45,6 +46,7 @@ from execution.store._targets import replaced_by
 from execution.store.connection import Connection
 from execution.store.writer import Store
 from execution.tracing import trace_id
+from execution.views._change_requests import with_change_request
 from execution.views._responses import messages_of, results_of
 from execution.views._tool_calls import with_tool_error
 from execution.views.deadline import approve_by_ms
@@ -147,7 +149,9 @@ class StatusReader:
         if view.state == Blocker.LOCKED and _lock_ends_soon(conn, root):
             return replace(view, next_action="wait", next_poll_after_s=poll_after_s(State.QUEUED, False, False))
         if presenter.suggests_version and (view.done or view.problems):
-            return replace(view, next_version=next_version(conn, root.tenant, root.workflow_id))
+            view = replace(view, next_version=next_version(conn, root.tenant, root.workflow_id))
+        if view.done and definition and root.error_code == Because.CHANGES_REQUESTED.code:
+            return with_change_request(conn, view, root, self._catalog.intents[definition.intent].revised_by)
         return view
 
 

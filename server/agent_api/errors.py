@@ -15,6 +15,7 @@ from capabilities.errors import CredentialError, KeyFileCode, KeyFileError, Scop
 from execution.proposal import IntakeRefused
 
 _REISSUE: Final = "Ask the user for a new token (restart `remit up`, or repeat their `remit token issue`), then retry."
+_RENEW: Final = "renew your access on the console's Access page or with `remit up --new-decision`"
 _OPERATOR: Final = "Tell the user: an operator must fix this on the server."
 _QUOTA: Final = "The proposal was not accepted. Tell the user, and retry after `retry_after_s` seconds."
 _NOT_GRANTED: Final = "Ask the user for a token that does; do not look for a workaround."
@@ -23,7 +24,8 @@ RETRY_AFTER_S: Final = 30.0
 
 _FIXES: Final[Mapping[str, str]] = MappingProxyType(
     {
-        "expired": "The token has expired. " + _REISSUE,
+        "expired": f"The token has expired. Ask the user to start `remit up` or, if it is running, to {_RENEW}. "
+        "Without `remit up`, they repeat their `remit token issue`. Then retry.",
         "clock_skew": "The clock of the Remit server or of the token issuer is wrong. " + _OPERATOR,
         "revoked": "This token's authorization was revoked. Stop and tell the user.",
         "issued_before_restore": "Remit was restored from a backup after this token was issued. " + _REISSUE,
@@ -55,9 +57,12 @@ _FIXES: Final[Mapping[str, str]] = MappingProxyType(
         "user for a token issued with `remit token issue --repeat`.",
         "limit_exceeded": "The content is too large. Shorten it to `limit` bytes, or ask the user for a token with a "
         "higher `--bytes` (maximum 1 MiB). data: URLs count too; the user can upload pictures in the console.",
-        "token_exhausted": "The token has no proposals left (`--uses` sets how many it has). " + _REISSUE,
-        "decision_closed": "The decision that authorized this token has expired or was closed. Stop and tell the user.",
-        "decision_exhausted": "The decision that authorized this token allows no more proposals. Tell the user.",
+        "token_exhausted": "The token has no proposals left (`--uses` sets how many it has). Ask the user to repeat "
+        "their `remit token issue`, then retry.",
+        "decision_closed": "The decision that authorized this token has expired or was closed. Stop and tell the user. "
+        f"They can {_RENEW}, or connect a connector again.",
+        "decision_exhausted": "The decision that authorized this token allows no more proposals. Tell the user. "
+        f"They can {_RENEW}, or connect a connector again.",
         "too_many_open_commands": "The token's limit of unfinished commands (`--open`) is reached. Retry after one "
         "finishes; query_command_status lists them.",
         "quota_open_commands": "The quota of unfinished commands is reached; pending approvals count toward it. "

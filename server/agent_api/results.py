@@ -375,6 +375,8 @@ def _notices(notices: tuple[str, ...], detailed: bool) -> list[str] | None:
 
 
 def _fix(view: CommandView) -> str | None:
+    if view.revision_advice:
+        return view.revision_advice
     if view.messages and view.done and view.ending == "failed":
         return (
             "The system's reason is in `untrusted.messages`. If the arguments were wrong, propose corrected ones. "

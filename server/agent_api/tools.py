@@ -272,8 +272,10 @@ class Tools:
         return await self._sites.with_post(answer, view, capability) if self._sites and arguments.for_edit else answer
 
     async def _finish(self, answer: CommandStatus, view: CommandView, call: Call, *, detailed: bool) -> CommandStatus:
-        """Add advice about the token and limit the size. The console link comes last, so that it is never cut."""
+        """Add advice about the token and limit the size. The approver's comment and the link are never cut."""
         answer = fit(await self._with_token_advice(answer, view, call), detailed=detailed)
+        if comment := view.approval.rejection:
+            answer = answer.model_copy(update={"say_to_user": f'{answer.say_to_user} Reason given: "{comment}"'})
         if (url := self._discovery.console_url(view)) is None:
             return answer
         return answer.model_copy(update={"console_url": url, "say_to_user": f"{answer.say_to_user} Console: {url}"})
@@ -282,7 +284,10 @@ class Tools:
         """A correction counts as a use of the token, so say when the caller needs a new one first."""
         if answer.fix is None or await self.gateway.can_propose_again(call.caller, view.object_kind):
             return answer
-        first = "Your token has no proposals left: first ask the user for a new one (`remit token issue`)."
+        first = (
+            "Your token has no proposals left: first ask the user for a new one (`remit token issue`), or wait for "
+            "the automatic renewal if they use `remit up`."
+        )
         return answer.model_copy(update={"fix": f"{first} {answer.fix}"})
 
     async def _accept(self, admitted: AuthorizedProposal) -> Accepted:

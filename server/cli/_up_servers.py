@@ -68,7 +68,7 @@ async def with_new_servers(who: Acting, decision: DecisionRecord, wanted: tokens
     """
     at, covered = who.at, [str(each.intent) for each in decision.permissions]
     names = [name for name in at.catalog.servers if name not in covered]
-    if not names or decision.evidence != EVIDENCE:
+    if not names or decision.evidence[:1] != EVIDENCE:
         return None
     wanted = replace(wanted, intents=tuple(map(grant_named, names)), evidence=EVIDENCE)
     check_approvers(at, wanted, (who.by,))

@@ -16,6 +16,7 @@ from execution.admission.repeat import proposed_by
 from execution.text.timestamps import age
 from execution.views.status import approval_of
 from server.admin._argument_layout import Block
+from server.admin._revisions import Revision
 from server.admin.approvals import FOR_MACHINES, SHOWN_SEPARATELY, CustomShown, Shown, named
 from server.admin.diff import shortened
 from server.admin.html_text import as_read
@@ -39,7 +40,9 @@ _IN_WORDS: Final = frozenset({"article_id", "version", "site", "target.mode"})
 _CHANGES: Final = {"+": "green", "-": "red", "@": "dim"}
 
 
-def rendered(shown: Shown, *, whole: bool, now_ms: int, held: str | None = None) -> list[RenderableType]:
+def rendered(
+    shown: Shown, *, whole: bool, now_ms: int, held: str | None = None, revision: Revision | None = None
+) -> list[RenderableType]:
     """Render the request. `held` is the end of a freeze window that would delay it."""
     approval, subject = shown.approval, shown.subject
     does, article = shown.action or "your approval", _article(subject)
@@ -61,9 +64,19 @@ def rendered(shown: Shown, *, whole: bool, now_ms: int, held: str | None = None)
         fields(facts),
         *told,
         *_content(shown, whole=whole),
+        *(_revision(revision, whole=whole) if revision else ()),
         *_cautions(shown),
         line(""),
     ]
+
+
+def _revision(revision: Revision, *, whole: bool) -> Iterator[RenderableType]:
+    yield line(f"\n{revision.heading} ({revision.rejection.root_id}):", "bold")
+    yield _quoted(f"Comment: {revision.rejection.reason}".splitlines(), {})
+    for name, diff in revision.diffs(whole=whole).items():
+        yield _quoted([f"{name}:", *diff])
+    if revision.note:
+        yield line(revision.note, "yellow")
 
 
 def _custom(shown: CustomShown, now_ms: int) -> Iterator[RenderableType]:
@@ -118,6 +131,7 @@ def answers(shown: Shown, options: Iterable[str], *, whole: bool) -> list[Render
         line(f"  {folded[0]}"),
         line("To reject (`remit reject --help` lists the reasons):", "bold"),
         line(f"  {folded[1]}"),
+        line("To have the agent revise it, use `remit request-changes`."),
         *([] if whole else [line(f"Use --full to see {source}all signed fields.", "dim")]),
     ]
 

@@ -1,4 +1,4 @@
-"""`remit approve`, `unapprove`, `reject` and `cancel`.
+"""`remit approve`, `unapprove`, `reject`, `request-changes` and `cancel`.
 
 An approval signs one content hash with an operator's key, after the change has been shown. The key is selected
 automatically only on a terminal, so that a script cannot approve by accident.
@@ -43,6 +43,7 @@ def register(app: typer.Typer) -> None:
     app.command("approve")(approve)
     app.command("unapprove")(unapprove)
     app.command("reject")(reject)
+    app.command("request-changes")(request_changes)
     app.command("cancel")(cancel)
 
 
@@ -116,6 +117,7 @@ def _approve_one(
     as_json: bool,
 ) -> None:
     from server.admin import approvals
+    from server.admin._revisions import revision_of
     from server.admin.freezes import stopping
     from server.cli.approval_view import answers, rendered
     from server.cli.freeze import standing
@@ -127,10 +129,13 @@ def _approve_one(
             asks = not show and not as_json and on_terminal()
             follows = [] if asks else answers(shown, _options(at.config, home, operator_key), whole=full)
             held = approvals.held_until(at, shown)
-            screen = rendered(shown, whole=full, now_ms=at.clock.now_ms(), held=held)
+            revision = await revision_of(at, shown)
+            screen = rendered(shown, whole=full, now_ms=at.clock.now_ms(), held=held, revision=revision)
             screen += standing(await stopping(at, shown.saga))
             if show or not as_json:  # with --json, the error must be the only document
-                output.show(shown.document(), *screen, *follows)
+                output.show(
+                    shown.document() | ({"revises": revision.document()} if revision else {}), *screen, *follows
+                )
             if show:
                 return
             if not asks:
@@ -224,6 +229,30 @@ def reject(
         await does(acting(at, operator, Verb.REJECT), command, because=code, reason=reason)
         data = {"command_id": command, "rejected": True, "because": code.value}
         Output(as_json).show(data, line(f"Rejected {command}. Its completed steps will be rolled back."))
+
+    with_installation(home, work)
+
+
+def request_changes(
+    command: CommandArgument,
+    comment: Annotated[str, typer.Option("--comment", "--reason", help="What the agent should change.")],
+    operator: OperatorOption = None,
+    home: HomeOption = None,
+    as_json: JsonOption = False,
+) -> None:
+    """Send a proposal back to its agent with a comment.
+
+    This version is rolled back. The agent is told to revise it when it next checks the status.
+    """
+    from execution.core.states import Because
+
+    if not comment.strip():
+        raise CommandFailed("usage", "The comment is empty.", "Say what the agent should change.", Exit.USAGE)
+
+    async def work(at: Installation) -> None:
+        await does(acting(at, operator, Verb.REJECT), command, because=Because.CHANGES_REQUESTED, reason=comment)
+        said = f"Requested changes to {command}. The agent gets your comment when it next checks the status."
+        Output(as_json).show({"command_id": command, "changes_requested": True}, line(said))
 
     with_installation(home, work)
 

@@ -53,6 +53,7 @@ watch COMMAND --timeout 60s
 watch --all
 journal COMMAND
 acts --limit 20
+approvals --since 90d --csv
 reads
 plan publish proposal.json --content article.md
 plan propose refund arguments.json
@@ -64,6 +65,7 @@ approve COMMAND
 approve COMMAND --show
 approve COMMAND --hash HASH --operator-key anna.pem
 approve --many --decision DECISION
+request-changes COMMAND --comment "Make it 15 percent"
 reject COMMAND --because factual_error --reason "the figures are out of date"
 unapprove COMMAND --reason "the lawyer has not read it"
 review ls

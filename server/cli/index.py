@@ -32,6 +32,7 @@ SECTIONS: Final = {
         "watch": Entry("watch", "Follow a command until it ends or needs an operator."),
         "journal": Entry("status", "Show a command's event history."),
         "reads": Entry("_reads", "List what agents have read from your systems."),
+        "approvals": Entry("_approvals", "List or export who approved or rejected what."),
         "acts": Entry("acts", "List operator actions and check their signatures."),
         "plan": Entry("plan", "Preview a command's steps without running them."),
         "card": Entry("plan", "Describe a workflow's steps, guarantees and time limits."),
@@ -39,6 +40,7 @@ SECTIONS: Final = {
     "Approve and repair": {
         "approve": Entry("approve", "Show a proposal and approve it."),
         "reject": Entry("approve", "Reject a proposal and roll back any completed steps."),
+        "request-changes": Entry("approve", "Send a proposal back to its agent with a comment."),
         "unapprove": Entry("approve", "Withdraw an approval."),
         "review": Entry("review", "Resolve problems that need an operator's ruling."),
         "inbox": Entry("inbox", "Record or list reports such as a missing post or a bounce."),

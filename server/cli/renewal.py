@@ -1,7 +1,7 @@
 """Keeps an agent's token file valid for `remit up`, as long as the agent's decision is open.
 
 The decision's ID is stored next to the token. A decision that has ended is never replaced automatically, not even by a
-restart or after its rows were deleted from the database.
+restart or after its rows were deleted from the database. Only a renewal that an operator signed continues it.
 """
 
 from __future__ import annotations
@@ -20,6 +20,7 @@ from capabilities.keyfile import PRIVATE_MODE, replace_file
 from execution.ports._reads import DEFAULT_SCOPE, UNPUBLISHED_SCOPE
 from execution.store.errors import StoreError
 from server.admin import tokens
+from server.admin._access import latest_renewal
 from server.admin._read_grants import check_drafts
 from server.admin.signing import Acting
 from server.cli._up_servers import EVIDENCE, with_new_servers
@@ -76,6 +77,14 @@ class Renewal:
     def _decision_id(self) -> str:
         return self._decision_file.read_text(encoding="ascii", errors="replace").strip()
 
+    async def _follow_renewals(self) -> str:
+        """Switch to the latest renewal from the console, if there is one. Return the decision in use."""
+        stored = self._decision_id()
+        latest = await latest_renewal(self.who.at, self.agent, stored)
+        if latest != stored and self._decision_id() == stored:  # another `remit up` may have just chosen one
+            replace_file(self._decision_file, f"{latest}\n".encode(), mode=PRIVATE_MODE)
+        return self._decision_id()
+
     async def choose_decision(self, named: str | None, *, new: bool, days: float) -> None:
         """Use the named decision from now on, or open one if the user asks or this agent never had one."""
         at = self.who.at
@@ -96,6 +105,7 @@ class Renewal:
             )
             named = opened.decision_id
         else:
+            await self._follow_renewals()
             if UNPUBLISHED_SCOPE in self.read_scopes:
                 with suppress(IssueError):  # `check` reports a decision that has ended
                     check_drafts(await tokens.believed(at, self._decision_id()), self.read_scopes)
@@ -115,7 +125,7 @@ class Renewal:
         """
         before, decision_id = self.problem, ""
         try:
-            decision_id = self._decision_id()
+            decision_id = await self._follow_renewals()
             await self._renew(decision_id)
         except (CapabilityError, CommandFailed, ConfigError, StoreError, OSError) as error:
             self.problem = with_home(self._explain(error, decision_id), self.home)
@@ -164,7 +174,7 @@ class Renewal:
             name = self.agent if error.field == "agent" else f"mcp-host:{self.agent}"
             return f"The {error.field} is revoked. To restore its access, run `remit reinstate {error.field} {name}`."
         if isinstance(error, IssueError) and error.code in _ENDED and error.field in (None, "decision"):
-            again = f"`remit up --agent {self.agent} --new-decision`"
+            again = f"`remit up --agent {self.agent} --new-decision` or open the console's Access page"
             return f"Decision {decision_id} {_ENDED[IssueCode(error.code)]}. To grant access again, run {again}."
         failure = as_failure(error)
         return f"{failure.message.rstrip('.')}. {failure.fix}"

@@ -24,7 +24,8 @@ from execution.store.errors import StoreError
 from server.agent_api.errors import Refusal
 from server.configuration.listeners import CONSOLE_NAME, LOOPBACK
 from server.configuration.loader import ConfigError, load_config
-from server.console import _enrollment, _pictures, pages, signing
+from server.console import _enrollment, _export, _pictures, _queue, pages, signing
+from server.console._access import AccessPages
 from server.console.consent import ConsentPages
 from server.console.login import ATTEMPTS_MAX, Challenges, login_message, passkey_signer, signer_of
 from server.console.login_link import Pads, link_id
@@ -72,6 +73,7 @@ log = logging.getLogger("remit.console")
 def console_app(at: Installation) -> ASGIApp:
     """Build the console application."""
     door, consent = Door(at), ConsentPages()
+    access = AccessPages()
     routes = [
         Route("/static/{name}", static, methods=["GET"]),
         Route("/login", door.login, methods=["GET", "POST"]),
@@ -87,6 +89,14 @@ def console_app(at: Installation) -> ASGIApp:
         Route("/connect", door.taking(consent.prepare), methods=["POST"]),
         Route("/connect/{decision_id}", door.showing(consent.confirm), methods=["GET"]),
         Route("/connect/{decision_id}", door.taking(consent.sign), methods=["POST"]),
+        Route("/queue", door.showing(_queue.page), methods=["GET"]),
+        Route("/queue", door.taking(_queue.approve_selection), methods=["POST"]),
+        Route("/approvals.csv", door.showing(_export.approvals_csv), methods=["GET"]),
+        Route("/approvals.json", door.showing(_export.approvals_json), methods=["GET"]),
+        Route("/access", door.showing(access.show), methods=["GET"]),
+        Route("/access", door.taking(access.prepare), methods=["POST"]),
+        Route("/access/{decision_id}", door.showing(access.confirm), methods=["GET"]),
+        Route("/access/{decision_id}", door.taking(access.sign), methods=["POST"]),
         Route("/previews/{command_id}", door.showing(preview), methods=["GET"]),
         Route("/pictures", door.showing(_pictures.page), methods=["GET"]),
         Route("/pictures", door.uploading(_pictures.prepare), methods=["POST"]),

@@ -24,7 +24,9 @@ from execution.views.causes import causes_of
 from execution.views.review_case import Option, open_case
 from execution.views.search import Search, search
 from server.admin import approvals
+from server.admin._access import agents_access
 from server.admin._read_log import recent_reads
+from server.admin._revisions import Revision, revision_of
 from server.admin.apply_act import freezable
 from server.admin.approval_rules import list_rules
 from server.admin.diff import edited_fields, read_text
@@ -70,8 +72,14 @@ async def overview(visit: Visit) -> Response:
     """Show everything that needs an operator."""
     at = visit.at
     outages = await at.store.read(partial(current_outages, at.catalog, visit.now_ms))
+    ending = [access for access in await agents_access(at) if access.is_due]
     return rendered(
-        "overview.html", visit, needs=await needs_of(at), frozen=await _restrictions(visit), outages=outages
+        "overview.html",
+        visit,
+        ending=ending,
+        needs=await needs_of(at),
+        frozen=await _restrictions(visit),
+        outages=outages,
     )
 
 
@@ -149,13 +157,15 @@ async def approval(visit: Visit) -> Response:
     version = f"{shown.approval.approval_id} {view.state} {len(view.approval.given)}"
     if not visit.active:
         return rendered("base.html", visit, version=version)
-    statement = approvals.statement(shown, visit.operator)
+    statement, revision = approvals.statement(shown, visit.operator), await revision_of(visit.at, shown)
     return rendered(
         "approval_custom.html" if shown.sections() else "approval.html",
         visit,
         shown=shown,
         version=version,
         changes=await asyncio.to_thread(_changes, shown),
+        revision=revision,
+        revised=await asyncio.to_thread(_revised, shown, revision) if revision else {},
         view=view,
         subject={**dict.fromkeys(_SOMETIMES), **shown.subject},
         held=approvals.held_until(visit.at, shown),
@@ -167,6 +177,12 @@ async def approval(visit: Visit) -> Response:
         may=_may(visit),
         approvers=approvers_for(visit.at.config.settings, shown.saga.root),
     )
+
+
+def _revised(shown: approvals.Shown, revision: Revision) -> dict[str, list[Passage]]:
+    """Compare each changed field with the version that was sent back. Only an article's content is HTML."""
+    html = None if isinstance(shown, approvals.CustomShown) else "content"
+    return {name: word_diff(*texts, html=name == html) for name, texts in (revision.changes or {}).items()}
 
 
 def _changes(shown: approvals.Shown) -> dict[str, list[Passage]]:

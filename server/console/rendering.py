@@ -19,7 +19,7 @@ from execution.text.invisible_chars import visible
 from execution.views.causes import explain
 from execution.views.outages import advice, condition
 from server.admin.event_text import gist
-from server.console import wording
+from server.console import _times, wording
 from server.console.sessions import Session
 from server.installation import Installation
 from server.transport.http_guard import document
@@ -30,7 +30,7 @@ KINDS: Final[Mapping[str, str]] = {
     ".js": "text/javascript; charset=utf-8",
     ".svg": "image/svg+xml",
 }
-FILES: Final = frozenset({"console.css", "console.js", "live.js", "passkeys.js", "icon.svg"})
+FILES: Final = frozenset({"console.css", "console.js", "live.js", "passkeys.js", "queue.js", "times.js", "icon.svg"})
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -86,13 +86,14 @@ _TEMPLATES: Final = Environment(
 )
 _TEMPLATES.filters |= {
     "shown": wording.shown,
-    "moment": wording.moment,
+    "moment": _times.moment,
     "age": wording.lasting,
     "said": wording.said,
     "tone": wording.tone,
     "step": wording.step,
-    "told": wording.told,
-    "clock": wording.clock,
+    "told": _times.told,
+    "notice": _times.notice,
+    "clock": _times.clock,
     "ago": wording.ago,
     "kind": wording.kind,
     "review_title": wording.review_title,

@@ -26,6 +26,7 @@ from server.admin.freezes import in_words
 from server.admin.lookup import question_of
 from server.admin.signing import OPERATOR, asked, following_ms
 from server.configuration.roles import Verb
+from server.console._queue import next_page
 from server.console.rendering import Visit, rendered
 from server.exits import CommandFailed, Exit
 from server.operators import named_operator
@@ -74,6 +75,16 @@ OFFERED: Final[Mapping[Verb, Wording]] = MappingProxyType(
     }
 )
 """Actions available in the console, apart from approval."""
+_REQUEST_CHANGES: Final = Wording(
+    does="Request changes",
+    means="This version is rolled back. The agent gets your comment when it next checks the status, and is told to "
+    "revise its proposal.",
+)
+
+
+def _wording(act: Act) -> Wording:
+    sends_back = json.loads(act.what).get("because") == Because.CHANGES_REQUESTED
+    return _REQUEST_CHANGES if sends_back else OFFERED[Verb(act.verb)]
 
 
 async def prepare(visit: Visit, form: Mapping[str, str]) -> str:
@@ -96,7 +107,7 @@ def _particular(visit: Visit, name: str, given: str) -> Any:
         case "owner":
             return OPERATOR + named_operator(visit.at.config.settings, given)
         case "reason" if given:
-            return given
+            return given.replace("\r\n", "\n")
         case _:
             raise CommandFailed("usage", f'The "{name}" field is missing or invalid.', "", Exit.USAGE)
 
@@ -112,7 +123,7 @@ async def show(visit: Visit) -> Response:
         visit,
         act=act,
         what=json.loads(act.what),
-        wording=OFFERED[Verb(act.verb)],
+        wording=_wording(act),
         about=await _about(visit, act),
         back=_place(act),
         statement=statement.decode(),
@@ -138,8 +149,8 @@ async def perform(visit: Visit, form: Mapping[str, str]) -> str:
     except CommandFailed:
         visit.session.ask(act)
         raise
-    visit.session.told = f"Signed and done: {OFFERED[Verb(act.verb)].does.lower()}."
-    return _place(act)
+    visit.session.told = f"Signed and done: {_wording(act).does.lower()}."
+    return await next_page(visit, act.subject) if act.verb == Verb.REJECT else _place(act)
 
 
 async def _withdraw(visit: Visit, act: Act) -> str:
@@ -165,8 +176,8 @@ async def approve(visit: Visit, form: Mapping[str, str]) -> str:
     waiting = [] if decided.enough else [f"{decided.progress}: another operator must also approve."]
     waiting += await approvals.remaining_blockers(visit.at, shown)
     follows = " ".join(waiting) or "A worker will carry out the change."
-    visit.session.told = f"Approved and signed. {follows}"
-    return f"/commands/{shown.approval.root_id}"
+    visit.session.told = f"Approved and signed “{shown.subject.get('title') or shown.about}”. {follows}"
+    return await next_page(visit, shown.approval.root_id)
 
 
 def approval_message(statement: bytes) -> str:

@@ -68,6 +68,7 @@ REJECTIONS: Final[Mapping[Because, str]] = MappingProxyType(
         Because.DUPLICATE: "Duplicate",
         Because.STYLE: "Style or tone",
         Because.POLICY: "Against policy",
+        Because.CHANGES_REQUESTED: "Changes requested",
     }
 )
 """Labels of the rejection codes. The first is the default."""

@@ -1,0 +1,25 @@
+"""The refusal for a token that has no proposals left."""
+
+from __future__ import annotations
+
+import json
+import math
+
+from execution.proposal import IntakeRefused, Proposer
+from execution.store import acts
+from execution.store.connection import Connection
+
+
+def token_exhausted(conn: Connection, proposer: Proposer, now_ms: int) -> IntakeRefused:
+    """A token that is renewed automatically is replaced before it expires, so its agent only has to wait."""
+    refused = IntakeRefused("token_exhausted", limit=proposer.max_uses)
+    issued = acts.find(conn, proposer.token_id)
+    terms = json.loads(issued.what) if issued else {}
+    if issued and terms.get("watch") and terms.get("ttl_s"):
+        wait_s = max(1, math.ceil(terms["ttl_s"] - (now_ms - issued.at_ms) / 1000))
+        refused.retryable, refused.retry_after_s = True, wait_s
+        refused.detail = (
+            f"The token has no proposals left. It is renewed automatically within {math.ceil(wait_s / 60)} min. "
+            "Tell the user, and retry after `retry_after_s` seconds."
+        )
+    return refused

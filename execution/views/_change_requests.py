@@ -1,0 +1,39 @@
+"""The status of a proposal that an approver sent back for changes."""
+
+from __future__ import annotations
+
+from dataclasses import replace
+
+from execution.admission.history import standing_of
+from execution.admission.precedence import next_version
+from execution.core.command import Command, params_of
+from execution.core.identity import ARTICLE
+from execution.proposal import CommandView
+from execution.store import registry
+from execution.store.connection import Connection
+
+
+def with_change_request(conn: Connection, view: CommandView, root: Command, revised_by: str) -> CommandView:
+    """Tell the agent how to revise, unless a later proposal exists. `revised_by` names the version argument."""
+    order = root.object_version, root.created_at_ms
+    roots = registry.workflow_roots(conn, root.tenant, root.workflow_id)
+    if any((other.object_version, other.created_at_ms) > order for other in roots):
+        return replace(view, say_to_user=f"{view.say_to_user} It has been proposed again since.")
+    version = None
+    if params_of(root.params or "{}").get("plan", {}).get("by_arguments"):
+        how = "with the changed arguments"
+    elif not revised_by:
+        how = "with a higher version from the system that owns the record"
+    else:
+        version = next_version(conn, root.tenant, root.workflow_id)
+        how = f"with the same {'article_id' if root.object_kind == ARTICLE else 'key'} and {revised_by}={version}"
+        if root.object_kind != ARTICLE and (succeeded := standing_of(conn, root.tenant, root.workflow_id)):
+            how += f' and repeat_of="{succeeded.root_id}"'
+    return replace(
+        view,
+        next_action="fix_input",
+        next_version=version,
+        problems=(f"The approver requested changes: {view.approval.rejection}",),
+        revision_advice=f"Make the requested changes and propose again {how}. This proposal was not applied, so "
+        "include the parts of it that should stay.",
+    )

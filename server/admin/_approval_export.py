@@ -1,0 +1,91 @@
+"""Exports who approved or rejected what, with one row for each person."""
+
+from __future__ import annotations
+
+import csv
+import io
+import json
+import re
+import unicodedata
+from collections.abc import Iterable, Iterator, Mapping
+from functools import partial
+from typing import Any, Final
+
+from execution.core.states import ApprovalState, Because
+from execution.store._approval_log import decided_page
+from execution.store._attachments import readable_params
+from execution.store.connection import Connection
+from execution.text.invisible_chars import visible
+from server.agent_api.results import moment
+from server.installation import Installation
+
+COLUMNS: Final = (
+    *("decided_at", "decision", "by", "title", "intent", "place", "object_id", "version", "proposed_by"),
+    *("requested_at", "comment", "command_state", "command_id", "approval_id", "content_hash"),
+)
+_DECISIONS: Final = {
+    ApprovalState.PENDING: "partly_approved",
+    ApprovalState.APPROVED: "approved",
+    ApprovalState.CONSUMED: "approved",
+    ApprovalState.REJECTED: "rejected",
+    ApprovalState.EXPIRED: "approval_expired",
+    ApprovalState.VOID: "approval_voided",
+}
+_FORMULA_OR_NUMBER: Final = re.compile(r"[=+\-@']|[\d.,:/%$() e+-]+\Z|(true|false)\Z", re.IGNORECASE)
+
+
+async def approval_rows(at: Installation, since_ms: int = 0) -> list[dict[str, Any]]:
+    """Return the rows in the order in which approval was requested."""
+
+    def page(after: str, conn: Connection) -> list[dict[str, Any]]:
+        requests = decided_page(conn, at.tenant, since_ms=since_ms, after=after)
+        return [row for request in requests for row in _rows(conn, request)]
+
+    rows: list[dict[str, Any]] = []
+    while more := await at.store.read(partial(page, rows[-1]["approval_id"] if rows else "")):
+        rows += more
+    return rows
+
+
+def _rows(conn: Connection, request: Mapping[str, Any]) -> Iterator[dict[str, Any]]:
+    plan = json.loads(readable_params(conn, request["root_id"], request["params"]) or "{}").get("plan", {})
+    rejected = request["state"] == ApprovalState.REJECTED
+    sent_back = rejected and request["error_code"] == Because.CHANGES_REQUESTED.code
+    for name in request["decided_by"].split():
+        yield {
+            "decided_at": moment(request["decided_at_ms"]),
+            "decision": "changes_requested" if sent_back else _DECISIONS[request["state"]],
+            "by": name,
+            "title": plan.get("title"),
+            "intent": request["command_type"],
+            "place": request["site"],
+            "object_id": request["object_id"],
+            "version": request["object_version"],
+            "proposed_by": request["principal"],
+            "requested_at": moment(request["requested_at_ms"]),
+            "comment": request["reason"] if rejected else None,
+            "command_state": request["command_state"],
+            "command_id": request["root_id"],
+            "approval_id": request["approval_id"],
+            "content_hash": request["content_hash"],
+        }
+
+
+def as_csv(rows: Iterable[Mapping[str, Any]]) -> bytes:
+    """Return UTF-8 with a byte order mark, which Excel needs to detect the encoding."""
+    text = io.StringIO()
+    writer = csv.writer(text, quoting=csv.QUOTE_ALL)
+    writer.writerow(COLUMNS)
+    writer.writerows([_cell(row[name]) for name in COLUMNS] for row in rows)
+    return text.getvalue().encode("utf-8-sig")
+
+
+def _cell(value: object) -> object:
+    """Put an apostrophe before text that a spreadsheet would evaluate or convert.
+
+    A spreadsheet that splits at semicolons ignores the quotes, so a formula after one, or on a new line, counts too.
+    """
+    if not isinstance(value, str):
+        return value
+    text = re.sub(r'([;\n][ "]*)(?=[=+\-@])', r"\1'", visible(value, keep="\n"))
+    return f"'{text}" if _FORMULA_OR_NUMBER.match(unicodedata.normalize("NFKC", text).strip()) else text
