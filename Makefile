@@ -54,8 +54,9 @@ check: $(VENV)/.dev ## format, lint, types, import contracts
 	$(BIN)/mypy --platform darwin --cache-dir .mypy_cache/darwin
 	$(BIN)/lint-imports
 
-docs: $(VENV)/.dev ## regenerate docs/reference
+docs: $(VENV)/.dev ## regenerate the reference pages and build the manual in build/docs
 	$(BIN)/python docs/generate_reference.py docs/reference
+	$(BIN)/python -m sphinx --quiet --fail-on-warning --fresh-env --doctree-dir build/doctrees docs build/docs
 
 bench: $(VENV)/.dev ## run the benchmarks (BENCH="publication sqlite" selects sections)
 	$(BIN)/python -m tests.benchmarks $(BENCH)

@@ -58,7 +58,8 @@ def merged(base, extra):
 
 @every_document
 def test_documented_configuration_is_accepted(document):
-    for block in re.findall(r"^```toml\n(.*?)^```", text(document), re.MULTILINE | re.DOTALL):
+    """A TOML block is a part of remit.toml unless its title names another file."""
+    for block in re.findall(r'^```toml(?: title="remit.toml")?\n(.*?)^```', text(document), re.MULTILINE | re.DOTALL):
         shown = tomllib.loads(block)
         settings = parse_settings(tomlkit.dumps(merged(tomllib.loads(BASE_CONFIGURATION), shown)), Path(document))
         assert shown.keys() <= settings.model_fields_set
@@ -77,8 +78,9 @@ def test_links_and_source_paths_exist(document):
     assert [path for path in paths if not (ROOT / path).exists()] == []
 
 
-def test_the_readme_links_every_page():
-    assert [page for page in documents() if page.startswith("docs/") and f"({page})" not in text("README.md")] == []
+def test_the_first_page_links_every_page():
+    pages = [page.removeprefix("docs/") for page in documents() if page.count("/") == 2]
+    assert [page for page in pages if f"]({page}" not in text("docs/index.md")] == []
 
 
 def test_the_state_diagram_matches_the_transition_table():
