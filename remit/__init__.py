@@ -1,5 +1,7 @@
 """Remit's public API, for putting your own systems behind approvals and crash-safe sagas.
 
+Example::
+
     intent = remit.Intent(
         "ticket",
         summary="Open a support ticket",

@@ -1,5 +1,7 @@
 """Test an intent in process, on the real engine, with injected faults and without waiting.
 
+Example::
+
     async with Harness(intent, client=FakeShop()) as harness:
         harness.lose_response("pay")
         outcome = await harness.run(order_id="o-1", cents=500)
