@@ -9,7 +9,7 @@ import shutil
 import subprocess
 import urllib.error
 import urllib.request
-from collections.abc import Iterator
+from collections.abc import Callable, Iterator
 from dataclasses import dataclass
 from pathlib import Path
 from typing import Any, Final
@@ -80,6 +80,19 @@ class Browser:
         """What is seen in a window of that size."""
         self.resize(width, height)
         file.write_bytes(base64.b64decode(self._ask("GET", "/screenshot")))
+
+    @contextlib.contextmanager
+    def authenticator(self) -> Iterator[Callable[[], int]]:
+        """Attach a virtual passkey device that verifies its user. Yield a function that counts its signatures."""
+        abilities = dict.fromkeys(("hasResidentKey", "hasUserVerification", "isUserVerified"), True)
+        added = self._ask(
+            "POST", "/webauthn/authenticator", {"protocol": "ctap2", "transport": "internal", **abilities}
+        )
+        path = f"/webauthn/authenticator/{added}"
+        try:
+            yield lambda: sum(each["signCount"] for each in self._ask("GET", f"{path}/credentials"))
+        finally:
+            self._ask("DELETE", path)
 
     def _found(self, selector: str) -> str:
         query = {"using": "css selector", "value": selector}

@@ -108,7 +108,7 @@ def _private(config: Config) -> Iterator[Path]:
     outside = (path for path in _credential_files(config) if not path.is_relative_to(config.home))
     yield from (path for path in outside if path.exists())
     yield from config.home.glob(DATABASE_NAME + "*")
-    for folder in ("keys", "operators", "secrets", "tokens"):
+    for folder in ("keys", "operators", "secrets", "tokens", "invitations"):
         files = (config.home / folder).glob("*")  # names that start with ".." are a Kubernetes volume's directories
         yield from (path for path in files if path.name != "jwks.json" and not path.name.startswith(".."))
 

@@ -54,12 +54,13 @@ async def test_a_change_of_anything_but_the_content_is_seen_before_it_is_approve
     assert all(part in told for part in ("| -Everything about", "https://evil.example/", '+ "https://prize.example/"'))
 
 
-async def test_at_a_terminal_the_articles_slug_is_typed_as_at_the_console(
-    world: World, office: Desk, monkeypatch: pytest.MonkeyPatch
+@pytest.mark.parametrize("accepted", ["y", "how-to-brew-coffee"])
+async def test_a_terminal_approval_needs_a_yes_or_the_slug(
+    world: World, office: Desk, monkeypatch: pytest.MonkeyPatch, accepted: str
 ) -> None:
     command_id = await world.until_approval()
     monkeypatch.setattr(deciding, "on_terminal", lambda: True)
-    for typed, code in (("article-0028", 1), ("how-to-brew-coffee", 0)):
+    for typed, code in (("article-0028", 1), ("n", 1), (accepted, 0)):
         monkeypatch.setattr(typer, "prompt", lambda question, answer=typed: answer)
         assert (await office.asks("approve", command_id, as_json=False)).code == code
     assert (await world.settle(command_id)).live

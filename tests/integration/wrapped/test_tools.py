@@ -152,6 +152,20 @@ async def test_a_rule_covers_one_tool_and_survives_edits_of_the_others(desk, ups
     assert (await desk.asks("rule", "ls")).document["rules"][0]["state"] == "outdated"
 
 
+async def test_a_rule_approves_only_within_its_signers_current_limits(desk, upstream):
+    rule = ("rule", "add", "saves", "--count", "9", "--intent", "notes.save")
+    desk.rewrite('key = "ed25519:', 'intents = ["notes.drop"]\nkey = "ed25519:')
+    assert (await desk.asks(*rule)).error == "outside_limits"
+    desk.rewrite('intents = ["notes.drop"]', 'intents = ["notes"]')
+    assert (await desk.asks(*rule)).code == 0
+    async with desk.serving("--allow-rules") as agent:
+        assert (await agent.propose("notes_save", {"text": "a"}))["state"] == "SUCCESS"
+        desk.rewrite('intents = ["notes"]', 'intents = ["notes.drop"]')
+        assert (await agent.propose("notes_save", {"text": "b"}))["state"] == "AWAITING_APPROVAL"
+        assert (await agent.run("notes_drop", {"text": "a"}))["state"] == "SUCCESS"
+    assert names(upstream) == ["save", "drop"]
+
+
 async def test_waiting_commands_survive_an_edit_but_not_turning_their_tool_off(desk, upstream):
     async with desk.serving() as agent:
         save, drop = [await agent.propose(name, {"text": "a"}) for name in ("notes_save", "notes_drop")]
