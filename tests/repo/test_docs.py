@@ -33,6 +33,8 @@ def cli():
 
 
 def unknown_words(command, line):
+    if line == "help --all":  # handled before the command line is parsed
+        return []
     words = re.sub(r'"[^"]*"', "VALUE", line).split()
     while words and hasattr(command, "commands") and re.fullmatch("[a-z][a-z-]*", words[0]):
         if words[0] not in command.commands:
