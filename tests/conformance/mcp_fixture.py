@@ -20,7 +20,7 @@ from capabilities.token import Capability
 from server.agent_api.tools import INSTRUCTIONS
 from server.cli.main import main
 from server.transport import mcp_http, mcp_server
-from server.transport.mcp_server import Calling, Context, Listing, server_of
+from server.transport.mcp_server import Calling, Context, _server
 
 DIAGNOSTIC = "test_missing_capability"
 _DIAGNOSTIC = mcp_types.Tool(
@@ -30,11 +30,11 @@ FRESH: dict[str, Any] = {"ttl_ms": 60_000, "cache_scope": "private"}
 Paginated = mcp_types.PaginatedRequestParams
 
 
-def with_fixtures(version: str, listing: Listing, calling: Calling, instructions: str = INSTRUCTIONS) -> Server[Any]:
+def with_fixtures(version: str, listing: Any, calling: Calling, instructions: str = INSTRUCTIONS) -> Server[Any]:
     """The product's server, and what only the suite wants."""
 
-    async def also_listing() -> Sequence[mcp_types.Tool]:
-        return [*await listing(), _DIAGNOSTIC]
+    async def also_listing(context: Context) -> Sequence[mcp_types.Tool]:
+        return [*await listing(context), _DIAGNOSTIC]
 
     async def also_calling(context: Context, params: mcp_types.CallToolRequestParams) -> mcp_types.CallToolResult:
         if params.name != DIAGNOSTIC:
@@ -52,7 +52,7 @@ def with_fixtures(version: str, listing: Listing, calling: Calling, instructions
     async def templates(context: Context, params: Paginated) -> mcp_types.ListResourceTemplatesResult:
         return mcp_types.ListResourceTemplatesResult(resource_templates=[], **FRESH)
 
-    server = server_of(version, also_listing, also_calling, instructions)
+    server = _server(version, also_listing, also_calling, instructions)
     server.add_request_handler("prompts/list", Paginated, prompts)
     server.add_request_handler("resources/list", Paginated, resources)
     server.add_request_handler("resources/templates/list", Paginated, templates)
@@ -72,5 +72,5 @@ if __name__ == "__main__":
     token_file, *words = sys.argv[1:]
     OpenDoor.token = Path(token_file).read_text().strip()
     mcp_http.Door = OpenDoor  # type: ignore[misc]  # what the suite cannot do: bring a token
-    mcp_server.server_of = with_fixtures
+    mcp_server._server = with_fixtures
     main(words)
