@@ -29,11 +29,9 @@ EXPORT_S_MAX: Final = 5
 _FRAMES_MAX: Final = 12
 _STANDARD: Final = frozenset(vars(logging.makeLogRecord({}))) | {"message", "asctime", "taskName"}
 _TOLD: Final = frozenset({"at", "level", "from", "message"})
-_LOGS_URLS: Final = ("httpx", "httpcore")
-"""Silenced even at debug level: the URL of a webhook or a ping is a credential."""
+_LOGS_VALUES: Final = ("httpx", "httpcore", "httpx2", "httpcore2", "aiosqlite", "mcp.client")
+"""Silenced even at debug level: a URL can be a credential, and queries and tool calls hold erasable values."""
 _NOISY: Final = (
-    "httpx2",
-    "aiosqlite",
     "asyncio",
     "mcp",
     "mcp.server.lowlevel.server",
@@ -88,7 +86,7 @@ def start_logging(level: LogLevel, stream: TextIO | None = None) -> JsonFormatte
     root = logging.getLogger()
     root.handlers[:] = [handler]
     root.setLevel(level.upper())
-    for name in _LOGS_URLS if level == "debug" else (*_LOGS_URLS, *_NOISY):
+    for name in _LOGS_VALUES if level == "debug" else (*_LOGS_VALUES, *_NOISY):
         logging.getLogger(name).setLevel(logging.WARNING)
     return formatter
 
