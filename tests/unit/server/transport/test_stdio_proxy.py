@@ -16,6 +16,7 @@ from server.transport import stdio_proxy
 from server.transport.mcp_server import error_body, server_of
 from server.transport.stdio_proxy import remote
 from tests.ports import free_port
+from tests.result_schemas import check_result
 from tests.unit.adapters.raw_server import Behaviour, RawServer, answering, reply, reset, self_signed, serving
 
 ARGUMENTS = {"article_id": "a", "version": 1, "site": "blog", "title": "T", "content": "C", "wait_seconds": 0}
@@ -44,9 +45,11 @@ async def connected(url: str, token_file: Path, ca: str | None = None, mode: str
 
 async def told(client: Client, tool: str = "propose_publish") -> dict[str, Any]:
     arguments = ARGUMENTS if tool == "propose_publish" else {"wait_seconds": 0}
-    result = await client.call_tool(tool, arguments)
+    result = await client.session.call_tool(tool, arguments)  # the suite's validation would also list the tools
     assert result.is_error
     found: dict[str, Any] = result.structured_content
+    if found != RESULT["structuredContent"]:
+        check_result(tool, found)
     return found
 
 
@@ -204,7 +207,7 @@ async def test_a_token_that_was_replaced_is_used_at_the_next_call(token_file: Pa
 
 async def test_who_cancels_ends_the_request(token_file: Path) -> None:
     async with serving(silent) as server, connected(server.url, token_file, mode="legacy") as client:
-        call = asyncio.create_task(client.call_tool("propose_publish", ARGUMENTS))
+        call = asyncio.create_task(client.session.call_tool("propose_publish", ARGUMENTS))
         await asyncio.wait_for(server.requested.wait(), 30)
         call.cancel()
         await asyncio.wait_for(server.hung_up.wait(), 30)
@@ -218,7 +221,7 @@ async def test_the_trace_of_a_call_is_handed_on_and_nothing_else_of_its_meta(tok
         connected(server.url, token_file) as client,
     ):
         meta: Any = {"traceparent": trace, "x": "y"}
-        await client.call_tool("propose_publish", ARGUMENTS, meta=meta)
+        await client.session.call_tool("propose_publish", ARGUMENTS, meta=meta)
     meta = json.loads(server.requests[0].partition(b"\r\n\r\n")[2])["params"]["_meta"]
     assert meta["traceparent"] == trace
     assert "x" not in meta
