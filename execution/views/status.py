@@ -48,7 +48,7 @@ from execution.store.writer import Store
 from execution.tracing import trace_id
 from execution.views._change_requests import with_change_request
 from execution.views._responses import messages_of, results_of
-from execution.views._tool_calls import with_tool_error
+from execution.views._tool_calls import with_tool_error, with_tool_result
 from execution.views.deadline import approve_by_ms
 from execution.views.follow_ups import follow_ups
 from execution.views.messages import Told, next_action, poll_after_s, presenter_of, say_to_user
@@ -140,7 +140,7 @@ class StatusReader:
         presenter = presenter_of(saga, self._catalog.intents[definition.intent].wording if definition else None)
         findings = presenter.ending_findings(conn)
         view = view_of(saga, definition, standing, content, blocked(conn, root), findings, presenter.wording)
-        view = replace(view, results=results_of(conn, saga), messages=messages_of(conn, saga))
+        view = with_tool_result(replace(view, results=results_of(conn, saga), messages=messages_of(conn, saga)), saga)
         if is_erased(saga):
             view = replace(view, warnings=(*view.warnings, "The command's arguments were erased or archived."))
         if view.approval.state == ApprovalState.PENDING:

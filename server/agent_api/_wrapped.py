@@ -28,7 +28,7 @@ _OPTIONS: Final[Mapping[str, Any]] = {
     "revision": {"type": "integer", "description": "Increase only to correct a proposal with the same key."},
     "repeat_of": {"type": "string", "description": "Only to run an identical, finished call again: its command_id."},
     "preview": {"type": "boolean", "description": "Dry run."},
-    "wait_seconds": {"type": "integer"},
+    "wait_seconds": {"type": "integer", "description": "How long to wait for the result."},
 }
 """These are shorter than in other tools, because a model reads them once for every tool of the server."""
 WRAPPED_TOO: Final = """

@@ -120,14 +120,20 @@ QUERY: Final = ToolText(
     idempotent=True,
     open_world=True,
 )
+_GENERAL_DESCRIPTIONS: Final = {
+    "article_id": "Not needed here: use object_id.",
+    "search": "Words in a command's title or key.",
+}
 QUERY_WITHOUT_SITES: Final = replace(
     QUERY,
     title="Get the status of a proposal",
-    description=_STATUS,
+    description=_STATUS.replace("Site names and limits you can use", "Places and limits, which all tools share"),
     input_schema={
         **QUERY.input_schema,
         "properties": {
-            key: each for key, each in QUERY.input_schema["properties"].items() if key not in ("post", "read")
+            key: {**each, "description": _GENERAL_DESCRIPTIONS[key]} if key in _GENERAL_DESCRIPTIONS else each
+            for key, each in QUERY.input_schema["properties"].items()
+            if key not in ("post", "read")
         },
     },
     open_world=False,

@@ -17,7 +17,9 @@ def upstream(desk, tmp_path):
 
 async def test_an_error_that_is_only_in_the_results_json_is_no_success(desk, upstream):
     async with desk.serving() as agent:
-        assert (await agent.run("notes_save", {"ok": False}))["state"] == "TOOL_ERROR"
+        for ok, state in ((False, "TOOL_ERROR"), (True, "SUCCESS")):
+            status = await agent.run("notes_save", {"ok": ok})
+            assert (status["state"], "reported success" in status["say_to_user"]) == (state, ok)
 
 
 async def test_up_allows_a_wrapped_server_many_calls(desk, upstream):
