@@ -120,7 +120,7 @@ def error_codes() -> Iterator[str]:
     yield code_table(errors._FIXES)
     yield "## Problems with an article"
     yield "These appear in a status as `error_code`. Braces stand for the value at fault."
-    yield code_table(articles._PROBLEMS)
+    yield code_table(articles._PROBLEMS | articles._FAILURES)
     yield "## Errors from external systems"
     yield "These appear as the `error_code` of a step."
     yield code_table(causes._CAUSES)

@@ -219,7 +219,7 @@ class WordPressSite:
             return Foreign(code="gone", receipt=None if isinstance(post, Gone) else post.receipt())
         if article.only is not None:
             return await self._observe_edit(post, article, baseline_hash, expected_version)
-        unchanged = post.is_at(expected_version, ignore_time=article.ignore_time)
+        unchanged = _is_unchanged(post, expected_version, article)
         approved = {article_hash(article), baseline_hash or baseline_part(expected_version)}
         if has_status(post, article) and post.raw_hash in approved:
             missing = await self._missing(post, article, leftovers=article.exact)
@@ -423,9 +423,7 @@ class WordPressSite:
         """
         if self._plugin and (baseline_part(expected_version) or article.ignore_time):
             post = await self._read.by_id(post_id, self._kind)
-            if isinstance(post, Post) and (
-                article.only is not None or post.is_at(expected_version, ignore_time=article.ignore_time)
-            ):
+            if isinstance(post, Post) and (article.only is not None or _is_unchanged(post, expected_version, article)):
                 return self._if(post.version)
         return self._if(expected_version)
 
@@ -532,6 +530,12 @@ class WordPressSite:
         if plugin is True:
             return Absent()
         return plugin if isinstance(plugin, CannotTell) else CannotTell(code="plugin_missing")
+
+
+def _is_unchanged(post: Post, version: str, article: Article) -> bool:
+    """Only a version's time covers the meta description, so the time counts if the article would replace one."""
+    stored = tuple(filter(None, (post.description, *post.seo_descriptions)))
+    return post.is_at(version, ignore_time=article.ignore_time and all_match(stored, article.meta_description))
 
 
 def _implied(taxonomy: str, post: Post, article: Article) -> tuple[int, ...]:

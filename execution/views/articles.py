@@ -14,6 +14,8 @@ from execution.core.command import Command, Saga, params_of, receipt_of
 from execution.core.events import Fact
 from execution.core.states import IN_DOUBT, EffectClass, Kind, Phase, State
 from execution.proposal import IntakeRefused
+from execution.sagas.publishing._kept_drafts import kept_draft_note
+from execution.sagas.publishing._visibility import NOT_A_DRAFT
 from execution.sagas.publishing.take_over import check_take_over
 from execution.store import journal
 from execution.store.connection import Connection
@@ -31,6 +33,10 @@ _PROBLEMS: Final = {
     "image_unavailable": "An image cannot be used. Choose another one.",
     "image_refused": "The site refused {subject}. Use a smaller file or another image format, or remove it.",
     "nothing_to_take_over": 'No {post_type} has the slug "{slug}". Correct slug or post_type, or remove take_over.',
+    "ambiguous_slug": 'Several pages have the slug "{slug}". Set slug to the full path of one.',
+    "not_a_draft": NOT_A_DRAFT,
+    "post_scheduled": 'The post is scheduled. Remove notify, or set status "publish" to publish it now.',
+    "nothing_to_change": "The edit names no change that the site can store.",
     "slug_invalid": 'The slug "{slug}" is invalid. Use only a-z, 0-9 and single hyphens.',
     "field_refused": "The site cannot take the value of {where}. Correct or remove it.",
     "title_missing": "The title is blank.",
@@ -108,6 +114,9 @@ class ArticlePresenter(Presenter):
 
     def explain(self, code: str | None) -> str:
         return _FAILURES.get(code or "", "")
+
+    def rollback_note(self) -> str:
+        return kept_draft_note(self.saga) or super().rollback_note()
 
     def accepted_steps(self) -> list[Command]:
         return []
@@ -273,6 +282,7 @@ def warnings(saga: Saga) -> tuple[str, ...]:
                 None,
                 (
                     page,
+                    kept_draft_note(saga),
                     *_people_notes(saga),
                     *losses(saga),
                     description,

@@ -166,7 +166,7 @@ def _ended(presenter: Presenter, told: Told) -> str:
         why = f"It failed with the error {root.error_code}; see `remit why {root.command_id}`."
     explained = _REJECTIONS.get(root.error_code or "") or presenter.explain(root.error_code)
     why = told.problems[0] if told.problems else explained or why
-    left = " Its preparation was undone." if root.state is State.COMPENSATED else _left_behind(saga)
+    left = f" {presenter.rollback_note()}" if root.state is State.COMPENSATED else _left_behind(saga)
     return f"{what} was not {'repeated' if presenter.repeat_condition() else past}. {why}{left}{found}"
 
 

@@ -42,6 +42,10 @@ class Presenter:
         """Return the intent's sentence for an error code, or an empty string."""
         return self.wording.messages.get(code or "", "") if self.wording else ""
 
+    def rollback_note(self) -> str:
+        """Return the sentence for a command whose compensation has finished."""
+        return "Its preparation was undone."
+
     def accepted_steps(self) -> list[Command]:
         """Return the successful steps that were approved as having no lookup."""
         steps = json.loads(self.saga.approvals[-1].subject).get("steps", ()) if self.saga.approvals else ()

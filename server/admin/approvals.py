@@ -27,6 +27,7 @@ from execution.engine.gates import subject_of
 from execution.policy.approvers import approval_statement
 from execution.proposal import ApprovalView, CommandView
 from execution.sagas.publishing._draft_revision import revised_subject
+from execution.sagas.publishing._kept_drafts import earlier_kept_drafts
 from execution.sagas.publishing.inline_images import InlineImage, inline_images
 from execution.sagas.publishing.params import artifact_ref
 from execution.text.invisible_chars import visible
@@ -251,6 +252,8 @@ class Shown:
     recent: tuple[CommandView, ...] = ()
     """The latest other calls of a custom intent's tool in this place. A reworded retry is a separate command."""
     high_risk: bool = False
+    kept_drafts: tuple[str, ...] = ()
+    """Notes about the drafts of earlier proposals that hold an editor's work."""
 
     @property
     def confirmation(self) -> str:
@@ -321,6 +324,7 @@ class Shown:
             found["Includes an editor's changes to the draft"] = [
                 _NOT_KEPT.get(name) or named(name) for name in changed
             ]
+        found["May lack an editor's changes to an earlier draft"] = list(self.kept_drafts)
         found["Removed from the live article"] = list(self._removals())
         texts = {"content": self.proposed, **_parts(self.subject)}
         found["Long runs of whitespace (collapsed here, published as they are)"] = [
@@ -588,6 +592,7 @@ async def pending(at: Installation, command_id: str) -> Shown:
         unauthorized=await authorization_problem(at, saga),
         recent=await _recent_calls(at, saga) if "arguments" in subject else (),
         high_risk=await _is_high_risk(at, saga),
+        kept_drafts=await at.store.read(lambda conn: earlier_kept_drafts(conn, saga.root)) if "tags" in subject else (),
     )
 
 

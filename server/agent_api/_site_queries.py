@@ -6,8 +6,10 @@ A plain status call never contacts the site. Where the journal also has an answe
 from __future__ import annotations
 
 import json
+from collections.abc import Mapping
 from dataclasses import dataclass, replace
 from functools import partial
+from html import unescape
 from itertools import count
 from typing import Any, Final
 
@@ -18,6 +20,7 @@ from capabilities.token import Capability
 from execution.admission.history import history_of, standing_of
 from execution.admission.precedence import next_version
 from execution.core.identity import ARTICLE, workflow_id
+from execution.core.states import State
 from execution.ports._reads import BASE_VERSION, UNPUBLISHED_SCOPE
 from execution.proposal import CommandView
 from execution.sagas.publishing._site_reads import GET_POST, LIST
@@ -37,6 +40,11 @@ _HOW_TO_EDIT: Final = (
     "whole list."
 )
 _PENDING: Final = " An earlier proposal for this post is unfinished. Yours replaces it, so repeat any changes to keep."
+_NOT_PUBLIC: Final = ' The post is not public. To publish it, add status="publish".'
+_DRAFT_REVISED: Final = (
+    "An editor has changed the waiting draft in WordPress. `edit` lacks those changes, and a new version would not "
+    "publish them. Ask the user to approve this version first, and edit the post afterwards."
+)
 _ONLY_PUBLIC: Final = (
     "This token reads only published posts. For drafts and scheduled, private or protected posts, the user can run "
     "`remit up --new-decision --read-drafts`."
@@ -51,7 +59,9 @@ class _Article:
     next_version: int
     post_id: str | None
     written_version: str | None
+    """The post's version at Remit's last write. None if the proposed arguments do not describe all of that."""
     pending: bool
+    draft_revised: bool
     draft_of: str | None
 
 
@@ -95,6 +105,8 @@ class SiteQueries:
         if view.object_kind != ARTICLE:
             return status
         article = await self.reads.store.read(lambda conn: _article(conn, view.tenant, view.site, view.object_id))
+        if article.draft_revised:
+            return status.model_copy(update={"note": _DRAFT_REVISED})
         if article.post_id is None:
             return status
         unread = "The live post was not read, so `edit` lacks any changes that people made on the site."
@@ -167,7 +179,8 @@ class SiteQueries:
             )
             arguments = {"site": site, "article_id": article.article_id, "version": article.next_version}
             arguments[BASE_VERSION] = done.result[BASE_VERSION]
-            edit = Edit(note=_HOW_TO_EDIT + _PENDING * article.pending, tool=Intent.PUBLISH.action, arguments=arguments)
+            note = _HOW_TO_EDIT + _NOT_PUBLIC * (done.result["status"] != "publish") + _PENDING * article.pending
+            edit = Edit(note=note, tool=Intent.PUBLISH.action, arguments=arguments)
             return result.model_copy(update={"edit": edit})
         advice = ""
         if "posts" in done.result:
@@ -192,7 +205,8 @@ def _shown(done: CompletedRead) -> CompletedRead:
     kept = {
         name: value for name, value in done.result.items() if name not in _INTERNAL and (value or name == "content")
     }
-    return replace(done, result=kept)
+    # A proposed title or excerpt is plain text, so a copied "&amp;" would be shown to readers as written.
+    return replace(done, result=kept | {name: unescape(kept[name]) for name in ("title", "excerpt") if name in kept})
 
 
 def _owner(tenant: str, site: str, post_id: str, conn: Connection) -> _Article:
@@ -209,16 +223,33 @@ def _owner(tenant: str, site: str, post_id: str, conn: Connection) -> _Article:
 def _article(conn: Connection, tenant: str, site: str, article_id: str) -> _Article:
     workflow = workflow_id(tenant, ARTICLE, site, article_id)
     previous, roots = history_of(conn, tenant, workflow).previous, registry.workflow_roots(conn, tenant, workflow)
-    planned: Any = (json.loads(root.params)["plan"].get("post_id") for root in roots)
-    author = next((root.principal for root in roots if root.command_id == previous.command_id), None)
-    standing = None if previous.live else standing_of(conn, tenant, workflow)
-    withdrawal = standing.root_id if standing is not None and not standing.saved_as else None
-    unpublished_by = next((root.principal for root in roots if root.command_id == withdrawal), None)
+    plans = {root.command_id: json.loads(root.params)["plan"] for root in roots}
+    standing = standing_of(conn, tenant, workflow)
+    last = next((root for root in roots if standing and root.command_id == standing.root_id), None)
+    waiting = [root for root in roots if not (root.is_terminal or root.ending) and root is not last]
+    current = waiting[-1] if waiting else last
+    revised = current is not None and _was_revised(conn, current.command_id)
+    plan = plans[current.command_id] if current else {}
+    whole = "content_sha256" in plan and not plan.get("edit") and (bool(waiting) or not revised)
+    drafters = {
+        root.principal for root in roots if root.state is State.SUCCESS and _makes_draft(plans[root.command_id])
+    }
     return _Article(
         article_id=article_id,
         next_version=next_version(conn, tenant, workflow),
-        post_id=previous.post_id or next(filter(None, planned), None),
-        written_version=previous.external_version,
-        pending=any(not (root.is_terminal or root.ending) and root.command_id != previous.command_id for root in roots),
-        draft_of=author if previous.plan.get("status") == "draft" else unpublished_by,
+        post_id=previous.post_id or next(filter(None, (each.get("post_id") for each in plans.values())), None),
+        written_version=previous.external_version if whole else None,
+        pending=bool(waiting),
+        draft_revised=bool(waiting) and revised,
+        draft_of=last.principal if last and not previous.live and last.principal in drafters else None,
     )
+
+
+def _was_revised(conn: Connection, command_id: str) -> bool:
+    """Whether the command's latest approval request includes an editor's changes to its draft."""
+    return any("revision" in json.loads(each.subject) for each in registry.load_saga(conn, command_id).approvals[-1:])
+
+
+def _makes_draft(plan: Mapping[str, Any]) -> bool:
+    """Whether the agent wrote the draft or unpublished the post. Editing someone's draft does not make it its own."""
+    return bool(plan.get("by_agent")) or (plan.get("status") == "draft" and not plan.get("edit"))

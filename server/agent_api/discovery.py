@@ -169,7 +169,7 @@ class Discovery:
         if base.principal != capability.claims.sub or not visible(capability, base):
             return Edit(note="This token cannot read the current version. Ask the user for its complete values.")
         plan = json.loads(base.params)["plan"]
-        if base.object_kind == ARTICLE and plan.get("edit"):
+        if base.object_kind == ARTICLE and (plan.get("edit") or _is_unpublishing(base)):
             return Edit(note=f'That version changed only a part. Query post="{plan["post_id"]}" to edit again.')
         arguments = await self.gateway.records.arguments(base.command_id)
         if arguments is None:
@@ -189,13 +189,18 @@ class Discovery:
 def _base(view: CommandView, versions: Versions, query: QueryCommandStatus) -> Command:
     """Choose the version to edit: the pending or published one, unless the caller named a later, failed command."""
     named = view.command_id if query.command_id or query.idempotency_key else None
-    proposals = [root for root in versions.roots if root.command_type == versions.roots[0].command_type]
+    writes = [root for root in versions.roots if not _is_unpublishing(root)] or versions.roots
+    proposals = [root for root in writes if root.command_type == writes[0].command_type]
     current = [
         root
         for root in proposals
         if root.command_id in (versions.landed, named) or not (root.is_terminal or root.ending)
     ]
     return (current or proposals)[-1]
+
+
+def _is_unpublishing(root: Command) -> bool:
+    return root.object_kind == ARTICLE and bool(json.loads(root.params)["plan"].get("by_agent"))
 
 
 def _matches(root: Command, search: str | None, agent: str) -> bool:

@@ -49,6 +49,13 @@ _FIXES: Final[Mapping[str, str]] = MappingProxyType(
         "read_expired": "The result of a read is kept for one hour. Read it again.",
         "base_expired": "`base_version` names no read that you made on this site in the last hour. Read the post "
         "again with query_command_status and use the new `edit.arguments`.",
+        "text_not_found": "The `old` of a replacement is not in the post. Copy it from the post's content.",
+        "text_ambiguous": "The `old` of a replacement matches several places, or two replacements overlap.",
+        "markup_broken": "The edit would break an HTML tag or a block. Correct `new`.",
+        "nothing_to_change": "The edit changes nothing. Add `replacements`, `append` or a field with its new value.",
+        "not_a_draft": "The post is not a draft. Remove `status`, or use `unpublish` to take it down.",
+        "result_too_large": "The result of the read is too large. Ask for less.",
+        "result_has_secret": "The text contains a credential, so it is not shown. Tell the user.",
         "no_worker": "No Remit worker is running, so nothing can be read. Ask the user to start it (`remit up`).",
         "system_paused": "The system is unreachable or has asked Remit to wait. Retry later.",
         "quota_reads": "Your hourly quota of reads is used up ([limits] in remit.toml). Retry after `retry_after_s` "
@@ -78,7 +85,8 @@ _FIXES: Final[Mapping[str, str]] = MappingProxyType(
         "already_opened": "This service was already opened for the application version in `actual`. Tell the user.",
         "earlier_version_in_doubt": "It is not known yet whether the previous version took effect. Query its "
         "status and retry after it finishes.",
-        "withdrawal_under_way": "An operator is withdrawing this article. Stop and tell the user.",
+        "withdrawal_under_way": "A request to unpublish this article is unfinished. Stop and tell the user, who can "
+        "approve or reject it.",
         "not_live": "Only the live version of an article can be withdrawn.",
         "frozen": "An operator has frozen changes, so the proposal was not accepted. Tell the user.",
         "repeat_of_unknown": "`repeat_of` is not a command of this version. Remove it, or use query_command_status "

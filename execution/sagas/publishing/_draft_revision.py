@@ -16,7 +16,8 @@ from typing import Any, Final
 from execution.core.command import Context
 from execution.core.outcomes import CannotTell
 from execution.ports import Ports
-from execution.ports._post_fields import changed_fields
+from execution.ports._post_fields import VISIBILITY, changed_fields
+from execution.sagas.publishing._pictures import library_label
 from execution.sagas.publishing.params import DRAFT, PublishParams, artifact_ref, new_tags, status_of
 from execution.sagas.publishing.target import NEW_POST, rebased_version, resolved, site_of
 
@@ -59,6 +60,17 @@ async def draft_revision(ports: Ports, context: Context) -> Mapping[str, Any] | 
         revision["attached"] = [values["content"]]
     if values["status"] == "publish":
         revision["public_at"] = values["url"]
+    return _without_idle_save(revision, context.revision)
+
+
+def _without_idle_save(revision: dict[str, Any], known: Mapping[str, Any]) -> dict[str, Any]:
+    """A save that changed nothing keeps the known version, so that it does not void an approval.
+
+    Only the version shows a second change of the slug, status or password, because their values are not copied.
+    """
+    same = all(known.get(name) == value for name, value in revision.items() if name not in ("version", "attached"))
+    if same and not set(VISIBILITY).intersection(revision["changed"]):
+        return revision | {"version": known["version"]}
     return revision
 
 
@@ -82,7 +94,7 @@ def revised_subject(subject: Mapping[str, Any]) -> dict[str, Any]:
         shown["meta_description"] = values.pop("meta_description")
     if "featured_media" in values:
         media_id = values.pop("featured_media")
-        shown |= {"featured_image": f"media library item {media_id}" if media_id else None, "image": None}
+        shown |= {"featured_image": library_label(media_id), "image": None}
     others = {name: value for name, value in values.items() if name not in shown}
     if others or "settings" in subject:  # `settings` describes the proposed fields as the site resolved them
         shown["fields"] = others

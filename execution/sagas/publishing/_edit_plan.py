@@ -55,7 +55,7 @@ def plan_edit(plan_whole: Callable[[Proposal, str, Previous], Plan], proposal: P
     warnings = (*(each.message for each in text.warnings), *params.warnings)
     read = canonical(proposal.base)
     params = replace(
-        params,
+        _archived_if_public(params, base),
         version=proposal.version,
         slug=params.slug if "slug" in named else unquote(base.slug),
         named=named,
@@ -75,6 +75,12 @@ def plan_edit(plan_whole: Callable[[Proposal, str, Previous], Plan], proposal: P
         },
         notes=tuple(dict.fromkeys(note for note in (*params.warnings, *plan.notes) if note not in known)),
     )
+
+
+def _archived_if_public(params: PublishParams, base: LivePost) -> PublishParams:
+    """The Git archive is written before approval, and its readers may not be allowed to see a hidden post."""
+    public = base.status == "publish" and not base.protected
+    return params if public else replace(params, archive=False, pull_request=False)
 
 
 def _check_base(base: LivePost, proposal: Proposal, previous: Previous) -> None:
@@ -104,20 +110,28 @@ def _as_previous(base: LivePost, version: int) -> Previous:
 def _edited_text(base: LivePost, proposal: Proposal) -> tuple[Rendered, tuple[Span, ...]]:
     """Return the new content with the renderer's reports, and the spans of the base that stay."""
     arguments, content = proposal.arguments, proposal.content or b""
-    content_format = arguments.get("content_format") or "markdown"
     try:
         if not arguments.get(CHANGES):
-            return render(content, content_format, title=arguments.get("title") or unescape(base.title)), ()
+            title = arguments.get("title") or unescape(base.title)
+            return render(content, _format_of(content, arguments), title=title), ()
         changes = json.loads(content)
         edited = apply_replacements(base.content, [Replacement(**each) for each in changes.get("replacements", ())])
         if "append" not in changes:
             return Rendered(html=edited.html), edited.kept
-        addition = render(changes["append"].encode(), content_format)
+        source = changes["append"].encode()
+        addition = render(source, _format_of(source, arguments))
         return replace(addition, html=appended(edited.html, addition.html)), edited.kept
     except ContentRefused as refused:
         raise IntakeRefused(f"content_{refused.code}", field="content") from None
     except ReplacementRefused as refused:
         raise IntakeRefused(refused.code, field="replacements", detail=str(refused)) from None
+
+
+def _format_of(source: bytes, arguments: Mapping[str, Any]) -> str:
+    """An agent that has read block markup often answers in it and leaves `content_format` at its default."""
+    chosen = str(arguments.get("content_format") or "markdown")
+    is_blocks = source.lstrip().startswith(b"<!-- wp:") and source.rstrip().endswith(b"-->")
+    return "blocks" if chosen == "markdown" and is_blocks else chosen
 
 
 def _named(base: LivePost, arguments: Mapping[str, Any], params: PublishParams) -> tuple[str, ...]:

@@ -19,7 +19,15 @@ from execution.core.outcomes import CannotTell, Receipt, needed
 from execution.ports import Ports
 from execution.ports.artifacts import WritableArtifacts
 from execution.ports.media import DownloadFailed, LibraryImage
-from execution.sagas.publishing._pictures import FEATURED, IN_LIBRARY, INLINE, Picture, picture_in
+from execution.sagas.publishing._pictures import (
+    FEATURED,
+    IN_LIBRARY,
+    INLINE,
+    Picture,
+    for_approval,
+    library_label,
+    picture_in,
+)
 from execution.sagas.publishing.image_uploads import library_of
 from execution.sagas.publishing.images import INLINE_IMAGES_MAX, image_type
 from execution.sagas.publishing.params import DRAFT, Mode
@@ -85,6 +93,24 @@ async def _in_library(ports: Ports, context: Context, picture: Picture, item: Li
     if picture.alt_required and item.alt != picture.alt:
         data["warning"] = "featured_image_alt is not applied, because a media library item keeps its own alt text."
     return Receipt(resource_id=item.media_id, reference=item.url, data=data)
+
+
+async def pictures_to_approve(ports: Ports, context: Context) -> dict[str, Any] | CannotTell:
+    """Return the subject's `pictures`. A featured image that an editor gave the draft replaces the proposed one."""
+    proposed, media_id = for_approval(context), context.revision.get("values", {}).get("featured_media")
+    item = await library_of(ports, context).image(str(media_id)) if media_id else None
+    if not isinstance(item, LibraryImage):
+        return item or proposed
+    content = await library_of(ports, context).download(item.large_url or item.url)
+    copy = await _store(ports, context, content) if isinstance(content, bytes) else {}
+    featured = {
+        "use": "featured",
+        "source": library_label(media_id),
+        "url": item.url,
+        "alt": item.alt or None,
+        "sha256": copy.get("sha256"),
+    }
+    return {"pictures": [featured, *(one for one in proposed.get("pictures", ()) if one["use"] != "featured")]}
 
 
 async def _store(ports: Ports, context: Context, content: bytes) -> dict[str, str]:

@@ -78,6 +78,11 @@ def featured_item(context: Context) -> Receipt | None:
     return picture.item(context) if picture else context.receipts.get(f"UPLOAD_{FEATURED}")
 
 
+def library_label(media_id: str | int | None) -> str | None:
+    """Name a featured image that is known only by its ID. WordPress uses 0 for none."""
+    return f"media library item {media_id}" if media_id else None
+
+
 def for_approval(context: Context) -> dict[str, Any]:
     """Return the `pictures` field of the approval's subject. `sha256` names the file that the console shows."""
     described = []

@@ -16,7 +16,8 @@ from execution.ports import Ports
 from execution.ports.wordpress import Rendering
 from execution.sagas.publishing._edit_checks import check_base, introduced
 from execution.sagas.publishing._field_gate import check_draft_language, shown_settings
-from execution.sagas.publishing._pictures import featured_item, for_approval
+from execution.sagas.publishing._picture_gates import pictures_to_approve
+from execution.sagas.publishing._pictures import featured_item, library_label
 from execution.sagas.publishing._site_links import gate_warnings
 from execution.sagas.publishing._visibility import visibility_notes
 from execution.sagas.publishing.checks import LISTED_MAX, addresses, findings
@@ -207,11 +208,13 @@ async def subject(ports: Ports, context: Context) -> Mapping[str, Any] | CannotT
         return CannotTell(code="draft_gone" if isinstance(seen, Absent) else f"draft_{seen.code}")
     if not _is_baseline(seen.receipt, draft, context):
         return CannotTell(code=DRAFT_CHANGED)
-    params = PublishParams.of(context.params)
+    params, pictures = PublishParams.of(context.params), await pictures_to_approve(ports, context)
+    if isinstance(pictures, CannotTell):
+        return pictures
     target, image = target_of(context, resolved(context)), featured_item(context)
     shown = {
         **_proposed(params),
-        **for_approval(context),
+        **pictures,
         **gate_warnings(context),
         "image": None if image is None else {"media_id": image.resource_id, "url": image.reference},
         "baseline": {
@@ -305,7 +308,7 @@ async def _replaced(ports: Ports, context: Context, post_id: str) -> dict[str, A
         "meta_description": post.meta_description,
         "categories": list(post.categories),
         "tags": list(post.tags),
-        "featured_image": f"media library item {post.featured_media}" if post.featured_media else None,
+        "featured_image": library_label(post.featured_media),
         "content_ref": artifact_ref(hashlib.sha256(post.content.encode()).hexdigest()),
     }
     if context.params.get("edit"):

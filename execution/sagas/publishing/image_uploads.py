@@ -18,6 +18,7 @@ from execution.core.request import Prepared
 from execution.core.retry import RetryPolicy
 from execution.core.states import EffectClass, Repeat
 from execution.ports import Image, MediaLibrary, Ports
+from execution.sagas.publishing._kept_drafts import kept, was_kept
 from execution.sagas.publishing._pictures import NOT_UPLOADED, Picture, picture_in
 from execution.sagas.publishing.deleted_posts import once_told
 from execution.sagas.publishing.images import INLINE_IMAGES_MAX
@@ -158,9 +159,13 @@ class ImageUpload:
     async def _find_deleted(self, ports: Ports, context: Context) -> Sighting:
         if self._is_reused(context):
             return Present(receipt=NOT_UPLOADED, skipped=True)
+        if earlier := was_kept(context, self.compensation_name):
+            return earlier
         image = self._receipt(context)
         expected = context.expected_version or image.version
         seen = await library_of(ports, context).observe_deleted(media_id=image.resource_id, expected_version=expected)
+        if isinstance(seen, Foreign) and not context.unproven and was_kept(context, TRASH_DRAFT):
+            return kept(image)
         own_draft_remains = DRAFT in context.receipts and TRASH_DRAFT not in context.receipts
         if isinstance(seen, Foreign) and seen.code == "in_use" and own_draft_remains:
             return CannotTell(code="in_use")

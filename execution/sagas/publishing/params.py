@@ -67,7 +67,7 @@ class PublishParams:
     publish_at: RFC 3339 in UTC. publish_at_local: the same in the site's time zone.
     recipients: addresses of the mail lists in `notify`. webhook: the list in `notify` that is a webhook.
     post_id, base_version: the post that an UPDATE or REPUBLISH overwrites. base: its approved title, excerpt and
-    content_sha256. base_edited: `base_version` is not the version that Remit last wrote.
+    content_sha256. base_edited: the journal does not describe all of the post at `base_version`.
     purge, purge_batch: URLs to purge from the cache, and how many fit in one request.
     archive, pull_request, publications, monitoring: whether the saga has those steps.
     require: optional fields that this site requires.

@@ -212,7 +212,7 @@ def _plan_whole(settings: PublishSettings, proposal: Proposal, content_sha256: s
         site_links=site_links(content.decode(), _base_html(proposal), rules.url or rules.system, slug),
         **_type_and_fields(arguments, previous, rules),
         only_if_deleted=previous.live and proposal.version == previous.version,
-        base_edited=base_version not in (None, previous.external_version),
+        base_edited=base_version not in (None, previous.external_version) or bool(previous.plan.get("edit")),
         shared=True,
         keep_draft_edits=rules.keep_draft_edits,
         path=unquote(_text(arguments, "slug")).strip("/") if "/" in _text(arguments, "slug") else "",

@@ -84,12 +84,16 @@ async def _find(ports: Ports, context: Context) -> Receipt | tuple[Finding, ...]
             f"To change it, propose version {params.version + 1}."
         )
         return (Finding(code="still_published", where="repeat_of", detail=detail),)
-    return await _schedule_of(site, params.post_id) if params.shared else ()
+    return await _check_planned(site, params, params.post_id) if params.shared else ()
 
 
-async def _schedule_of(site: WordPress, post_id: str) -> Receipt | tuple[Finding, ...] | CannotTell:
-    """Record a future date of the planned post, because it decides what the pivot sends."""
+async def _check_planned(
+    site: WordPress, params: PublishParams, post_id: str
+) -> Receipt | tuple[Finding, ...] | CannotTell:
+    """Check the planned post's status. Record a future date, because it decides what the pivot sends."""
     seen = await site.read(post_id=post_id)
+    if isinstance(seen, Present) and params.edit is None and (refused := _status_findings(params, seen.receipt)):
+        return refused
     if isinstance(seen, Present) and "scheduled_at" in seen.receipt.data:
         return replace(seen.receipt, data={**seen.receipt.data, "planned": True})
     return seen if isinstance(seen, CannotTell) else ()
@@ -105,13 +109,17 @@ async def _choose(site: WordPress, params: PublishParams, first: Receipt) -> Rec
         paths = ", ".join(sorted(f'"{unquote(urlsplit(each.reference).path).strip("/")}"' for each in every)[:10])
         detail = f'The slug "{params.slug}" is used at these paths: {paths}. Set slug to the full path of one.'
         return (Finding(code="ambiguous_slug", where="slug", detail=detail),)
-    (chosen,) = matching
-    if params.status == "draft" and chosen.data.get("status") not in ("draft", "pending"):
+    return _status_findings(params, matching[0]) or matching[0]
+
+
+def _status_findings(params: PublishParams, post: Receipt) -> tuple[Finding, ...]:
+    """Saving a draft must not take a post down, and a post that stays scheduled must not be announced."""
+    if params.status == "draft" and post.data.get("status") not in ("draft", "pending"):
         return (Finding(code="not_a_draft", where="status", detail=NOT_A_DRAFT),)
-    if chosen.data.get("status") == "future" and not params.status and params.notify:
+    if post.data.get("status") == "future" and not params.status and params.notify:
         detail = 'The post is scheduled. Remove notify, or set status "publish" to publish it now.'
         return (Finding(code="post_scheduled", where="notify", detail=detail),)
-    return chosen
+    return ()
 
 
 async def _find_by_slug(site: WordPress, params: PublishParams) -> Receipt | tuple[Finding, ...] | CannotTell:

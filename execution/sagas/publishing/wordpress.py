@@ -30,6 +30,7 @@ from execution.core.request import Prepared
 from execution.core.retry import RetryPolicy
 from execution.core.states import EffectClass, Repeat
 from execution.ports import Ports
+from execution.sagas.publishing._kept_drafts import keep_if_edited, was_kept
 from execution.sagas.publishing.content import plain_text
 from execution.sagas.publishing.deleted_posts import nowhere, once_told
 from execution.sagas.publishing.params import DRAFT as DRAFT
@@ -202,9 +203,13 @@ async def _trash(ports: Ports, context: Context) -> Prepared:
 
 
 async def _find_trashed(ports: Ports, context: Context) -> Sighting:
+    if earlier := was_kept(context, TRASH_DRAFT, TRASH_STAGED):
+        return earlier
     draft = _disposable_draft(context)
     expected = context.expected_version or draft.version
     seen = await site_of(ports, context).observe_trashed(post_id=draft.resource_id, expected_version=expected)
+    if not context.receipts.keys() & {TRASH_DRAFT, TRASH_STAGED}:
+        seen = keep_if_edited(seen, context, draft)
     return once_told(seen, context, TRASH_DRAFT, TRASH_STAGED)
 
 
