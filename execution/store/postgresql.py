@@ -237,7 +237,9 @@ class _JournalDDL(PGDDLCompiler):
     def visit_create_index(self, create: Any, *args: Any, **kwargs: Any) -> str:
         """Index external IDs in a radix tree. A B-tree would reject a receipt whose ID is longer than 2.7 kB."""
         plain: str = super().visit_create_index(create, *args, **kwargs)  # type: ignore[no-untyped-call]  # untyped in SQLAlchemy
-        return plain.replace("(target_system, external_resource_id)", "USING spgist (external_resource_id)")
+        for columns in ("(target_system, external_resource_id)", "(tenant, external_resource_id, created_at_ms)"):
+            plain = plain.replace(columns, "USING spgist (external_resource_id)")
+        return plain
 
     def get_column_specification(self, column: Column[Any], **kwargs: Any) -> str:
         """Give text columns the C collation, so that their order and indexes do not depend on the server's locale."""
