@@ -35,7 +35,8 @@ def request_deadline_ms(saga: Saga, approval: Approval) -> int:
     Only the first approval is bound to the grant. If it is withdrawn or becomes void, it can be given again later.
     """
     schedule = long_schedule_of(saga.root)
-    asking = saga.member(approval.command_id)
-    if schedule is None or asking.kind is not Kind.GATE or asking.state is State.SUCCESS:
+    asking = (row for row in saga.members if row.command_id == approval.command_id)
+    is_renewal = any(row.kind is not Kind.GATE or row.state is State.SUCCESS for row in asking)
+    if schedule is None or is_renewal:
         return approval.expires_at_ms
     return min(approval.expires_at_ms, schedule.approve_by_ms)
