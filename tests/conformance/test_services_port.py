@@ -57,7 +57,7 @@ class Company:
             return sorted(connection.execute(sa.select(table.c.status)).scalars())
 
 
-@pytest.fixture(params=["sqlite", "postgresql"])
+@pytest.fixture(params=["sqlite", pytest.param("postgresql", marks=pytest.mark.services)])
 async def company(request: pytest.FixtureRequest, tmp_path: Path) -> AsyncIterator[Company]:
     url = f"sqlite:///{tmp_path}/services.db"
     if request.param == "postgresql":

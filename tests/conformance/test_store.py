@@ -83,7 +83,7 @@ DECISION = authority.Decision(
 )
 
 
-@pytest.fixture(params=["sqlite", "postgresql"])
+@pytest.fixture(params=["sqlite", pytest.param("postgresql", marks=pytest.mark.services)])
 async def store(request: pytest.FixtureRequest, tmp_path: Path) -> AsyncIterator[Store]:
     """An empty store on each engine."""
     target: str | Path = tmp_path / "journal.db"

@@ -234,6 +234,7 @@ async def test_two_workers_that_ask_at_the_same_moment_ask_once(world: World) ->
         slow = Slow(ports=known.ports, observe_deadline_s=known.observe_deadline_s)
         worker.env = replace(worker.env, performer=slow)
         await world.settle(command_id)
+        worker.env = replace(worker.env, performer=known)
     assert [each.state for each in (await world.saga(command_id)).approvals] == ["PENDING"]
     await world.approve(command_id)
     assert (await world.settle(command_id)).live

@@ -18,6 +18,7 @@ RECIPES = dict(
 )
 REFUND = (ROOT / "examples/stripe/refund.toml").read_text()
 REFUND_WITHOUT_LOOKUP = REFUND.partition("[steps.lookup]")[0]
+PROBES = {"POST /auth.test": (200, {"ok": True}), "GET /rate_limit": (200, {"rate": {"remaining": 4999}})}
 
 
 def table(name):
@@ -74,11 +75,12 @@ def test_each_table_is_valid_as_printed(name):
     ],
 )
 async def test_each_response_has_its_outcome(api, name, response, expected):
+    api.routes |= PROBES
     api.routes["POST /things"] = lambda _: response if len(api.requests) == 1 else (200, {"ok": True})
     async with one_step(api, POST, system=table(name)) as h:
         out = await h.run(ref="a")
     names = {("SUCCESS", 1): "done", ("SUCCESS", 2): "retried", ("NEEDS_REVIEW", 1): "review", ("FAILED", 1): out.error}
-    assert names[out.state, len(api.requests)] == expected
+    assert names[out.state, len([each for each in api.requests if each.line not in PROBES])] == expected
 
 
 @pytest.mark.parametrize("name", ["", "github"])

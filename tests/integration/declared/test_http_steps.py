@@ -279,12 +279,13 @@ async def test_a_revoked_oauth_token_is_replaced(api, basic):
 
 
 @pytest.mark.parametrize("step", [POST, 'tool = "make"'])
-async def test_requests_use_the_configured_proxy(api, step):
+async def test_requests_use_the_configured_proxy(short_waits, api, step):
     async with one_step(api, step, network=lambda: Network(proxy=Proxy(url=api.url), no_proxy=())) as h:
         out = await h.settle(await h.propose(ref="a"), within_s=0)
         if out.state == "AWAITING_APPROVAL":
             await h.approve(out.command_id)
-    proxied = {f"CONNECT 127.0.0.1:{api.server_port}"} if step == POST else {f"POST {api.url}/", f"GET {api.url}/"}
+    write_and_probe = {f"CONNECT 127.0.0.1:{api.server_port}", f"GET {api.url}/.remit-probe"}
+    proxied = write_and_probe if step == POST else {f"POST {api.url}/", f"GET {api.url}/"}
     assert {request.line for request in api.requests} == proxied
 
 
