@@ -199,7 +199,7 @@ async def signed_resources(at: Installation, decision_id: str) -> list[str]:
     decision, act = await at.store.read(
         lambda conn: (authority.find_decision(conn, decision_id), find(conn, decision_id))
     )
-    if decision is None or not is_signed(decision, act, known_operators(at.config.settings)):
+    if decision is None or not is_signed(decision, act, known_operators(load_config(at.config.home).settings)):
         raise IssueError(IssueCode.DECISION_NOT_SIGNED)
     return list(json.loads(decision.resources))
 
