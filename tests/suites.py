@@ -5,9 +5,10 @@ of `REPRESENTATIVE`.
 """
 
 SLOW = (
-    "tests/compat/test_released_home.py",
+    "tests/compat/",
     "tests/conformance/test_mcp_conformance.py",
     "tests/conformance/test_repository_faults.py",
+    "tests/conformance/test_sandbox_process.py",
     "tests/crash/",
     "tests/e2e/",
     "tests/editorial/",
@@ -16,6 +17,7 @@ SLOW = (
     "tests/integration/test_mending.py",
     "tests/integration/test_processes.py",
     "tests/integration/test_versions.py",
+    "tests/integration/wrapped/",
     "tests/matrix/",
     "tests/operating/test_archives.py",
     "tests/operating/test_audit.py",
@@ -24,10 +26,12 @@ SLOW = (
     "tests/operating/test_floods.py",
     "tests/operating/test_orphans.py",
     "tests/operating/test_reviews.py",
+    "tests/operating/test_setting_up.py",
     "tests/operating/test_three_ways.py",
     "tests/operating/test_watching.py",
     "tests/reads/",
     "tests/security/test_fuzzed.py",
+    "tests/security/test_hostile_requests.py",
     "tests/simulation/",
     "tests/testbeds/",
     "tests/unit/execution/store/test_processes.py",

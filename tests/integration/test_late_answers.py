@@ -236,7 +236,8 @@ async def test_what_a_relay_answered_is_written_down_once_the_journal_can_be_wri
 
     async def unwritten(self: Store, unit: Unit) -> None:
         if world.passage.sent[-1] == NOTIFY and len(refused) < 5:
-            refused.append(unit.root_id)
+            if asyncio.current_task().get_name() != "remit-renew":  # how many renewals occur depends on the machine
+                refused.append(unit.root_id)
             raise StoreUnavailable("the disk is full")
         await commit(self, unit)
 

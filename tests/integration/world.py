@@ -18,6 +18,7 @@ from collections.abc import AsyncIterator, Awaitable, Callable, Iterator
 from dataclasses import dataclass, field, replace
 from functools import partial
 from pathlib import Path
+from types import SimpleNamespace
 from typing import Any, Final
 
 from adapters.github import Archive as Place
@@ -403,15 +404,16 @@ class World:
     async def check(self, command_id: str) -> CommandView:
         """Compare what is told with what is there: what it denies must not have been there before it was asked, and
         what it claims must still be there afterwards."""
-        saga = await self.saga(command_id)
+        # This runs after every commit. `hot` switches threads once per read, and `read` once per query.
+        status = StatusReader(SimpleNamespace(read=self.store.hot), self.first.worker.env.catalog, self.clock)
+        before = self.reality()
+        saga = await status.saga(command_id)
         if saga.root.object_kind == SERVICE:
             was = self.entitled(saga)
-            view = await self.view(command_id)
+            view = await status.view(command_id)
             check_honest_service(view, before=was, after=self.entitled(saga))
             return view
-        before = self.reality()
-        saga = await self.saga(command_id)
-        view = await self.view(command_id)
+        view = await status.view(command_id)
         check_honest(view, saga, before, self.reality())
         self.observed += 1
         return view
