@@ -27,7 +27,6 @@ _TAG: Final = re.compile(r"<!--.*?-->|<[^>]*>", re.DOTALL)
 _PARTS: Final = re.compile(r"<\s*(/?)\s*([a-zA-Z0-9]+)([^>]*?)(/?)\s*>", re.DOTALL)
 _ATTRIBUTE: Final = re.compile(r"""([a-zA-Z][\w:-]*)\s*=\s*("[^"]*"|'[^']*'|[^\s"'>]+)""")
 _BARE_AMPERSAND: Final = re.compile(r"&(?!#?\w{1,32};)")
-_BLANK_TARGET: Final = re.compile(r"<a\b[^<>]*\btarget\s*=[^<>]*>", re.IGNORECASE)
 _LIGATURES: Final = str.maketrans({"ß": "s", "æ": "ae", "Æ": "AE", "ø": "o", "Ø": "O", "œ": "oe", "ł": "l", "đ": "d"})
 
 
@@ -63,8 +62,8 @@ def stored_title(title: str, *, unfiltered: bool) -> str:
 
 
 def stored_content(content: str, *, unfiltered: bool) -> str:
-    """Links into new windows get rel=noopener for everyone."""
-    return _BLANK_TARGET.sub(_noopener, content if unfiltered else _kses(content, _CONTENT_TAGS))
+    """Return the content as WordPress stores it for a role with or without unfiltered HTML."""
+    return content if unfiltered else _kses(content, _CONTENT_TAGS)
 
 
 def stored_line(text: str) -> str:
@@ -100,8 +99,3 @@ def _tag(tag: str, allowed: frozenset[str]) -> str:
 
 def _safe(value: str) -> str:
     return _BARE_AMPERSAND.sub("&amp;", re.sub(r"^(?:javascript|data|vbscript):", "", value, flags=re.IGNORECASE))
-
-
-def _noopener(found: re.Match[str]) -> str:
-    tag = found[0]
-    return tag if re.search(r"\brel\s*=", tag, re.IGNORECASE) else tag[:-1] + ' rel="noopener">'
