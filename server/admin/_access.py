@@ -81,7 +81,7 @@ def _access(at: Installation, agent: str, decision_id: str, conn: Connection) ->
         return None
     access = partial(Access, agent=agent, decision=decision, is_due=False, obstacle="")
     for kind, name in ((RevocationKind.AGENT, agent), (RevocationKind.CLIENT, f"mcp-host:{agent}")):
-        if is_revoked(kind, name):
+        if is_revoked(kind, tokens.agent_subject(name) if kind is RevocationKind.AGENT else name):
             return access(status="was revoked", obstacle=f"To restore it, run `remit reinstate {kind.value} {name}`.")
     if not tokens.is_signed(decision, acts.find(conn, decision_id), known_operators(at.config.settings)):
         return access(status="has no valid signature", obstacle=f"Run `remit up --agent {agent} --new-decision`.")
