@@ -101,6 +101,21 @@ def site(real_room):
     return Site(real_room)
 
 
+async def test_a_revised_edit_shows_what_changed_since_it_was_sent_back(site):
+    number = await site.post()
+    arguments = (await site.room.query(post=str(number)))["edit"]["arguments"]
+    first = await site.room.propose(**arguments, **TYPO)
+    await site.room.remit(f"request-changes {first['command_id']} --comment Simpler")
+    returned = await site.status(first)
+    assert returned["next_action"] == "fix_input"
+    arguments |= {"version": returned["next_version"], "replacements": [{"old": "recieve", "new": "get"}]}
+    second = await site.room.propose(**arguments)
+    assert list((await site.shown(second))["revises"]["changes"]) == ["content"]
+    assert "<del>receive</del>" in (await site.screens(second))[0]
+    await site.approve(second)
+    assert (await site.stored(number))["content"] == CONTENT.replace("recieve", "get")
+
+
 async def test_an_edit_changes_only_what_it_names_whatever_else_a_person_changes(site):
     """Each round gives every field to the agent, to a person who saves during the approval, or to nobody."""
     chance, image = random.Random(7), await site.image()
