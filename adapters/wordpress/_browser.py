@@ -51,7 +51,7 @@ class WordPressBrowser:
             if isinstance(row, dict):
                 own = post_id == own_draft and row.get("status") in ("draft", "pending") and not row.get("password")
                 if _is_visible(row, unpublished or own):
-                    return (await self._live(row)).to_json()
+                    return (await self._live(row)).to_json() | {"author_name": await self._author_name(row)}
         return {"posts": await self._summaries(similar[:POSTS_PER_PAGE])}
 
     async def listing(self, kind: str, search: str, page: int, *, unpublished: bool) -> Mapping[str, Any]:
@@ -173,6 +173,15 @@ class WordPressBrowser:
             }
             for row in rows
         ]
+
+    async def _author_name(self, post: Row) -> str:
+        """Return an empty string if the site hides its users, as security plugins often do."""
+        query = {"context": "view", "who": "authors", "include": str(post.get("author", 0)), "_fields": "id,name"}
+        users = await self.read.listed("users", query)
+        for user in () if isinstance(users, CannotTell) else users:
+            if isinstance(user, dict) and user.get("id") == post.get("author"):
+                return plain_text(str(user.get("name", "")))
+        return ""
 
     async def _live(self, row: Row) -> LivePost:
         post, meta = parse_post(row), row.get("meta") or {}

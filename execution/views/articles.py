@@ -110,7 +110,9 @@ class ArticlePresenter(Presenter):
         return f"The edit of {root.object_id} (version {root.object_version})" if is_edit else super().name()
 
     def verb(self, past: str) -> str:
-        return _SAVED.get(saved_as(self.saga), past)
+        plan = _plan(self.saga)
+        keeps_status = plan.get("edit") and "status" not in plan["named"]  # "not published" would describe the post
+        return _SAVED.get(saved_as(self.saga), "applied" if keeps_status else past)
 
     def explain(self, code: str | None) -> str:
         return _FAILURES.get(code or "", "")

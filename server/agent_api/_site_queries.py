@@ -12,6 +12,7 @@ from functools import partial
 from html import unescape
 from itertools import count
 from typing import Any, Final
+from urllib.parse import quote, unquote
 
 from capabilities._reads import read_resource
 from capabilities.details import Intent
@@ -24,6 +25,7 @@ from execution.core.states import State
 from execution.ports._reads import BASE_VERSION, UNPUBLISHED_SCOPE
 from execution.proposal import CommandView
 from execution.sagas.publishing._site_reads import GET_POST, LIST
+from execution.sagas.publishing.slugs import slugify
 from execution.store import registry
 from execution.store.connection import Connection
 from server.agent_api._reads import CompletedRead, Reads
@@ -169,7 +171,11 @@ class SiteQueries:
         if reference.isdecimal():
             article = await self.reads.store.read(partial(_owner, claims.tenant, site, reference))
             arguments |= {"own_draft": reference} if article.draft_of == claims.sub else {}
-        return await self.reads.run(capability, Intent.PUBLISH, site, GET_POST, arguments)
+        done = await self.reads.run(capability, Intent.PUBLISH, site, GET_POST, arguments)
+        if BASE_VERSION in done.result or reference.isdecimal():
+            return done
+        own = await self.reads.store.read(partial(_own_draft, claims.tenant, claims.sub, site, reference))
+        return await self._get(own, site, capability) if own else done
 
     async def _result(self, done: CompletedRead, site: str, capability: Capability) -> ReadResult:
         result = _shown(done).page()
@@ -207,6 +213,16 @@ def _shown(done: CompletedRead) -> CompletedRead:
     }
     # A proposed title or excerpt is plain text, so a copied "&amp;" would be shown to readers as written.
     return replace(done, result=kept | {name: unescape(kept[name]) for name in ("title", "excerpt") if name in kept})
+
+
+def _own_draft(tenant: str, agent: str, site: str, reference: str, conn: Connection) -> str | None:
+    """Return the ID of the agent's only draft with the slug that a slug, URL or title stands for."""
+    last_segment = unquote(reference).strip("/ ").rpartition("/")[2].lower()
+    slug = slugify(reference) if " " in last_segment else quote(last_segment).lower()
+    known = (history_of(conn, tenant, each).previous for each in registry.workflows_with_slug(conn, tenant, site, slug))
+    articles = [_article(conn, tenant, site, each.plan["article_id"]) for each in known if slug and each.slug == slug]
+    own = [each.post_id for each in articles if each.draft_of == agent]
+    return own[0] if len(own) == 1 else None
 
 
 def _owner(tenant: str, site: str, post_id: str, conn: Connection) -> _Article:

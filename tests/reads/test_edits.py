@@ -325,7 +325,8 @@ async def test_one_approval_is_enough_after_an_editor_changed_the_waiting_draft(
     try:
         await eventually(renewed, "a new approval request")
         current = await site.status(proposed)
-        assert ("is not published" in current["say_to_user"]) == (action != "publishes")
+        waiting = "is not applied" if live else "is not published"
+        assert (waiting in current["say_to_user"]) == (action != "publishes")
         assert (await site.approve(current))["live"]
     finally:
         watching.cancel()

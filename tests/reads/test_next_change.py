@@ -108,11 +108,23 @@ async def test_editing_a_persons_draft_gives_no_lasting_access_to_it(site):
     assert (await site.room.query(post=str(number)))["untrusted"] == {"posts": []}
 
 
+async def test_only_its_own_agent_finds_a_saved_draft_by_slug_or_title(any_room):
+    site, name = Site(any_room), fresh_name()
+    number = await published(site, f"fair-{name}", title=f"Fair {name}", status="draft")
+    for reference in (f"fair-{name}", f"/fair-{name}/", f"Fair {name}"):
+        post = (await site.room.query(post=reference))["untrusted"]
+        assert (post["post_id"], post["author_name"]) == (number, "editor1")
+    await site.room.token("--site blog", agent="other")
+    assert (await site.room.query(post=f"fair-{name}"))["untrusted"] == {"posts": []}
+
+
 async def test_values_copied_from_a_read_keep_their_meaning(site):
     number = await site.post(title="Jam &amp; jely", content=CONTENT)
     post = (await site.room.query(post=str(number)))["untrusted"]
     changes = {"title": post["title"].replace("jely", "jelly"), "content": FIXED}
-    await site.approve(await site.edit(number, **changes))
+    proposed = await site.edit(number, **changes)
+    assert "is not applied" in proposed["say_to_user"]
+    await site.approve(proposed)
     assert (await site.stored(number)).items() >= {"title": "Jam &amp; jelly", "content": FIXED}.items()
 
 
