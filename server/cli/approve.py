@@ -276,7 +276,7 @@ def cancel(
     home: HomeOption = None,
     as_json: JsonOption = False,
 ) -> None:
-    """Cancel and roll back a command before its point of no return."""
+    """Cancel and undo a command before its point of no return."""
 
     async def work(at: Installation) -> None:
         await does(acting(at, operator, Verb.CANCEL), command, reason=reason)

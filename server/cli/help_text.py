@@ -29,6 +29,7 @@ init --intent branch.toml --set repository=/srv/app
 wrap files -- npx -y @modelcontextprotocol/server-filesystem /srv/notes
 wrap tracker --url https://mcp.example.org/mcp --bearer-env TRACKER_TOKEN
 wrap files --off move_file --yes
+sign-in tracker
 up --for claude-desktop --install
 up --new-decision --days 90
 service install

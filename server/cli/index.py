@@ -47,7 +47,7 @@ SECTIONS: Final = {
         "freeze": Entry("freeze", "Pause all writes, or those of one site, system or tenant."),
         "hold": Entry("freeze", "Pause a command before its next write."),
         "resume": Entry("freeze", "Resume a command that is on hold."),
-        "cancel": Entry("approve", "Cancel and roll back a command before its point of no return."),
+        "cancel": Entry("approve", "Cancel and undo a command before its point of no return."),
         "withdraw": Entry("repeat_withdraw", "Unpublish an article, after approval."),
         "repeat": Entry("repeat_withdraw", "Run a finished command again as a new command."),
     },

@@ -74,7 +74,9 @@ def wrap(
     home: HomeOption = None,
     as_json: JsonOption = False,
 ) -> None:
-    """Put an MCP server or API behind Remit: reads pass, writes need approval.
+    """Put an MCP server or an HTTP API behind Remit.
+
+    Reads pass through, and writes need approval.
 
     This lists the server's tools, writes one editable file, and creates a home if there is none. TOOL can be a pattern
     such as 'delete_*'. Run it again with only the name to review new and changed tools, which stay off until then.

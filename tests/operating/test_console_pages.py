@@ -11,7 +11,6 @@ from capabilities import base64url
 from capabilities.keys import LOGIN_DOMAIN
 from execution.settings import EngineSettings
 from execution.views.search import Search, search
-from execution.views.status import object_label
 from remit import orders
 from remit.orders.memory import MemoryShop
 from remit.testing import Harness
@@ -99,7 +98,8 @@ async def test_an_order_keeps_its_key_and_shows_nested_sagas_and_compensations()
     async with Harness(orders.build(lambda _: shop, max_run_s=1, lag_s=0), orders.Settings()) as harness:
         saga = await harness.saga((await harness.run(**ORDER | {"order_id": "Ord#7A"})).command_id)
         found, _ = await harness.store.read(lambda conn: search(conn, Search(tenant=saga.root.tenant, text="#7a"), 5))
-    assert (found, object_label(saga.root)) == ([saga.root.command_id], "Ord#7A")
+        view = await harness.status(saga.root.command_id)
+    assert (found, view.object_label) == ([saga.root.command_id], "Ord#7A")
     timeline = timeline_of(saga, ())
     (shipping,) = [each for each in timeline.steps if isinstance(each, Group)]
     assert tuple(entry.row.command_type for entry in shipping.entries) == shipping.nested.steps
