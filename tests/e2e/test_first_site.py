@@ -131,13 +131,12 @@ async def conversation(entry, request, **given):
             return answer(await client.call_tool(query.name, examples[example] | values))
 
         if request == "publish this":
-            (site,) = (await ask("Sites, lists and limits you can use"))["allowed"]["site"]
+            (site,) = (await ask("Site names and limits you can use"))["allowed"]["site"]
             tool, arguments = propose.name, {"article_id": fresh_name(), "version": 1, "site": site, **given}
         else:
-            (found,) = (await ask("Find an article", search=given["title"]))["commands"]
-            edit = (await ask("Change an article", article_id=found["article"]))["edit"]
-            tool, arguments = edit["tool"], edit["arguments"]
-            arguments["content"] = arguments["content"].replace(*given["typo"])
+            edit = (await ask("Find posts and proposals", search=given["title"]))["edit"]
+            old, new = given["typo"]
+            tool, arguments = edit["tool"], edit["arguments"] | {"replacements": [{"old": old, "new": new}]}
         status = await Agent(client).settled(answer(await client.call_tool(tool, arguments))["command_id"])
         assert status["state"] == "AWAITING_APPROVAL", status
         assert status["console_url"] in status["say_to_user"]

@@ -25,6 +25,11 @@ from tests.pictures import png
 from tests.services import smtp_server
 
 CASES = json.loads(Path(__file__).with_name("content_cases.json").read_text())
+TITLE_AND_TEXT = re.compile(
+    r'(<h1.*?</h1>).*?<div class="entry-content[^>]*>(.*?)</div>\s*(?:<div class="wp-block-group|</div>\s*</main>)',
+    re.DOTALL,
+)
+"""Leaves out the byline, navigation and comment form of the default theme."""
 TAXONOMIES = {"tags": "post_tag", "categories": "category"}
 
 
@@ -155,7 +160,7 @@ def test_readers_get_what_was_approved(name, wordpress, writer):
 
 def check(site, expected, status, screen):
     _, served = page(status["url"])
-    article = served[served.index("<h1>") :]
+    article = "".join(TITLE_AND_TEXT.search(served).groups())
     for pattern in expected.get("page_has", ()):
         assert re.search(pattern, article, re.DOTALL), article
     for pattern in expected.get("page_lacks", ()):
