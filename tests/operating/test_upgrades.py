@@ -37,8 +37,8 @@ async def test_a_release_names_beforehand_what_it_could_not_finish(world: World,
     said = await office.asks("upgrade", "--check")
     assert (said.code, said.document["ok"]) == (1, False)
     assert said.document["definitions"] == [
-        {"name": NAME, "version": 2, "finishes": True, "commands": [begun]},
-        {"name": NAME, "version": 3, "finishes": False, "commands": [later]},
+        {"name": NAME, "version": 3, "finishes": True, "commands": [begun]},
+        {"name": NAME, "version": 4, "finishes": False, "commands": [later]},
     ]
     assert "Keep `remit worker` from the previous release" in said.document["fixes"][0]
     shown = (await office.asks("upgrade", "--check", as_json=False)).stdout
@@ -46,7 +46,7 @@ async def test_a_release_names_beforehand_what_it_could_not_finish(world: World,
     assert later in shown
     assert begun not in shown
     assert (
-        "a worker whose release has SEO_ARTICLE_PUBLISH v3" in (await office.asks("why", later, as_json=False)).stdout
+        "a worker whose release has SEO_ARTICLE_PUBLISH v4" in (await office.asks("why", later, as_json=False)).stdout
     )
 
 
@@ -116,6 +116,6 @@ async def test_operators_are_told_of_a_command_that_is_due_and_that_no_worker_ca
             async with asyncio.timeout(20):
                 await tell_of_left(at, Notifier())
     (alert,) = told.value.args
-    assert (alert.kind, alert.lines[0]) == ("definition.missing", f"{NAME} v3: {later}")
+    assert (alert.kind, alert.lines[0]) == ("definition.missing", f"{NAME} v4: {later}")
     symptoms = {s["code"]: s for s in (await office.asks("doctor", "--offline")).document["symptoms"]}
-    assert f"1 of {NAME} v3" in symptoms["definition_missing"]["detail"]
+    assert f"1 of {NAME} v4" in symptoms["definition_missing"]["detail"]
