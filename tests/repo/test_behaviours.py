@@ -3,11 +3,16 @@
 import ast
 import re
 from collections.abc import Iterator
+from functools import cache
+
+import pytest
 
 from tests.behaviours import BEHAVIOURS
 from tests.incidents import INCIDENTS, NOT_HERE, NUMBERS
 from tests.repo.tree import dotted, modules, parsed
 from tests.threats import THREATS, THREATS_COUNT
+
+pytestmark = pytest.mark.xdist_group("source")  # one process parses the source tree
 
 
 def marked(tree: ast.AST) -> Iterator[str]:
@@ -19,6 +24,7 @@ def marked(tree: ast.AST) -> Iterator[str]:
             )
 
 
+@cache
 def shown() -> set[str]:
     return {name for path in modules("tests") for name in marked(parsed(path))}
 

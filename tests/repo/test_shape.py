@@ -10,6 +10,7 @@ import pytest
 
 from tests.repo.tree import PRODUCT, comments, dotted, functions, modules, parsed
 
+pytestmark = pytest.mark.xdist_group("source")  # one process parses the source tree
 FUNCTION_LINES_MAX: Final = 70
 NAMES_THAT_SAY_NOTHING: Final = frozenset({"utils", "util", "helpers", "helper", "common", "misc", "shared"})
 BROAD: Final = frozenset({"Exception", "BaseException"})
