@@ -20,6 +20,7 @@ LATE_S: Final = 0.4
 
 @pytest.mark.behaviour("law.look")
 @pytest.mark.parametrize("place", [Place.FENCED, Place.ANSWERED])
+@pytest.mark.slow
 async def test_a_worker_killed_around_any_write_loses_nothing_and_repeats_nothing(tmp_path: Path, place: Place) -> None:
     traps = {what: Trap(place=place, number=number) for number, what in enumerate(WRITES)}
     reports = await play_all(
@@ -30,6 +31,7 @@ async def test_a_worker_killed_around_any_write_loses_nothing_and_repeats_nothin
 
 
 @pytest.mark.parametrize("place", [Place.FENCED, Place.ANSWERED])
+@pytest.mark.slow
 async def test_the_same_holds_for_a_second_version_over_a_live_post(tmp_path: Path, place: Place) -> None:
     traps = {what: Trap(place=place, number=LATER_WRITES.index(what)) for what in OTHERWISE}
     reports = await play_all(
@@ -42,6 +44,7 @@ async def test_the_same_holds_for_a_second_version_over_a_live_post(tmp_path: Pa
     assert all(report.sprung for report in reports)
 
 
+@pytest.mark.slow
 async def test_a_worker_killed_around_the_commits_of_the_table_leaves_one_row(tmp_path: Path) -> None:
     traps = [Trap(place=Place.CUSTOMER_COMMIT, number=number) for number in range(4)]
     reports = await play_all(
@@ -51,6 +54,7 @@ async def test_a_worker_killed_around_the_commits_of_the_table_leaves_one_row(tm
     assert all(report.sprung for report in reports)
 
 
+@pytest.mark.slow
 async def test_a_worker_killed_while_a_system_works_or_holds_its_answer_back_repeats_nothing(tmp_path: Path) -> None:
     create, write = "POST /wp-json/wp/v2/posts", "POST /wp-json/wp/v2/posts/"
     commit, branch = "POST /github/repos/remit/archive/git/commits", "POST /github/repos/remit/archive/git/refs"
