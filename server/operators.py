@@ -122,11 +122,32 @@ def approvers_for(settings: Settings, root: Command) -> tuple[str, ...]:
     return tuple(name.removeprefix("operator:") for name, approver in approvers if approver.covers_command(root))
 
 
-def check_others_approve(settings: Settings, chain: Collection[str], people: int) -> None:
-    """Raise CommandFailed unless at least `people` operators outside `chain`, the proposers, can approve."""
-    could = others(chain, approvers_of(settings))
+def approvers_within(settings: Settings, grants: Collection[str], places: Collection[str]) -> tuple[str, ...]:
+    """Return the names of the approvers whose limits include any of those intents, or their tools, and places."""
+
+    def overlaps(approver: Approver) -> bool:
+        named = approver.intents is None or any(each.partition(".")[0] in grants for each in approver.intents)
+        return named and (approver.sites is None or any(each in places for each in approver.sites))
+
+    return tuple(name.removeprefix("operator:") for name, each in approvers_of(settings).items() if overlaps(each))
+
+
+def check_others_approve(
+    settings: Settings, chain: Collection[str], people: int, *, among: Collection[str] | None = None
+) -> None:
+    """Raise CommandFailed unless at least `people` operators outside `chain`, the proposers, can approve.
+
+    `among` names the operators whose intent and site limits include the request.
+    """
+    approvers = approvers_of(settings)
+    within = {name: each for name, each in approvers.items() if among is None or name.partition(":")[2] in among}
+    could = others(chain, within)
     if len(could) >= people:
         return
+    if excluded := [name.partition(":")[2] for name in others(chain, approvers) if name not in within]:
+        said = f"Too few operators can approve this request: it is outside the limits of {', '.join(excluded)}."
+        fix = f"{_ANOTHER}, or extend intents and sites in [operator.{excluded[0]}]."
+        raise CommandFailed("too_few_approvers", said, fix, Exit.AUTH)
     fix = f"{_ANOTHER}, or have an operator without that role run this command."
     if people == 1:
         raise CommandFailed(
@@ -153,7 +174,8 @@ class AsConfigured(Mapping[str, Approver]):
         self._home = config.home
         self._of = of
         self._known = of(config.settings)
-        self._file = stamp(self._home / CONFIG_NAME)
+        self._file: tuple[int, ...] | None = None  # the file may have changed since `config` was loaded
+        self._reported: tuple[int, ...] | None = None
 
     def get(self, named: str, default: Any = None) -> Any:
         """Reload if needed and look up an operator. Indexing does not reload, so one check sees one configuration."""
@@ -174,11 +196,14 @@ class AsConfigured(Mapping[str, Approver]):
         file = stamp(self._home / CONFIG_NAME)
         if file == self._file:
             return
-        self._file = file
         try:
             self._known = self._of(load_config(self._home).settings)
-        except ConfigError as error:
-            log.error("cannot reload remit.toml; keeping the previous operators: %s", error)
+        except ConfigError as error:  # the cause may be temporary, so the next lookup tries again
+            if file != self._reported:
+                log.error("cannot reload remit.toml; keeping the previous operators: %s", error)
+            self._reported = file
+        else:
+            self._file = file
 
 
 def _believed(settings: Settings, names: Iterable[str]) -> Approvers:

@@ -70,6 +70,7 @@ ALSO_ON_POSTGRESQL = (
     "tests/operating/test_console_pages.py::test_paging",
     "tests/operating/test_console_pages.py::test_search",
     "tests/operating/test_floods.py::test_people_get_one_message",
+    "tests/operating/test_passkeys.py::test_an_invitation_works_once",
     "tests/operating/test_verbs.py::test_a_command_whose_grant_lapsed",
     "tests/reads/test_governance.py::test_each_read_runs_once",
     "tests/reads/test_governance.py::test_operators_see_reads",

@@ -84,7 +84,10 @@ def _access(at: Installation, agent: str, decision_id: str, conn: Connection) ->
         if is_revoked(kind, tokens.agent_subject(name) if kind is RevocationKind.AGENT else name):
             return access(status="was revoked", obstacle=f"To restore it, run `remit reinstate {kind.value} {name}`.")
     if not tokens.is_signed(decision, acts.find(conn, decision_id), known_operators(at.config.settings)):
-        return access(status="has no valid signature", obstacle=f"Run `remit up --agent {agent} --new-decision`.")
+        cause = "The operator or passkey that signed it may have been removed."
+        obstacle = f"{cause} Run `remit up --agent {agent} --new-decision`."
+        is_open = decision.closed_at_ms is None and not is_revoked(RevocationKind.DECISION, decision_id)
+        return access(status="has no valid signature", is_due=is_open, obstacle=obstacle)
     if decision.closed_at_ms is not None or is_revoked(RevocationKind.DECISION, decision_id):
         return access(status="was ended by an operator")
     reminder = _reminder(decision, at.clock.now_ms())

@@ -142,6 +142,10 @@ async def revoke_rule(who: Acting, name: str, reason: str) -> RuleView:
     rule = next((each for each in rules if name in (each.act.act_id, each.terms.name)), None)
     if rule is None:
         raise CommandFailed("unknown_rule", f'Rule "{name}" does not exist.', "Run `remit rule ls`.")
+    covered = any(may_approve(at.config.settings, who.key.name, rule.act.subject, each) for each in rule.terms.places)
+    if not covered and rule.act.by != who.by:
+        said = f'Rule "{name}" is outside the intents and sites that operator {who.key.name} can approve.'
+        raise CommandFailed("outside_limits", said, "Ask another approver to revoke it.", Exit.AUTH)
     act = await who.signed(rule.act.act_id, name=rule.terms.name, reason=reason)
 
     def store(conn: Connection) -> RuleView:

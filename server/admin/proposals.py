@@ -21,7 +21,7 @@ from server.agent_api.errors import from_intake
 from server.exits import CommandFailed
 from server.installation import Installation
 from server.intents.registry import policy_hash
-from server.operators import check_others_approve, known_operators
+from server.operators import approvers_for, check_others_approve, known_operators
 
 
 async def repeat(at: Installation, command_id: str, *, operator: str, reason: str) -> Accepted:
@@ -43,7 +43,8 @@ async def _check_others_approve(at: Installation, saga: Saga, operator: str) -> 
     least = at.catalog.least(saga.root)
     if RiskClass.HIGH in (least.risk, None if decision is None else decision.risk_class):
         people = max(needed(saga), least.approvals)
-        check_others_approve(at.config.settings, (*proposers(saga), operator), people)
+        among = approvers_for(at.config.settings, saga.root)
+        check_others_approve(at.config.settings, (*proposers(saga), operator), people, among=among)
 
 
 async def published_by(at: Installation, command_id: str) -> Saga:

@@ -189,13 +189,14 @@ def check_approvers(at: Installation, wanted: Wanted, deciding: Collection[str],
     from capabilities.issuer import RiskClass
     from server.admin.tokens import places
     from server.configuration.policy import least_within
-    from server.operators import check_others_approve
+    from server.operators import approvers_within, check_others_approve
 
     least = least_within(at.config.settings, places(at.config.settings, wanted), wanted.intents)
     high = RiskClass.HIGH in (wanted.risk, least.risk)
     people = max(people, least.approvals) if high else people
     if wanted.intents and (high or people > 1):
-        check_others_approve(at.config.settings, (wanted.agent, *(deciding if high else ())), people)
+        among = approvers_within(at.config.settings, wanted.intents, places(at.config.settings, wanted))
+        check_others_approve(at.config.settings, (wanted.agent, *(deciding if high else ())), people, among=among)
 
 
 async def decision_of(at: Installation, decision_id: str) -> Decision:

@@ -25,7 +25,7 @@ from server.configuration.roles import ROLES, Verb
 from server.console.consent import DAYS_MAX, DRAFTS_MAX, PROPOSALS_MAX, _number
 from server.console.rendering import Visit, rendered
 from server.exits import CommandFailed
-from server.operators import check_others_approve, having
+from server.operators import approvers_within, check_others_approve, having
 
 
 class AccessPages:
@@ -95,6 +95,8 @@ def _check_approvers(visit: Visit, decision: authority.Decision) -> None:
     settings, record = visit.at.config.settings, tokens._record_of(decision)
     permissions = [each for each in record.permissions if each.intent in settings.grants()]
     places = tuple({resource.split("/")[1] for each in permissions for resource in each.resources})
-    least = least_within(settings, places, tuple(each.intent for each in permissions))
+    intents = tuple(each.intent for each in permissions)
+    least = least_within(settings, places, intents)
     if RiskClass.HIGH in (record.risk_class, least.risk):
-        check_others_approve(settings, (record.agent, record.who), least.approvals)
+        among = approvers_within(settings, intents, places)
+        check_others_approve(settings, (record.agent, record.who), least.approvals, among=among)

@@ -33,7 +33,7 @@ from server.configuration.roles import Verb
 from server.console.rendering import Visit, rendered
 from server.exits import CommandFailed, Exit
 from server.machine import new_secret
-from server.operators import check_others_approve, check_role
+from server.operators import approvers_within, check_others_approve, check_role
 
 DRAFTS_MAX: Final = 100
 DAYS_MAX: Final = 365
@@ -183,8 +183,9 @@ def _check_approvers(visit: Visit, agent: str, intent: str, place: str) -> None:
     """At high risk, the operator who signs the decision cannot approve its proposals."""
     settings = visit.at.config.settings
     if (least := least_of(settings, place, intent)).risk is RiskClass.HIGH:
+        among = approvers_within(settings, (intent,), (place,))
         try:
-            check_others_approve(settings, (agent, OPERATOR + visit.operator), least.approvals)
+            check_others_approve(settings, (agent, OPERATOR + visit.operator), least.approvals, among=among)
         except CommandFailed as error:
             message = f'"{place}" is high-risk, so you cannot approve these proposals, and too few others can.'
             raise CommandFailed(error.code, message, "Deselect it, or have another operator sign.", Exit.AUTH) from None

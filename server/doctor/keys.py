@@ -8,6 +8,7 @@ from pathlib import Path
 from typing import Final
 
 from capabilities.errors import CredentialCode, CredentialError, KeyFileError
+from capabilities.issuer import RiskClass
 from capabilities.jwks import KeySet, load_key_set
 from capabilities.keyfile import read_token_file
 from capabilities.keys import SigningKey, decode_operator_key, load_client_key, load_operator_key, load_signing_key
@@ -16,8 +17,11 @@ from execution.ports import Clock, Severity, Symptom
 from execution.text.timestamps import age
 from server.configuration.home_role import has_role
 from server.configuration.loader import Config
+from server.configuration.policy import least_of
 from server.configuration.private_files import told
-from server.configuration.settings import OperatorSection
+from server.configuration.roles import Role
+from server.configuration.settings import OperatorSection, Settings
+from server.operators import approvers_of, approvers_within, having
 
 KEY_OLD_S: Final = 90 * 86_400.0
 TOKENS_LOOKED_AT_MAX: Final = 50
@@ -48,6 +52,9 @@ def operator_symptoms(config: Config) -> Iterator[Symptom]:
     broken = [problem for name, section in known.items() for problem in _operator(config, name, section)]
     yield from broken
     yield from _passkeys_and_limits(config)
+    if uncovered := ", ".join(_without_approvers(config.settings)):
+        fix = "Run `remit operator invite NAME`, or extend intents and sites in an [operator.NAME] section."
+        yield Symptom(code="too_few_approvers", severity=Severity.WARNING, detail=uncovered, fix=fix)
     if not broken:
         yield Symptom(code="operators_can_approve", detail=", ".join(sorted(known)))
 
@@ -64,6 +71,18 @@ def _passkeys_and_limits(config: Config) -> Iterator[Symptom]:
         if unknown:
             fix = f"Correct intents or sites in [operator.{name}]."
             yield Symptom(code="operator_limit_unknown", severity=Severity.WARNING, detail=", ".join(unknown), fix=fix)
+
+
+def _without_approvers(settings: Settings) -> Iterator[str]:
+    """Yield the places for which limits leave too few approvers. At high risk, a token's issuer cannot approve."""
+    total, issuers = len(approvers_of(settings)), having(settings, Role.ISSUE)
+    for grant, places in settings.grants().items():
+        for place in places:
+            names, least = set(approvers_within(settings, (grant,), (place,))), least_of(settings, place, grant)
+            besides_issuer = max((len(names - {issuer}) for issuer in issuers), default=len(names))
+            enough = besides_issuer >= least.approvals if least.risk is RiskClass.HIGH else bool(names)
+            if len(names) < total and not enough:
+                yield f"{grant} on {place}"
 
 
 def _issuer(config: Config, keys: KeySet, clock: Clock) -> Iterator[Symptom]:

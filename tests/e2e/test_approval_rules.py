@@ -318,3 +318,11 @@ async def test_racing_workers_and_a_kill_spend_exactly_the_budget(shop):
     assert sum("budget" in each.get("why_manual", "") for each in approvals) == 11
     assert len(shop.wrote()) == len(set(shop.wrote())) == 8
     assert await shop.used() == ("100", "0")
+
+
+async def test_an_approver_revokes_only_rules_within_their_limits(shop):
+    await shop.remit(f"{SMALL} --place eu")
+    shop.desk.rewrite("[operator.olivia]", '[operator.ben]\nsites = ["us"]')
+    assert (await shop.desk.asks("rule", "revoke", "small")).error == "outside_limits"
+    shop.desk.rewrite('["us"]', '["eu"]')
+    assert (await shop.remit("rule revoke small"))["state"] == "revoked"
