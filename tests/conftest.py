@@ -51,13 +51,13 @@ def pytest_generate_tests(metafunc):
 
 @pytest.hookimpl(tryfirst=True)
 def pytest_collection_modifyitems(items: list[pytest.Item]) -> None:
-    """Tests of one shared service run in one process, one after the other, unless they name a group of their own."""
+    """A file's tests of one service run in one process, one after the other, unless they name a group of their own."""
     for item in items:
         for service in SHARED_SERVICES:
             if service in getattr(item, "fixturenames", ()):
                 item.add_marker(pytest.mark.services)
                 if item.get_closest_marker("xdist_group") is None:
-                    item.add_marker(pytest.mark.xdist_group(service))
+                    item.add_marker(pytest.mark.xdist_group(f"{service}-{item.path.stem}"))
         if "postgres" in getattr(item, "fixturenames", ()):
             item.add_marker(pytest.mark.services)
         if is_slow(item):
@@ -66,10 +66,10 @@ def pytest_collection_modifyitems(items: list[pytest.Item]) -> None:
 
 @pytest.fixture(scope="session")
 def wordpress() -> Iterator[WordPress]:
-    """A real WordPress with real limits, shared by the whole run: a test makes its own slugs and asserts on those."""
+    """A real WordPress with real limits, one per test process: a test makes its own slugs and asserts on those."""
     if absent := missing_services():
         unavailable(f"not installed: {', '.join(absent)}; run `make services` once (root)")
-    with wordpress_for_run(os.environ.get("PYTEST_XDIST_TESTRUNUID", uuid.uuid4().hex)) as site:
+    with wordpress_for_run(uuid.uuid4().hex) as site:
         yield site
 
 

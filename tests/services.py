@@ -1,6 +1,6 @@
 """Real services for tests: a WordPress behind a front with known limits, an SMTP server. Fixtures: `tests/conftest.py`.
 
-One WordPress serves all processes of a test run (`tests/testbeds/keeper.py`). What a test asserts about it is read from
+Each test process has a WordPress of its own (`tests/testbeds/keeper.py`). What a test asserts about it is read from
 the SQL database with MariaDB's own client, never through the code under test.
 """
 
