@@ -28,7 +28,7 @@ def validate_everywhere():
     async def validated_call_tool(self, name, *arguments, **options):
         result = await call_tool(self, name, *arguments, **options)
         if result.is_error and name.startswith(("propose_", "query_")):
-            await self.session.validate_tool_result(name, result)
+            check_result(name, result.structured_content)
         return result
 
     Tools.call, Client.call_tool = validated_call, validated_call_tool
