@@ -43,9 +43,7 @@ def test_tests_of_the_site_take_turns_when_several_processes_run(
 ) -> None:
     parallel = "PYTEST_XDIST_WORKER" in os.environ
     assert wordpress.url
-    assert (
-        request.node.nodeid.endswith("@wordpress") == parallel
-    )  # how pytest-xdist marks a group that it keeps together
+    assert ("@wordpress-" in request.node.nodeid) == parallel  # how pytest-xdist marks a group that it keeps together
 
 
 def test_a_post_created_through_the_front_is_one_row_in_the_database(wordpress: WordPress) -> None:
