@@ -16,7 +16,7 @@ SECTIONS: Final = {
     "Get started": {
         "demo": Entry("proofs", "Watch a command survive a worker crash."),
         "init": Entry("setup", "Create a Remit home for your WordPress site or the sandbox."),
-        "wrap": Entry("wrap", "Put an MCP server or an HTTP API behind Remit."),
+        "wrap": Entry("_wrap", "Put an MCP server or an HTTP API behind Remit."),
         "up": Entry("up", "Run the gateway, worker, console and token renewal."),
         "service": Entry("_service", "Start Remit automatically when you log in."),
         "serve": Entry("processes", "Run the MCP gateway and a worker."),
