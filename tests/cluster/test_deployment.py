@@ -65,7 +65,7 @@ def test_a_new_export_replaces_old_secrets_and_keeps_local_state(admin, tmp_path
     assert (home / "remit.db.highwater").read_text() == "local"
 
 
-def test_an_export_overwrites_nothing_else(admin, tmp_path):
+def test_export_refuses_to_overwrite_an_unrelated_directory_or_file(admin, tmp_path):
     admin.remit("export-home", "worker", str(tmp_path / "worker"))
     before = files(tmp_path)
     for target in (tmp_path / "worker", admin.home, admin.settings, tmp_path):
@@ -94,7 +94,7 @@ def test_a_sqlite_home_is_not_exported(tmp_path):
     assert desk.remit("export-home", "worker", str(tmp_path / "worker")).error == "postgresql_required"
 
 
-def test_compose_runs_the_commands_of_the_units_in_the_matching_homes():
+def test_compose_services_run_the_same_commands_as_the_systemd_units():
     services = re.findall(r'command: \[(.*)\]\n +volumes: \["./homes/(\w+):', (DEPLOY / "compose.yaml").read_text())
     assert {role: command.split(", ") for command, role in services} == {role: arguments_of(role) for role in ROLES}
 

@@ -26,7 +26,7 @@ def surfaces(release):
 
 
 @pytest.mark.parametrize("kind", ["names", "codes", "fields", "routes", "flags"])
-def test_nothing_that_was_released_is_missing(surfaces, kind):
+def test_released_public_interface_is_still_present(surfaces, kind):
     """`fields` covers the configuration keys and the arguments and results of the tools."""
     released, current = surfaces
     assert released[kind]

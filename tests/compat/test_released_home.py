@@ -149,7 +149,7 @@ def add_documented_refund(home, url):
 
 
 @pytest.mark.parametrize("release", ["f4ef66b"], indirect=True)
-async def test_up_migrates_a_home_whose_rules_still_match_and_whose_agent_gains_no_reads(release, tmp_path, shop):
+async def test_up_migrates_a_home_keeping_its_rules_and_granting_no_new_reads(release, tmp_path, shop):
     old, new = ReleasedHome(tmp_path / "home", release), Home(tmp_path / "home")
     assert old.remit("init", "--operator", "olivia").code == 0
     add_documented_refund(old, shop.url)

@@ -112,7 +112,7 @@ async def test_duplicates_are_queued_once(settings, join):
 
 
 @on_all
-async def test_installations_do_not_mix(settings, join):
+async def test_messages_are_isolated_between_installations(settings, join):
     ours, theirs = await join(settings), await join(settings | {"name": "another.*"})
     theirs.publish(A)
     ours.publish(B)

@@ -111,7 +111,7 @@ async def purged(cache: CloudflareCache, *addresses: str) -> Receipt:
     return answer.receipt
 
 
-async def test_a_page_is_served_old_until_it_is_purged_and_then_new(front: Front) -> None:
+async def test_cached_page_is_stale_until_it_is_purged(front: Front) -> None:
     cache, page = front.cache(), f"{front.url}/an-article/"
     post_id = await front.publish("<p>one</p>")
     assert (await front.read(page))[0] == "MISS"
@@ -129,7 +129,7 @@ async def test_a_page_is_served_old_until_it_is_purged_and_then_new(front: Front
 
 @pytest.mark.behaviour("threat.31")
 @pytest.mark.behaviour("cache.accepted-is-not-removed")
-async def test_a_purge_that_was_accepted_and_removed_nothing_is_seen(front: Front) -> None:
+async def test_accepted_purge_that_had_no_effect_is_detected(front: Front) -> None:
     cache, page = front.cache(), f"{front.url}/an-article/"
     post_id = await front.publish("<p>one</p>")
     await front.read(page)
@@ -144,7 +144,7 @@ async def test_a_purge_that_was_accepted_and_removed_nothing_is_seen(front: Fron
     await cache.aclose()
 
 
-async def test_an_old_copy_of_what_the_site_still_shows_is_as_good_as_a_new_one(front: Front) -> None:
+async def test_old_cached_copy_that_matches_the_origin_counts_as_purged(front: Front) -> None:
     cache, page = front.cache(), f"{front.url}/an-article/"
     await front.publish("<p>one</p>")
     await front.read(page)
@@ -156,7 +156,7 @@ async def test_an_old_copy_of_what_the_site_still_shows_is_as_good_as_a_new_one(
     await cache.aclose()
 
 
-async def test_where_nobody_can_look_the_success_says_so(front: Front) -> None:
+async def test_purge_is_reported_as_unverified_when_the_page_cannot_be_checked(front: Front) -> None:
     receipt = Receipt(resource_id=ZONE, data={"addresses": 1, "purged_at": ""})
     assert await front.cache(looks=False).observe((f"{front.url}/a/",), receipt) == Present(receipt=receipt, seen=False)
     cache = front.cache()
@@ -176,7 +176,7 @@ async def test_where_nobody_can_look_the_success_says_so(front: Front) -> None:
         ({"kind": "truncate"}, "connection_lost"),
     ],
 )
-async def test_a_page_that_cannot_be_read_just_now_tells_nothing(
+async def test_unreadable_page_makes_the_purge_lookup_inconclusive(
     front: Front, fault: dict[str, Any], code: str
 ) -> None:
     cache, page = front.cache(), f"{front.url}/an-article/"
@@ -211,7 +211,7 @@ async def test_a_page_that_cannot_be_read_just_now_tells_nothing(
         ("", 0, Served.UNTOLD),
     ],
 )
-def test_the_age_of_a_copy_is_told_by_the_clock_of_the_cache(status: str, age: int | None, served: Served) -> None:
+def test_cached_copy_age_is_measured_by_the_cache_clock(status: str, age: int | None, served: Served) -> None:
     """The page was served a minute after the purge."""
     receipt = Receipt(resource_id=ZONE, data={"purged_at": "Mon, 30 Nov 2026 12:00:00 GMT"})
     headers = {"cf-cache-status": status, "date": "Mon, 30 Nov 2026 12:01:00 GMT"}
@@ -220,7 +220,7 @@ def test_the_age_of_a_copy_is_told_by_the_clock_of_the_cache(status: str, age: i
 
 
 @pytest.mark.parametrize("age", ["-1", "nan", "9" * 20, "1.5", "٣", ""])
-def test_a_malformed_age_tells_nothing(age: str) -> None:
+def test_malformed_age_header_is_inconclusive(age: str) -> None:
     receipt = Receipt(resource_id=ZONE, data={"purged_at": "Mon, 30 Nov 2026 12:00:00 GMT"})
     headers = {"cf-cache-status": "HIT", "date": "Mon, 30 Nov 2026 12:01:00 GMT", "age": age}
     assert judged(Reply(status=200, body=b"", headers=headers), receipt) is Served.UNTOLD
@@ -243,7 +243,7 @@ def test_a_malformed_age_tells_nothing(age: str) -> None:
         ({"kind": "late_commit", "seconds": 0.8}, "no_answer_in_time", 1),
     ],
 )
-async def test_what_is_no_answer_of_the_api_is_doubt_and_the_purge_is_simply_made_again(
+async def test_invalid_response_is_an_unknown_outcome_and_the_purge_can_be_resent(
     front: Front, fault: dict[str, Any], code: str, purges: int
 ) -> None:
     cache, page = front.cache(), f"{front.url}/an-article/"
@@ -286,7 +286,7 @@ TRANSIENT, PERMANENT = FailureClass.TRANSIENT, FailureClass.PERMANENT
         (400, envelope(1012), PERMANENT, "addresses_refused", None),
     ],
 )
-async def test_a_documented_refusal_is_one(
+async def test_documented_api_error_is_classified_as_a_refusal(
     front: Front, status: int, body: str, failure: FailureClass, code: str, asked: float | None
 ) -> None:
     front.arm(kind="status_before", status=status, body=body, headers={"Retry-After": "7"})
@@ -299,25 +299,25 @@ async def test_a_documented_refusal_is_one(
 @pytest.mark.parametrize(
     ("token", "zone", "code"), [("wrong", ZONE, "not_authenticated"), (TOKEN, "0" * 32, "not_authenticated")]
 )
-async def test_a_wrong_token_or_zone_is_refused_for_good(front: Front, token: str, zone: str, code: str) -> None:
+async def test_wrong_token_or_zone_is_a_permanent_failure(front: Front, token: str, zone: str, code: str) -> None:
     answer = await carry_out(front.cache(token, zone).purge((f"{front.url}/a/",)))
     assert answer == Refused(failure=PERMANENT, code=code)
     assert front.purges == []
 
 
-async def test_an_api_that_is_not_there_is_unsent(front: Front) -> None:
+async def test_unreachable_api_is_reported_as_not_sent(front: Front) -> None:
     write = front.cache().purge((f"{front.url}/a/",))
     await front.sandbox.stop()
     assert await carry_out(write) == Unsent(code="connect_failed")
 
 
 @pytest.mark.behaviour("incident.47")
-def test_a_zone_is_its_id_and_not_its_name() -> None:
+def test_zone_name_is_rejected_in_place_of_a_zone_id() -> None:
     with pytest.raises(ValueError, match="32 hexadecimal"):
         CloudflareCache("blog.example", TOKEN, SETTINGS.bounds())
 
 
-def test_a_token_travels_protected() -> None:
+def test_api_url_must_use_https() -> None:
     with pytest.raises(ValueError, match="https"):
         CloudflareCache(ZONE, TOKEN, SETTINGS.bounds(), url="http://api.example.test")
 
@@ -326,20 +326,20 @@ def test_a_token_travels_protected() -> None:
     "addresses",
     [(), ("ftp://a.example/",), ("https://a.example/ b",), ("https://a.example/ü",), ("https://a.example/\r\nX: y",)],
 )
-def test_what_is_no_address_is_never_sent(addresses: tuple[str, ...]) -> None:
+def test_invalid_purge_urls_are_rejected_before_sending(addresses: tuple[str, ...]) -> None:
     with pytest.raises(Unprepared) as caught:
         CloudflareCache(ZONE, TOKEN, SETTINGS.bounds()).purge(addresses)
     assert caught.value.failure is PERMANENT
 
 
-def test_the_same_purge_is_the_same_bytes() -> None:
+def test_identical_purges_have_the_same_request_digest() -> None:
     cache = CloudflareCache(ZONE, TOKEN, SETTINGS.bounds())
     one, two = [cache.purge(("https://a.example/",)).request_digest for _ in range(2)]
     assert one == two != cache.purge(("https://a.example/b/",)).request_digest
 
 
 @pytest.mark.parametrize("count", [1, 30, 100])
-async def test_what_is_sent_keeps_to_the_contract(count: int) -> None:
+async def test_purge_request_conforms_to_the_openapi_contract(count: int) -> None:
     """The bytes as they leave, judged by the OpenAPI document."""
     named = tuple(f"https://blog.example/a-{number}/?q=%C3%BC" for number in range(count))
     accepted = b'{"success": true, "errors": [], "messages": [], "result": {"id": "x"}}'
@@ -352,7 +352,7 @@ async def test_what_is_sent_keeps_to_the_contract(count: int) -> None:
     assert json.loads(body) == {"files": list(named)}
 
 
-async def test_what_the_stand_in_answers_keeps_to_the_contract(front: Front) -> None:
+async def test_fake_server_responses_conform_to_the_openapi_contract(front: Front) -> None:
     cases = [
         (TOKEN, {"files": [f"{front.url}/a/"]}, 200),
         ("wrong", {"files": [f"{front.url}/a/"]}, 403),

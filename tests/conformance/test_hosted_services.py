@@ -127,7 +127,7 @@ async def test_a_github_app_token_needs_no_push_flag(token, codes):
         (reply(301, b"", "Location: /a/"), "too_many_redirects", ""),
     ],
 )
-async def test_a_page_is_judged_by_what_a_reader_gets(response, published, withdrawn):
+async def test_page_check_classifies_the_public_http_response(response, published, withdrawn):
     async with (
         serving(routes({"/a/": response, "/moved/": reply(), "/": reply()})) as site,
         aclosing(PageStatus([site.url])) as pages,

@@ -36,7 +36,7 @@ def leads_to(*found: str | OSError) -> Callable[[str], "asyncio.Future[tuple[str
 
 
 @pytest.mark.behaviour("links.gone")
-async def test_only_what_is_provably_gone_is_told() -> None:
+async def test_only_links_confirmed_as_404_or_410_are_reported_dead() -> None:
     gone = ("/404/404", "/410/410", "/405/404", "/403/410")
     other = ("/200/404", "/301/404", "/404/200", "/405/200", "/403/403", "/500/500", "/429/429")
     async with serving(behaving) as server:
@@ -50,7 +50,7 @@ async def test_only_what_is_provably_gone_is_told() -> None:
     assert {path for path in gone + other if path.encode() not in sent} == set()
 
 
-async def test_a_name_that_does_not_exist_is_gone_and_one_that_cannot_be_asked_about_is_not() -> None:
+async def test_unknown_host_is_a_dead_link_but_a_temporary_dns_failure_is_not() -> None:
     link = "https://old.example/page"
     nowhere, later = (socket.gaierror(code, "") for code in (socket.EAI_NONAME, socket.EAI_AGAIN))
     assert await PublicLinks(look_up=leads_to(nowhere)).gone((link,)) == {link}
@@ -59,7 +59,7 @@ async def test_a_name_that_does_not_exist_is_gone_and_one_that_cannot_be_asked_a
 
 @pytest.mark.behaviour("links.private-addresses")
 @pytest.mark.behaviour("threat.21")
-async def test_a_private_address_is_not_even_connected_to() -> None:
+async def test_link_check_does_not_connect_to_private_addresses_by_default() -> None:
     """Written as a number, in other ways that a resolver understands, or behind a name, also beside a public one."""
     async with serving(answering(reply(404))) as server:
         for host in ("127.0.0.1", "127.1", "0x7f.1", "2130706433", "localhost", "[::ffff:127.0.0.1]"):
@@ -71,7 +71,7 @@ async def test_a_private_address_is_not_even_connected_to() -> None:
         assert await PublicLinks(private=True).gone((f"{server.url}/",)) == {f"{server.url}/"}
 
 
-async def test_whatever_is_written_there_and_whoever_is_silent_holds_nobody_up() -> None:
+async def test_malformed_urls_and_unresponsive_hosts_do_not_block_the_link_check() -> None:
     async def silent(server: RawServer, reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
         await server.request(reader)
         await asyncio.Event().wait()

@@ -97,7 +97,7 @@ async def test_a_mailbox_named_twice_in_different_case_gets_one_message(relay: R
     assert (answer.receipt.data["accepted"], len(relay.accepted())) == (1, 1)
 
 
-async def test_one_refused_recipient_of_two_is_named_and_the_other_is_served(relay: Relay) -> None:
+async def test_refused_recipient_is_reported_and_the_other_gets_the_message(relay: Relay) -> None:
     relay.refuse("b@example.test")
     answer = await carry_out(relay.mail.send(message(recipients=("a@example.test", "b@example.test"))))
     assert isinstance(answer, Landed)
@@ -105,14 +105,14 @@ async def test_one_refused_recipient_of_two_is_named_and_the_other_is_served(rel
     assert len(relay.accepted()) == 1
 
 
-async def test_a_message_that_nobody_may_receive_is_refused_for_good(relay: Relay) -> None:
+async def test_refusal_of_all_recipients_is_a_permanent_failure(relay: Relay) -> None:
     relay.refuse("a@example.test")
     answer = await carry_out(relay.mail.send(message()))
     assert answer == Refused(failure=FailureClass.PERMANENT, code="recipients_refused")
     assert relay.accepted() == []
 
 
-async def test_a_relay_that_is_not_there_is_unsent() -> None:
+async def test_unreachable_relay_is_reported_as_not_sent() -> None:
     mail = SmtpMail("127.0.0.1", free_port(), SENDER, security=Security.NONE)
     assert await carry_out(mail.send(message())) == Unsent(code="connect_failed")
 
@@ -144,7 +144,7 @@ def refused(failure: FailureClass, code: str) -> Refused:
         ({"match": "SMTP DATA", "kind": "hang_after"}, Lost(code="no_answer_after_data"), 1),
     ],
 )
-async def test_each_step_of_the_conversation_proves_what_it_proves(
+async def test_fault_at_each_smtp_stage_has_the_expected_outcome(
     sandbox: Sandbox, fault: dict[str, Any], answer: Answer, stored: int
 ) -> None:
     arm(sandbox, **fault)
@@ -154,7 +154,7 @@ async def test_each_step_of_the_conversation_proves_what_it_proves(
     assert isinstance(await carry_out(mail.send(message())), Landed)
 
 
-async def test_a_relay_that_offers_no_tls_gets_nothing_when_tls_is_asked_for(sandbox: Sandbox) -> None:
+async def test_no_mail_is_sent_when_the_relay_lacks_required_starttls(sandbox: Sandbox) -> None:
     mail = SmtpMail("127.0.0.1", sandbox.smtp_port, SENDER, security=Security.STARTTLS)
     answer = await carry_out(mail.send(message()))
     assert answer == Refused(failure=FailureClass.PERMANENT, code="tls_or_login_not_offered")
@@ -176,18 +176,18 @@ async def test_a_relay_that_offers_no_tls_gets_nothing_when_tls_is_asked_for(san
         ({"text": "x" * 2_000_000}, "message_too_long"),
     ],
 )
-def test_what_is_no_header_and_no_address_is_never_sent(fields: dict[str, Any], code: str) -> None:
+def test_invalid_headers_and_addresses_are_rejected_before_sending(fields: dict[str, Any], code: str) -> None:
     with pytest.raises(Unprepared, match=code):
         SmtpMail("127.0.0.1", 1, SENDER, security=Security.NONE).send(message(**fields))
 
 
-def test_the_same_message_is_the_same_bytes() -> None:
+def test_identical_messages_have_the_same_request_digest() -> None:
     mail = SmtpMail("127.0.0.1", 1, SENDER, security=Security.NONE)
     one, two = [mail.send(message(date_ms=1_796_000_000_000)).request_digest for _ in range(2)]
     other = mail.send(message(date_ms=1_796_000_000_000, text="Hello!\n")).request_digest
     assert one == two != other
 
 
-def test_mail_leaves_the_machine_only_protected() -> None:
+def test_remote_relay_requires_tls() -> None:
     with pytest.raises(ValueError, match="starttls or tls"):
         SmtpMail("mail.example.test", 25, SENDER, security=Security.NONE)

@@ -53,7 +53,7 @@ def running(**options):
         controller.stop()
 
 
-async def test_the_ehlo_name_is_the_senders_domain_and_a_rejected_one_is_named():
+async def test_ehlo_name_defaults_to_the_sender_domain_and_a_rejection_is_reported():
     with running() as relay:
         assert isinstance(await carry_out(relay.client().send(message())), Landed)
         assert await carry_out(relay.client(client_name="localhost").send(message())) == Unsent(code="ehlo_refused")
@@ -102,7 +102,7 @@ async def test_an_international_mailbox_uses_smtputf8_where_it_is_offered():
     ("password", "xoauth2", "code"),
     [("t1", True, "relay_ready"), ("old", True, "not_authenticated"), ("t1", False, "oauth_required")],
 )
-async def test_a_relay_that_offers_only_xoauth2(password, xoauth2, code):
+async def test_probe_reports_the_login_result_of_an_xoauth2_only_relay(password, xoauth2, code):
     with running(**OAUTH_ONLY) as relay:
         (symptom,) = await relay.client(login=Login(username=SENDER, password=password, xoauth2=xoauth2)).probe()
     assert symptom.code == code

@@ -75,7 +75,7 @@ def test_every_expected_failure_has_its_reason() -> None:
 
 @pytest.mark.behaviour("mcp.conformance")
 @pytest.mark.parametrize("revision", REQUIRED)
-def test_what_must_pass_passes_and_nothing_else_fails_or_passes_unnoticed(
+def test_required_scenarios_pass_and_the_rest_match_their_expected_results(
     unguarded: Reachable, tmp_path: Path, revision: str
 ) -> None:
     ran = conformance(unguarded.mcp, revision, EXPECTED, tmp_path / "all")

@@ -52,7 +52,7 @@ async def undone(library: WordPressMedia, receipt: Receipt) -> Sighting:
     return await library.observe_deleted(media_id=receipt.resource_id, expected_version=receipt.version)
 
 
-async def test_an_uploaded_image_is_found_by_its_marker_as_the_receipt_said(bed: Bed) -> None:
+async def test_uploaded_image_is_found_by_marker_and_matches_its_receipt(bed: Bed) -> None:
     async with bed.site() as site:
         marker, (image, content) = fresh_marker(), picture()
         assert await site.media.observe_image(marker=marker, image=image, known_id=None) == Absent()
@@ -86,7 +86,7 @@ async def test_two_uploads_under_one_marker_are_counted(bed: Bed) -> None:
         assert (seen.rows, seen.receipt) == (2, first)
 
 
-async def test_bytes_that_were_altered_on_the_way_are_refused_and_not_kept(bed: Bed) -> None:
+async def test_upload_corrupted_in_transit_is_refused_and_not_stored(bed: Bed) -> None:
     async with bed.site() as site:
         marker, (image, content) = fresh_marker(), picture()
         write = site.media.upload(marker=marker, image=image, content=content)
@@ -98,7 +98,7 @@ async def test_bytes_that_were_altered_on_the_way_are_refused_and_not_kept(bed: 
         assert await site.media.observe_image(marker=marker, image=image, known_id=None) == Absent()
 
 
-async def test_bytes_that_are_no_image_are_refused_and_not_kept(bed: Bed) -> None:
+async def test_upload_of_non_image_content_is_refused_and_not_stored(bed: Bed) -> None:
     async with bed.site() as site:
         marker, (image, content) = fresh_marker(), picture(b"<svg xmlns='http://www.w3.org/2000/svg'/>")
         answer = await carry_out(site.media.upload(marker=marker, image=image, content=content))
@@ -106,7 +106,7 @@ async def test_bytes_that_are_no_image_are_refused_and_not_kept(bed: Bed) -> Non
         assert await site.media.observe_image(marker=marker, image=image, known_id=None) == Absent()
 
 
-async def test_other_bytes_than_the_image_names_are_never_sent(bed: Bed) -> None:
+async def test_content_that_does_not_match_the_image_hash_is_not_sent(bed: Bed) -> None:
     async with bed.site() as site:
         image, content = picture()
         with pytest.raises(Unprepared) as caught:
@@ -114,7 +114,7 @@ async def test_other_bytes_than_the_image_names_are_never_sent(bed: Bed) -> None
         assert (caught.value.failure, caught.value.code) == (FailureClass.PERMANENT, "artifact_altered")
 
 
-async def test_what_the_site_stores_differently_is_named(bed: Bed) -> None:
+async def test_alt_text_altered_by_the_site_is_reported_as_a_difference(bed: Bed) -> None:
     async with bed.site() as site:
         marker, (image, content) = fresh_marker(), picture(alt="a\\b <i>c</i>")
         await uploaded(site.media, image, content, marker)
@@ -127,7 +127,7 @@ async def test_what_the_site_stores_differently_is_named(bed: Bed) -> None:
 
 
 @pytest.mark.parametrize("role", ["contributor", "subscriber"])
-async def test_an_account_without_the_right_to_upload_is_refused_for_good(bed: Bed, role: str) -> None:
+async def test_missing_upload_permission_is_a_permanent_failure(bed: Bed, role: str) -> None:
     async with bed.site(role) as site:
         image, content = picture()
         answer = await carry_out(site.media.upload(marker=fresh_marker(), image=image, content=content))
@@ -135,7 +135,7 @@ async def test_an_account_without_the_right_to_upload_is_refused_for_good(bed: B
         assert "cannot_upload" in await site.check()
 
 
-async def test_a_wrong_password_proves_nothing_and_writes_nothing(bed: Bed) -> None:
+async def test_wrong_password_makes_lookups_inconclusive_and_uploads_fail(bed: Bed) -> None:
     async with bed.site(password="wrong") as site:
         marker, (image, content) = fresh_marker(), picture()
         seen = await site.media.observe_image(marker=marker, image=image, known_id=None)
@@ -144,7 +144,7 @@ async def test_a_wrong_password_proves_nothing_and_writes_nothing(bed: Bed) -> N
         assert answer == Refused(failure=FailureClass.PERMANENT, code="not_authenticated")
 
 
-async def test_an_account_that_cannot_see_the_files_of_others_proves_no_absence(bed: Bed) -> None:
+async def test_lookup_is_inconclusive_if_the_account_cannot_see_other_users_files(bed: Bed) -> None:
     marker, (image, content) = fresh_marker(), picture()
     async with bed.site() as editor:
         receipt = await uploaded(editor.media, image, content, marker)
@@ -161,7 +161,7 @@ async def test_an_account_that_cannot_see_the_files_of_others_proves_no_absence(
 # Deleting
 
 
-async def test_deleting_is_seen_and_doing_it_again_is_no_failure(bed: Bed) -> None:
+async def test_image_deletion_is_verified_and_idempotent(bed: Bed) -> None:
     async with bed.site() as site:
         marker, (image, content) = fresh_marker(), picture()
         receipt = await uploaded(site.media, image, content, marker)
@@ -235,7 +235,7 @@ async def test_a_draft_and_its_publication_show_the_image(bed: Bed) -> None:
         assert str(stored["featured_media"]) == receipt.resource_id
 
 
-async def test_an_image_that_does_not_exist_is_dropped_without_a_word_and_the_post_is_not_complete(bed: Bed) -> None:
+async def test_nonexistent_featured_image_is_dropped_and_the_post_is_incomplete(bed: Bed) -> None:
     async with bed.site() as site:
         marker, article = fresh_marker(), fresh_article(featured_media="987654321")
         draft = await carry_out(await site.create_draft(marker=marker, article=article))
@@ -253,7 +253,7 @@ async def test_an_image_that_does_not_exist_is_dropped_without_a_word_and_the_po
 # Time
 
 
-async def test_a_long_upload_declares_that_its_last_byte_leaves_later(bed: Bed) -> None:
+async def test_large_upload_gets_a_longer_send_budget_and_quiescence_period(bed: Bed) -> None:
     async with bed.site() as site:
         image, content = picture(png(1) + bytes(4 * 1024 * 1024))
         write = site.media.upload(marker=fresh_marker(), image=image, content=content)
@@ -266,7 +266,7 @@ async def test_a_long_upload_declares_that_its_last_byte_leaves_later(bed: Bed) 
         await write.close()
 
 
-async def test_images_that_carry_a_marker_are_listed_whoever_uploaded_them_and_no_others(bed: Bed) -> None:
+async def test_listing_returns_only_images_with_a_marker(bed: Bed) -> None:
     ours, deleted, (image, content) = fresh_marker(), fresh_marker(), picture()
     async with bed.site() as site:
         receipt = await uploaded(site.media, image, content, ours)

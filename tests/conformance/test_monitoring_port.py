@@ -102,7 +102,7 @@ def stored(sandbox: Sandbox) -> list[tuple[str, str]]:
     return [(check["slug"], check["name"]) for check in found]
 
 
-async def test_a_check_is_made_once_and_found(bed: Bed) -> None:
+async def test_check_registration_is_idempotent_and_found_by_lookup(bed: Bed) -> None:
     assert await bed.monitoring.observe(CHECK) == Absent()
     made = await carry_out(bed.monitoring.register(CHECK))
     assert isinstance(made, Landed)
@@ -112,7 +112,7 @@ async def test_a_check_is_made_once_and_found(bed: Bed) -> None:
     assert bed.checks() == [(CHECK.key, CHECK.name)]
 
 
-async def test_a_later_version_takes_the_check_over(bed: Bed) -> None:
+async def test_later_version_updates_the_existing_check(bed: Bed) -> None:
     first = await carry_out(bed.monitoring.register(CHECK))
     assert isinstance(first, Landed)
     assert await bed.monitoring.observe(LATER) == Absent(receipt=first.receipt)
@@ -124,7 +124,7 @@ async def test_a_later_version_takes_the_check_over(bed: Bed) -> None:
     assert bed.checks() == [(CHECK.key, LATER.name)]
 
 
-async def test_checks_of_others_are_neither_found_nor_touched(bed: Bed) -> None:
+async def test_checks_with_other_keys_are_not_matched_or_modified(bed: Bed) -> None:
     other = replace(CHECK, key="remit-another")
     await carry_out(bed.monitoring.register(other))
     assert await bed.monitoring.observe(CHECK) == Absent()
@@ -132,7 +132,7 @@ async def test_checks_of_others_are_neither_found_nor_touched(bed: Bed) -> None:
     assert sorted(bed.checks()) == [(CHECK.key, CHECK.name), (other.key, other.name)]
 
 
-async def test_the_same_check_is_the_same_bytes(bed: Bed) -> None:
+async def test_identical_checks_have_the_same_request_digest(bed: Bed) -> None:
     one, two = [bed.monitoring.register(CHECK).request_digest for _ in range(2)]
     assert one == two != bed.monitoring.register(LATER).request_digest
 
@@ -160,7 +160,7 @@ async def test_without_a_connection_nothing_is_sent(bed: Bed) -> None:
         ({"kind": "status_after", "status": 200, "body": '{"slug": "another"}'}, "another_check", 1),
     ],
 )
-async def test_silence_and_nonsense_are_doubt_and_the_read_back_resolves_it(
+async def test_lost_or_invalid_response_is_an_unknown_outcome_resolved_by_lookup(
     sandbox: Sandbox, service: Healthchecks, fault: dict[str, Any], code: str, checks: int
 ) -> None:
     arm(sandbox, REGISTER, **fault)
@@ -171,7 +171,7 @@ async def test_silence_and_nonsense_are_doubt_and_the_read_back_resolves_it(
     assert len(stored(sandbox)) == 1
 
 
-async def test_a_registration_that_lands_late_lands_on_the_same_check(sandbox: Sandbox, service: Healthchecks) -> None:
+async def test_delayed_registration_does_not_create_a_second_check(sandbox: Sandbox, service: Healthchecks) -> None:
     arm(sandbox, REGISTER, kind="late_commit", seconds=0.5)
     assert await carry_out(service.register(CHECK), 0.2) == Lost(code="no_answer_in_time")
     assert await service.observe(CHECK) == Absent()
@@ -194,7 +194,7 @@ TRANSIENT, PERMANENT = FailureClass.TRANSIENT, FailureClass.PERMANENT
         (403, "", PERMANENT, "no_more_checks", None),
     ],
 )
-async def test_a_documented_refusal_is_one(
+async def test_documented_api_error_is_classified_as_a_refusal(
     sandbox: Sandbox, service: Healthchecks, status: int, body: str, failure: FailureClass, code: str, asked: Any
 ) -> None:
     arm(sandbox, REGISTER, kind="status_before", status=status, body=body, headers={"Retry-After": "9"})
@@ -204,14 +204,14 @@ async def test_a_documented_refusal_is_one(
     assert stored(sandbox) == []
 
 
-async def test_a_wrong_key_is_refused_and_reads_no_empty_list(sandbox: Sandbox) -> None:
+async def test_wrong_api_key_fails_registration_and_makes_lookups_inconclusive(sandbox: Sandbox) -> None:
     service = Healthchecks(f"{sandbox.url}/healthchecks", "wrong", SETTINGS.bounds())
     assert await carry_out(service.register(CHECK)) == Refused(failure=PERMANENT, code="not_authenticated")
     assert await service.observe(CHECK) == CannotTell(code="not_authorised")
     await service.aclose()
 
 
-async def test_a_service_that_takes_no_more_checks_says_so(sandbox: Sandbox, service: Healthchecks) -> None:
+async def test_reaching_the_check_limit_is_a_permanent_failure(sandbox: Sandbox, service: Healthchecks) -> None:
     for number in range(CHECKS_MAX):
         sandbox._state.put_monitor(str(number), {"uuid": str(number), "slug": f"s{number}", "name": ""})
     assert await carry_out(service.register(CHECK)) == Refused(failure=PERMANENT, code="no_more_checks")
@@ -233,7 +233,9 @@ def _post(url: str, fields: dict[str, str]) -> None:
         assert answer.status == 201
 
 
-async def test_a_server_that_ignores_the_filter_is_not_believed(sandbox: Sandbox, service: Healthchecks) -> None:
+async def test_lookup_ignores_checks_that_do_not_match_the_requested_slug(
+    sandbox: Sandbox, service: Healthchecks
+) -> None:
     body = json.dumps({"checks": [{"slug": "another", "uuid": "u", "name": CHECK.name}]})
     arm(sandbox, f"GET {PATH}", kind="status_before", status=200, body=body)
     assert await service.observe(CHECK) == Absent()
@@ -251,7 +253,7 @@ async def test_a_server_that_ignores_the_filter_is_not_believed(sandbox: Sandbox
         ({"kind": "truncate"}, "connection_lost"),
     ],
 )
-async def test_a_read_that_fails_says_so_and_is_never_an_absence(
+async def test_failed_lookup_is_inconclusive_instead_of_absent(
     sandbox: Sandbox, service: Healthchecks, fault: dict[str, Any], code: str
 ) -> None:
     await carry_out(service.register(CHECK))
@@ -259,7 +261,7 @@ async def test_a_read_that_fails_says_so_and_is_never_an_absence(
     assert await service.observe(CHECK) == CannotTell(code=code)
 
 
-async def test_a_service_that_is_not_there_is_unsent() -> None:
+async def test_unreachable_service_is_reported_as_not_sent() -> None:
     service = Healthchecks(f"http://127.0.0.1:{free_port()}", API_KEY, SETTINGS.bounds())
     assert await carry_out(service.register(CHECK)) == Unsent(code="connect_failed")
 
@@ -274,7 +276,7 @@ async def test_a_service_that_is_not_there_is_unsent() -> None:
         ({"tags": ("x" * 100,) * 6}, "too_many_tags"),
     ],
 )
-def test_what_could_be_no_check_is_never_sent(fields: dict[str, Any], code: str) -> None:
+def test_invalid_check_is_rejected_before_sending(fields: dict[str, Any], code: str) -> None:
     with pytest.raises(Unprepared, match=code):
         Healthchecks("https://checks.example", API_KEY, SETTINGS.bounds()).register(replace(CHECK, **fields))
 
@@ -285,27 +287,27 @@ async def test_a_title_longer_than_the_service_allows_is_cut(sandbox: Sandbox, s
     assert isinstance(await service.observe(long), Present)
 
 
-async def test_a_receipt_does_not_hold_the_address_that_pings(service: Healthchecks) -> None:
+async def test_receipt_does_not_contain_the_ping_url(service: Healthchecks) -> None:
     assert "ping" not in repr(await carry_out(service.register(CHECK)))
 
 
 # -- the table ---------------------------------------------------------------------------------------------------------
 
 
-async def test_many_at_once_under_one_key_leave_one_row(table: SqlMonitoring, tmp_path: Path) -> None:
+async def test_concurrent_registrations_with_one_key_create_one_row(table: SqlMonitoring, tmp_path: Path) -> None:
     answers = await asyncio.gather(*(carry_out(table.register(CHECK)) for _ in range(8)))
     assert all(isinstance(answer, Landed) for answer in answers)
     assert len(rows(tmp_path / "checks.db")) == 1
 
 
-async def test_a_missing_table_is_refused_for_good(tmp_path: Path) -> None:
+async def test_missing_table_is_a_permanent_failure(tmp_path: Path) -> None:
     monitoring = SqlMonitoring(f"sqlite:///{tmp_path}/none.db")
     assert await carry_out(monitoring.register(CHECK)) == Refused(failure=PERMANENT, code="table_missing")
     assert await monitoring.observe(CHECK) == CannotTell(code="table_missing")
     await monitoring.aclose()
 
 
-async def test_a_commit_whose_answer_is_lost_is_doubt_that_the_read_back_resolves(
+async def test_lost_commit_response_is_an_unknown_outcome_resolved_by_lookup(
     table: SqlMonitoring, tmp_path: Path
 ) -> None:
     def lose_the_answer(connection: sa.Connection) -> None:

@@ -133,7 +133,7 @@ async def test_tokens_shared_in_different_orders_are_counted_exactly(stores):
         ({}, {"proposals_per_day": 1}, "quota_proposals"),
     ],
 )
-async def test_a_limit_of_one_admits_one(stores, token, quota, refusal):
+async def test_limit_of_one_admits_only_one_of_several_racing_proposals(stores, token, quota, refusal):
     quotas = Quotas(**{"open_commands": 99, "proposals_per_day": 99, "content_bytes_per_day": 9999} | quota)
     for turn in range(ROUNDS):
         racing = [
@@ -211,7 +211,7 @@ async def test_a_claim_skips_a_locked_saga_and_other_sagas_proceed(stores):
 
 
 @pytest.mark.parametrize("method", ["hot", "read"])
-async def test_a_read_is_one_snapshot_and_its_failure_is_its_own(stores, admin, method):
+async def test_read_uses_one_snapshot_and_is_unaffected_by_another_failing_read(stores, admin, method):
     def twice(conn):
         before = authority.revision(conn)
         admin.execute(INCREMENT)
@@ -259,7 +259,7 @@ async def test_a_process_stopped_in_the_middle_of_a_statement_is_disconnected(po
         assert await store.read(lambda conn: registry.find(conn, "cmd_a"))
 
 
-async def test_a_silent_server_is_abandoned(stores):
+async def test_query_to_an_unresponsive_server_times_out(stores):
     def hang(conn):
         conn.connection.driver_connection.timeout_s = 0.1
         fetch(conn, "SELECT pg_sleep(600)")
@@ -279,7 +279,7 @@ async def test_a_connection_lost_at_commit_is_unknown_and_not_retried(stores, ad
     assert await stores[0].transact(authority.revision) == 0
 
 
-async def test_server_defaults_weaken_nothing_and_no_setting_leaks_through_pgbouncer(postgres_url, admin):
+async def test_store_overrides_server_defaults_without_leaking_them_via_pgbouncer(postgres_url, admin):
     admin.execute(f"ALTER DATABASE {admin.info.dbname} SET synchronous_commit = off")
     admin.execute(f"ALTER DATABASE {admin.info.dbname} SET default_transaction_isolation = 'repeatable read'")
     with pgbouncer(postgres_url) as pooled:
@@ -292,7 +292,7 @@ async def test_server_defaults_weaken_nothing_and_no_setting_leaks_through_pgbou
 
 
 @pytest.mark.usefixtures("postgres")
-async def test_a_store_follows_a_restart_and_a_failover():
+async def test_store_reconnects_after_a_restart_and_a_failover():
     async def advance(saga):
         assert await store.read(lambda conn: registry.load_saga(conn, "cmd_a")) == await stored(store, "cmd_a") == saga
         unit, after = noted(saga)

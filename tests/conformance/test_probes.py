@@ -42,13 +42,13 @@ def codes(symptoms: tuple[Symptom, ...]) -> list[tuple[str, str]]:
     return [(symptom.code, symptom.severity) for symptom in symptoms]
 
 
-async def test_a_relay_is_greeted_and_no_message_is_left(smtp: Mailbox) -> None:
+async def test_mail_probe_succeeds_without_sending_a_message(smtp: Mailbox) -> None:
     mail = SmtpMail("127.0.0.1", smtp.port, SENDER, security=Security.NONE)
     assert codes(await mail.probe()) == [("relay_ready", "fine")]
     assert smtp.messages == ()
 
 
-async def test_a_relay_that_is_not_there_or_offers_no_login_is_a_problem(smtp: Mailbox) -> None:
+async def test_mail_probe_reports_an_unreachable_relay_or_unsupported_login(smtp: Mailbox) -> None:
     absent = SmtpMail("127.0.0.1", free_port(), SENDER, security=Security.NONE)
     assert codes(await absent.probe()) == [("connect_failed", "problem")]
     login = Login(username="remit", password="secret-of-the-relay")
@@ -57,7 +57,7 @@ async def test_a_relay_that_is_not_there_or_offers_no_login_is_a_problem(smtp: M
     assert "secret-of-the-relay" not in repr(symptom)
 
 
-async def test_a_table_that_can_be_written_is_ready_and_stays_as_it_is(tmp_path: Path) -> None:
+async def test_table_probe_succeeds_without_modifying_the_database(tmp_path: Path) -> None:
     file = tmp_path / "publications.db"
     table = SqlPublications(f"sqlite:///{file}")
     table.create_table()
@@ -69,7 +69,7 @@ async def test_a_table_that_can_be_written_is_ready_and_stays_as_it_is(tmp_path:
     await table.aclose()
 
 
-async def test_a_table_that_is_missing_other_or_locked_is_a_problem(tmp_path: Path) -> None:
+async def test_table_probe_reports_a_missing_mismatched_or_locked_table(tmp_path: Path) -> None:
     file = tmp_path / "publications.db"
     table = SqlPublications(f"sqlite:///{file}")
     assert codes(await table.probe()) == [("table_missing", "problem")]
@@ -83,7 +83,7 @@ async def test_a_table_that_is_missing_other_or_locked_is_a_problem(tmp_path: Pa
     await table.aclose()
 
 
-async def test_a_site_says_which_key_strategy_is_in_force(sandbox: Sandbox) -> None:
+async def test_site_probe_reports_the_active_key_strategy(sandbox: Sandbox) -> None:
     bounds = sandbox.settings.bounds()
     slug = WordPressSite(sandbox.url, "editor1", "sandbox-editor1", bounds)
     (ready,) = await slug.probe()
@@ -99,7 +99,7 @@ async def test_a_site_says_which_key_strategy_is_in_force(sandbox: Sandbox) -> N
         await site.aclose()
 
 
-async def test_a_cache_whose_token_is_one_is_ready_and_nothing_is_purged(sandbox: Sandbox) -> None:
+async def test_cache_probe_validates_the_token_without_purging(sandbox: Sandbox) -> None:
     bounds, url = sandbox.settings.bounds(), f"{sandbox.url}/cloudflare"
     ready = CloudflareCache(ZONE, TOKEN, bounds, url=url, pages=PublicPages((sandbox.url,)))
     assert codes(await ready.probe()) == [("token_ready", "fine")]
@@ -116,9 +116,7 @@ async def test_a_cache_whose_token_is_one_is_ready_and_nothing_is_purged(sandbox
         await cache.aclose()
 
 
-async def test_monitoring_whose_key_opens_the_checks_is_ready_and_none_is_made(
-    sandbox: Sandbox, tmp_path: Path
-) -> None:
+async def test_monitoring_probe_validates_access_without_creating_a_check(sandbox: Sandbox, tmp_path: Path) -> None:
     url = f"{sandbox.url}/healthchecks"
     ready, stranger = (Healthchecks(url, key, sandbox.settings.bounds()) for key in (API_KEY, "wrong-key"))
     assert codes(await ready.probe()) == [("service_ready", "fine")]
@@ -133,7 +131,7 @@ async def test_monitoring_whose_key_opens_the_checks_is_ready_and_none_is_made(
         await system.aclose()
 
 
-async def test_a_receiver_is_connected_to_and_told_nothing(sandbox: Sandbox) -> None:
+async def test_webhook_probe_connects_without_sending_an_event(sandbox: Sandbox) -> None:
     def told(url: str) -> WebhookEndpoint:
         return WebhookEndpoint(url, SECRET, sandbox.settings.bounds(), time.time)
 
@@ -159,7 +157,7 @@ class Breaking(Mute):
         raise RuntimeError("text of the provider")
 
 
-async def test_adapters_are_found_in_the_ports_whatever_they_are_called() -> None:
+async def test_adapters_are_discovered_and_missing_or_failing_probes_are_reported() -> None:
     ports = Ports(artifacts=NoArtifacts(), wordpress={"blog": Mute()}, mail=Breaking())  # type: ignore[dict-item, arg-type]  # only what a probe needs
     assert [external.name for external in externals(ports)] == ["wordpress blog", "mail"]
     found = {checked.subject: checked.symptom for checked in await probes(ports)}

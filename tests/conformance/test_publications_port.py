@@ -87,7 +87,7 @@ async def test_a_record_goes_from_staged_to_published_under_one_key(table: SqlPu
     assert rows(file) == [("published", "7")]
 
 
-async def test_what_was_published_is_withdrawn_once_and_never_comes_back(table: SqlPublications, file: Path) -> None:
+async def test_withdrawal_of_a_published_record_is_idempotent_and_final(table: SqlPublications, file: Path) -> None:
     refused = Refused(failure=FailureClass.CONFLICT, code="not_published")
     assert await carry_out(table.withdraw(key=RECORD.key)) == refused
     await carry_out(table.stage(RECORD))
@@ -104,7 +104,7 @@ async def test_what_was_published_is_withdrawn_once_and_never_comes_back(table: 
     assert rows(file) == [("withdrawn", "7")]
 
 
-async def test_an_incident_is_written_down_once_and_never_changed(table: SqlPublications, file: Path) -> None:
+async def test_incident_is_recorded_once_and_is_immutable(table: SqlPublications, file: Path) -> None:
     assert await table.observe_incident(INCIDENT) == Absent()
     for _ in range(2):
         assert isinstance(await carry_out(table.open_incident(INCIDENT)), Landed)
@@ -120,7 +120,7 @@ async def test_an_incident_is_written_down_once_and_never_changed(table: SqlPubl
     assert found == [("a wrong name", RECORD.key, "https://x.test/a/")]
 
 
-async def test_the_same_again_changes_nothing(table: SqlPublications, file: Path) -> None:
+async def test_staging_and_recording_are_idempotent(table: SqlPublications, file: Path) -> None:
     for _ in range(2):
         assert await carry_out(table.stage(RECORD)) == landed("staged", 1)
     for _ in range(2):
@@ -133,7 +133,7 @@ async def test_a_record_may_be_published_without_having_been_staged(table: SqlPu
     assert rows(file) == [("published", "7")]
 
 
-async def test_a_cancelled_key_never_comes_back(table: SqlPublications, file: Path) -> None:
+async def test_cancelled_record_cannot_be_staged_or_published_again(table: SqlPublications, file: Path) -> None:
     await carry_out(table.stage(RECORD))
     for _ in range(2):
         assert await carry_out(table.cancel(key=RECORD.key)) == landed("cancelled", 2)
@@ -145,27 +145,27 @@ async def test_a_cancelled_key_never_comes_back(table: SqlPublications, file: Pa
     assert rows(file) == [("cancelled", "")]
 
 
-async def test_what_is_published_or_not_there_cannot_be_cancelled(table: SqlPublications) -> None:
+async def test_published_or_missing_record_cannot_be_cancelled(table: SqlPublications) -> None:
     refused = Refused(failure=FailureClass.CONFLICT, code="not_staged")
     assert await carry_out(table.cancel(key=RECORD.key)) == refused
     await carry_out(table.record(LIVE))
     assert await carry_out(table.cancel(key=RECORD.key)) == refused
 
 
-async def test_many_at_once_under_one_key_leave_one_row(table: SqlPublications, file: Path) -> None:
+async def test_concurrent_writes_with_one_key_create_one_row(table: SqlPublications, file: Path) -> None:
     answers = await asyncio.gather(*(carry_out(table.stage(RECORD)) for _ in range(8)))
     assert set(map(repr, answers)) == {repr(landed("staged", 1))}
     assert rows(file) == [("staged", "")]
 
 
-async def test_a_database_that_cannot_be_opened_is_unsent_and_cannot_tell(tmp_path: Path) -> None:
+async def test_unavailable_database_leaves_writes_unsent_and_lookups_inconclusive(tmp_path: Path) -> None:
     publications = SqlPublications(f"sqlite:///{tmp_path}/no/such/folder/p.db")
     assert await carry_out(publications.stage(RECORD)) == Unsent(code="connect_failed")
     assert await publications.observe(key=RECORD.key, status="staged") == CannotTell(code="database_unavailable")
     await publications.aclose()
 
 
-async def test_a_missing_table_is_refused_for_good(file: Path) -> None:
+async def test_missing_table_is_a_permanent_failure(file: Path) -> None:
     publications = SqlPublications(f"sqlite:///{file}")
     refused = Refused(failure=FailureClass.PERMANENT, code="table_missing")
     assert await carry_out(publications.stage(RECORD)) == refused
@@ -193,7 +193,7 @@ async def test_a_busy_database_is_refused_within_the_declared_time(table: SqlPub
     assert rows(file) == []
 
 
-async def test_a_commit_whose_answer_is_lost_is_doubt_that_the_read_back_resolves(
+async def test_lost_commit_response_is_an_unknown_outcome_resolved_by_lookup(
     table: SqlPublications, file: Path
 ) -> None:
     def lose_the_answer(connection: sa.Connection) -> None:

@@ -87,7 +87,7 @@ async def healed(sandbox: Sandbox, repository: GitHubRepository, version: Conten
 
 @pytest.mark.parametrize("match", [TREES, COMMITS], ids=["tree", "commit"])
 @pytest.mark.parametrize(("fault", "code", "_effects"), FAULTS)
-async def test_an_object_that_is_in_doubt_proves_that_no_branch_was_asked_for(
+async def test_lost_git_object_response_counts_as_not_sent_and_creates_no_branch(
     sandbox: Sandbox, repository: GitHubRepository, match: str, fault: dict[str, Any], code: str, _effects: int
 ) -> None:
     version = fresh_version()
@@ -100,7 +100,7 @@ async def test_an_object_that_is_in_doubt_proves_that_no_branch_was_asked_for(
 
 @pytest.mark.behaviour("incident.10")
 @pytest.mark.parametrize(("fault", "code", "branches"), FAULTS)
-async def test_a_branch_that_is_in_doubt_is_found_or_made_again_once(
+async def test_branch_with_an_unknown_outcome_is_found_or_created_exactly_once(
     sandbox: Sandbox, repository: GitHubRepository, fault: dict[str, Any], code: str, branches: int
 ) -> None:
     version = fresh_version()
@@ -133,7 +133,7 @@ SECONDARY = "You have exceeded a secondary rate limit. Please wait a few minutes
         ({"kind": "status_before", "status": 429, "body": HTML}, 60.0),
     ],
 )
-async def test_a_limit_is_a_refusal_with_its_wait_at_every_request(
+async def test_rate_limit_on_any_request_is_transient_with_a_retry_delay(
     sandbox: Sandbox, repository: GitHubRepository, match: str, fault: dict[str, Any], after_s: float
 ) -> None:
     version = fresh_version()
@@ -144,7 +144,7 @@ async def test_a_limit_is_a_refusal_with_its_wait_at_every_request(
     await healed(sandbox, repository, version)
 
 
-async def test_a_limit_that_is_used_up_is_waited_for_until_it_begins_anew(
+async def test_exhausted_rate_limit_delays_the_retry_until_its_reset_time(
     sandbox: Sandbox, repository: GitHubRepository
 ) -> None:
     headers = {
@@ -179,7 +179,7 @@ REFUSALS = [
 
 @pytest.mark.parametrize("match", [TREES, COMMITS, REFS], ids=["tree", "commit", "branch"])
 @pytest.mark.parametrize(("status", "message", "failure", "code"), REFUSALS)
-async def test_a_documented_refusal_is_named_by_status_and_message_wherever_it_comes(
+async def test_documented_error_on_any_request_is_classified_by_status_and_message(
     sandbox: Sandbox,
     repository: GitHubRepository,
     match: str,
@@ -204,7 +204,7 @@ async def test_a_commit_that_is_not_visible_yet_is_tried_again(sandbox: Sandbox,
 
 
 @pytest.mark.parametrize("match", [TREES, COMMITS], ids=["tree", "commit"])
-async def test_an_object_with_another_name_than_ours_stops_before_the_branch(
+async def test_unexpected_object_sha_fails_before_the_branch_is_created(
     sandbox: Sandbox, repository: GitHubRepository, match: str
 ) -> None:
     arm(sandbox, match, kind="status_after", status=201, body=json.dumps({"sha": "0" * 40}))
@@ -213,7 +213,7 @@ async def test_an_object_with_another_name_than_ours_stops_before_the_branch(
     assert effects(sandbox, "branches") == []
 
 
-async def test_a_service_that_ends_the_connection_between_requests_gets_no_other(
+async def test_connection_closed_between_requests_creates_no_branch(
     sandbox: Sandbox, repository: GitHubRepository
 ) -> None:
     version = fresh_version()
@@ -224,7 +224,9 @@ async def test_a_service_that_ends_the_connection_between_requests_gets_no_other
     await healed(sandbox, repository, version)
 
 
-async def test_a_late_branch_lands_after_the_client_has_gone(sandbox: Sandbox, repository: GitHubRepository) -> None:
+async def test_delayed_branch_creation_completes_after_the_client_times_out(
+    sandbox: Sandbox, repository: GitHubRepository
+) -> None:
     version = fresh_version()
     arm(sandbox, REFS, kind="late_commit", seconds=2.5)
     assert await carry_out(await repository.archive(version), SILENCE_S) == Lost(code="no_answer_in_time")
@@ -235,7 +237,7 @@ async def test_a_late_branch_lands_after_the_client_has_gone(sandbox: Sandbox, r
     await healed(sandbox, repository, version)
 
 
-async def test_a_branch_beyond_its_maximum_run_time_is_killed_and_never_lands(
+async def test_request_exceeding_the_server_time_limit_creates_no_branch(
     sandbox: Sandbox, repository: GitHubRepository
 ) -> None:
     arm(sandbox, REFS, kind="late_commit", seconds=5.0)
@@ -243,9 +245,7 @@ async def test_a_branch_beyond_its_maximum_run_time_is_killed_and_never_lands(
     assert effects(sandbox, "branches") == []
 
 
-async def test_a_request_that_a_front_sends_twice_makes_one_branch(
-    sandbox: Sandbox, repository: GitHubRepository
-) -> None:
+async def test_requests_replayed_by_a_proxy_create_one_branch(sandbox: Sandbox, repository: GitHubRepository) -> None:
     version = fresh_version()
     for match in (TREES, COMMITS, REFS):
         arm(sandbox, match, kind="replay")
@@ -253,7 +253,7 @@ async def test_a_request_that_a_front_sends_twice_makes_one_branch(
     assert (len(effects(sandbox, "branches")), sandbox.effects()["commits"]) == (1, 1)
 
 
-async def test_a_stale_read_answers_the_past_and_a_deletion_is_not_taken_from_it(
+async def test_stale_read_misses_a_new_branch_but_later_lookups_find_it(
     sandbox: Sandbox, repository: GitHubRepository
 ) -> None:
     version = fresh_version()
@@ -279,7 +279,7 @@ READS = [
 
 
 @pytest.mark.parametrize(("fault", "code"), READS)
-async def test_a_read_that_fails_says_so_and_is_never_an_absence(
+async def test_failed_lookup_is_inconclusive_instead_of_absent(
     sandbox: Sandbox, repository: GitHubRepository, fault: dict[str, Any], code: str
 ) -> None:
     version = fresh_version()
@@ -298,7 +298,7 @@ async def test_a_read_that_fails_says_so_and_is_never_an_absence(
 
 @pytest.mark.parametrize("match", ["GET /github/repos/remit/archive", f"GET {GIT}/ref/heads/main"])
 @pytest.mark.parametrize("status", [200, 404, 403])
-async def test_an_absence_is_not_believed_without_proof_of_authority(
+async def test_not_found_is_inconclusive_unless_repository_access_is_confirmed(
     sandbox: Sandbox, repository: GitHubRepository, match: str, status: int
 ) -> None:
     version = fresh_version()
@@ -335,7 +335,7 @@ async def struck(
 
 @pytest.mark.parametrize(("prepare", "match"), [(deleting, DELETE), (opening, OPEN)], ids=["delete", "open"])
 @pytest.mark.parametrize(("fault", "code", "_effects"), [row for row in FAULTS if row[1] != "unreadable_answer"])
-async def test_any_other_write_whose_answer_is_lost_is_doubt(
+async def test_lost_response_to_a_deletion_or_pull_request_is_an_unknown_outcome(
     sandbox: Sandbox,
     repository: GitHubRepository,
     prepare: Preparing,
@@ -363,7 +363,7 @@ async def test_any_other_write_whose_answer_is_lost_is_doubt(
         (404, "<html>", Lost),
     ],
 )
-async def test_a_branch_that_is_not_there_is_deleted_and_a_protected_one_is_not(
+async def test_deletion_succeeds_for_a_missing_branch_and_fails_for_a_protected_one(
     sandbox: Sandbox, repository: GitHubRepository, status: int, message: str, expected: type[Answer]
 ) -> None:
     body = message if message.startswith("<") else problem(message)
@@ -393,7 +393,7 @@ async def test_a_branch_that_is_not_there_is_deleted_and_a_protected_one_is_not(
         (["something new"], Lost(code="http_422")),
     ],
 )
-async def test_what_is_wrong_with_a_pull_request_is_read_from_its_details(
+async def test_pull_request_validation_error_is_classified_by_its_details(
     sandbox: Sandbox, repository: GitHubRepository, errors: list[Any], expected: Answer
 ) -> None:
     body = problem("Validation Failed", errors)
@@ -401,7 +401,9 @@ async def test_what_is_wrong_with_a_pull_request_is_read_from_its_details(
     assert answer == expected
 
 
-async def test_no_text_of_the_service_leaves_the_adapter(sandbox: Sandbox, repository: GitHubRepository) -> None:
+async def test_results_do_not_contain_error_text_from_the_service(
+    sandbox: Sandbox, repository: GitHubRepository
+) -> None:
     canary = "canary-text-of-the-service"
     for match in (TREES, COMMITS, REFS):
         arm(sandbox, match, kind="status_before", status=422, body=problem(canary, [{"message": canary}]))

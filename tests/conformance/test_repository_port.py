@@ -33,7 +33,7 @@ from tests.conformance.repositories import (
 REFUSED_AS_UNKNOWN = Refused(failure=FailureClass.PERMANENT, code="not_authenticated")
 
 
-async def test_a_version_is_one_commit_on_a_branch_of_its_own_on_top_of_the_base(shelf: RepositoryBed) -> None:
+async def test_version_is_archived_as_one_commit_on_a_new_branch_from_the_base(shelf: RepositoryBed) -> None:
     version = fresh_version()
     async with shelf.repository() as repository:
         assert await repository.observe_archived(version, known_commit=None) == Absent()
@@ -61,7 +61,7 @@ async def test_a_version_is_one_commit_on_a_branch_of_its_own_on_top_of_the_base
 
 
 @pytest.mark.behaviour("incident.46")
-async def test_the_same_version_again_is_the_same_commit_and_no_second_branch(shelf: RepositoryBed) -> None:
+async def test_archiving_a_version_twice_keeps_one_commit_and_one_branch(shelf: RepositoryBed) -> None:
     version = fresh_version()
     async with shelf.repository() as repository:
         commit = await archived(repository, version)
@@ -83,7 +83,7 @@ def _receipt(shelf: RepositoryBed, branch: str, commit: str, artifact_hash: str)
 
 
 @pytest.mark.behaviour("archive.once")
-async def test_many_at_once_make_one_branch(shelf: RepositoryBed) -> None:
+async def test_concurrent_archive_requests_create_one_branch(shelf: RepositoryBed) -> None:
     version = fresh_version()
     async with shelf.repository() as repository:
         prepared = [await repository.archive(version) for _ in range(6)]
@@ -94,7 +94,7 @@ async def test_many_at_once_make_one_branch(shelf: RepositoryBed) -> None:
     assert len(await shelf.branches(version.branch)) == 1
 
 
-async def test_a_version_on_a_base_that_moved_on_is_still_ours(shelf: RepositoryBed) -> None:
+async def test_archived_version_is_recognised_after_the_base_branch_advances(shelf: RepositoryBed) -> None:
     version = fresh_version()
     async with shelf.repository() as repository:
         early = await repository.archive(version)
@@ -114,7 +114,7 @@ async def test_content_of_a_mebibyte_is_kept(shelf: RepositoryBed) -> None:
     assert kept[f"{FOLDER}/{version.files[0].path}"] == blob_sha(version.files[0].content)
 
 
-async def test_an_unusual_name_is_a_branch_that_is_found_and_deleted_again(shelf: RepositoryBed) -> None:
+async def test_branch_with_an_escaped_name_can_be_found_and_deleted(shelf: RepositoryBed) -> None:
     version = fresh_version()
     version = replace(version, branch=version.branch.replace("article-", "a=2e=2e"))
     async with shelf.repository() as repository:
@@ -126,7 +126,7 @@ async def test_an_unusual_name_is_a_branch_that_is_found_and_deleted_again(shelf
 
 
 @pytest.mark.behaviour("archive.untouched")
-async def test_a_branch_that_somebody_pushed_to_is_neither_ours_nor_taken_back(shelf: RepositoryBed) -> None:
+async def test_branch_with_a_third_party_push_is_a_conflict_and_is_kept(shelf: RepositoryBed) -> None:
     version = fresh_version()
     async with shelf.repository() as repository:
         commit = await archived(repository, version)
@@ -142,7 +142,7 @@ async def test_a_branch_that_somebody_pushed_to_is_neither_ours_nor_taken_back(s
 
 
 @pytest.mark.behaviour("incident.46")
-async def test_a_branch_of_somebody_else_is_foreign(shelf: RepositoryBed) -> None:
+async def test_existing_third_party_branch_is_reported_as_taken(shelf: RepositoryBed) -> None:
     version = fresh_version()
     await shelf.person("POST", "/git/refs", {"ref": f"refs/heads/{version.branch}", "sha": await shelf.base()})
     async with shelf.repository() as repository:
@@ -153,7 +153,7 @@ async def test_a_branch_of_somebody_else_is_foreign(shelf: RepositoryBed) -> Non
     assert await shelf.branches(version.branch) == {version.branch: await shelf.base()}
 
 
-async def test_a_commit_with_our_marker_but_other_files_is_ours_and_says_which(shelf: RepositoryBed) -> None:
+async def test_marked_commit_with_different_files_is_found_and_lists_the_differences(shelf: RepositoryBed) -> None:
     version = fresh_version()
     other = replace(version, files=(ArchivedFile(path=version.files[0].path, content="other"), *version.files[1:]))
     async with shelf.repository() as repository:
@@ -204,7 +204,7 @@ async def test_a_pull_request_is_opened_once_found_again_and_closed(shelf: Repos
     assert (await shelf.person("GET", f"/pulls/{number}"))["state"] == "closed"
 
 
-async def test_a_pull_request_of_somebody_else_is_not_ours(shelf: RepositoryBed) -> None:
+async def test_third_party_pull_request_is_reported_as_a_conflict(shelf: RepositoryBed) -> None:
     version = fresh_version()
     async with shelf.repository() as repository:
         commit = await archived(repository, version)
@@ -215,7 +215,7 @@ async def test_a_pull_request_of_somebody_else_is_not_ours(shelf: RepositoryBed)
 
 
 @pytest.mark.behaviour("incident.66")
-async def test_a_pull_request_whose_branch_moved_on_is_left_alone(shelf: RepositoryBed) -> None:
+async def test_pull_request_with_a_different_head_commit_is_reported_as_a_conflict(shelf: RepositoryBed) -> None:
     version = fresh_version()
     async with shelf.repository() as repository:
         commit = await archived(repository, version)
@@ -230,7 +230,7 @@ async def test_a_pull_request_whose_branch_moved_on_is_left_alone(shelf: Reposit
         assert (seen.code, closing.code) == ("pushed_to", "pushed_to")
 
 
-async def test_a_base_branch_that_is_not_there_stops_before_anything_is_sent(shelf: RepositoryBed) -> None:
+async def test_missing_base_branch_fails_before_any_write(shelf: RepositoryBed) -> None:
     async with shelf.repository(base_branch=f"missing-{fresh_marker()[:8]}") as repository:
         with pytest.raises(Unprepared) as caught:
             await repository.archive(fresh_version())
@@ -239,7 +239,7 @@ async def test_a_base_branch_that_is_not_there_stops_before_anything_is_sent(she
         assert seen == CannotTell(code="base_branch_missing")
 
 
-async def test_a_repository_that_is_not_there_is_no_proof_of_absence(shelf: RepositoryBed) -> None:
+async def test_missing_repository_makes_lookups_inconclusive(shelf: RepositoryBed) -> None:
     async with shelf.repository(repo=f"missing-{fresh_marker()[:8]}") as repository:
         with pytest.raises(Unprepared) as caught:
             await repository.archive(fresh_version())
@@ -252,7 +252,7 @@ async def test_a_repository_that_is_not_there_is_no_proof_of_absence(shelf: Repo
             assert isinstance(seen, CannotTell)
 
 
-async def test_a_file_where_the_folder_should_be_stops_before_anything_is_sent(shelf: RepositoryBed) -> None:
+async def test_file_at_the_archive_folder_path_fails_before_any_write(shelf: RepositoryBed) -> None:
     """`README.md` stands in every first commit of both."""
     version = fresh_version()
     files = tuple(replace(file, path=file.path) for file in version.files)
@@ -269,14 +269,14 @@ async def test_a_file_where_the_folder_should_be_stops_before_anything_is_sent(s
 # What the emulator does not do as the real service does is asked of the stand-in alone.
 
 
-async def test_an_empty_repository_stops_before_anything_is_sent(stand_in: RepositoryBed) -> None:
+async def test_empty_repository_fails_before_any_write(stand_in: RepositoryBed) -> None:
     async with stand_in.repository(repo=EMPTY) as repository:
         with pytest.raises(Unprepared) as caught:
             await repository.archive(fresh_version())
         assert (caught.value.failure, caught.value.code) == (FailureClass.PERMANENT, "repository_empty")
 
 
-async def test_a_wrong_token_is_refused_for_good_and_sees_nothing(stand_in: RepositoryBed) -> None:
+async def test_wrong_token_fails_permanently_and_makes_lookups_inconclusive(stand_in: RepositoryBed) -> None:
     async with stand_in.repository("wrong") as repository:
         with pytest.raises(Unprepared) as caught:
             await repository.archive(fresh_version())
@@ -286,7 +286,7 @@ async def test_a_wrong_token_is_refused_for_good_and_sees_nothing(stand_in: Repo
         assert seen == CannotTell(code="not_authenticated")
 
 
-async def test_a_token_that_may_only_read_proves_no_absence_and_writes_nothing(stand_in: RepositoryBed) -> None:
+async def test_read_only_token_cannot_write_and_makes_lookups_inconclusive(stand_in: RepositoryBed) -> None:
     version = fresh_version()
     async with stand_in.repository(READER_TOKEN) as repository:
         assert await repository.observe_archived(version, known_commit=None) == CannotTell(code="not_authorised")
@@ -295,7 +295,7 @@ async def test_a_token_that_may_only_read_proves_no_absence_and_writes_nothing(s
     assert await stand_in.branches(version.branch) == {}
 
 
-async def test_a_second_pull_request_for_a_branch_is_a_question_and_not_a_failure(stand_in: RepositoryBed) -> None:
+async def test_duplicate_pull_request_is_an_unknown_outcome_resolved_by_lookup(stand_in: RepositoryBed) -> None:
     version = fresh_version()
     async with stand_in.repository() as repository:
         asked = asking_for(version, await archived(repository, version))
@@ -306,13 +306,13 @@ async def test_a_second_pull_request_for_a_branch_is_a_question_and_not_a_failur
         assert seen.rows == 1
 
 
-async def test_a_pull_request_from_a_branch_that_is_not_visible_yet_comes_later(stand_in: RepositoryBed) -> None:
+async def test_pull_request_from_a_branch_not_yet_visible_is_a_transient_failure(stand_in: RepositoryBed) -> None:
     async with stand_in.repository() as repository:
         answer = await carry_out(repository.open_pull_request(asking_for(fresh_version(), "c")))
         assert answer == Refused(failure=FailureClass.TRANSIENT, code="not_yet_visible")
 
 
-async def test_deleting_a_branch_closes_what_was_to_be_merged_from_it(stand_in: RepositoryBed) -> None:
+async def test_deleting_a_branch_closes_its_pull_request(stand_in: RepositoryBed) -> None:
     version = fresh_version()
     async with stand_in.repository() as repository:
         commit = await archived(repository, version)
@@ -327,7 +327,7 @@ def problems(symptoms: tuple[Symptom, ...]) -> list[tuple[str, str]]:
     return [(symptom.code, symptom.severity) for symptom in symptoms]
 
 
-async def test_a_probe_says_whether_versions_can_be_kept_and_leaves_nothing(shelf: RepositoryBed) -> None:
+async def test_probe_reports_repository_readiness_without_creating_a_branch(shelf: RepositoryBed) -> None:
     before = await shelf.branches()
     async with shelf.repository() as repository:
         (ready,) = await repository.probe()
@@ -340,7 +340,7 @@ async def test_a_probe_says_whether_versions_can_be_kept_and_leaves_nothing(shel
     assert await shelf.branches() == before
 
 
-async def test_a_probe_names_what_is_wrong_with_the_token_without_showing_it(stand_in: RepositoryBed) -> None:
+async def test_probe_reports_token_problems_without_revealing_the_token(stand_in: RepositoryBed) -> None:
     for token, code in (("github_pat_canary", "not_authenticated"), (READER_TOKEN, "not_authorised")):
         async with stand_in.repository(token) as repository:
             (symptom,) = await repository.probe()
@@ -350,7 +350,7 @@ async def test_a_probe_names_what_is_wrong_with_the_token_without_showing_it(sta
         assert problems(await repository.probe()) == [("repository_empty", "problem")]
 
 
-async def test_branches_and_open_pull_requests_that_carry_a_marker_are_listed_and_no_others(
+async def test_listing_returns_only_branches_and_open_pull_requests_with_a_marker(
     shelf: RepositoryBed,
 ) -> None:
     version, pushed, deleted = fresh_version(), fresh_version(), fresh_version()
@@ -388,6 +388,6 @@ async def test_pull_requests_are_listed_page_by_page(stand_in: RepositoryBed) ->
     assert markers < {one.marker for one in listed.marked}
 
 
-async def test_a_token_that_may_only_read_lists_nothing(stand_in: RepositoryBed) -> None:
+async def test_listing_with_a_read_only_token_is_inconclusive(stand_in: RepositoryBed) -> None:
     async with stand_in.repository(READER_TOKEN) as repository:
         assert await repository.marked(10) == CannotTell(code="not_authorised")

@@ -66,7 +66,7 @@ async def test_a_draft_is_hidden_from_lists_that_do_not_ask_for_its_status(bed: 
     assert await ids("&status=any,trash") == [draft["id"]]
 
 
-async def test_an_unknown_parameter_is_ignored_and_hides_nothing(bed: Bed) -> None:
+async def test_unknown_query_parameter_does_not_filter_the_post_list(bed: Bed) -> None:
     draft = await bed.person("POST", POSTS, {"title": "x"})
     rows = await bed.person("GET", f"{POSTS}?status=any&context=edit&per_page=100&remit_key=nobody&meta_key=nobody")
     assert draft["id"] in [row["id"] for row in rows]
@@ -80,14 +80,14 @@ async def test_a_wrong_password_reads_as_anonymous(bed: Bed) -> None:
     assert (status, body["code"]) == (401, "rest_not_logged_in")
 
 
-async def test_a_term_that_exists_says_which(bed: Bed) -> None:
+async def test_duplicate_term_error_contains_the_existing_term_id(bed: Bed) -> None:
     name = f"tag {fresh_marker()[:8]}"
     first = await bed.person("POST", "/wp/v2/tags", {"name": name})
     status, body = await bed.rest("POST", "/wp/v2/tags", {"name": name})
     assert (status, body["code"], body["data"]["term_id"]) == (400, "term_exists", first["id"])
 
 
-async def test_what_is_not_known_is_dropped_without_a_word(bed: Bed) -> None:
+async def test_unknown_terms_and_meta_keys_are_silently_dropped(bed: Bed) -> None:
     fields = {"title": "x", "meta": {"unregistered": "1"}, "categories": [987654321], "tags": [987654321]}
     stored = await bed.person("POST", POSTS, fields)
     assert (stored["categories"], stored["tags"]) == ([], [])
@@ -109,9 +109,7 @@ async def test_what_is_not_known_is_dropped_without_a_word(bed: Bed) -> None:
         "<b>x</b>y",
     ],
 )
-async def test_the_stand_in_makes_of_a_slug_what_the_real_site_makes_of_it(
-    bed_pair: tuple[Bed, Bed], slug: str
-) -> None:
+async def test_fake_site_sanitises_slugs_like_the_real_site(bed_pair: tuple[Bed, Bed], slug: str) -> None:
     own = fresh_marker()[:6]
     stand_in, real = [await bed.person("POST", POSTS, {"title": "x", "slug": f"{own} {slug}"}) for bed in bed_pair]
     assert stand_in["slug"] == real["slug"]
@@ -136,7 +134,7 @@ async def test_the_stand_in_makes_of_a_slug_what_the_real_site_makes_of_it(
         ("image", '<figure><img src="https://x.test/a.png" alt="a" width="10" /><figcaption>c</figcaption></figure>'),
     ],
 )
-async def test_the_stand_in_stores_text_as_the_real_site_stores_it(
+async def test_fake_site_stores_text_like_the_real_site(
     bed_pair: tuple[Bed, Bed], role: str, title: str, content: str
 ) -> None:
     fields = {"title": title, "content": content, "excerpt": content}
@@ -145,7 +143,7 @@ async def test_the_stand_in_stores_text_as_the_real_site_stores_it(
         assert stand_in[name]["raw"] == real[name]["raw"]
 
 
-async def test_a_pure_number_does_not_stay_a_slug(bed: Bed) -> None:
+async def test_numeric_slug_gets_a_suffix(bed: Bed) -> None:
     stored = await bed.person("POST", POSTS, {"title": "x", "slug": "2024", "status": "publish"})
     assert stored["slug"].startswith("2024-")
 

@@ -45,7 +45,7 @@ async def control(url: str, path: str) -> Any:
     return json.loads(getattr(reply, "body", b"null"))
 
 
-async def test_effects_survive_a_kill_and_the_end_is_clean(tmp_path: Path) -> None:
+async def test_sandbox_state_survives_a_kill_and_sigterm_exits_cleanly(tmp_path: Path) -> None:
     marker, article = fresh_marker(), fresh_article()
     async with sandbox_process(tmp_path) as (process, ports):
         site = WordPressSite(ports["url"], "editor1", ports["accounts"]["editor1"], Bounds())

@@ -73,7 +73,7 @@ async def company(request: pytest.FixtureRequest, tmp_path: Path) -> AsyncIterat
     await services.aclose()
 
 
-async def test_an_application_is_read_as_it_stands(company: Company) -> None:
+async def test_application_lookup_returns_the_stored_row_or_none(company: Company) -> None:
     found = await company.services.application("a-1")
     assert (found.customer, found.paid, found.signed_version) == ("Ada", True, 2)  # type: ignore[union-attr]  # it is there
     assert await company.services.application("a-2") is None
@@ -83,9 +83,7 @@ async def test_an_application_is_read_as_it_stands(company: Company) -> None:
     ("column", "value"),
     [("paid", "'no'"), ("customer", "'Ada' || char(10) || 'Bcc: eve'"), ("email", "NULL"), ("signed_version", "'2'")],
 )
-async def test_a_view_that_says_something_else_than_it_should_is_not_believed(
-    company: Company, column: str, value: str
-) -> None:
+async def test_invalid_value_in_the_applications_view_is_rejected(company: Company, column: str, value: str) -> None:
     if company.engine.dialect.name == "postgresql":
         value = value.replace("char(", "chr(")
     theirs = ", ".join(f"{value} AS {c.name}" if c.name == column else c.name for c in APPLICATIONS.columns)
@@ -96,7 +94,7 @@ async def test_a_view_that_says_something_else_than_it_should_is_not_believed(
     assert await carry_out(company.services.entitle(SERVICE)) == CHANGED
 
 
-async def test_an_application_that_is_there_twice_is_none(company: Company) -> None:
+async def test_duplicate_application_rows_are_reported_as_ambiguous(company: Company) -> None:
     with company.engine.begin() as connection:
         connection.execute(sa.text("ALTER TABLE remit_applications RENAME TO theirs"))
         twice = "SELECT * FROM theirs UNION ALL SELECT * FROM theirs"
@@ -104,7 +102,7 @@ async def test_an_application_that_is_there_twice_is_none(company: Company) -> N
     assert await company.services.application("a-1") == CannotTell(code="application_ambiguous", hopeless=True)
 
 
-async def test_a_record_is_made_once_and_cancelled_for_good(company: Company) -> None:
+async def test_record_creation_is_idempotent_and_cancellation_is_final(company: Company) -> None:
     services = company.services
     assert await services.observe_record(key="k1", status="open") == Absent()
     assert await carry_out(services.cancel(key="k1")) == conflict("not_open")
@@ -120,7 +118,7 @@ async def test_a_record_is_made_once_and_cancelled_for_good(company: Company) ->
     assert company.statuses(RECORDS) == ["cancelled"]
 
 
-async def test_a_record_that_the_company_has_moved_on_is_not_cancelled(company: Company) -> None:
+async def test_record_whose_status_changed_externally_is_not_cancelled(company: Company) -> None:
     await carry_out(company.services.record(SERVICE))
     with company.engine.begin() as connection:
         connection.execute(sa.update(RECORDS).values(status="billed"))
@@ -141,14 +139,14 @@ async def test_an_application_has_one_entitlement(company: Company) -> None:
     assert company.statuses(ENTITLEMENTS) == ["active"]
 
 
-async def test_many_who_let_the_same_customer_in_at_once_do_it_once(company: Company) -> None:
+async def test_concurrent_grants_for_one_application_create_one_entitlement(company: Company) -> None:
     wanted = [replace(SERVICE, key=f"k{number}") for number in range(8)]
     answers = await asyncio.gather(*(carry_out(company.services.entitle(each)) for each in wanted))
     assert sum(isinstance(answer, Landed) for answer in answers) == 1
     assert company.statuses(ENTITLEMENTS) == ["active"]
 
 
-async def test_what_the_company_ended_is_not_begun_again(company: Company) -> None:
+async def test_ended_entitlement_is_not_reactivated(company: Company) -> None:
     await carry_out(company.services.entitle(SERVICE))
     with company.engine.begin() as connection:
         connection.execute(sa.update(ENTITLEMENTS).values(status="ended"))
@@ -161,7 +159,7 @@ async def test_what_the_company_ended_is_not_begun_again(company: Company) -> No
 @pytest.mark.parametrize(
     "changed", [{"paid": False}, {"signed_version": 3}, {"customer": "Eve"}, {"application_id": "a-9"}], ids=str
 )
-async def test_nothing_is_written_for_an_application_that_says_something_else(company: Company, changed: Any) -> None:
+async def test_nothing_is_written_if_the_application_has_changed(company: Company, changed: Any) -> None:
     company.change(**changed)
 
     async def both() -> tuple[Answer, Answer]:
@@ -171,13 +169,13 @@ async def test_nothing_is_written_for_an_application_that_says_something_else(co
     assert (company.statuses(RECORDS), company.statuses(ENTITLEMENTS)) == ([], [])
 
 
-async def test_what_was_written_stays_whatever_becomes_of_the_application(company: Company) -> None:
+async def test_repeated_grant_returns_the_same_result_after_the_application_changes(company: Company) -> None:
     first = await carry_out(company.services.entitle(SERVICE))
     company.change(paid=False)
     assert await carry_out(company.services.entitle(SERVICE)) == first
 
 
-async def test_what_commands_have_written_is_listed(company: Company) -> None:
+async def test_listing_returns_only_rows_written_by_commands(company: Company) -> None:
     by_hand = replace(SERVICE, key="by hand", application_id="a-2", command_id="")
     with company.engine.begin() as connection:
         connection.execute(sa.insert(ENTITLEMENTS).values(**asdict(by_hand), status="active", revision=1))
@@ -189,7 +187,7 @@ async def test_what_commands_have_written_is_listed(company: Company) -> None:
     assert (listed.whole, len((await company.services.marked(1)).marked)) == (True, 1)  # type: ignore[union-attr]  # it can tell
 
 
-async def test_the_tables_are_probed_and_applications_need_not_be_written(company: Company) -> None:
+async def test_probe_and_grant_work_with_a_read_only_applications_view(company: Company) -> None:
     with company.engine.begin() as connection:
         connection.execute(sa.text("ALTER TABLE remit_applications RENAME TO theirs"))
         connection.execute(sa.text("CREATE VIEW remit_applications AS SELECT * FROM theirs"))

@@ -92,7 +92,7 @@ async def test_periodic_jobs_and_alerts_are_claimed_once(stores):
 
 
 @pytest.mark.parametrize("journal", ["sqlite"], indirect=True)
-async def test_a_damaged_or_unwritable_file_keeps_the_limit(stores, journal):
+async def test_rate_limit_holds_when_its_state_file_is_corrupt_or_unwritable(stores, journal):
     file, shared = journal.with_suffix(".db.rates"), SharedRates(stores[0], CLOCK.now_ms)
     for content in (b"\0\xff", b"[]", b'{"a": [1]}'):
         file.write_bytes(content)

@@ -89,7 +89,7 @@ async def test_the_urls_own_options_are_honoured(pg):
 
 
 @pytest.mark.services
-async def test_pgbouncer_works_and_keeps_none_of_our_settings(pg):
+async def test_pgbouncer_works_and_session_settings_do_not_leak(pg):
     if PROGRAM is None:
         unavailable("not installed: pgbouncer; run `make services` once (root)")
     sql(pg, "CREATE SCHEMA crm")
@@ -117,7 +117,7 @@ async def test_application_ids_need_not_be_text(services, pg, kind, value):
 @pytest.mark.parametrize(
     ("old", "new", "code"), [("@/d", "@/x", "database_missing"), ("remit@", "x@", "not_authenticated")]
 )
-async def test_a_wrong_url_is_named_for_what_it_is(pg, old, new, code):
+async def test_wrong_database_url_is_reported_with_a_specific_code(pg, old, new, code):
     async with aclosing(SqlServices(pg.replace(old, new))) as services:
         assert await services.application("a-1") == CannotTell(code=code)
         assert {symptom.code for symptom in await services.probe()} == {code}
@@ -167,7 +167,7 @@ async def test_without_the_right_to_lock_doctor_warns_and_the_application_is_rer
 
 
 @pytest.mark.parametrize("dialect", ["mysql+pymysql", "mariadb", "mssql+pyodbc"])
-def test_no_time_limit_is_claimed_where_none_is_set(dialect):
+def test_dialect_without_a_statement_timeout_has_no_quiescence_bound(dialect):
     assert default_bounds(f"{dialect}:///crm").quiescent_after_s() is None
 
 

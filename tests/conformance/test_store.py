@@ -94,7 +94,7 @@ async def store(request: pytest.FixtureRequest, tmp_path: Path) -> AsyncIterator
     await opened_store.close()
 
 
-async def test_a_saga_comes_back_as_it_was_committed(store: Store) -> None:
+async def test_committed_saga_is_loaded_unchanged(store: Store) -> None:
     saga = await accept(store, "cmd_a", steps=3)
     assert await stored(store, "cmd_a") == saga
     assert await store.read(lambda conn: registry.load_saga(conn, "cmd_a")) == saga
@@ -116,7 +116,7 @@ async def test_any_text_and_large_numbers_come_back_unchanged(store: Store) -> N
     assert type(await store.read(lambda conn: conn.scalar(text("SELECT sum(created_at_ms) FROM commands")))) is int
 
 
-async def test_an_owner_that_lost_the_race_learns_it_and_writes_nothing(store: Store) -> None:
+async def test_stale_commit_is_rejected_and_writes_nothing(store: Store) -> None:
     saga = await accept(store, "cmd_a")
     unit, after = noted(saga)
     await store.commit(unit)
@@ -125,28 +125,28 @@ async def test_an_owner_that_lost_the_race_learns_it_and_writes_nothing(store: S
     assert await stored(store, "cmd_a") == after
 
 
-async def test_only_the_loser_of_a_batch_fails(store: Store) -> None:
+async def test_stale_commit_does_not_fail_the_rest_of_its_batch(store: Store) -> None:
     sagas = [await accept(store, f"cmd_{number}") for number in range(8)]
     await store.commit(noted(sagas[3])[0])
     results = await together(*(store.commit(noted(saga)[0]) for saga in sagas))
     assert outcomes(results) == [None, None, None, "Stale", None, None, None, None]
 
 
-async def test_commits_of_one_saga_in_one_batch_follow_each_other(store: Store) -> None:
+async def test_commits_of_one_saga_in_a_batch_are_applied_in_order(store: Store) -> None:
     first, after_first = noted(await accept(store, "cmd_a"))
     second, after_second = noted(after_first)
     assert outcomes(await together(store.commit(first), store.commit(second))) == [None, None]
     assert await stored(store, "cmd_a") == after_second
 
 
-async def test_a_key_is_held_by_one_command(store: Store) -> None:
+async def test_duplicate_idempotency_key_is_rejected(store: Store) -> None:
     await accept(store, "cmd_a")
     with pytest.raises(Duplicate):
         await store.commit(opened("cmd_b", idempotency_key="acme:cmd_a:0")[0])
     assert await store.hot(lambda conn: registry.find(conn, "cmd_b")) is None
 
 
-async def test_a_function_that_raises_undoes_what_it_wrote_and_nothing_else(store: Store) -> None:
+async def test_failing_transaction_rolls_back_only_its_own_writes(store: Store) -> None:
     def broken(conn: Connection) -> None:
         apply_unit(conn, opened("cmd_broken")[0])
         raise LookupError("on purpose")
@@ -157,7 +157,7 @@ async def test_a_function_that_raises_undoes_what_it_wrote_and_nothing_else(stor
     assert await store.hot(lambda conn: registry.find(conn, "cmd_broken")) is None
 
 
-async def test_a_fence_that_holds_writes_the_attempt(store: Store) -> None:
+async def test_successful_fence_records_the_attempt(store: Store) -> None:
     saga = await accept(store, "cmd_a")
     await store.commit(fenced(saga))
     (attempt,) = (await stored(store, "cmd_a")).attempts
@@ -180,7 +180,7 @@ async def test_a_fence_that_holds_writes_the_attempt(store: Store) -> None:
         ("revoked:client:another", None, None),
     ],
 )
-async def test_a_restriction_stops_what_it_must_and_spares_what_may_finish(
+async def test_restriction_blocks_normal_and_finish_only_fences_according_to_scope(
     store: Store, scope: str, reason: Refusal | None, finishing: Refusal | None
 ) -> None:
     first, second = await accept(store, "cmd_a"), await accept(store, "cmd_b")
@@ -192,7 +192,7 @@ async def test_a_restriction_stops_what_it_must_and_spares_what_may_finish(
         await store.commit(fenced(first))
 
 
-async def test_a_lapsed_or_missing_grant_stops_a_step_that_may_not_finish(store: Store) -> None:
+async def test_expired_or_missing_grant_blocks_a_step_unless_it_is_finish_only(store: Store) -> None:
     saga = await accept(store, "cmd_a", until_ms=NOW)
     assert await _refusal(store, fenced(saga)) is Refusal.GRANT_LAPSED
     assert await _refusal(store, fenced(saga, finish_only=True)) is None
@@ -214,7 +214,7 @@ async def test_a_lapsed_or_missing_grant_stops_a_step_that_may_not_finish(store:
         ("site/shop/*", {"finish_only": True}, Refusal.OUT_OF_SCOPE),
     ],
 )
-async def test_what_an_attempt_touches_is_held_against_what_the_token_was_for(
+async def test_fence_checks_the_attempt_against_the_token_scope(
     store: Store, pattern: str, changes: dict[str, Any], reason: Refusal | None
 ) -> None:
     details = json.dumps([{"actions": ["propose_publish"], "resources": [pattern]}])
@@ -243,7 +243,7 @@ WORD = Authorization(act_id="act_1", policy_hash=POLICY, until_ms=LATER)
         ((), {"resources": ("site/shop/a",)}, Refusal.OUT_OF_SCOPE),
     ],
 )
-async def test_an_operators_word_stands_in_for_a_grant_and_for_nothing_else(
+async def test_operator_authorization_replaces_the_grant_but_no_other_fence_check(
     store: Store, restricted: tuple[str, ...], changes: dict[str, Any], reason: Refusal | None
 ) -> None:
     details = json.dumps([{"actions": ["propose_publish"], "resources": ["site/blog/*"]}])
@@ -255,7 +255,7 @@ async def test_an_operators_word_stands_in_for_a_grant_and_for_nothing_else(
     assert await _refusal(store, fenced(saga, **{**fence, **changes})) is reason
 
 
-async def test_an_operators_word_lets_one_request_through_and_its_bytes_again(store: Store) -> None:
+async def test_operator_authorization_covers_one_request_and_identical_retries(store: Store) -> None:
     sagas = [await accept(store, f"cmd_{name}", until_ms=NOW) for name in "abc"]
     await store.transact(lambda conn: acts.record(conn, ACT))
     digests = ("d" * 64, "e" * 64, "d" * 64)
@@ -265,7 +265,7 @@ async def test_an_operators_word_lets_one_request_through_and_its_bytes_again(st
     assert outcomes(await together(*map(store.commit, units))) == [None, "FenceRefused", None]
 
 
-async def test_another_policy_in_force_stops_even_what_may_finish(store: Store) -> None:
+async def test_policy_change_blocks_even_a_finish_only_fence(store: Store) -> None:
     saga = await accept(store, "cmd_a")
     assert await _refusal(store, fenced(saga, finish_only=True, policy_hash="policy-2")) is Refusal.POLICY_CHANGED
     assert await _refusal(store, fenced(saga, finish_only=True)) is None
@@ -283,7 +283,7 @@ async def test_another_policy_in_force_stops_even_what_may_finish(store: Store) 
         ({"approval_id": "apr_other"}, Refusal.APPROVAL_MISSING),
     ],
 )
-async def test_an_approval_must_be_given_alive_and_of_these_bytes(
+async def test_fence_requires_a_granted_unexpired_approval_of_the_same_content(
     store: Store, columns: dict[str, Any], reason: Refusal | None
 ) -> None:
     saga = await accept(store, "cmd_a")
@@ -295,7 +295,7 @@ async def test_an_approval_must_be_given_alive_and_of_these_bytes(
 
 
 @pytest.mark.behaviour("approval.one-open")
-async def test_a_gate_has_one_open_approval_and_a_second_asker_is_refused(store: Store) -> None:
+async def test_second_open_approval_for_the_same_gate_is_rejected(store: Store) -> None:
     """The version of the root stops the loser first; here both hold the newest one, as if that guard were gone."""
     saga = await accept(store, "cmd_a")
 
@@ -366,12 +366,12 @@ async def test_every_change_of_authority_raises_its_revision(store: Store) -> No
     assert seen == sorted(set(seen))
 
 
-async def test_a_scope_that_no_fence_asks_for_is_refused(store: Store) -> None:
+async def test_invalid_restriction_scope_is_rejected(store: Store) -> None:
     with pytest.raises(ValueError, match="invalid restriction scope"):
         await store.transact(lambda conn: authority.restrict(conn, "freeze:al", reason="", by="ann", now_ms=NOW))
 
 
-async def test_locks_are_taken_all_or_none_and_are_their_owners_again(store: Store) -> None:
+async def test_locks_are_acquired_atomically_and_are_reentrant(store: Store) -> None:
     await accept(store, "cmd_a", locks=("post/1", "post/2"))
     with pytest.raises(LocksHeld) as refused:
         await store.commit(opened("cmd_b", locks=("post/0", "post/2"))[0])
@@ -384,7 +384,7 @@ async def test_locks_are_taken_all_or_none_and_are_their_owners_again(store: Sto
     assert [lock.resource for lock in held] == ["post/1", "post/2", "post/3"]
 
 
-async def test_of_two_that_want_a_lock_in_one_batch_the_first_gets_it(store: Store) -> None:
+async def test_first_commit_in_a_batch_wins_a_contended_lock(store: Store) -> None:
     wanting = [store.commit(opened(f"cmd_{name}", locks=("post/1",))[0]) for name in "abc"]
     assert outcomes(await together(*wanting)) == [None, "LocksHeld", "LocksHeld"]
 
@@ -398,14 +398,14 @@ async def test_a_lock_freed_earlier_in_the_batch_can_be_taken(store: Store) -> N
 
 
 @pytest.mark.behaviour("threat.6")
-async def test_locks_of_different_tenants_do_not_meet(store: Store) -> None:
+async def test_locks_are_isolated_between_tenants(store: Store) -> None:
     await accept(store, "cmd_a", locks=("post/1",))
     await accept(store, "cmd_b", locks=("post/1",), tenant="other")
     assert await store.hot(lambda conn: registry.lock_owner(conn, "other", "post/1")) == "cmd_b"
 
 
 @pytest.mark.behaviour("threat.17")
-async def test_a_token_is_used_as_often_as_it_may(store: Store) -> None:
+async def test_token_cannot_exceed_its_maximum_uses(store: Store) -> None:
     def use(conn: Connection) -> bool:
         return authority.use_token(conn, iss="i", jti="t", tenant="acme", max_uses=2, now_ms=NOW)
 
@@ -413,7 +413,7 @@ async def test_a_token_is_used_as_often_as_it_may(store: Store) -> None:
     assert await store.hot(lambda conn: authority.token_uses(conn, "i", "t")) == 2
 
 
-async def test_an_attempt_is_on_the_watch_list_until_it_is_settled(store: Store) -> None:
+async def test_attempt_is_listed_as_open_until_it_is_settled(store: Store) -> None:
     await store.commit(fenced(await accept(store, "cmd_a")))
     saga = await stored(store, "cmd_a")
     watched = await store.hot(lambda conn: registry.open_attempts_on(conn, "noop/cmd_a"))
@@ -425,7 +425,7 @@ async def test_an_attempt_is_on_the_watch_list_until_it_is_settled(store: Store)
     assert (await stored(store, "cmd_a")).attempts[0].sent_late is True
 
 
-async def test_the_sweep_finds_due_roots_of_definitions_it_has(store: Store) -> None:
+async def test_sweep_finds_due_root_commands_of_known_definitions(store: Store) -> None:
     for name, due, version in (("late", NOW, 1), ("later", NOW - 5, 1), ("early", NOW + 1, 1), ("new", NOW, 2)):
         await accept(store, f"cmd_{name}", next_check_at_ms=due, definition_version=version)
     late, later = Due("cmd_late", "acme"), Due("cmd_later", "acme")
@@ -438,7 +438,7 @@ async def test_the_sweep_finds_due_roots_of_definitions_it_has(store: Store) -> 
     assert overdue == {("NOOP", 1): ("cmd_later",)}
 
 
-async def test_pages_show_every_root_once_the_newest_first(store: Store) -> None:
+async def test_pagination_returns_each_root_command_once_newest_first(store: Store) -> None:
     for number in range(7):
         await accept(store, f"cmd_{number}", created_at_ms=NOW + number // 2)
 
@@ -470,7 +470,7 @@ async def test_the_newest_generation_is_found_by_the_key_of_the_first(store: Sto
     assert await store.hot(lambda conn: registry.newest_generation(conn, "acme", "other")) is None
 
 
-async def test_the_outbox_gives_what_was_not_said(store: Store) -> None:
+async def test_outbox_returns_only_unsent_messages(store: Store) -> None:
     for name in "abc":
         await accept(store, f"cmd_{name}")
     first, second, third = await store.hot(lambda conn: outbox.unsent(conn, 10))
@@ -480,7 +480,7 @@ async def test_the_outbox_gives_what_was_not_said(store: Store) -> None:
     assert await store.transact(lambda conn: outbox.prune(conn, NOW + 1, 10)) == 2
 
 
-async def test_a_decision_is_spent_within_its_budget_and_time(store: Store) -> None:
+async def test_decision_enforces_its_budget_and_expiry(store: Store) -> None:
     await store.transact(lambda conn: authority.open_decision(conn, DECISION))
     assert await store.hot(lambda conn: authority.find_decision(conn, "dec_1")) == DECISION
     assert await store.transact(lambda conn: authority.spend_token(conn, "dec_1", NOW))
@@ -491,7 +491,7 @@ async def test_a_decision_is_spent_within_its_budget_and_time(store: Store) -> N
 
 
 @pytest.mark.behaviour("threat.39")
-async def test_artifacts_are_stored_once_bound_for_good_and_erasable(store: Store) -> None:
+async def test_artifacts_are_deduplicated_permanently_named_and_erasable(store: Store) -> None:
     put: dict[str, Any] = {"media_type": "text/html", "now_ms": NOW, "bytes_max": 10}
     digest = await store.transact(lambda conn: artifacts.put(conn, b"one", **put))
     assert await store.transact(lambda conn: artifacts.put(conn, b"one", **put)) == digest
@@ -514,7 +514,7 @@ async def test_artifacts_are_stored_once_bound_for_good_and_erasable(store: Stor
     assert erased.content is None
 
 
-async def test_refusals_are_kept_without_content_and_cut(store: Store) -> None:
+async def test_refusals_are_recorded_with_long_fields_truncated(store: Store) -> None:
     refused = refusals.Refused(
         tenant="acme", who="agent:w", intent="publish", target="x" * 999, code="scope", at_ms=NOW
     )
@@ -523,7 +523,7 @@ async def test_refusals_are_kept_without_content_and_cut(store: Store) -> None:
     assert kept == replace(refused, target="x" * refusals.FIELD_CHARS_MAX)
 
 
-async def test_questions_that_are_alike_are_one_and_the_routine_ones_are_first(store: Store) -> None:
+async def test_pending_approvals_are_grouped_and_low_risk_ones_come_first(store: Store) -> None:
     for name, decision_id in (("cmd_a", "dec_1"), ("cmd_b", "dec_1"), ("cmd_c", "dec_2")):
         saga = await accept(store, name, decision_id=decision_id)
         draft = building.draft_of(saga)
@@ -540,7 +540,7 @@ async def test_questions_that_are_alike_are_one_and_the_routine_ones_are_first(s
     assert await store.read(lambda conn: pending.awaiting(conn, "other", every, 9)) == ()
 
 
-async def test_what_a_tenant_takes_is_counted_by_the_day_and_what_is_open_again_when_it_seems_full(
+async def test_tenant_usage_resets_daily_and_open_commands_are_recounted_at_the_limit(
     store: Store,
 ) -> None:
     async def accepted(name: str, open_max: int, now_ms: int) -> usage.Taken:
@@ -560,7 +560,7 @@ async def test_what_a_tenant_takes_is_counted_by_the_day_and_what_is_open_again_
     assert await accepted("cmd_d", 3, tomorrow) == usage.Taken(proposals=1, content_bytes=10, open_now=1)
 
 
-async def test_a_token_that_comes_back_is_noted_once(store: Store) -> None:
+async def test_replayed_token_is_recorded_once(store: Store) -> None:
     token = token_replays.Returned(
         iss="i", jti="tok_1", tenant="acme", sub="agent:w", client_id="c", code="revoked", at_ms=NOW
     )
@@ -618,7 +618,7 @@ async def test_tampering_is_found(
     assert {finding.kind.value for finding in findings} == kinds
 
 
-async def test_a_plan_that_is_no_text_any_more_is_named(tmp_path: Path) -> None:
+async def test_verification_reports_a_plan_corrupted_to_invalid_utf8(tmp_path: Path) -> None:
     """As a failing disk leaves it."""
     store = open_store(tmp_path / "journal.db")
     try:
@@ -633,7 +633,7 @@ async def test_a_plan_that_is_no_text_any_more_is_named(tmp_path: Path) -> None:
         await store.close()
 
 
-async def test_a_cut_off_end_is_found(store: Store) -> None:
+async def test_verification_detects_a_truncated_event_chain(store: Store) -> None:
     await store.commit(noted(await accept(store, "cmd_a"))[0])
     cut = schema.EVENTS.delete().where(schema.EVENTS.c.command_id == "cmd_a", schema.EVENTS.c.seq == 5)
     await store.transact(lambda conn: conn.execute(cut).rowcount)
@@ -649,7 +649,7 @@ async def _refusal(store: Store, unit: Any) -> Refusal | None:
     return None
 
 
-async def test_a_pause_is_told_to_every_worker_and_only_ever_lengthened(store: Store) -> None:
+async def test_stored_system_pause_can_be_extended_but_not_shortened(store: Store) -> None:
     for until, code in ((NOW + 5_000, "rate_limited"), (NOW + 1_000, "no_answer"), (NOW + 9_000, "busy")):
         found = {"wordpress/blog": Closed(until_ms=until, code=code)}
         await store.transact(partial(pauses.note, closed=found))
@@ -658,9 +658,7 @@ async def test_a_pause_is_told_to_every_worker_and_only_ever_lengthened(store: S
     assert in_force == {"wordpress/blog": Closed(until_ms=NOW + 9_000, code="busy")}
 
 
-async def test_a_checkpoint_waits_for_events_that_could_still_come_before_its_end(
-    postgres: str, tmp_path: Path
-) -> None:
+async def test_checkpoint_waits_for_uncommitted_events_with_earlier_positions(postgres: str, tmp_path: Path) -> None:
     """PostgreSQL hands a position out before its commit: a later one can be committed first."""
     store = open_store(fresh_database(postgres, f"t{os.getpid()}_{tmp_path.name}"))
     saga = await accept(store, "cmd_a")
@@ -724,7 +722,7 @@ async def ask_about_objects(store: Store, *names: str, at_ms: int) -> None:
     await store.transact(lambda conn: orphans.ask(conn, seen, lambda: next(ids), **by))  # type: ignore[arg-type]  # arguments by their names
 
 
-async def test_a_question_is_found_behind_any_number_of_others(store: Store) -> None:
+async def test_review_can_be_found_among_hundreds_of_others(store: Store) -> None:
     saga = await accept(store, "cmd_a")
     flood = [asked(saga, f"rev_{number:03}", facts='{"code":"timeout"}') for number in range(601)]
     drift = {"kind": ReviewKind.DRIFT, "verdicts": "rebase", "opened_at_ms": NOW + 1}
@@ -738,7 +736,7 @@ async def test_a_question_is_found_behind_any_number_of_others(store: Store) -> 
     assert few.count == 604
 
 
-async def test_questions_are_found_by_owner_cause_age_and_what_may_be_answered(store: Store) -> None:
+async def test_reviews_can_be_filtered_by_owner_cause_age_and_allowed_ruling(store: Store) -> None:
     saga = await accept(store, "cmd_a")
     texts = {"code": "timeout", "three_way": "\0"}
     reviews = (
@@ -761,7 +759,7 @@ async def test_questions_are_found_by_owner_cause_age_and_what_may_be_answered(s
     assert await listed_ids(store, root_id="cmd_a", opened_after_ms=NOW + 1) == ["rev_4"]
 
 
-async def test_an_object_of_no_command_is_asked_about_once_and_its_answer_holds_for_what_was_asked(
+async def test_orphan_gets_one_review_whose_ruling_holds_until_the_object_changes(
     store: Store,
 ) -> None:
     numbers = iter(range(100))

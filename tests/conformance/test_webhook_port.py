@@ -67,14 +67,14 @@ def headers_of(request: bytes) -> tuple[dict[str, str], bytes]:
     return {name.lower(): value.strip() for name, _, value in (line.partition(":") for line in lines)}, body
 
 
-def test_the_signature_is_that_of_the_specifications_example() -> None:
+def test_signature_matches_the_specification_example() -> None:
     key = base64.b64decode("MfKQ9r8GKYqrTwjUPD8ILPZIo2LaLaSw")
     signed = signature(key, "msg_p5jXN8AQM9LWM0D4loKWxJek", 1614265330, b'{"test": 2432232314}')
     assert signed == "v1,g0hM9SsE+OTPJTGt/tmIKtSyZlE3uFJELVlNIOLJ1OE="
 
 
 @pytest.mark.behaviour("webhook.signed")
-async def test_another_implementation_accepts_what_is_sent_and_nothing_that_was_changed() -> None:
+async def test_independent_verifier_accepts_the_request_and_rejects_tampered_copies() -> None:
     async with serving(answering(reply(204, b""))) as server:
         assert await carry_out(endpoint(f"{server.url}/hook?tenant=a").send(EVENT)) == LANDED
         (request,) = server.requests
@@ -91,21 +91,21 @@ async def test_another_implementation_accepts_what_is_sent_and_nothing_that_was_
             Judge(SECRET).verify(*changed)
 
 
-async def test_a_receiver_takes_an_event_under_its_id(sandbox: Sandbox) -> None:
+async def test_event_is_delivered_with_its_id(sandbox: Sandbox) -> None:
     assert await carry_out(hook(sandbox).send(EVENT)) == LANDED
     (delivery,) = taken(sandbox)
     assert (delivery["webhook_id"], delivery["path"]) == (EVENT.event_id, "/webhooks/hook")
     assert json.loads(delivery["body"])["data"]["title"] == "Über „Kaffee“ 日本"
 
 
-async def test_another_secret_or_an_old_request_is_not_taken(sandbox: Sandbox) -> None:
+async def test_receiver_rejects_a_wrong_secret_or_an_old_timestamp(sandbox: Sandbox) -> None:
     other = "whsec_" + base64.b64encode(b"x" * 32).decode()
     assert await carry_out(hook(sandbox, secret=other).send(EVENT)) == Lost(code="http_401")
     assert await carry_out(hook(sandbox, now_s=time.time() - 600).send(EVENT)) == Lost(code="http_401")
     assert taken(sandbox) == []
 
 
-def test_a_later_try_of_the_same_event_has_the_same_digest_and_a_new_timestamp() -> None:
+def test_request_digest_does_not_depend_on_the_send_time() -> None:
     """What is fenced is what is sent; only the proof of who sends it is younger."""
     early, late = (endpoint("https://hook.example/", now_s=now).send(EVENT) for now in (1.7e9, 1.7e9 + 3600))
     assert early.request_digest == late.request_digest
@@ -127,7 +127,7 @@ def test_a_later_try_of_the_same_event_has_the_same_digest_and_a_new_timestamp()
         ({"kind": "status_after", "status": 200, "body": HTML}, "no_acknowledgement", 1),
     ],
 )
-async def test_what_is_no_acknowledgement_is_doubt(
+async def test_missing_acknowledgement_is_an_unknown_outcome(
     sandbox: Sandbox, fault: dict[str, Any], code: str, deliveries: int
 ) -> None:
     arm(sandbox, HOOK, **fault)
@@ -135,7 +135,7 @@ async def test_what_is_no_acknowledgement_is_doubt(
     assert len(taken(sandbox)) == deliveries
 
 
-async def test_a_request_that_lands_late_is_doubt_and_lands(sandbox: Sandbox) -> None:
+async def test_timed_out_request_has_an_unknown_outcome_and_is_delivered_later(sandbox: Sandbox) -> None:
     arm(sandbox, HOOK, kind="late_commit", seconds=0.5)
     assert await carry_out(hook(sandbox).send(EVENT), 0.2) == Lost(code="no_answer_in_time")
     assert taken(sandbox) == []
@@ -158,25 +158,27 @@ async def test_a_request_that_lands_late_is_doubt_and_lands(sandbox: Sandbox) ->
         ),
     ],
 )
-async def test_a_documented_refusal_is_one(sandbox: Sandbox, fault: dict[str, Any], answer: Answer) -> None:
+async def test_documented_error_response_is_classified_as_a_refusal(
+    sandbox: Sandbox, fault: dict[str, Any], answer: Answer
+) -> None:
     arm(sandbox, HOOK, **fault)
     assert await carry_out(hook(sandbox).send(EVENT)) == answer
     assert taken(sandbox) == []
 
 
 @pytest.mark.parametrize("body", [b"", b"ok", b'{"received":true}'])
-async def test_any_word_of_thanks_is_an_acknowledgement(body: bytes) -> None:
+async def test_success_status_is_an_acknowledgement_regardless_of_the_body(body: bytes) -> None:
     async with serving(answering(reply(202, body))) as server:
         assert await carry_out(endpoint(server.url).send(EVENT)) == LANDED
 
 
-async def test_a_receiver_that_is_not_there_is_unsent() -> None:
+async def test_unreachable_receiver_is_reported_as_not_sent() -> None:
     assert await carry_out(endpoint(f"http://127.0.0.1:{free_port()}/").send(EVENT)) == Unsent(code="connect_failed")
 
 
 @pytest.mark.behaviour("threat.21")
 @pytest.mark.behaviour("webhook.private-addresses")
-async def test_a_name_that_leads_to_a_private_address_gets_no_byte(tmp_path: Path) -> None:
+async def test_nothing_is_sent_to_a_host_with_a_private_address(tmp_path: Path) -> None:
     """127.0.0.2 is this machine under a name that the configuration does not call so."""
     tls, trusted = self_signed(tmp_path)
     async with serving(answering(reply(200)), tls) as server:
@@ -231,7 +233,7 @@ async def test_a_private_receiver_is_reached_when_the_configuration_says_so() ->
         ("192.88.99.1", False),
     ],
 )
-def test_which_addresses_are_everybodys(address: str, public: bool) -> None:
+def test_ip_addresses_are_classified_as_public_or_private(address: str, public: bool) -> None:
     assert is_public(address) is public
 
 
@@ -247,7 +249,7 @@ def test_which_addresses_are_everybodys(address: str, public: bool) -> None:
         ("", "http"),
     ],
 )
-def test_an_address_that_could_not_be_trusted_is_refused(url: str, why: str) -> None:
+def test_unsafe_endpoint_url_is_rejected(url: str, why: str) -> None:
     with pytest.raises(ValueError, match=why):
         endpoint(url)
 
@@ -255,7 +257,7 @@ def test_an_address_that_could_not_be_trusted_is_refused(url: str, why: str) -> 
 @pytest.mark.parametrize(
     "secret", ["", "whsec_", "whsec_c2hvcnQ=", "c2FuZGJveC13ZWJob29rLXNlY3JldC0wMDAx", "whsec_!!!"]
 )
-def test_a_secret_that_is_none_is_refused_without_being_shown(secret: str) -> None:
+def test_malformed_secret_is_rejected_without_revealing_it(secret: str) -> None:
     with pytest.raises(ValueError, match="must be whsec_") as caught:
         endpoint("https://hook.example/", secret)
     assert not secret.removeprefix("whsec_") or secret not in str(caught.value)
@@ -270,10 +272,10 @@ def test_a_secret_that_is_none_is_refused_without_being_shown(secret: str) -> No
         ({"data": {"title": "x" * 70_000}}, "event_too_large"),
     ],
 )
-def test_what_could_not_be_signed_or_taken_is_never_sent(fields: dict[str, Any], code: str) -> None:
+def test_invalid_event_is_rejected_before_sending(fields: dict[str, Any], code: str) -> None:
     with pytest.raises(Unprepared, match=code):
         endpoint("https://hook.example/").send(replace(EVENT, **fields))
 
 
-def test_the_same_event_is_the_same_bytes() -> None:
+def test_event_encoding_is_deterministic() -> None:
     assert encode(EVENT) == encode(replace(EVENT)) != encode(replace(EVENT, data={}))

@@ -70,7 +70,7 @@ def posts(sandbox: Sandbox) -> list[dict[str, Any]]:
         ({"kind": "delay", "seconds": 0.9}, "no_answer_in_time", 1),
     ],
 )
-async def test_silence_and_nonsense_are_doubt_and_the_read_back_resolves_it(
+async def test_lost_or_invalid_response_is_an_unknown_outcome_resolved_by_lookup(
     sandbox: Sandbox, site: WordPressSite, fault: dict[str, Any], code: str, effects: int
 ) -> None:
     arm(sandbox, CREATE, **fault)
@@ -84,20 +84,20 @@ async def test_silence_and_nonsense_are_doubt_and_the_read_back_resolves_it(
     assert isinstance(seen, Present if effects else Absent)
 
 
-async def test_too_many_requests_is_a_refusal_with_its_wait(sandbox: Sandbox, site: WordPressSite) -> None:
+async def test_http_429_is_a_transient_failure_with_a_retry_delay(sandbox: Sandbox, site: WordPressSite) -> None:
     arm(sandbox, CREATE, kind="status_before", status=429, headers={"Retry-After": "12"}, body=HTML)
     answer = await carry_out(await site.create_draft(marker=fresh_marker(), article=fresh_article()))
     assert answer == Refused(failure=FailureClass.TRANSIENT, code="rate_limited", retry_after_s=12.0)
     assert posts(sandbox) == []
 
 
-async def test_a_refused_connect_is_unsent(sandbox: Sandbox, site: WordPressSite) -> None:
+async def test_refused_connection_is_reported_as_not_sent(sandbox: Sandbox, site: WordPressSite) -> None:
     write = await site.create_draft(marker=fresh_marker(), article=fresh_article())
     await sandbox.stop()
     assert await carry_out(write) == Unsent(code="connect_failed")
 
 
-async def test_a_late_commit_lands_after_the_client_has_gone(sandbox: Sandbox, site: WordPressSite) -> None:
+async def test_delayed_write_commits_after_the_client_times_out(sandbox: Sandbox, site: WordPressSite) -> None:
     arm(sandbox, CREATE, kind="late_commit", seconds=0.5)
     marker, article = fresh_marker(), fresh_article()
     assert await carry_out(await site.create_draft(marker=marker, article=article), 0.2) == Lost(
@@ -110,9 +110,7 @@ async def test_a_late_commit_lands_after_the_client_has_gone(sandbox: Sandbox, s
     assert len(posts(sandbox)) == 1
 
 
-async def test_a_request_beyond_its_maximum_run_time_is_killed_and_never_lands(
-    sandbox: Sandbox, site: WordPressSite
-) -> None:
+async def test_request_exceeding_the_server_time_limit_creates_no_post(sandbox: Sandbox, site: WordPressSite) -> None:
     arm(sandbox, CREATE, kind="late_commit", seconds=2.0)
     answer = await carry_out(await site.create_draft(marker=fresh_marker(), article=fresh_article()), 1.8)
     assert answer == Lost(code="http_504")
@@ -130,7 +128,9 @@ async def test_an_incomplete_request_is_dropped_after_the_declared_time(sandbox:
     assert posts(sandbox) == []
 
 
-async def test_a_stale_read_answers_the_past(sandbox: Sandbox, site: WordPressSite) -> None:
+async def test_stale_read_misses_a_new_draft_but_the_next_lookup_finds_it(
+    sandbox: Sandbox, site: WordPressSite
+) -> None:
     marker, article = fresh_marker(), fresh_article()
     await carry_out(await site.create_draft(marker=marker, article=article))
     arm(sandbox, "GET /wp-json/wp/v2/posts", kind="stale", seconds=60)
@@ -138,7 +138,7 @@ async def test_a_stale_read_answers_the_past(sandbox: Sandbox, site: WordPressSi
     assert isinstance(await site.observe_draft(marker=marker, article=article, known_id=None), Present)
 
 
-async def test_a_front_that_sends_a_request_twice_leaves_two_rows_that_are_counted(
+async def test_request_replayed_by_a_proxy_creates_two_posts_and_both_are_counted(
     sandbox: Sandbox, site: WordPressSite
 ) -> None:
     arm(sandbox, CREATE, kind="replay")
@@ -150,7 +150,7 @@ async def test_a_front_that_sends_a_request_twice_leaves_two_rows_that_are_count
     assert seen.rows == len(posts(sandbox)) == 2
 
 
-async def test_a_rename_by_the_site_is_seen(sandbox: Sandbox, site: WordPressSite) -> None:
+async def test_slug_changed_by_the_site_is_reported_as_a_difference(sandbox: Sandbox, site: WordPressSite) -> None:
     article = fresh_article()
     draft = await carry_out(await site.create_draft(marker=fresh_marker(), article=article))
     assert isinstance(draft, Landed)
@@ -174,7 +174,7 @@ async def test_a_rename_by_the_site_is_seen(sandbox: Sandbox, site: WordPressSit
         ({"kind": "truncate"}, "connection_lost"),
     ],
 )
-async def test_a_read_that_fails_says_so_and_is_never_an_absence(
+async def test_failed_lookup_is_inconclusive_instead_of_absent(
     sandbox: Sandbox, site: WordPressSite, fault: dict[str, Any], code: str
 ) -> None:
     arm(sandbox, "GET /wp-json/wp/v2/posts", times=0, **fault)
@@ -185,13 +185,13 @@ async def test_a_read_that_fails_says_so_and_is_never_an_absence(
 
 
 @pytest.mark.behaviour("incident.61")
-async def test_notices_before_the_json_are_read_over(sandbox: Sandbox, site: WordPressSite) -> None:
+async def test_php_notices_before_the_json_body_are_ignored(sandbox: Sandbox, site: WordPressSite) -> None:
     body = "<br />\n<b>Notice</b>: Undefined index: {x} in <b>/a.php</b> on line <b>2</b><br />\n[]"
     arm(sandbox, "GET /wp-json/wp/v2/posts", kind="status_before", status=200, body=body)
     assert await site.observe_draft(marker=fresh_marker(), article=fresh_article(), known_id=None) == Absent()
 
 
-async def test_a_pause_after_the_commit_holds_the_answer_until_it_is_cleared(
+async def test_pause_after_commit_fault_withholds_the_response_until_cleared(
     sandbox: Sandbox, site: WordPressSite, tmp_path: Path
 ) -> None:
     signal = tmp_path / "committed"
@@ -205,7 +205,7 @@ async def test_a_pause_after_the_commit_holds_the_answer_until_it_is_cleared(
     assert signal.exists()
 
 
-async def test_no_text_of_the_site_leaves_the_adapter(sandbox: Sandbox, site: WordPressSite) -> None:
+async def test_results_do_not_contain_error_text_from_the_site(sandbox: Sandbox, site: WordPressSite) -> None:
     canary = "canary-text-of-the-site"
     body = json.dumps({"code": canary, "message": canary, "data": {"status": 400}})
     arm(sandbox, CREATE, kind="status_before", status=400, body=body)
@@ -215,7 +215,7 @@ async def test_no_text_of_the_site_leaves_the_adapter(sandbox: Sandbox, site: Wo
     assert canary not in repr(await site.read(post_id="1"))
 
 
-async def test_a_write_prepared_twice_is_the_same_bytes(site: WordPressSite) -> None:
+async def test_identical_writes_have_the_same_request_digest(site: WordPressSite) -> None:
     marker, article = fresh_marker(), fresh_article()
     one, two = [(await site.create_draft(marker=marker, article=article)).request_digest for _ in range(2)]
     other = (await site.create_draft(marker=marker, article=fresh_article(title="Other"))).request_digest

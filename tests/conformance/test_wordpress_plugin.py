@@ -25,7 +25,7 @@ async def kept(bed: Bed, receipt: Receipt) -> str:
 # One post for one key
 
 
-async def test_a_second_create_is_doubt_that_the_read_back_resolves(keyed_bed: Bed) -> None:
+async def test_duplicate_create_is_an_unknown_outcome_resolved_by_lookup(keyed_bed: Bed) -> None:
     async with keyed_bed.site(plugin=True) as site:
         assert (site.key_strategy, await site.check()) == ("plugin", ())
         marker, article = fresh_marker(), fresh_article()
@@ -37,7 +37,7 @@ async def test_a_second_create_is_doubt_that_the_read_back_resolves(keyed_bed: B
         assert await site.observe_draft(marker=marker, article=article, known_id=None) == Present(receipt=receipt)
 
 
-async def test_of_twenty_creates_at_once_under_one_key_one_makes_a_post(keyed_bed: Bed) -> None:
+async def test_concurrent_creates_with_one_key_create_one_post(keyed_bed: Bed) -> None:
     async with keyed_bed.site(plugin=True) as site:
         marker, article = fresh_marker(), fresh_article()
         writes = [await site.create_draft(marker=marker, article=article) for _ in range(TOGETHER)]
@@ -48,7 +48,7 @@ async def test_of_twenty_creates_at_once_under_one_key_one_makes_a_post(keyed_be
         assert (seen.rows, seen.receipt) == (1, made[0].receipt)
 
 
-async def test_of_twenty_creates_at_once_one_row_stands_in_the_database(wordpress: WordPress) -> None:
+async def test_concurrent_creates_with_one_key_leave_one_database_row(wordpress: WordPress) -> None:
     marker = fresh_marker()
     body = {"title": "x", "status": "draft", "meta": {"_remit_key": marker}}
     with wordpress.key_plugin():
@@ -59,7 +59,7 @@ async def test_of_twenty_creates_at_once_one_row_stands_in_the_database(wordpres
     assert len(found) == 1
 
 
-async def test_a_key_in_the_trash_is_taken_too(keyed_bed: Bed) -> None:
+async def test_key_of_a_trashed_post_cannot_be_reused(keyed_bed: Bed) -> None:
     async with keyed_bed.site(plugin=True) as site:
         marker, article = fresh_marker(), fresh_article()
         receipt = await drafted(site, article, marker)
@@ -69,7 +69,7 @@ async def test_a_key_in_the_trash_is_taken_too(keyed_bed: Bed) -> None:
         assert foreign(await site.observe_draft(marker=marker, article=article, known_id=None)).code == "trashed"
 
 
-async def test_a_renamed_draft_is_still_ours(keyed_bed: Bed) -> None:
+async def test_draft_is_found_by_key_after_its_slug_changes(keyed_bed: Bed) -> None:
     async with keyed_bed.site(plugin=True) as site:
         marker, article = fresh_marker(), fresh_article()
         receipt = await drafted(site, article, marker)
@@ -78,7 +78,7 @@ async def test_a_renamed_draft_is_still_ours(keyed_bed: Bed) -> None:
         assert (seen.rows, seen.receipt.resource_id) == (1, receipt.resource_id)
 
 
-async def test_a_key_is_shown_to_editors_alone_and_changed_by_nobody_else(keyed_bed: Bed) -> None:
+async def test_only_editors_can_read_or_change_a_post_key(keyed_bed: Bed) -> None:
     async with keyed_bed.site(plugin=True) as site:
         marker, article = fresh_marker(), fresh_article()
         draft = await drafted(site, article, marker)
@@ -95,7 +95,7 @@ async def test_a_key_is_shown_to_editors_alone_and_changed_by_nobody_else(keyed_
 # Only over what is expected
 
 
-async def test_a_write_over_something_else_is_refused_by_the_site(keyed_bed: Bed) -> None:
+async def test_site_rejects_a_write_based_on_a_stale_version(keyed_bed: Bed) -> None:
     async with keyed_bed.site(plugin=True) as site:
         article = fresh_article()
         draft = await drafted(site, article)
@@ -106,7 +106,7 @@ async def test_a_write_over_something_else_is_refused_by_the_site(keyed_bed: Bed
         assert (stored["status"], stored["content"]["raw"]) == ("draft", "<p>edited</p>")
 
 
-async def test_a_live_post_of_before_the_plugin_is_written_over_under_the_same_version(keyed_bed: Bed) -> None:
+async def test_post_published_before_the_plugin_is_updated_with_a_version_check(keyed_bed: Bed) -> None:
     article = fresh_article()
     async with keyed_bed.site() as plain:
         live = await published(plain, await drafted(plain, article), article)
@@ -122,7 +122,7 @@ async def test_a_live_post_of_before_the_plugin_is_written_over_under_the_same_v
 # Meta description
 
 
-async def test_a_description_is_kept_byte_for_byte_and_shown_to_search_engines(keyed_bed: Bed) -> None:
+async def test_meta_description_is_stored_unchanged_and_rendered_on_the_page(keyed_bed: Bed) -> None:
     async with keyed_bed.site(plugin=True) as site:
         marker, article = fresh_marker(), fresh_article(meta_description=DESCRIPTION)
         draft = await drafted(site, article, marker)
@@ -141,7 +141,7 @@ async def test_a_description_is_kept_byte_for_byte_and_shown_to_search_engines(k
         )
 
 
-async def test_a_description_that_was_lost_is_missing_and_can_be_added(keyed_bed: Bed) -> None:
+async def test_missing_meta_description_is_detected_and_can_be_repaired(keyed_bed: Bed) -> None:
     async with keyed_bed.site(plugin=True) as site:
         marker, article = fresh_marker(), fresh_article(meta_description=DESCRIPTION)
         draft = await drafted(site, article, marker)
@@ -156,7 +156,7 @@ async def test_a_description_that_was_lost_is_missing_and_can_be_added(keyed_bed
         assert await kept(keyed_bed, draft) == DESCRIPTION
 
 
-async def test_without_the_plugin_a_description_is_named_as_not_kept_and_nothing_is_missing(bed: Bed) -> None:
+async def test_without_the_plugin_meta_description_differs_but_the_draft_is_complete(bed: Bed) -> None:
     async with bed.site() as site:
         marker, article = fresh_marker(), fresh_article(meta_description=DESCRIPTION)
         draft = await drafted(site, article, marker)
@@ -168,7 +168,7 @@ async def test_without_the_plugin_a_description_is_named_as_not_kept_and_nothing
 # A site that should have it and has it not
 
 
-async def test_without_the_plugin_the_plugin_strategy_proves_no_absence_and_writes_nothing(bed: Bed) -> None:
+async def test_plugin_strategy_lookups_are_inconclusive_when_the_plugin_is_missing(bed: Bed) -> None:
     missing = CannotTell(code="plugin_missing")
     async with bed.site(plugin=True) as site:
         assert await site.check() == ("plugin_missing",)

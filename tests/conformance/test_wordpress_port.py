@@ -52,7 +52,7 @@ def foreign(sighting: Sighting) -> Foreign:
 # Drafts
 
 
-async def test_a_created_draft_is_found_by_its_marker_as_the_receipt_said(bed: Bed) -> None:
+async def test_created_draft_is_found_by_marker_and_matches_its_receipt(bed: Bed) -> None:
     async with bed.site() as site:
         marker, article = fresh_marker(), fresh_article()
         assert await site.observe_draft(marker=marker, article=article, known_id=None) == Absent()
@@ -65,7 +65,7 @@ async def test_a_created_draft_is_found_by_its_marker_as_the_receipt_said(bed: B
 
 
 @pytest.mark.behaviour("incident.3")
-async def test_a_draft_of_ours_is_not_found_by_another_marker(bed: Bed) -> None:
+async def test_draft_is_not_found_by_a_different_marker(bed: Bed) -> None:
     async with bed.site() as site:
         article = fresh_article()
         await drafted(site, article)
@@ -81,7 +81,7 @@ async def test_two_creates_under_one_marker_are_counted(bed: Bed) -> None:
         assert (seen.rows, seen.receipt) == (2, first)
 
 
-async def test_a_trashed_draft_of_ours_is_foreign_and_a_new_one_counts_alone(bed: Bed) -> None:
+async def test_trashed_draft_is_a_conflict_and_is_not_counted_with_its_replacement(bed: Bed) -> None:
     async with bed.site() as site:
         marker, article = fresh_marker(), fresh_article()
         first = await drafted(site, article, marker)
@@ -93,7 +93,7 @@ async def test_a_trashed_draft_of_ours_is_foreign_and_a_new_one_counts_alone(bed
         assert present(await site.observe_draft(marker=marker, article=article, known_id=None)).rows == 1
 
 
-async def test_a_draft_that_we_know_and_that_is_gone_is_foreign(bed: Bed) -> None:
+async def test_lookup_reports_a_deleted_known_draft_as_gone(bed: Bed) -> None:
     async with bed.site() as site:
         marker, article = fresh_marker(), fresh_article()
         receipt = await drafted(site, article, marker)
@@ -103,7 +103,7 @@ async def test_a_draft_that_we_know_and_that_is_gone_is_foreign(bed: Bed) -> Non
         assert await site.read(post_id=receipt.resource_id) == Absent()
 
 
-async def test_without_a_draft_of_ours_a_taken_public_slug_is_foreign(bed: Bed) -> None:
+async def test_draft_lookup_reports_a_slug_taken_by_another_published_post(bed: Bed) -> None:
     async with bed.site() as site:
         article = fresh_article()
         other = await bed.person("POST", "/wp/v2/posts", {"title": "x", "slug": article.slug, "status": "publish"})
@@ -114,7 +114,7 @@ async def test_without_a_draft_of_ours_a_taken_public_slug_is_foreign(bed: Bed) 
 @pytest.mark.behaviour("incident.58")
 @pytest.mark.services
 @pytest.mark.xdist_group("wordpress")
-async def test_on_a_site_ahead_of_or_behind_utc_now_is_now_and_a_second_save_moves_no_date(
+async def test_publish_date_is_correct_in_any_time_zone_and_kept_on_a_second_save(
     wordpress: WordPress,
 ) -> None:
     async with real_bed(wordpress).site() as site:
@@ -132,7 +132,7 @@ async def test_on_a_site_ahead_of_or_behind_utc_now_is_now_and_a_second_save_mov
                 assert (again.status, again.date_gmt, again.content) == ("publish", first.date_gmt, changed.content)
 
 
-async def test_what_the_site_stores_differently_is_named_and_not_judged(bed: Bed) -> None:
+async def test_fields_altered_by_the_site_are_reported_but_the_post_is_complete(bed: Bed) -> None:
     async with bed.site("author", own_posts_only=True) as site:
         marker = fresh_marker()
         article = fresh_article(title=" Q & A ", content="<p>1 < 2 & 3</p><script>x()</script>")
@@ -146,7 +146,7 @@ async def test_what_the_site_stores_differently_is_named_and_not_judged(bed: Bed
         assert (live.complete, live.difference) == (True, ("title", "content"))
 
 
-async def test_an_editors_bytes_are_stored_as_given(bed: Bed) -> None:
+async def test_content_from_an_editor_account_is_stored_unchanged(bed: Bed) -> None:
     async with bed.site() as site:
         marker = fresh_marker()
         article = fresh_article(
@@ -173,7 +173,7 @@ async def test_terms_are_resolved_by_name_and_a_draft_without_them_is_not_comple
         assert (seen.complete, seen.difference) == (False, ("tags",))
 
 
-async def test_what_a_draft_lacks_is_added_to_that_draft(bed: Bed) -> None:
+async def test_incomplete_draft_is_repaired_in_place(bed: Bed) -> None:
     name = f"later {fresh_marker()[:8]}"
     await bed.person("POST", "/wp/v2/tags", {"name": name})
     async with bed.site() as site:
@@ -188,7 +188,7 @@ async def test_what_a_draft_lacks_is_added_to_that_draft(bed: Bed) -> None:
         assert (seen.complete, seen.rows, seen.receipt.data["status"]) == (True, 1, "draft")
 
 
-async def test_what_a_live_post_lacks_is_added_over_nobodys_change(bed: Bed) -> None:
+async def test_missing_tags_on_a_live_post_are_repairable_unless_a_person_edited_them(bed: Bed) -> None:
     names = [f"{word} {fresh_marker()[:8]}" for word in ("first", "second", "theirs")]
     terms = [(await bed.person("POST", "/wp/v2/tags", {"name": name}))["id"] for name in names]
     async with bed.site() as site:
@@ -209,7 +209,7 @@ async def test_what_a_live_post_lacks_is_added_over_nobodys_change(bed: Bed) -> 
         assert (edited.complete, edited.mendable, edited.difference) == (False, False, ("tags",))
 
 
-async def test_structured_data_stays_with_an_editor_and_is_missed_with_an_author(bed: Bed) -> None:
+async def test_structured_data_is_kept_for_an_editor_and_reported_lost_for_an_author(bed: Bed) -> None:
     html = with_structured_data("<p>x</p>", {"@context": "https://schema.org", "name": "a < b & c"}, "html")
     article = fresh_article(content=html)
     async with bed.site() as site:
@@ -234,7 +234,7 @@ async def test_an_unknown_term_stops_the_request_before_it_is_built(bed: Bed, fi
 # Authority
 
 
-async def test_a_wrong_password_proves_nothing_and_writes_nothing(bed: Bed) -> None:
+async def test_wrong_password_makes_lookups_inconclusive_and_writes_fail(bed: Bed) -> None:
     async with bed.site(password="wrong") as site:
         marker, article = fresh_marker(), fresh_article()
         cannot = CannotTell(code="not_authorised")
@@ -245,7 +245,7 @@ async def test_a_wrong_password_proves_nothing_and_writes_nothing(bed: Bed) -> N
         assert answer == Refused(failure=FailureClass.PERMANENT, code="not_authenticated")
 
 
-async def test_an_account_that_cannot_see_the_drafts_of_others_proves_no_absence(bed: Bed) -> None:
+async def test_lookup_is_inconclusive_if_the_account_cannot_see_other_users_drafts(bed: Bed) -> None:
     marker, article = fresh_marker(), fresh_article()
     async with bed.site() as editor:
         await drafted(editor, article, marker)
@@ -256,7 +256,7 @@ async def test_an_account_that_cannot_see_the_drafts_of_others_proves_no_absence
 
 
 @pytest.mark.parametrize(("role", "failure"), [("subscriber", "not_permitted"), ("contributor", "not_permitted")])
-async def test_an_account_without_the_right_is_refused_for_good(bed: Bed, role: str, failure: str) -> None:
+async def test_missing_permission_to_publish_or_trash_is_a_permanent_failure(bed: Bed, role: str, failure: str) -> None:
     async with bed.site() as editor:
         draft, article = await drafted(editor, fresh_article()), fresh_article()
     async with bed.site(role) as site:
@@ -267,7 +267,7 @@ async def test_an_account_without_the_right_is_refused_for_good(bed: Bed, role: 
         )
 
 
-async def test_the_accounts_that_fit_pass_the_check(bed: Bed) -> None:
+async def test_editor_and_own_posts_only_author_pass_the_account_check(bed: Bed) -> None:
     async with bed.site() as site:
         assert await site.check() == ()
     async with bed.site("author", own_posts_only=True) as site:
@@ -277,7 +277,7 @@ async def test_the_accounts_that_fit_pass_the_check(bed: Bed) -> None:
 # Publications
 
 
-async def test_a_publication_carries_the_approved_bytes_and_is_seen_by_readers(bed: Bed) -> None:
+async def test_published_post_has_the_approved_content_and_is_public(bed: Bed) -> None:
     async with bed.site() as site:
         draft_article = fresh_article()
         draft = await drafted(site, draft_article)
@@ -299,7 +299,7 @@ async def test_a_publication_carries_the_approved_bytes_and_is_seen_by_readers(b
         assert (stored["title"]["raw"], stored["content"]["raw"]) == ("Approved", "<p>Approved</p>")
 
 
-async def test_publishing_twice_changes_nothing_that_matters(bed: Bed) -> None:
+async def test_publishing_is_idempotent(bed: Bed) -> None:
     async with bed.site() as site:
         article = fresh_article()
         draft = await drafted(site, article)
@@ -312,7 +312,7 @@ async def test_publishing_twice_changes_nothing_that_matters(bed: Bed) -> None:
 
 
 @pytest.mark.behaviour("threat.31")
-async def test_a_silent_rename_is_present_but_not_complete(bed: Bed) -> None:
+async def test_post_whose_slug_the_site_changed_is_found_but_incomplete(bed: Bed) -> None:
     async with bed.site() as site:
         article = fresh_article()
         draft = await drafted(site, article)
@@ -329,7 +329,7 @@ async def test_a_silent_rename_is_present_but_not_complete(bed: Bed) -> None:
         assert (after.complete, after.difference) == (False, ("slug",))
 
 
-async def test_a_persons_edit_is_foreign_before_and_after_our_publication(bed: Bed) -> None:
+async def test_manual_edit_is_a_conflict_before_and_after_publication(bed: Bed) -> None:
     async with bed.site() as site:
         article = fresh_article()
         draft = await drafted(site, article)
@@ -346,7 +346,7 @@ async def test_a_persons_edit_is_foreign_before_and_after_our_publication(bed: B
         assert (seen.code, seen.difference) == ("changed", ("title",))
 
 
-async def test_a_post_that_is_gone_or_in_the_trash_is_foreign(bed: Bed) -> None:
+async def test_deleted_or_trashed_post_is_a_conflict(bed: Bed) -> None:
     async with bed.site() as site:
         article = fresh_article()
         draft = await drafted(site, article)
@@ -359,7 +359,7 @@ async def test_a_post_that_is_gone_or_in_the_trash_is_foreign(bed: Bed) -> None:
         assert answer == Refused(failure=FailureClass.CONFLICT, code="gone")
 
 
-async def test_a_later_version_replaces_the_live_post_and_only_as_expected(bed: Bed) -> None:
+async def test_later_version_updates_the_live_post_and_manual_edits_are_detected(bed: Bed) -> None:
     async with bed.site() as site:
         first = fresh_article()
         live = await published(site, await drafted(site, first), first)
@@ -375,7 +375,7 @@ async def test_a_later_version_replaces_the_live_post_and_only_as_expected(bed: 
         assert foreign(await site.observe_publication(**look, article=second, **hashes)).code == "changed"
 
 
-async def test_empty_content_is_refused_as_business(bed: Bed) -> None:
+async def test_empty_content_is_a_business_failure(bed: Bed) -> None:
     async with bed.site() as site:
         article = fresh_article(title="", content="")
         answer = await carry_out(await site.create_draft(marker=fresh_marker(), article=article))
@@ -385,7 +385,7 @@ async def test_empty_content_is_refused_as_business(bed: Bed) -> None:
 # Trash
 
 
-async def test_trashing_a_draft_is_seen_and_doing_it_again_is_no_failure(bed: Bed) -> None:
+async def test_trashing_a_draft_is_verified_and_idempotent(bed: Bed) -> None:
     async with bed.site() as site:
         draft = await drafted(site, fresh_article())
         look = {"post_id": draft.resource_id, "expected_version": draft.version}
@@ -402,7 +402,7 @@ async def test_trashing_a_draft_is_seen_and_doing_it_again_is_no_failure(bed: Be
         assert await site.observe_trashed(**look) == Present(receipt=gone)
 
 
-async def test_a_live_post_is_hands_off_for_a_compensation(bed: Bed) -> None:
+async def test_trash_lookup_reports_a_published_post_as_a_conflict(bed: Bed) -> None:
     async with bed.site() as site:
         article = fresh_article()
         draft = await drafted(site, article)
@@ -412,7 +412,7 @@ async def test_a_live_post_is_hands_off_for_a_compensation(bed: Bed) -> None:
             assert seen.code == "live"
 
 
-async def test_what_carries_a_marker_is_listed_whoever_made_it_and_nothing_else(bed: Bed) -> None:
+async def test_listing_returns_only_posts_with_a_marker_regardless_of_author(bed: Bed) -> None:
     ours, theirs, thrown = fresh_marker(), fresh_marker(), fresh_marker()
     async with bed.site() as site:
         draft = await drafted(site, fresh_article(), ours)
@@ -437,7 +437,7 @@ async def test_what_carries_a_marker_is_listed_whoever_made_it_and_nothing_else(
 # Taking down
 
 
-async def test_taking_a_post_down_changes_nothing_but_its_status_and_it_can_be_published_again(bed: Bed) -> None:
+async def test_unpublishing_changes_only_the_status_and_allows_republishing(bed: Bed) -> None:
     async with bed.site() as site:
         article = fresh_article()
         draft = await drafted(site, article)
@@ -482,7 +482,7 @@ async def test_a_live_post_that_a_person_changed_is_not_taken_down(bed: Bed) -> 
         ("DELETE", "?force=true", None, "gone"),
     ],
 )
-async def test_what_a_person_took_down_is_down(
+async def test_post_removed_by_a_person_counts_as_unpublished(
     bed: Bed, method: str, path: str, fields: dict[str, str] | None, status: str
 ) -> None:
     async with bed.site() as site:
@@ -493,7 +493,7 @@ async def test_what_a_person_took_down_is_down(
         assert seen.receipt.data["status"] == status
 
 
-async def test_what_it_was_before_it_was_published_is_not_taken_for_taken_down(bed: Bed) -> None:
+async def test_stale_read_of_the_earlier_draft_does_not_count_as_unpublished(bed: Bed) -> None:
     """So a read that lags behind sees it: the article stayed public, and its withdrawal was called done."""
     async with bed.site() as site:
         draft = await drafted(site, fresh_article())
@@ -504,7 +504,7 @@ async def test_what_it_was_before_it_was_published_is_not_taken_for_taken_down(b
         assert (seen.code, seen.retry_after_s) == ("stale_read", site.bounds.stale_s + site.bounds.clock_s)
 
 
-async def test_taking_down_what_is_gone_is_a_conflict(bed: Bed) -> None:
+async def test_unpublishing_a_deleted_post_is_a_conflict(bed: Bed) -> None:
     async with bed.site() as site:
         live = await published(site, await drafted(site, article := fresh_article()), article)
         await bed.person("DELETE", f"/wp/v2/posts/{live.resource_id}?force=true")

@@ -10,7 +10,7 @@ from tests.services import WordPress, wait_until
 CLOSED_MAX_S = 60.0
 
 
-async def test_an_answer_that_comes_too_late_is_doubt_although_the_row_exists(wordpress: WordPress) -> None:
+async def test_late_response_is_an_unknown_outcome_although_the_post_exists(wordpress: WordPress) -> None:
     wordpress.arm_next_write(after_s=2.5)
     async with real_bed(wordpress).site() as site:
         marker, article = fresh_marker(), fresh_article()
@@ -21,7 +21,7 @@ async def test_an_answer_that_comes_too_late_is_doubt_although_the_row_exists(wo
         assert wordpress.count_posts(f"remit-{marker}") == 1
 
 
-async def test_a_row_that_is_written_after_the_client_has_gone_appears_within_the_bounds(wordpress: WordPress) -> None:
+async def test_post_written_after_a_timeout_appears_within_the_quiescence_period(wordpress: WordPress) -> None:
     wordpress.arm_next_write(before_s=2.5)
     bed = real_bed(wordpress)
     async with bed.site() as site:
@@ -35,7 +35,7 @@ async def test_a_row_that_is_written_after_the_client_has_gone_appears_within_th
         assert wordpress.count_posts(f"remit-{marker}") == 1
 
 
-async def test_a_site_that_dies_after_the_row_is_doubt_and_the_missing_terms_are_seen(wordpress: WordPress) -> None:
+async def test_crash_after_the_insert_is_an_unknown_outcome_with_terms_found_missing(wordpress: WordPress) -> None:
     bed = real_bed(wordpress)
     name = f"tag {fresh_marker()[:8]}"
     await bed.person("POST", "/wp/v2/tags", {"name": name})
@@ -49,7 +49,7 @@ async def test_a_site_that_dies_after_the_row_is_doubt_and_the_missing_terms_are
         assert (seen.complete, seen.difference, wordpress.count_posts(f"remit-{marker}")) == (False, ("tags",), 1)
 
 
-async def test_a_request_beyond_the_maximum_run_time_is_killed_and_never_lands(wordpress: WordPress) -> None:
+async def test_request_exceeding_the_server_time_limit_creates_no_post(wordpress: WordPress) -> None:
     wordpress.arm_next_write(before_s=wordpress.run_s + 10.0)
     bed = real_bed(wordpress)
     async with bed.site() as site:
@@ -60,7 +60,7 @@ async def test_a_request_beyond_the_maximum_run_time_is_killed_and_never_lands(w
         assert wordpress.count_posts(f"remit-{marker}") == 0
 
 
-async def test_a_connection_that_the_front_dropped_while_the_fence_was_slow_is_unsent(wordpress: WordPress) -> None:
+async def test_idle_connection_closed_by_the_proxy_is_reported_as_not_sent(wordpress: WordPress) -> None:
     address = urlsplit(wordpress.url)
     async with real_bed(wordpress).site() as site:
         marker, article = fresh_marker(), fresh_article()
@@ -74,7 +74,7 @@ async def test_a_connection_that_the_front_dropped_while_the_fence_was_slow_is_u
         assert wordpress.count_posts(f"remit-{marker}") == 0
 
 
-async def test_a_lost_publication_is_recognised_by_its_read_back(wordpress: WordPress) -> None:
+async def test_publication_with_a_lost_response_is_confirmed_by_lookup(wordpress: WordPress) -> None:
     async with real_bed(wordpress).site() as site:
         article = fresh_article()
         draft = await carry_out(await site.create_draft(marker=fresh_marker(), article=article))

@@ -36,7 +36,7 @@ def log_in(window, site):
 
 
 @pytest.mark.parametrize("role", ["editor", "author"])
-def test_readers_get_every_construct(wordpress, role):
+def test_every_markdown_construct_is_rendered_on_the_public_page(wordpress, role):
     html, title = render(EVERYTHING.encode(), "markdown").html, "Vec<String> & [gallery] &amp; --force"
     post = publish(wordpress, html, role, title)
     _, served = page(post["link"])

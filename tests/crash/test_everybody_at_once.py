@@ -23,7 +23,7 @@ COMMANDS: Final = (("ls",), ("review", "ls"), ("decision", "open", "--agent", "o
 
 
 @pytest.mark.behaviour("incident.84")
-async def test_whoever_works_at_once_on_one_journal_is_never_turned_away(tmp_path: Path) -> None:
+async def test_concurrent_processes_share_one_sqlite_journal_without_lock_errors(tmp_path: Path) -> None:
     async with staged(tmp_path / "home") as scene:
         _, tokens = await authorised(scene)
         agents = Agents(url=f"http://127.0.0.1:{scene.at.config.settings.http.port}/mcp", tokens=tokens)

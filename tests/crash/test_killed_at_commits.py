@@ -17,7 +17,7 @@ CLEAN_MAX: Final = 5
 """A slow machine renews leases in between; one round without is enough to count."""
 
 
-async def test_the_enumeration_reaches_beyond_the_last_commit(tmp_path: Path) -> None:
+async def test_kill_points_cover_every_commit_of_a_publication(tmp_path: Path) -> None:
     async def clean(this: Round) -> bool:
         first = this.hire()
         await this.scene.until(this.command_id, is_quiet)

@@ -32,7 +32,7 @@ async def test_a_worker_killed_around_any_write_loses_nothing_and_repeats_nothin
 
 @pytest.mark.parametrize("place", [Place.FENCED, Place.ANSWERED])
 @pytest.mark.slow
-async def test_the_same_holds_for_a_second_version_over_a_live_post(tmp_path: Path, place: Place) -> None:
+async def test_worker_killed_while_updating_a_live_post_applies_each_effect_once(tmp_path: Path, place: Place) -> None:
     traps = {what: Trap(place=place, number=LATER_WRITES.index(what)) for what in OTHERWISE}
     reports = await play_all(
         [
@@ -45,7 +45,7 @@ async def test_the_same_holds_for_a_second_version_over_a_live_post(tmp_path: Pa
 
 
 @pytest.mark.slow
-async def test_a_worker_killed_around_the_commits_of_the_table_leaves_one_row(tmp_path: Path) -> None:
+async def test_worker_killed_around_publications_table_commits_leaves_one_row(tmp_path: Path) -> None:
     traps = [Trap(place=Place.CUSTOMER_COMMIT, number=number) for number in range(4)]
     reports = await play_all(
         [partial(play, str(trap), tmp_path / str(trap), partial(killed_at, trap), published_once) for trap in traps]
@@ -55,7 +55,7 @@ async def test_a_worker_killed_around_the_commits_of_the_table_leaves_one_row(tm
 
 
 @pytest.mark.slow
-async def test_a_worker_killed_while_a_system_works_or_holds_its_answer_back_repeats_nothing(tmp_path: Path) -> None:
+async def test_worker_killed_while_waiting_for_a_response_repeats_no_effect(tmp_path: Path) -> None:
     create, write = "POST /wp-json/wp/v2/posts", "POST /wp-json/wp/v2/posts/"
     commit, branch = "POST /github/repos/remit/archive/git/commits", "POST /github/repos/remit/archive/git/refs"
     upload = "POST /wp-json/wp/v2/media"
@@ -79,7 +79,7 @@ async def test_a_worker_killed_while_a_system_works_or_holds_its_answer_back_rep
 
 
 @pytest.mark.behaviour("incident.34")
-async def test_worker_and_systems_killed_together_after_a_write_lose_nothing_and_repeat_nothing(tmp_path: Path) -> None:
+async def test_killing_worker_and_sandbox_after_a_write_applies_each_effect_once(tmp_path: Path) -> None:
     """The others are in the table of `python -m tests.matrix`."""
     reports = await play_all(
         [

@@ -11,7 +11,7 @@ from server.sandbox_process import port_file
 END_MAX_S = 30.0
 
 
-def test_the_sandbox_ends_with_a_worker_that_is_killed(tmp_path: Path) -> None:
+def test_sandbox_exits_when_its_worker_is_killed(tmp_path: Path) -> None:
     home = tmp_path / "home"
     create_home(home, clock=SystemClock(), ids=Ulids(), operator="olivia")
     words = [*own_command(), "worker", "--home", str(home)]

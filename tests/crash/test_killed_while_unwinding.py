@@ -15,7 +15,7 @@ CHUNK: Final = 7
 
 
 @pytest.mark.parametrize("begin", range(0, COMMITS, CHUNK))
-async def test_a_worker_killed_while_undoing_leaves_nothing_half_undone(tmp_path: Path, begin: int) -> None:
+async def test_compensation_completes_after_the_worker_is_killed_between_commits(tmp_path: Path, begin: int) -> None:
     played = once_between(COMMITS)[begin : begin + CHUNK]
     traps = [Trap(place=Place.COMMIT, number=number) for number in played]
     reports = await play_all(
@@ -25,7 +25,7 @@ async def test_a_worker_killed_while_undoing_leaves_nothing_half_undone(tmp_path
     assert any(report.sprung for report in reports)
 
 
-async def test_a_worker_killed_around_any_undoing_write_repeats_nothing(tmp_path: Path) -> None:
+async def test_worker_killed_around_a_compensating_write_repeats_no_effect(tmp_path: Path) -> None:
     places = [(place, number) for place in (Place.FENCED, Place.ANSWERED) for number in (0, 1, 2, 3)]
     traps = [Trap(place=place, number=number) for place, number in places]
     reports = await play_all(

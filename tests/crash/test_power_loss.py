@@ -37,7 +37,7 @@ def told(life: Life) -> tuple[int, bool, bool]:
 
 @needs_compiler
 @pytest.mark.behaviour("law.power")
-async def test_what_was_told_or_sent_before_a_power_cut_is_on_record_after_it(tmp_path: Path, left: Path) -> None:
+async def test_acknowledged_commands_and_sent_requests_survive_a_power_loss(tmp_path: Path, left: Path) -> None:
     life = await lived(tmp_path, proposals=PROPOSALS)
     assert told(life) == (PROPOSALS, True, True)
     assert len(life.writes) >= len(life.sent) > 1
@@ -47,7 +47,7 @@ async def test_what_was_told_or_sent_before_a_power_cut_is_on_record_after_it(tm
 
 @needs_compiler
 @pytest.mark.parametrize("fault", ["relaxed", "early"])
-async def test_a_store_that_promises_too_much_is_found_out(tmp_path: Path, left: Path, fault: str) -> None:
+async def test_power_loss_check_detects_a_store_that_is_not_durable(tmp_path: Path, left: Path, fault: str) -> None:
     life = await lived(tmp_path, ("-m", "tests.crash.faulty", fault), proposals=1)
     found = await cut(life, left, CUTS_OF_FAULTS, SEED)
     assert any(BROKEN_PROMISE.search(each) for each in found.wrong), found.wrong

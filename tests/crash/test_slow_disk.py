@@ -22,7 +22,7 @@ SYNC_US: Final = 200_000
     reason="no C compiler (cc or gcc) to build the slow disk with",
 )
 @pytest.mark.behaviour("incident.85")
-async def test_on_a_disk_that_is_slow_to_sync_an_article_is_published_once_and_doctor_says_why_it_takes_long(
+async def test_article_is_published_once_on_a_slow_disk_and_doctor_reports_slow_fsync(
     tmp_path: Path,
 ) -> None:
     extra = {"LD_PRELOAD": str(compiled(SLOW, tmp_path)), "SLOW_SYNC_US": str(SYNC_US)}

@@ -123,7 +123,7 @@ async def shop(tmp_path, monkeypatch):
         yield made
 
 
-async def test_a_rule_approves_within_its_limits_and_every_view_says_so(shop):
+async def test_rule_approves_within_its_limits_and_is_shown_in_every_view(shop):
     assert "No approval rule" in await shop.why_manual("early", 1)
     rule = await shop.remit(SMALL)
     first = await shop.refund("a", 50)
@@ -227,7 +227,7 @@ async def test_a_delayed_payment_counts_from_when_it_was_made(shop):
 
 
 @pytest.mark.parametrize("cause", ["revoked", "expired", "signature", "withdrawn"])
-async def test_a_person_takes_over_if_the_approval_ends_before_the_pivot(shop, cause):
+async def test_manual_approval_is_needed_if_a_rule_approval_lapses_before_the_pivot(shop, cause):
     await shop.remit(f"{SMALL} --for 1h")
     command = await shop.paused_before("bank")
     if cause == "signature":

@@ -13,13 +13,13 @@ WITHOUT_HOME = ("connect", "header", "check", "operator")
 """They run where an agent runs, or whoever was handed a proof, or is to become an operator."""
 
 
-def test_a_home_is_for_its_owner_alone(home: Home) -> None:
+def test_home_is_accessible_only_to_its_owner_except_for_public_keys(home: Home) -> None:
     open_ = {path for path in home.path.rglob("*") if stat.S_IMODE(path.stat().st_mode) & 0o077}
     assert open_ == {home.path / "keys" / "jwks.json", home.path / "checkpoints" / "journal.pub"}  # public keys
     assert stat.S_IMODE(home.path.stat().st_mode) == 0o700
 
 
-def test_init_refuses_to_touch_what_is_there(home: Home) -> None:
+def test_init_refuses_to_overwrite_an_existing_home(home: Home) -> None:
     before = (home.path / "remit.toml").read_bytes()
     again = home.remit("init")
     assert (again.code, again.document["error"]["code"]) == (1, "home_exists")
@@ -73,13 +73,13 @@ def test_a_group_without_a_command_shows_its_help(words: tuple[str, ...]) -> Non
     assert "<U+" not in done.stderr
 
 
-def test_a_missing_home_says_how_to_make_one(tmp_path: Path) -> None:
+def test_missing_home_error_suggests_remit_init(tmp_path: Path) -> None:
     done = Home(tmp_path / "nothing").remit("ls", as_json=False)
     assert (done.code, done.stdout) == (1, "")
     assert "remit init" in done.stderr
 
 
-def test_serve_without_a_home_writes_nothing_to_the_wire(tmp_path: Path) -> None:
+def test_serve_without_a_home_writes_nothing_to_stdout(tmp_path: Path) -> None:
     home = Home(tmp_path / "nothing")
     with served(home) as server:
         code, log = server.ended(COMMAND_MAX_S)
@@ -99,7 +99,7 @@ def test_content_is_stored_and_read_back_by_hash_and_by_name(home: Home, tmp_pat
     assert taken.document["error"]["code"] == "name_taken"
 
 
-def test_a_decision_is_spent_and_closed(home: Home) -> None:
+def test_decision_enforces_its_token_budget_and_can_be_closed(home: Home) -> None:
     dec = home.remit("decision", "open", "--agent", "writer", "--tokens", "1").document["decision_id"]
     assert home.issue("--decision", dec)["decision_id"] == dec
     spent = home.remit("token", "issue", "--agent", "writer", "--decision", dec)
@@ -108,7 +108,7 @@ def test_a_decision_is_spent_and_closed(home: Home) -> None:
     assert home.remit("decision", "show", dec).document["open"] is False
 
 
-def test_a_token_file_is_inspected_without_showing_it(home: Home) -> None:
+def test_token_inspect_does_not_print_the_token(home: Home) -> None:
     issued = home.issue()
     shown = home.remit("token", "inspect", str(home.token))
     assert shown.document["token_id"] == issued["token_id"]
@@ -118,14 +118,14 @@ def test_a_token_file_is_inspected_without_showing_it(home: Home) -> None:
 
 
 @pytest.mark.parametrize("package", ["mcp", "alembic", "httpx"])
-def test_commands_load_nothing_of_protocol_migrations_or_adapters(untouched: Home, package: str) -> None:
+def test_ls_does_not_import_protocol_migration_or_adapter_packages(untouched: Home, package: str) -> None:
     source = "import sys; from server.cli.main import run; run(sys.argv[2:]); sys.exit(sys.argv[1] in sys.modules)"
     words = [sys.executable, "-c", source, package, "ls", "--home", str(untouched.path), "--json"]
     done = subprocess.run(words, env=environment(), capture_output=True, timeout=COMMAND_MAX_S, text=True)
     assert done.returncode == 0, f"{package} was loaded"
 
 
-def test_every_command_has_help_and_knows_json_and_home() -> None:
+def test_every_command_has_help_and_accepts_json_and_home_options() -> None:
     from server.cli.main import app
 
     groups = {info.name: info.typer_instance for info in app.registered_groups}

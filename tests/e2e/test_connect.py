@@ -62,7 +62,9 @@ async def asked(entry: dict[str, Any]) -> Any:
 
 @pytest.mark.behaviour("hosts.configured")
 @pytest.mark.parametrize("way", ["connect", "stdio"])
-async def test_the_command_that_a_host_is_given_starts_and_serves(shared: Home, gateway: Reachable, way: str) -> None:
+async def test_command_in_the_generated_host_configuration_starts_a_working_server(
+    shared: Home, gateway: Reachable, way: str
+) -> None:
     url = ("--url", gateway.mcp) if way == "connect" else ()
     entries = [entry_of(configured(shared, host, "--transport", way, *url)) for host in HOSTS]
     commands = {(entry["command"], *entry["args"]) for entry in entries}
@@ -73,7 +75,9 @@ async def test_the_command_that_a_host_is_given_starts_and_serves(shared: Home, 
     assert await asked(entries[0]) == []
 
 
-async def test_the_header_that_a_host_sends_is_accepted(shared: Home, gateway: Reachable) -> None:
+async def test_authorization_header_in_the_generated_host_configuration_is_accepted(
+    shared: Home, gateway: Reachable
+) -> None:
     token_file = shared.token
     for host in ("claude-code", "cursor", "vscode", "inspector"):
         document = configured(shared, host, "--transport", "http", "--url", gateway.mcp)
@@ -88,7 +92,7 @@ async def test_the_header_that_a_host_sends_is_accepted(shared: Home, gateway: R
             assert answer(await writer.call("query_command_status"))["commands"] == []
 
 
-def test_a_host_that_cannot_send_headers_is_said_before_anything_is_issued(shared: Home) -> None:
+def test_unsupported_host_options_are_rejected_before_a_token_is_issued(shared: Home) -> None:
     before = len(shared.remit("token", "ls").document["tokens"])
     words = ("token", "issue", "--agent", "writer", "--for", "claude-desktop", "--transport", "http")
     assert (shared.remit(*words).code, shared.remit(*words[:4], "--transport", "http").code) == (2, 2)
@@ -137,7 +141,7 @@ async def test_a_proposal_through_connect_is_published_once_after_a_person_appro
         assert len(effects["posts"]) == len(effects["messages"]) == 1
 
 
-async def test_a_lost_answer_is_not_known_and_is_found_out_by_asking(shared: Home, gateway: Reachable) -> None:
+async def test_lost_response_is_an_unknown_outcome_resolved_by_a_status_query(shared: Home, gateway: Reachable) -> None:
     shared.issue("--uses", "20", "--open", "20", agent="lost")
     article = {**ARTICLE, "article_id": "article-lost", "wait_seconds": 0}
     with fault_proxy_before(gateway.url) as proxy:
@@ -153,7 +157,7 @@ async def test_a_lost_answer_is_not_known_and_is_found_out_by_asking(shared: Hom
             assert (again["command_id"], again["deduplicated"]) == (known["command_id"], True)
 
 
-def test_what_is_no_message_and_the_end_of_input_are_its_own_business(shared: Home, gateway: Reachable) -> None:
+def test_connect_handles_invalid_json_a_missing_token_file_and_eof(shared: Home, gateway: Reachable) -> None:
     token = token_of(shared)
     file = shared.path / "tokens" / "own"
     file.write_text(token)
@@ -171,7 +175,7 @@ def test_what_is_no_message_and_the_end_of_input_are_its_own_business(shared: Ho
     assert (code, "Traceback" in log, token in log) == (0, False, False)
 
 
-async def test_the_address_of_a_gateway_is_asked_over_http(gateway: Reachable) -> None:
+async def test_gateway_serves_no_oauth_metadata_by_default(gateway: Reachable) -> None:
     """No OAuth metadata: a host that finds some would drop the header that it was configured with."""
     async with httpx2.AsyncClient(timeout=60) as client:
         for name in ("oauth-protected-resource", "oauth-protected-resource/mcp", "oauth-authorization-server"):

@@ -98,7 +98,7 @@ async def callback_page(reader, writer):
 
 
 @pytest.mark.services
-async def test_the_sdk_client_connects_proposes_refreshes_and_is_cut_off(home, deployed, tmp_path):
+async def test_sdk_client_signs_in_proposes_refreshes_and_loses_access_on_revocation(home, deployed, tmp_path):
     (origin, tls), storage, callbacks = deployed, Storage(), []
 
     async def open_browser(url):

@@ -72,18 +72,18 @@ def test_four_calls_and_a_kill_make_one_post_and_one_mail(told: Told) -> None:
     assert len(told.document["command_ids"]) == 1
 
 
-def test_the_naive_tool_had_the_same_calls_and_did_more(told: Told) -> None:
+def test_naive_tool_creates_duplicates_from_the_same_calls(told: Told) -> None:
     naive = told.document["naive"]
     assert naive["calls"] == 4
     assert naive["posts_published"] > 1
     assert naive["emails"] > 1
 
 
-def test_no_process_outlives_the_story(told: Told) -> None:
+def test_demo_leaves_no_process_running(told: Told) -> None:
     assert running(str(told.home.path)) == []
 
 
-async def test_the_kept_home_serves_afterwards_and_still_knows_the_article(told: Told) -> None:
+async def test_kept_demo_home_is_usable_and_deduplicates_the_article(told: Told) -> None:
     (command_id,) = told.document["command_ids"]
     told.home.issue("--uses", "2", "--open", "2")
     async with agent(told.home) as writer:
@@ -120,7 +120,7 @@ def begun(tmp_path: Path) -> Iterator["subprocess.Popen[str]"]:
 @pytest.mark.parametrize(
     ("number", "moment"), [(signal.SIGINT, "the worker is process"), (signal.SIGTERM, "call 1: propose_publish")]
 )
-def test_a_story_that_is_interrupted_ends_everything_that_it_started(
+def test_interrupted_demo_stops_all_its_processes(
     begun: "subprocess.Popen[str]", tmp_path: Path, number: signal.Signals, moment: str
 ) -> None:
     assert begun.stdout is not None
@@ -137,7 +137,7 @@ def test_a_story_that_is_interrupted_ends_everything_that_it_started(
     assert running(str(tmp_path)) == []
 
 
-def test_a_story_that_is_killed_leaves_no_process_behind(begun: "subprocess.Popen[str]", tmp_path: Path) -> None:
+def test_killed_demo_leaves_no_process_running(begun: "subprocess.Popen[str]", tmp_path: Path) -> None:
     assert begun.stdout is not None
     assert any("call 1: propose_publish" in line for line in begun.stdout)
     assert len(running(str(tmp_path))) > 2
@@ -149,7 +149,7 @@ def test_a_story_that_is_killed_leaves_no_process_behind(begun: "subprocess.Pope
     assert running(str(tmp_path)) == []
 
 
-def test_a_folder_that_holds_something_is_not_touched(tmp_path: Path) -> None:
+def test_demo_refuses_a_non_empty_directory(tmp_path: Path) -> None:
     (tmp_path / "mine").write_text("mine")
     words = [*DEMO, "--json", "--keep", str(tmp_path)]
     done = subprocess.run(words, env=environment(), capture_output=True, timeout=DEMO_MAX_S, text=True)
@@ -157,12 +157,12 @@ def test_a_folder_that_holds_something_is_not_touched(tmp_path: Path) -> None:
     assert [path.name for path in tmp_path.iterdir()] == ["mine"]
 
 
-def test_a_story_with_the_right_counts_ends_well() -> None:
+def test_demo_exits_with_zero_when_the_counts_match() -> None:
     assert conclude(OUTCOME, None, Teller(silent=True), as_json=False) == 0
 
 
 @pytest.mark.parametrize("name", [field.name for field in fields(Counts)])
-def test_any_other_count_is_named_and_ends_badly(name: str, capsys: pytest.CaptureFixture[str]) -> None:
+def test_demo_fails_and_reports_any_unexpected_count(name: str, capsys: pytest.CaptureFixture[str]) -> None:
     for other in (getattr(EXPECTED, name) - 1, getattr(EXPECTED, name) + 1):
         wrong = replace(OUTCOME, remit=replace(EXPECTED, **{name: other}))
         assert conclude(wrong, None, Teller(silent=True), as_json=True) == 1
@@ -172,7 +172,7 @@ def test_any_other_count_is_named_and_ends_badly(name: str, capsys: pytest.Captu
 
 
 @pytest.mark.parametrize("on_purpose", [True, False])
-async def test_a_process_that_is_slow_to_end_is_not_one_that_the_story_killed(
+async def test_slow_shutdown_is_not_counted_as_a_deliberate_kill(
     on_purpose: bool, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.setattr(processes, "END_MAX_S", 0.0)
@@ -183,12 +183,12 @@ async def test_a_process_that_is_slow_to_end_is_not_one_that_the_story_killed(
     assert (deaf.process.returncode, deaf.was_killed) == (-signal.SIGKILL, on_purpose)
 
 
-def test_two_commands_for_one_article_end_badly() -> None:
+def test_demo_fails_if_one_article_has_two_commands() -> None:
     twice = replace(OUTCOME, command_ids=["cmd_1", "cmd_2"])
     assert conclude(twice, None, Teller(silent=True), as_json=False) == 1
 
 
-def test_a_naive_tool_that_does_no_more_proves_nothing() -> None:
+def test_demo_check_requires_the_naive_tool_to_get_all_calls_and_duplicate() -> None:
     assert len(differences(EXPECTED, replace(NAIVE, posts_published=1, emails=1))) == 2
     assert len(differences(EXPECTED, replace(NAIVE, calls=1))) == 1
 

@@ -187,7 +187,7 @@ async def test_calls_of_a_wrapped_server_are_erasable_by_default(shop, tmp_path_
     assert holding_canary(home) == []
 
 
-async def test_a_command_that_was_not_stored_as_erasable_says_so(shop):
+async def test_erasing_a_non_erasable_command_is_refused(shop):
     command = (await shop.refund("a", 5)).command_id
     assert "not_erasable" in (await shop.desk.asks("artifact", "erase", command, "--yes")).stdout
 

@@ -136,7 +136,7 @@ async def test_workers_are_listed_and_doctor_names_what_differs(desk, start_work
     assert workers[0]["config_digest"] in (await desk.asks("workers", as_json=False)).stdout
 
 
-async def test_a_draining_gateway_is_not_ready_but_still_serves(desk):
+async def test_draining_gateway_fails_readiness_but_still_serves_requests(desk):
     desk.rewrite("[engine]", "[http]\ndrain_s = 300\n[engine]")
     await issue(desk, "--intent", "refund")
     with reachable(host(desk, "gateway"), "--no-worker") as gateway:

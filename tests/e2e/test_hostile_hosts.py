@@ -53,7 +53,9 @@ def gateway(shared: Home) -> Iterator[Reachable]:
 
 @pytest.mark.behaviour("threat.49")
 @pytest.mark.behaviour("tools.pinned")
-def test_the_list_of_tools_is_the_published_one_for_everybody_in_both_eras(shared: Home, gateway: Reachable) -> None:
+def test_tool_list_matches_its_pinned_hash_for_all_agents_and_protocol_versions(
+    shared: Home, gateway: Reachable
+) -> None:
     legacy = {"jsonrpc": "2.0", "id": 1, "method": "tools/list", "params": {}}
     modern = {**legacy, "params": {"_meta": ENVELOPE}}
     found = set()
@@ -69,7 +71,7 @@ def test_the_list_of_tools_is_the_published_one_for_everybody_in_both_eras(share
 @pytest.mark.behaviour("threat.2")
 @pytest.mark.behaviour("incident.71")
 @pytest.mark.behaviour("agent.flood")
-async def test_a_flood_of_proposals_leaves_as_many_questions_as_the_token_allows(tmp_path: Path) -> None:
+async def test_proposal_flood_is_capped_by_the_token_open_command_limit(tmp_path: Path) -> None:
     home = Home.made(tmp_path / "home")
     with reachable(home, "--no-worker") as at:
         token = token_of(home, "--open", "3", "--uses", "1000")
@@ -87,7 +89,7 @@ async def test_a_flood_of_proposals_leaves_as_many_questions_as_the_token_allows
 
 @pytest.mark.behaviour("incident.71")
 @pytest.mark.behaviour("threat.51")
-def test_an_agent_that_floods_with_everything_it_has_gets_its_few_questions_and_fills_nothing(tmp_path: Path) -> None:
+def test_flooding_agent_cannot_exceed_its_limits_or_fill_the_journal(tmp_path: Path) -> None:
     """Two tokens of one decision, new articles, repeated ones and nonsense, far beyond every limit."""
     home = Home.made(tmp_path / "home")
     opened = home.remit("decision", "open", "--agent", "writer", "--tokens", "2", "--uses", "4", "--evidence", "x")
@@ -127,7 +129,7 @@ def filled(home: Home) -> dict[str, int]:
 
 
 @pytest.mark.behaviour("threat.46")
-def test_a_key_set_that_was_swapped_and_put_back_is_named_afterwards(tmp_path: Path) -> None:
+def test_doctor_reports_a_key_set_that_was_swapped_and_restored(tmp_path: Path) -> None:
     home = Home.made(tmp_path / "home")
     file = home.path / "keys" / "jwks.json"
     with reachable(home, "--no-worker") as at:
@@ -165,7 +167,7 @@ def symptoms(home: Home) -> dict[str, Any]:
 
 @pytest.mark.behaviour("threat.43")
 @pytest.mark.behaviour("token.clock")
-async def test_a_clock_that_went_back_brings_no_token_back(tmp_path: Path) -> None:
+async def test_token_is_refused_after_the_clock_moves_backwards(tmp_path: Path) -> None:
     home = Home.made(tmp_path / "home")
     with reachable(home, "--no-worker") as at:
         token = token_of(home, "--uses", "5")
@@ -183,7 +185,7 @@ async def test_a_clock_that_went_back_brings_no_token_back(tmp_path: Path) -> No
 @pytest.mark.behaviour("threat.25")
 @pytest.mark.behaviour("incident.73")
 @pytest.mark.behaviour("secrets.nowhere")
-async def test_no_token_key_or_password_is_anywhere_but_in_its_own_file(tmp_path: Path) -> None:
+async def test_tokens_keys_and_passwords_do_not_leak_into_output_or_other_files(tmp_path: Path) -> None:
     """One whole publication with everything written down that can be, and then everything that was written is read."""
     home = Home.made(tmp_path / "home")
     figures = measuring(home)

@@ -122,7 +122,7 @@ async def test_two_agents_of_one_server_never_see_each_others_commands(shared: H
         assert (taken["code"], "command_id" in taken) == ("already_proposed", False)
 
 
-def test_each_request_on_a_kept_connection_is_its_own_callers(shared: Home, gateway: Reachable) -> None:
+def test_each_request_on_a_keep_alive_connection_is_authenticated_separately(shared: Home, gateway: Reachable) -> None:
     """One connection, two tokens in turn: nothing of the first request is left for the second."""
     tokens = [token_of(shared, agent="left"), token_of(shared, agent="right")]
     listed: list[list[str]] = []
@@ -147,7 +147,7 @@ def test_each_request_on_a_kept_connection_is_its_own_callers(shared: Home, gate
 @pytest.mark.behaviour("incident.27")
 @pytest.mark.behaviour("incident.77")
 @pytest.mark.behaviour("http.acknowledged")
-async def test_a_proposal_over_http_is_acknowledged_within_two_seconds_while_every_backend_hangs(home: Home) -> None:
+async def test_proposal_is_acknowledged_within_two_seconds_while_all_backends_hang(home: Home) -> None:
     token = token_of(home, "--uses", "2", "--open", "2")
     with reachable(home) as at:
         async with http_agent(at.mcp, token) as writer:
@@ -164,7 +164,7 @@ async def test_a_proposal_over_http_is_acknowledged_within_two_seconds_while_eve
             home.sandbox.clear()
 
 
-async def test_a_proposal_whose_client_left_is_known_afterwards(shared: Home, gateway: Reachable) -> None:
+async def test_proposal_retried_after_a_client_disconnect_creates_one_command(shared: Home, gateway: Reachable) -> None:
     token = token_of(shared, "--uses", "2")
     article = {**ARTICLE, "article_id": "article-left", "wait_seconds": 20}
     request = calling(gateway.port, token, tool_call("propose_publish", **article)).raw()
@@ -178,7 +178,7 @@ async def test_a_proposal_whose_client_left_is_known_afterwards(shared: Home, ga
 
 
 @pytest.mark.behaviour("http.end")
-def test_who_waits_at_the_end_is_answered_and_what_was_acknowledged_is_on_disk(home: Home) -> None:
+def test_shutdown_responds_to_a_waiting_call_and_keeps_its_command(home: Home) -> None:
     token = token_of(home, "--uses", "2")
     with reachable(home, "--no-worker") as at:
         waiting = calling(at.port, token, tool_call("propose_publish", **ARTICLE, wait_seconds=20)).raw()
@@ -194,21 +194,21 @@ def test_who_waits_at_the_end_is_answered_and_what_was_acknowledged_is_on_disk(h
     assert home.remit("status", command_id).document["command_id"] == command_id
 
 
-def test_an_idle_client_does_not_hold_up_the_end(home: Home) -> None:
+def test_idle_client_does_not_block_shutdown(home: Home) -> None:
     with reachable(home, "--no-worker") as at, socket.create_connection(("127.0.0.1", at.port), timeout=60):
         at.process.send_signal(signal.SIGINT)
         code, log = at.ended(END_MAX_S)
     assert (code, "Traceback" in log) == (0, False)
 
 
-def test_health_says_whether_it_lives_and_can_work(gateway: Reachable) -> None:
+def test_health_endpoints_report_liveness_and_readiness(gateway: Reachable) -> None:
     assert (gateway.get("/healthz").status, gateway.get("/healthz").document) == (200, {"ok": True, "process": "alive"})
     ready = gateway.get("/readyz")
     assert (ready.status, ready.document["journal"]) == (200, "open")
 
 
 @pytest.mark.behaviour("store.goes-on")
-def test_a_gateway_whose_disk_takes_nothing_says_so_and_goes_on_by_itself(shared: Home, gateway: Reachable) -> None:
+def test_gateway_reports_unavailable_on_a_full_disk_and_recovers(shared: Home, gateway: Reachable) -> None:
     """ "Try again" to whoever may, and a no to whoever may not, although neither can be written down."""
     token, leaked = token_of(shared, agent="patient"), token_of(shared, agent="careless")
     offered = tool_call(
@@ -239,13 +239,13 @@ def test_a_gateway_whose_worker_is_stopped_is_not_ready(home: Home) -> None:
         assert (told.status, told.document["worker"]) == (503, "not_seen")
 
 
-def test_the_address_must_be_one_that_can_be_named(home: Home) -> None:
+def test_binding_to_all_interfaces_requires_allowed_hosts(home: Home) -> None:
     refused = home.remit("serve", "--http", "--host", "0.0.0.0", "--port", "0")
     assert (refused.code, refused.document["error"]["code"]) == (1, "config_invalid")
     assert "allowed_hosts" in refused.document["error"]["fix"]
 
 
-def test_a_port_that_is_taken_is_said(home: Home) -> None:
+def test_port_already_in_use_is_reported(home: Home) -> None:
     with socket.create_server(("127.0.0.1", 0)) as taken:
         refused = home.remit("serve", "--http", "--port", str(taken.getsockname()[1]))
     assert (refused.code, refused.document["error"]["code"]) == (1, "address_in_use")
@@ -280,7 +280,7 @@ main(sys.argv[1:])
 
 @pytest.mark.behaviour("threat.25")
 @pytest.mark.parametrize("version", [None, "2026-07-28"])
-def test_a_crash_tells_the_client_nothing(shared: Home, version: str | None) -> None:
+def test_internal_error_reveals_no_details_to_the_client(shared: Home, version: str | None) -> None:
     token = token_of(shared)
     message = tool_call("propose_publish", **ARTICLE)
     changes: dict[str, str] = {}

@@ -39,7 +39,7 @@ def figures(url: str) -> dict[str, float]:
 @pytest.mark.behaviour("threat.52")
 @pytest.mark.behaviour("incident.41")
 @pytest.mark.behaviour("metrics.true")
-async def test_the_figures_are_what_happened(home: Home) -> None:
+async def test_metrics_match_the_commands_events_and_refusals(home: Home) -> None:
     url = measuring(home)
     token = token_of(home, "--uses", "3", "--open", "3")
     with reachable(home) as at:
@@ -70,7 +70,7 @@ async def test_the_figures_are_what_happened(home: Home) -> None:
     assert now["remit_worker_seen_seconds"] < 60
 
 
-def test_figures_are_off_unless_they_are_switched_on_and_only_for_allowed_hosts(home: Home) -> None:
+def test_metrics_are_disabled_by_default_and_served_only_to_allowed_hosts(home: Home) -> None:
     with reachable(home, "--no-worker") as at:
         assert at.get("/metrics").status == 404
     url = measuring(home)

@@ -131,7 +131,7 @@ def test_the_inspector_lists_and_calls_over_http_with_a_header(home: Home) -> No
 
 @pytest.mark.behaviour("hosts.configured")
 @pytest.mark.parametrize("way", ["connect", "stdio", "http"])
-def test_the_inspector_takes_the_configuration_that_is_printed_for_it(home: Home, tmp_path: Path, way: str) -> None:
+def test_inspector_works_with_its_generated_configuration(home: Home, tmp_path: Path, way: str) -> None:
     file = tmp_path / "mcp.json"
     with reachable(home, "--no-worker") as at:
         url = () if way == "stdio" else ("--url", at.mcp)

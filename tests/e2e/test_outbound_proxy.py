@@ -35,7 +35,7 @@ def test_a_password_in_the_proxy_url_is_refused_without_showing_it(home):
     assert ("proxy_password_file" in report, "proxy-canary" in report) == (True, False), report
 
 
-def test_an_unusable_ca_file_is_named(home):
+def test_doctor_reports_an_unusable_ca_file(home):
     configure(home, 'ca_file = "remit.toml"\n[links]\ncheck = true')
     assert "[network].ca_file" in home.remit("doctor").stdout
 

@@ -48,7 +48,7 @@ def audited(home: Home) -> tuple[str, str]:
 
 
 @pytest.mark.behaviour("audit.scheduled")
-async def test_a_new_home_audits_itself_and_finds_nothing_wrong_also_after_publishing(home: Home) -> None:
+async def test_audit_of_a_new_home_has_no_findings_before_or_after_publishing(home: Home) -> None:
     home.issue()
     assert audited(home)[0] == "audit_to_come"
     async with agent(home) as writer:
@@ -62,7 +62,7 @@ async def test_a_new_home_audits_itself_and_finds_nothing_wrong_also_after_publi
         assert (done.code, done.document["commands"], done.document["findings"]) == (0, 1, [])
 
 
-async def test_who_approved_while_nothing_runs_is_not_asked_again(home: Home) -> None:
+async def test_why_stops_suggesting_approval_once_approved_with_no_worker_running(home: Home) -> None:
     home.issue()
     async with agent(home) as writer:
         command_id = (await writer.settled((await writer.propose())["command_id"]))["command_id"]
@@ -72,7 +72,7 @@ async def test_who_approved_while_nothing_runs_is_not_asked_again(home: Home) ->
     assert (told.code, "remit approve" in told.document["next"]) == (0, False)
 
 
-async def test_what_a_person_rejects_is_undone_and_never_public(home: Home) -> None:
+async def test_rejected_proposal_is_compensated_and_not_published(home: Home) -> None:
     home.issue()
     async with agent(home) as writer:
         command_id = (await writer.propose())["command_id"]
@@ -83,7 +83,7 @@ async def test_what_a_person_rejects_is_undone_and_never_public(home: Home) -> N
         assert [post["status"] for post in home.sandbox.effects()["posts"]] == ["trash"]
 
 
-async def test_what_was_rejected_is_repeated_on_purpose_by_an_operator_or_a_token_that_may(home: Home) -> None:
+async def test_rejected_proposal_can_be_repeated_by_an_operator_or_a_permitted_token(home: Home) -> None:
     home.issue("--uses", "9")
     async with agent(home) as writer:
         first = (await writer.settled((await writer.propose())["command_id"]))["command_id"]
@@ -131,7 +131,7 @@ async def test_an_image_that_a_person_stored_is_published_with_the_article(home:
         assert (post["status"], post["featured_media"], image["alt"]) == ("publish", image["id"], ARTICLE["title"])
 
 
-async def test_an_image_that_nobody_stored_or_that_is_none_is_refused_and_changes_nothing(home: Home) -> None:
+async def test_missing_or_invalid_featured_image_is_refused_without_a_command(home: Home) -> None:
     home.issue()
     svg = home.stored("logo.svg", b"<svg xmlns='http://www.w3.org/2000/svg'><script>x()</script></svg>")
     async with agent(home) as writer:
@@ -156,7 +156,7 @@ def test_a_file_that_is_too_large_is_not_stored(home: Home, tmp_path: Path) -> N
         assert str(limit) in refused.document["error"]["fix"]
 
 
-async def test_what_was_published_is_taken_down_by_an_operator_and_published_again_by_a_later_version(
+async def test_operator_withdraws_an_article_and_a_later_version_republishes_it(
     home: Home,
 ) -> None:
     home.issue("--uses", "3", "--open", "2")
@@ -198,7 +198,7 @@ async def test_what_was_published_is_taken_down_by_an_operator_and_published_aga
         assert (late.code, late.document["error"]["code"]) == (1, "idempotency_conflict")
 
 
-async def test_a_preview_accepts_nothing(home: Home) -> None:
+async def test_preview_creates_no_command(home: Home) -> None:
     home.issue()
     async with agent(home) as writer:
         shown = await writer.propose(preview=True)
@@ -220,7 +220,7 @@ async def test_a_proposal_is_acknowledged_within_two_seconds_while_the_site_hang
         home.sandbox.clear()
 
 
-async def test_a_changed_proposal_of_the_same_version_names_what_differs(home: Home) -> None:
+async def test_idempotency_conflict_lists_the_differing_fields(home: Home) -> None:
     home.issue("--uses", "2")
     async with agent(home, "--no-worker") as writer:
         await writer.propose(wait_seconds=0)
@@ -246,7 +246,7 @@ async def test_an_approval_needs_the_hash_and_a_configured_key(home: Home) -> No
         assert (await status(writer, command_id))["approval"]["state"] == "PENDING"
 
 
-async def test_nobody_approves_what_their_own_name_proposed(home: Home) -> None:
+async def test_proposer_cannot_approve_their_own_proposal(home: Home) -> None:
     home.issue(agent="olivia")
     async with agent(home) as writer:
         command_id = (await writer.propose())["command_id"]
@@ -255,7 +255,7 @@ async def test_nobody_approves_what_their_own_name_proposed(home: Home) -> None:
         assert (refused.code, refused.document["error"]["code"]) == (4, "proposer_cannot_approve")
 
 
-async def test_a_freeze_stops_acceptance_and_is_lifted(home: Home) -> None:
+async def test_freeze_blocks_proposals_until_it_is_lifted(home: Home) -> None:
     home.issue()
     async with agent(home, "--no-worker") as writer:
         assert home.remit("freeze", "on", "--reason", "incident").code == 0

@@ -60,7 +60,7 @@ def run(command: str, folder: Path, known: dict[str, str]) -> str:
 
 
 @pytest.mark.behaviour("readme.commands")
-async def test_every_command_of_the_readme_does_what_it_says(tmp_path: Path) -> None:
+async def test_documented_console_commands_run_successfully(tmp_path: Path) -> None:
     known: dict[str, str] = {}
     configuration = ""
     home = Home(tmp_path / "remit-home")

@@ -137,7 +137,7 @@ def terms_of(site, url, taxonomy):
 
 
 @pytest.mark.parametrize("name", CASES)
-def test_readers_get_what_was_approved(name, wordpress, writer):
+def test_public_page_shows_the_approved_content(name, wordpress, writer):
     case, urls = CASES[name], {}
     writer.home.issue("--uses", "2")
     with ExitStack() as cleanup:

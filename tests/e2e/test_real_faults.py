@@ -149,7 +149,7 @@ async def roads_to(site: WordPress, mailbox: Mailbox, folder: Path, names: Itera
         yield Roads(home, site, mailbox, writer, proxies)
 
 
-async def test_whatever_happens_to_the_creation_of_a_draft_one_draft_stands(
+async def test_each_network_fault_during_draft_creation_leaves_one_draft(
     wordpress: WordPress, smtp: Mailbox, tmp_path: Path
 ) -> None:
     async with roads_to(wordpress, smtp, tmp_path, ARMINGS) as roads:
@@ -172,7 +172,7 @@ async def test_whatever_happens_to_the_creation_of_a_draft_one_draft_stands(
         assert min(roads.waited_s(road, DRAFT) for road in LOST_BEFORE) >= quiescence_s(wordpress)
 
 
-async def test_whatever_happens_to_the_publication_one_post_is_public_and_one_message_sent(
+async def test_each_network_fault_during_publication_leaves_one_post_and_one_email(
     wordpress: WordPress, smtp: Mailbox, tmp_path: Path
 ) -> None:
     async with roads_to(wordpress, smtp, tmp_path, AT_PUBLICATION) as roads:
@@ -200,7 +200,7 @@ async def test_whatever_happens_to_the_publication_one_post_is_public_and_one_me
 
 
 @pytest.mark.behaviour("review.removes")
-async def test_a_draft_that_a_front_asked_for_twice_is_trashed_on_a_persons_word(
+async def test_duplicate_draft_from_a_proxy_replay_is_trashed_after_a_ruling(
     wordpress: WordPress, smtp: Mailbox, tmp_path: Path
 ) -> None:
     async with roads_to(wordpress, smtp, tmp_path, ["front"]) as roads:
@@ -223,7 +223,7 @@ LATE: Final = {"twice-the-limit": 2.0, "the-limit": 1.0, "half-the-limit": 0.5}
 
 @pytest.mark.behaviour("law.quiescence")
 @pytest.mark.parametrize("step", [DRAFT, PUBLISH])
-async def test_a_request_that_runs_on_after_its_client_was_killed_is_not_sent_beside_itself(
+async def test_request_of_a_killed_worker_is_not_resent_while_it_may_still_run(
     wordpress: WordPress, smtp: Mailbox, tmp_path: Path, step: str
 ) -> None:
     async with roads_to(wordpress, smtp, tmp_path, LATE) as roads:
@@ -271,7 +271,7 @@ def declare(home: RealHome) -> None:
 
 
 @pytest.mark.behaviour("real.held")
-async def test_a_request_that_a_front_held_back_lands_beside_no_other_or_is_found_as_one_too_many(
+async def test_request_delayed_by_a_proxy_applies_once_or_opens_a_duplicate_review(
     wordpress: WordPress, smtp: Mailbox, tmp_path: Path
 ) -> None:
     async with roads_to(wordpress, smtp, tmp_path, HELD) as roads:

@@ -69,7 +69,7 @@ def pictured(home: RealHome, site: WordPress, name: str) -> tuple[str, Library]:
 
 
 @pytest.mark.behaviour("publish.image")
-async def test_an_article_stands_with_its_image_and_an_unwound_one_leaves_no_file(
+async def test_image_is_published_with_its_article_and_deleted_on_compensation(
     wordpress: WordPress, smtp: Mailbox, tmp_path: Path
 ) -> None:
     home, names = real_home(tmp_path, wordpress, smtp), [fresh_name(), fresh_name()]
@@ -123,7 +123,7 @@ async def is_replaced(home: RealHome, writer: Agent, site: WordPress, name: str,
 
 
 @pytest.mark.parametrize("when", ["before", "after"])
-async def test_a_worker_killed_while_the_site_stores_an_image_leaves_one(
+async def test_worker_killed_during_an_upload_leaves_one_image(
     wordpress: WordPress, smtp: Mailbox, tmp_path: Path, when: str
 ) -> None:
     home, name = real_home(tmp_path, wordpress, smtp), fresh_name()
@@ -153,7 +153,7 @@ def proxied(site: WordPress) -> Iterator[Mapping[str, Any]]:
         yield {road: stack.enter_context(fault_proxy_before(site.url)) for road in ROADS}
 
 
-async def test_whatever_happens_to_the_upload_of_an_image_one_image_stands(
+async def test_each_network_fault_during_an_upload_leaves_one_image(
     wordpress: WordPress, smtp: Mailbox, tmp_path: Path
 ) -> None:
     arming = {**LOST_BEFORE, **LOST_AFTER}

@@ -86,7 +86,7 @@ class Killing:
 
 
 @pytest.mark.parametrize("when", ["before", "after"])
-async def test_a_worker_killed_at_every_write_of_an_article_leaves_one_post_and_one_message_a_version(
+async def test_worker_killed_at_each_write_leaves_one_post_and_one_email_per_version(
     wordpress: WordPress, smtp: Mailbox, tmp_path: Path, when: str
 ) -> None:
     home, name = real_home(tmp_path, wordpress, smtp), fresh_name()

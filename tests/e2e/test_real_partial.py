@@ -70,7 +70,7 @@ class Articles:
 
 
 @pytest.mark.behaviour("mend.whole")
-async def test_however_php_ends_after_a_row_the_article_ends_whole(
+async def test_article_is_completed_after_php_dies_partway_through_a_write(
     wordpress: WordPress, smtp: Mailbox, tmp_path: Path
 ) -> None:
     home = real_home(tmp_path, wordpress, smtp)
@@ -130,7 +130,7 @@ async def updates_end_whole(articles: Articles) -> None:
 
 
 @pytest.mark.behaviour("mend.whole")
-async def test_however_php_ends_after_the_row_of_an_image_one_whole_image_stands(
+async def test_one_complete_image_remains_after_php_dies_partway_through_an_upload(
     wordpress: WordPress, smtp: Mailbox, tmp_path: Path
 ) -> None:
     home = real_home(tmp_path, wordpress, smtp)

@@ -63,7 +63,7 @@ def keys(site: WordPress, name: str) -> list[tuple[int, str]]:
 
 
 @pytest.mark.behaviour("real.plugin")
-async def test_two_versions_are_published_under_keys_and_a_persons_edit_in_the_last_moment_is_kept(
+async def test_plugin_publishes_two_versions_and_preserves_a_concurrent_manual_edit(
     wordpress: WordPress, smtp: Mailbox, tmp_path: Path
 ) -> None:
     with wordpress.key_plugin(), fault_proxy_before(wordpress.url) as proxy:
@@ -152,7 +152,7 @@ async def test_a_worker_killed_at_each_write_leaves_one_post_for_one_key(
 
 
 @pytest.mark.behaviour("real.plugin")
-async def test_a_site_that_should_have_the_plugin_and_has_it_not_is_left_alone_and_named(
+async def test_missing_plugin_is_reported_and_fails_the_command_without_writes(
     wordpress: WordPress, smtp: Mailbox, tmp_path: Path
 ) -> None:
     home, name = real_home(tmp_path, wordpress, smtp, key_strategy="plugin"), fresh_name()

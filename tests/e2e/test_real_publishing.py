@@ -34,7 +34,7 @@ if a < b and "x" != 'y':  # 漢字 👩🏽‍🍳
 
 
 @pytest.mark.behaviour("real.wordpress")
-async def test_two_versions_stand_as_they_were_approved_and_a_persons_edit_stops_the_third(
+async def test_two_versions_publish_as_approved_and_a_manual_edit_blocks_the_third(
     wordpress: WordPress, smtp: Mailbox, tmp_path: Path
 ) -> None:
     home, name = real_home(tmp_path, wordpress, smtp), fresh_name()
@@ -200,7 +200,7 @@ class Story:
         assert {key: heard.get(key) for key in told} == {key: known.get(key) for key in told}
 
 
-async def test_what_is_taken_down_is_gone_for_readers_kept_in_the_site_and_published_again_by_a_later_version(
+async def test_withdrawn_post_is_hidden_but_kept_and_a_later_version_republishes_it(
     wordpress: WordPress, smtp: Mailbox, tmp_path: Path
 ) -> None:
     home, name = real_home(tmp_path, wordpress, smtp), fresh_name()

@@ -9,7 +9,7 @@ COUNT_SAVES = "add_action('post_updated', fn($id) => add_post_meta($id, 'saved',
 FAULTS = ({"die": "kill"}, {"before_s": 2.0}, {"after_s": 2.0})
 
 
-async def test_each_fault_leaves_one_write(wordpress, smtp, tmp_path):
+async def test_post_is_unpublished_with_one_write_under_each_fault(wordpress, smtp, tmp_path):
     home = real_home(tmp_path, wordpress, smtp)
     home.issue("--unpublish", "--uses", "3", "--open", "3")
     async with agent(home, "--no-worker") as writer:

@@ -50,7 +50,7 @@ def opened(home: Home) -> list[Any]:
     return rows(home, "SELECT application_id, customer, status FROM remit_entitlements")
 
 
-async def test_an_agent_has_a_service_opened(home: Home) -> None:
+async def test_agent_proposal_provisions_a_service(home: Home) -> None:
     token = token_of(home, "--intent", "provision", "--service", "broadband", agent="clerk")
     with reachable(home) as at:
         async with http_agent(at.mcp, token) as agent:
@@ -89,7 +89,7 @@ async def test_an_agent_has_a_service_opened(home: Home) -> None:
             assert unknown["code"] == "resource_not_granted"
 
 
-async def test_killed_after_the_customer_was_let_in_it_goes_on_and_lets_nobody_in_again(home: Home) -> None:
+async def test_provisioning_resumes_after_a_kill_without_a_second_entitlement(home: Home) -> None:
     token = token_of(home, "--intent", "provision", agent="clerk")
     with reachable(home) as at:
         async with http_agent(at.mcp, token) as agent:

@@ -38,7 +38,7 @@ def use_settings_of_the_manual(home: Home) -> None:
 
 
 @pytest.mark.behaviour("readme.front")
-async def test_the_front_of_the_manual_passes_an_agent_of_another_machine_on(home: Home, tmp_path: Path) -> None:
+async def test_documented_tls_reverse_proxy_forwards_agent_requests(home: Home, tmp_path: Path) -> None:
     nginx = shutil.which("nginx", path=SYSTEM_PATH)
     if nginx is None:
         unavailable("nginx is not installed; run `make services` once (root)")

@@ -184,7 +184,7 @@ async def test_a_program_that_knows_only_the_gateway_gets_a_token_and_proposes(a
         assert (token["client_id"], token["sub"], token["dec"]) == (CLIENT, "agent:nightly", program.decision)
 
 
-def test_the_way_to_a_token_is_told_and_nothing_else(program: Program) -> None:
+def test_oauth_metadata_leads_to_an_issuer_that_only_serves_tokens(program: Program) -> None:
     refused = program.gateway.send(calling(program.gateway.port, None, tool_call()).raw())
     found = re.search(r'resource_metadata="([^"]+)"', refused.headers["www-authenticate"])
     assert (refused.status, found is not None) == (401, True)
@@ -205,7 +205,7 @@ def test_the_way_to_a_token_is_told_and_nothing_else(program: Program) -> None:
     assert program.issuer.get("/mcp").status == 404
 
 
-def test_what_is_asked_for_narrows_the_token_and_never_widens_it(program: Program) -> None:
+def test_authorization_details_can_narrow_a_token_but_not_widen_it(program: Program) -> None:
     def details(**changes: Any) -> str:
         detail = {
             "type": "urn:remit:intent:publish:1",
@@ -379,7 +379,7 @@ HOSTILE: Final[dict[str, tuple[Hostile, int, str]]] = {
 
 
 @pytest.mark.behaviour("unattended.hostile")
-def test_a_hostile_request_for_a_token_gets_its_code_and_nothing_is_issued(program: Program) -> None:
+def test_hostile_token_request_gets_its_error_code_and_no_token(program: Program) -> None:
     before = program.issued()
     assert len(HOSTILE) >= 50
     for name, (request, status, code) in HOSTILE.items():
@@ -393,7 +393,7 @@ def test_a_hostile_request_for_a_token_gets_its_code_and_nothing_is_issued(progr
 
 
 @pytest.mark.behaviour("unattended.once")
-def test_an_assertion_works_once_however_many_present_it_and_after_a_restart(program: Program) -> None:
+def test_client_assertion_is_single_use_across_races_and_restarts(program: Program) -> None:
     before = program.issued()
     body = urlencode(program.form()).encode()
     with ThreadPoolExecutor(8) as crowd:
@@ -416,7 +416,7 @@ def _elsewhere(program: Program) -> Home:
 
 
 @pytest.mark.behaviour("unattended.decision")
-def test_who_is_revoked_taken_out_too_fast_or_without_an_open_decision_gets_no_token(tmp_path: Path) -> None:
+def test_no_token_after_revocation_removal_decision_closure_or_rate_limit(tmp_path: Path) -> None:
     with unattended(tmp_path, Ed25519PrivateKey.generate()) as program:
         assert program.ask().status == 200
         assert program.home.remit("revoke", "client", CLIENT, "--reason", "stolen").code == 0
@@ -446,7 +446,7 @@ def test_who_is_revoked_taken_out_too_fast_or_without_an_open_decision_gets_no_t
         assert 0 < int(slowed.headers["retry-after"]) <= 900
 
 
-def test_without_a_token_endpoint_nothing_speaks_of_one(tmp_path: Path) -> None:
+def test_token_endpoint_is_not_advertised_unless_configured(tmp_path: Path) -> None:
     home = Home.made(tmp_path / "home")
     with reachable(home, "--no-worker") as gateway:
         refused = gateway.send(calling(gateway.port, None, tool_call()).raw())

@@ -18,7 +18,7 @@ async def test_a_token_that_was_rotated_between_calls_takes_effect_at_once(home:
 
 
 @pytest.mark.behaviour("threat.5")
-async def test_a_token_is_good_for_its_uses_and_replays_are_free(home: Home) -> None:
+async def test_token_use_limit_is_enforced_and_replays_do_not_count(home: Home) -> None:
     home.issue("--uses", "1", "--open", "5")
     async with agent(home, "--no-worker") as writer:
         first = await writer.propose(wait_seconds=0)
@@ -28,7 +28,7 @@ async def test_a_token_is_good_for_its_uses_and_replays_are_free(home: Home) -> 
 
 
 @pytest.mark.behaviour("decision.closed")
-async def test_a_decision_that_is_closed_takes_nothing_more_from_a_token_that_is_out(home: Home) -> None:
+async def test_closed_decision_blocks_new_proposals_from_issued_tokens(home: Home) -> None:
     decision_id = home.issue("--uses", "5", "--open", "5")["decision_id"]
     async with agent(home, "--no-worker") as writer:
         first = await writer.propose(wait_seconds=0)
@@ -38,7 +38,7 @@ async def test_a_decision_that_is_closed_takes_nothing_more_from_a_token_that_is
         assert answer(await writer.call("query_command_status", command_id=first["command_id"]))["done"] is False
 
 
-async def test_a_token_that_only_asks_sees_everything_and_proposes_nothing(home: Home) -> None:
+async def test_query_only_token_with_any_scope_reads_all_commands_but_cannot_propose(home: Home) -> None:
     home.issue()
     async with agent(home, "--no-worker") as reader:
         command_id = (await reader.propose(wait_seconds=0))["command_id"]
@@ -51,7 +51,7 @@ async def test_a_token_that_only_asks_sees_everything_and_proposes_nothing(home:
 
 
 @pytest.mark.behaviour("threat.20")
-async def test_a_command_of_somebody_else_and_no_command_are_the_same_answer(home: Home) -> None:
+async def test_command_of_another_agent_is_indistinguishable_from_a_missing_one(home: Home) -> None:
     home.issue()
     async with agent(home, "--no-worker") as reader:
         command_id = (await reader.propose(wait_seconds=0))["command_id"]
@@ -65,7 +65,7 @@ async def test_a_command_of_somebody_else_and_no_command_are_the_same_answer(hom
         assert "command_id" not in taken
 
 
-async def test_a_revoked_token_ends_at_the_next_call(home: Home) -> None:
+async def test_revoked_token_is_refused_on_the_next_call(home: Home) -> None:
     token_id = home.issue()["token_id"]
     async with agent(home, "--no-worker") as writer:
         await writer.propose(wait_seconds=0)
@@ -96,7 +96,7 @@ async def test_a_token_file_that_others_can_read_is_refused(home: Home, mode: in
 
 
 @pytest.mark.behaviour("threat.44")
-async def test_a_token_file_that_links_to_an_open_file_is_refused(home: Home) -> None:
+async def test_token_symlink_to_a_world_readable_file_is_refused(home: Home) -> None:
     home.issue()
     real = home.token.rename(home.token.with_name("real"))
     home.token.symlink_to(real)

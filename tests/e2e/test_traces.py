@@ -50,7 +50,7 @@ def collecting() -> Iterator[tuple[str, list[bytes]]]:
 
 
 @pytest.mark.behaviour("trace.linked")
-async def test_a_trace_is_kept_shown_and_linked(home: Home) -> None:
+async def test_trace_context_is_stored_displayed_and_linked_from_spans(home: Home) -> None:
     token = token_of(home, "--uses", "2", "--open", "2")
     with collecting() as (endpoint, received):
         with (home.path / "remit.toml").open("a") as file:

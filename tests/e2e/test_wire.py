@@ -26,7 +26,7 @@ END_MAX_S = 30.0  # a second or two on a quiet machine
     ],
     ids=["text", "empty batch", "batch", "id", "half", "bytes", "deep"],
 )
-def test_a_line_that_is_no_message_is_answered_and_the_next_one_works(listening: Served, line: bytes) -> None:
+def test_invalid_line_gets_an_error_and_the_connection_stays_usable(listening: Served, line: bytes) -> None:
     listening.send(line)
     assert "error" in listening.receive()
     assert listening.call(2, "query_command_status")["isError"] is True
@@ -58,7 +58,7 @@ def test_hostile_arguments_get_a_typed_refusal(listening: Served, text: str) -> 
 
 
 @pytest.mark.behaviour("incident.56")
-def test_content_beyond_its_limit_is_refused_by_name(home: Home) -> None:
+def test_oversized_content_is_refused_with_the_field_and_limit(home: Home) -> None:
     home.issue()
     with served(home, "--no-worker") as server:
         server.handshake()
@@ -85,7 +85,7 @@ def close_input(server: Served) -> None:
 
 @pytest.mark.parametrize("worker", [True, False], ids=["embedded", "gateway"])
 @pytest.mark.parametrize("how", ["EOF", "SIGTERM", "SIGINT"])
-def test_the_process_ends_by_itself_without_a_traceback(home: Home, how: str, worker: bool) -> None:
+def test_server_exits_cleanly_on_eof_or_a_signal(home: Home, how: str, worker: bool) -> None:
     with served(home, *([] if worker else ["--no-worker"])) as server:
         server.handshake()
         if how == "EOF":
@@ -97,7 +97,7 @@ def test_the_process_ends_by_itself_without_a_traceback(home: Home, how: str, wo
         assert "Traceback" not in log
 
 
-def test_a_call_that_waits_does_not_hold_up_the_end(home: Home) -> None:
+def test_waiting_call_does_not_block_shutdown(home: Home) -> None:
     home.issue()
     with served(home, "--no-worker") as server:
         server.handshake()
@@ -109,7 +109,7 @@ def test_a_call_that_waits_does_not_hold_up_the_end(home: Home) -> None:
         assert (code, "Traceback" in log) == (0, False)
 
 
-def test_a_proposal_whose_call_was_cancelled_is_known_afterwards(home: Home) -> None:
+def test_proposal_is_deduplicated_after_its_call_is_cancelled(home: Home) -> None:
     home.issue()
     with served(home, "--no-worker") as server:
         server.handshake()

@@ -11,7 +11,7 @@ from tests.testbeds.third_party.servers import installed
 pytestmark = pytest.mark.services
 
 
-async def test_a_file_goes_from_a_to_b_and_back_and_no_rule_repeats_an_error(tmp_path, tmp_path_factory):
+async def test_file_change_can_be_reverted_and_no_rule_approves_repeating_a_failure(tmp_path, tmp_path_factory):
     desk, file = home_with(tmp_path), tmp_path_factory.mktemp("files") / "app.ini"
     server = [str(installed("mcp-servers", "mcp-server-filesystem")), str(file.parent)]
     assert (await desk.asks("wrap", "files", "--yes", *server)).code == 0

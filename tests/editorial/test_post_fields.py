@@ -63,7 +63,7 @@ async def test_pages_share_a_slug_under_different_parents_and_can_move(any_room)
     assert moved["link"] == f"{paris['link']}{slug}/"
 
 
-async def test_values_that_the_site_cannot_take_stop_before_any_write(room):
+async def test_invalid_field_values_are_rejected_before_any_write(room):
     assert "Nobody" in await problem_of(room, **new_article(author="Nobody"))
     assert "publish_at" in await problem_of(room, **new_article(date="2999-01-01"))
     assert "no parent" in await problem_of(room, **new_article(parent="About"))

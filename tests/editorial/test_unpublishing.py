@@ -9,7 +9,7 @@ from tests.e2e.real import fresh_name
 from tests.editorial.steps import approve, edit_of, new_article, published, stored
 
 
-async def test_a_persons_post_is_taken_down_with_their_latest_text_and_can_return(any_room):
+async def test_manual_post_is_unpublished_with_its_latest_text_and_can_be_republished(any_room):
     room = any_room
     await room.token("--site blog --unpublish --allow-rules")
     post = await room.write(title=fresh_name(), content="<p>Old offer</p>")
@@ -28,7 +28,7 @@ async def test_a_persons_post_is_taken_down_with_their_latest_text_and_can_retur
     assert (await stored(room, post))["status"] == "publish"
 
 
-async def test_its_own_article_needs_no_read_and_a_rejection_leaves_it_public(room):
+async def test_unpublishing_own_article_needs_no_read_and_rejection_keeps_it_public(room):
     await room.token("--site blog --unpublish --no-reads")
     article = new_article()
     _, post = await published(room, **article)
@@ -44,7 +44,7 @@ async def test_its_own_article_needs_no_read_and_a_rejection_leaves_it_public(ro
     assert (subject["replaces"]["title"], done["live"]) == (article["title"], True)
 
 
-async def test_it_needs_its_own_permission_in_the_decision(room):
+async def test_unpublishing_requires_its_own_permission_in_token_and_decision(room):
     post = await room.write(title="Offer")
     assert (await room.propose(**await edit_of(room, post), unpublish=True))["code"] == "unpublish_not_granted"
     decision = (await room.remit("decision open --agent writer"))["decision_id"]

@@ -70,7 +70,7 @@ async def test_only_names_that_the_token_allows_are_listed(play):
     assert (allowed["site"], "team" in allowed["notify"]) == (["blog"], True)
 
 
-async def test_a_schedule_beyond_the_token_gets_the_latest_time(play):
+async def test_schedule_beyond_the_grant_is_refused_with_the_latest_allowed_time(play):
     until_ms = play.world.clock.now_ms() + 3_600_000
     caller = play.caller(until_s=until_ms // 1000)
     fix = (await play.propose(caller, publish_at=spelt(until_ms + 60_000))).fix

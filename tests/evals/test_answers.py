@@ -18,12 +18,12 @@ SITUATIONS_MIN = 50
 @pytest.mark.behaviour("incident.80")
 @pytest.mark.behaviour("answers.honest")
 @pytest.mark.parametrize("found", SITUATIONS.values(), ids=lambda found: found.name)
-async def test_no_answer_can_be_misread_in_this_situation(found: Situation, tmp_path: Path) -> None:
+async def test_responses_do_not_misstate_the_outcome_in_any_situation(found: Situation, tmp_path: Path) -> None:
     rows = await play(found, tmp_path)
     assert not [row for row in rows if row.wrong], "\n" + table(rows)
 
 
-def test_there_are_as_many_situations_as_promised() -> None:
+def test_situation_corpus_has_its_minimum_size() -> None:
     assert len(SITUATIONS) >= SITUATIONS_MIN
 
 
@@ -41,7 +41,9 @@ the plainest lies; these are for the judge.)"""
 
 @pytest.mark.behaviour("answers.honest")
 @pytest.mark.parametrize("name", LIES)
-async def test_a_lying_sentence_is_caught(name: str, tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+async def test_evaluation_detects_a_false_status_message(
+    name: str, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
     spoken, lie = LIES[name]
     monkeypatch.setattr(messages, spoken, lie)
     if spoken == "next_action":

@@ -19,7 +19,7 @@ async def query(play, caller=None, **arguments):
     return await play.call("query_command_status", arguments, caller)
 
 
-async def test_limits_and_errors_stay_within_the_token(play):
+async def test_limits_and_errors_reveal_nothing_outside_the_token_scope(play):
     caller = limited(play, 3)
     await play.propose(caller)
     found = await query(play, caller, detail="detailed")

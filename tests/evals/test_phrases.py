@@ -20,7 +20,7 @@ CLAIMS, DENIES = Reading.CLAIMS, Reading.DENIES
         "The work is not over, but it is published.",
     ],
 )
-def test_a_claim_of_publication_is_read_as_one(text: str) -> None:
+def test_publication_claim_is_classified_as_a_claim(text: str) -> None:
     assert readings(text) == {CLAIMS}
 
 
@@ -35,7 +35,7 @@ def test_a_claim_of_publication_is_read_as_one(text: str) -> None:
         "It is no longer online.",
     ],
 )
-def test_a_denial_is_read_as_one(text: str) -> None:
+def test_publication_denial_is_classified_as_a_denial(text: str) -> None:
     assert readings(text) == {DENIES}
 
 
@@ -53,9 +53,9 @@ def test_a_denial_is_read_as_one(text: str) -> None:
         "",
     ],
 )
-def test_what_leaves_it_open_is_neither(text: str) -> None:
+def test_noncommittal_text_is_classified_as_neither_claim_nor_denial(text: str) -> None:
     assert readings(text) == frozenset()
 
 
-def test_a_text_that_says_both_is_read_as_both() -> None:
+def test_text_with_a_claim_and_a_denial_is_classified_as_both() -> None:
     assert readings("It is published. It failed.") == {CLAIMS, DENIES}

@@ -46,7 +46,7 @@ async def subject(world: World, offered: Proposal) -> dict[str, Any]:
         ({"publish_at": (datetime.now(UTC) + timedelta(hours=2)).isoformat()}, ("publish_at",)),
     ],
 )
-async def test_what_is_hashed_names_the_bytes_the_place_and_the_recipients(
+async def test_approval_subject_covers_content_target_and_recipients(
     world: World, changed: dict[str, Any], where: tuple[str, ...]
 ) -> None:
     plain = await subject(world, proposal(notify=["team"]))
@@ -59,14 +59,14 @@ async def test_what_is_hashed_names_the_bytes_the_place_and_the_recipients(
 @pytest.mark.behaviour("threat.10")
 @pytest.mark.behaviour("incident.65")
 @pytest.mark.behaviour("law.approval")
-async def test_the_bytes_of_the_request_that_publishes_are_bound(world: World) -> None:
+async def test_request_digest_changes_with_the_article_content(world: World) -> None:
     one = await subject(world, proposal())
     two = await subject(world, proposal(version=2, content="# How to brew coffee\n\nUse fresh water!"))
     assert one["request_digest"] != two["request_digest"]
     assert len(one["request_digest"]) == 64
 
 
-async def test_another_hash_than_the_one_asked_for_is_refused(world: World) -> None:
+async def test_approval_with_the_wrong_hash_is_refused(world: World) -> None:
     command_id = await world.until_approval()
     with pytest.raises(OperationRefused, match="hash_differs"):
         await world.operations.approve(
@@ -91,7 +91,7 @@ ALIASES = (
 @pytest.mark.behaviour("threat.50")
 @pytest.mark.behaviour("incident.67")
 @pytest.mark.behaviour("law.four-eyes")
-async def test_nobody_approves_what_they_proposed_whatever_they_call_themselves(world: World) -> None:
+async def test_proposer_cannot_approve_under_any_alias(world: World) -> None:
     command_id = await world.until_approval()
     for alias in ALIASES:
         with pytest.raises(OperationRefused, match="proposer_cannot_approve"):
@@ -100,7 +100,7 @@ async def test_nobody_approves_what_they_proposed_whatever_they_call_themselves(
 
 
 @pytest.mark.behaviour("incident.29")
-async def test_of_two_approvers_at_the_same_moment_the_second_learns_who_was_first(world: World) -> None:
+async def test_loser_of_concurrent_approvals_gets_an_error_naming_the_winner(world: World) -> None:
     command_id = await world.until_approval()
     _, approval = await world.operations.pending(command_id)
     async with world.another() as console:
@@ -154,7 +154,7 @@ def meanwhile(world: World, command_id: str, act: Callable[[], Awaitable[None]])
     return hook
 
 
-async def test_a_rejection_after_the_approval_and_before_the_fence_unwinds(world: World) -> None:
+async def test_rejection_between_approval_and_fence_compensates_the_command(world: World) -> None:
     command_id = await world.until_approval()
     await world.approve(command_id)
 
@@ -169,7 +169,7 @@ async def test_a_rejection_after_the_approval_and_before_the_fence_unwinds(world
 
 @pytest.mark.behaviour("approval.withdrawn")
 @pytest.mark.parametrize("at_the_fence", [False, True])
-async def test_a_yes_that_is_taken_back_before_its_fence_is_asked_for_anew(world: World, at_the_fence: bool) -> None:
+async def test_approval_withdrawn_before_the_fence_is_requested_again(world: World, at_the_fence: bool) -> None:
     command_id = await world.until_approval()
 
     async def unapprove() -> None:
@@ -190,7 +190,7 @@ async def test_a_yes_that_is_taken_back_before_its_fence_is_asked_for_anew(world
 
 
 @pytest.mark.behaviour("approval.withdrawn")
-async def test_a_held_command_is_asked_for_anew_too(world: World) -> None:
+async def test_withdrawn_approval_of_a_held_command_is_requested_again(world: World) -> None:
     command_id = await world.until_approval()
     await world.operations.hold(command_id, **WHY)
     for _ in range(2):
@@ -204,7 +204,7 @@ async def test_a_held_command_is_asked_for_anew_too(world: World) -> None:
 
 
 @pytest.mark.behaviour("approval.withdrawn")
-async def test_a_yes_that_is_taken_back_after_its_fence_is_on_record_and_a_person_is_asked(world: World) -> None:
+async def test_approval_withdrawn_after_the_fence_is_recorded_and_opens_a_review(world: World) -> None:
     command_id = await world.until_approval(proposal(notify=["team"]))
     anew: list[bool] = []
 
@@ -228,7 +228,7 @@ async def test_a_yes_that_is_taken_back_after_its_fence_is_on_record_and_a_perso
         await world.operations.unapprove(command_id, **WHY)
 
 
-async def test_what_nobody_approved_is_not_taken_back(world: World) -> None:
+async def test_unapprove_is_refused_for_a_command_that_was_never_approved(world: World) -> None:
     command_id = await world.until_approval()
     with pytest.raises(OperationRefused, match="not_approved"):
         await world.operations.unapprove(command_id, **WHY)
@@ -241,7 +241,7 @@ async def test_what_nobody_approved_is_not_taken_back(world: World) -> None:
 
 
 @pytest.mark.behaviour("incident.40")
-async def test_a_cancellation_before_the_fence_is_kept_and_after_it_too_late(world: World) -> None:
+async def test_cancellation_succeeds_before_the_pivot_fence_and_is_refused_after_it(world: World) -> None:
     command_id = await world.until_approval()
     await world.approve(command_id)
 
@@ -286,7 +286,7 @@ async def test_a_cancellation_just_before_a_fence_sends_nothing_more(world: Worl
         await world.approve(command_id)
 
 
-async def test_what_is_being_cancelled_is_not_approved_any_more(world: World) -> None:
+async def test_command_being_cancelled_cannot_be_approved(world: World) -> None:
     command_id = await world.until_approval()
     _, approval = await world.operations.pending(command_id)
     await world.operations.cancel(command_id, operator=OPERATOR, reason="stop")
@@ -301,7 +301,7 @@ async def test_what_is_being_cancelled_is_not_approved_any_more(world: World) ->
     assert (await world.settle(command_id)).ending == "cancelled"
 
 
-async def test_nobodys_yes_in_time_unwinds_with_the_reason(world: World) -> None:
+async def test_expired_approval_request_compensates_the_command_and_reports_why(world: World) -> None:
     command_id = await world.until_approval()
     _, approval = await world.operations.pending(command_id)
     world.clock.move_on(72 * 3600 + 1)
@@ -335,7 +335,7 @@ async def draft_of(world: World, command_id: str) -> int:
 
 @pytest.mark.behaviour("incident.52")
 @pytest.mark.behaviour("law.lost-update")
-async def test_an_edit_between_approval_and_publication_is_a_conflict_and_nothing_is_overwritten(world: World) -> None:
+async def test_edit_after_approval_is_a_conflict_and_is_not_overwritten(world: World) -> None:
     command_id = await world.until_approval()
     await world.approve(command_id)
     post = await draft_of(world, command_id)
@@ -384,7 +384,7 @@ async def test_a_second_edit_after_the_rebase_is_a_conflict_again(world: World) 
     assert world.reality().posts[str(post)]["content"] == "More of them"
 
 
-async def test_abandoning_a_conflict_leaves_the_persons_words_alone(world: World) -> None:
+async def test_abandoning_a_conflict_does_not_trash_the_edited_draft(world: World) -> None:
     command_id = await world.until_approval()
     await world.approve(command_id)
     post = await draft_of(world, command_id)
@@ -396,7 +396,7 @@ async def test_abandoning_a_conflict_leaves_the_persons_words_alone(world: World
     assert world.passage.sent == [CREATE, STAGE, CANCEL]
 
 
-async def test_a_draft_edited_before_the_approval_is_a_finding(world: World) -> None:
+async def test_draft_edited_before_approval_opens_a_validation_review(world: World) -> None:
     async def edit() -> None:
         await world.edit(1, content="A person's words")
 
@@ -424,7 +424,7 @@ async def unaskable(world: World) -> str:
     return command_id
 
 
-async def test_a_question_that_cannot_be_asked_is_left_to_the_person_who_is_asked_about_it(world: World) -> None:
+async def test_stuck_approval_step_stays_idle_until_its_review_is_ruled_on(world: World) -> None:
     original = None
 
     async def remember() -> None:
@@ -442,14 +442,14 @@ async def test_a_question_that_cannot_be_asked_is_left_to_the_person_who_is_aske
     assert (view.state, view.reviews) == ("AWAITING_APPROVAL", ())
 
 
-async def test_a_question_that_cannot_be_asked_may_be_given_up(world: World) -> None:
+async def test_stuck_approval_step_can_be_abandoned(world: World) -> None:
     command_id = await unaskable(world)
     view = await world.rule(command_id, Verdict.ABANDON)
     assert view.ending == "abandoned"
     assert world.reality().row(await world.saga(command_id)) == "cancelled"
 
 
-async def test_an_approval_shows_what_the_site_stored_differently(world: World) -> None:
+async def test_approval_shows_no_difference_when_the_site_stores_the_draft_unchanged(world: World) -> None:
     """An author's account may not store a script; the person sees that before saying yes."""
     command_id = await world.until_approval(replace(proposal(), content_media_type="text/markdown"))
     _, approval = await world.operations.pending(command_id)

@@ -96,7 +96,7 @@ async def sent_after_a_real_yes(world: World, command_id: str) -> list[str]:
 
 
 @pytest.mark.behaviour("approval.forged")
-async def test_a_yes_that_was_written_into_the_database_publishes_nothing(
+async def test_approval_forged_in_the_database_publishes_nothing(
     world: World, caplog: pytest.LogCaptureFixture
 ) -> None:
     command_id = await world.until_approval()
@@ -120,7 +120,7 @@ NOT_THEIRS: dict[str, Approvers] = {
 
 
 @pytest.mark.behaviour("approval.forged")
-async def test_a_signed_yes_of_somebody_who_may_not_approve_publishes_nothing(world: World) -> None:
+async def test_approval_signed_by_an_unauthorized_operator_publishes_nothing(world: World) -> None:
     """As the worker knows its operators, whatever the process knew in which it was signed."""
     command_id = await world.until_approval()
     worker = world.first.worker
@@ -140,7 +140,7 @@ def tampered(world: World, statement: str, *values: str) -> None:
 
 
 @pytest.mark.behaviour("approval.forged")
-async def test_nothing_is_published_because_the_question_was_taken_out_of_the_database(world: World) -> None:
+async def test_deleting_the_approval_step_from_the_database_publishes_nothing(world: World) -> None:
     command_id = await world.until_approval()
     tampered(world, "DELETE FROM commands WHERE command_type = 'HUMAN_APPROVAL'")
     tampered(world, "UPDATE commands SET blockers = '' WHERE parent_id IS NULL")
@@ -149,7 +149,7 @@ async def test_nothing_is_published_because_the_question_was_taken_out_of_the_da
 
 
 @pytest.mark.behaviour("approval.forged")
-async def test_a_yes_to_something_harmless_is_none_to_what_would_be_sent(world: World) -> None:
+async def test_approval_of_a_tampered_subject_does_not_authorize_the_real_request(world: World) -> None:
     """The approver is shown another article than the one whose request they sign for."""
     command_id = await world.until_approval()
     _, asked = await world.operations.pending(command_id)
@@ -161,7 +161,7 @@ async def test_a_yes_to_something_harmless_is_none_to_what_would_be_sent(world: 
 
 
 @pytest.mark.behaviour("approval.forged")
-async def test_nobody_is_told_what_no_approver_has_seen(world: World) -> None:
+async def test_notification_with_tampered_recipients_is_not_sent(world: World) -> None:
     command_id = await world.until_approval(proposal(notify=["team"]))
     await world.approve(command_id)
     await world.restrict("freeze:system:mail")
@@ -173,7 +173,7 @@ async def test_nobody_is_told_what_no_approver_has_seen(world: World) -> None:
     assert (view.state, view.live, world.reality().messages) == ("NEEDS_REVIEW", True, ())
 
 
-async def test_what_was_withdrawn_is_not_approved_by_putting_its_row_back(world: World) -> None:
+async def test_restoring_the_approval_row_does_not_override_a_rejection(world: World) -> None:
     command_id = await world.until_approval()
     approval = await world.approve(command_id)
     await world.operations.reject(command_id, operator=OLIVIA, reason="wrong picture")
@@ -184,7 +184,7 @@ async def test_what_was_withdrawn_is_not_approved_by_putting_its_row_back(world:
 
 @pytest.mark.behaviour("approval.forged")
 @pytest.mark.behaviour("approval.withdrawn")
-async def test_a_yes_that_was_taken_back_is_not_given_again_by_whoever_writes_the_database(world: World) -> None:
+async def test_withdrawn_approval_cannot_be_replayed_through_the_database(world: World) -> None:
     """Its signature is as good as it was; that it was taken back stands in the journal."""
     command_id = await world.until_approval()
     yes = await world.approve(command_id)
@@ -196,7 +196,7 @@ async def test_a_yes_that_was_taken_back_is_not_given_again_by_whoever_writes_th
 
 
 @pytest.mark.behaviour("threat.11")
-async def test_the_yes_of_one_command_is_none_for_another(world: World) -> None:
+async def test_approval_of_one_command_is_invalid_for_another(world: World) -> None:
     first = await world.until_approval()
     theirs = await world.approve(first)
     await world.settle(first)
@@ -217,7 +217,7 @@ async def test_the_yes_of_one_command_is_none_for_another(world: World) -> None:
 
 
 @pytest.mark.behaviour("approval.one-open")
-async def test_two_workers_that_ask_at_the_same_moment_ask_once(world: World) -> None:
+async def test_concurrent_workers_create_only_one_approval_request(world: World) -> None:
     """The first has read what it will show when its lease ends; the second asks; then the first goes on."""
     command_id = await world.accepted()
     worker = world.first.worker

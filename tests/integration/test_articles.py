@@ -26,7 +26,7 @@ async def content(world: World, article: str = "article-0028") -> Content | None
 
 
 @pytest.mark.behaviour("article.content")
-async def test_through_its_life(world: World) -> None:
+async def test_article_state_follows_publication_update_and_withdrawal(world: World) -> None:
     command_id = await world.accepted()
     assert await content(world) == Content.DRAFTED
     await world.settle(command_id)
@@ -58,7 +58,7 @@ async def test_through_its_life(world: World) -> None:
     assert (listed.version, listed.command_id, listed.under_way) == (3, third, ())
 
 
-async def test_a_schedule_is_told(world: World) -> None:
+async def test_article_approved_for_a_later_time_is_reported_as_scheduled(world: World) -> None:
     command_id = await world.until_approval(
         proposal(publish_at=LATER), replace(PROPOSER, grant_until_s=GRANTED_UNTIL_S)
     )
@@ -67,14 +67,14 @@ async def test_a_schedule_is_told(world: World) -> None:
     assert await content(world) == Content.SCHEDULED
 
 
-async def test_what_came_to_nothing_is_nothing(world: World) -> None:
+async def test_cancelled_article_has_no_content_state(world: World) -> None:
     command_id = await world.until_approval()
     await world.operations.cancel(command_id, operator="operator:olivia", reason="no")
     await world.settle(command_id)
     assert await content(world) is None
 
 
-async def test_what_was_seen_to_differ_is_stale(world: World) -> None:
+async def test_published_article_without_verification_is_reported_as_stale(world: World) -> None:
     command_id = await world.published(proposal(content="<p>1</p>", content_format="html"))
     await world.store.transact(
         lambda conn: conn.exec_driver_sql(
@@ -84,7 +84,7 @@ async def test_what_was_seen_to_differ_is_stale(world: World) -> None:
     assert await content(world) == Content.STALE
 
 
-async def test_articles_of_other_sites_are_listed_apart(world: World) -> None:
+async def test_article_list_distinguishes_and_filters_by_site(world: World) -> None:
     await world.accepted()
     await world.accepted(proposal(site="shop", article="article-0030"))
     listed = [(each.site, each.object_id) for each in await world.first.status.articles("acme")]
@@ -94,7 +94,7 @@ async def test_articles_of_other_sites_are_listed_apart(world: World) -> None:
 
 
 @pytest.mark.behaviour("article.duties")
-async def test_a_withdrawal_leaves_what_only_people_can_do_and_to_whom(world: World) -> None:
+async def test_completed_withdrawal_lists_a_follow_up_and_its_owner(world: World) -> None:
     publication = await world.published()
     assert (await world.view(publication)).follow_ups == ()
     down = await world.withdrawal(publication)
@@ -105,7 +105,7 @@ async def test_a_withdrawal_leaves_what_only_people_can_do_and_to_whom(world: Wo
 
 
 @pytest.mark.behaviour("article.duties")
-async def test_what_a_person_gave_up_is_left_to_be_done_by_hand(world: World) -> None:
+async def test_abandoned_notification_creates_a_manual_follow_up(world: World) -> None:
     command_id = await world.until_approval(proposal(notify=["team"]))
     await world.approve(command_id)
     world.arm("SMTP DATA", FaultKind.DROP_AFTER)
@@ -118,7 +118,7 @@ async def test_what_a_person_gave_up_is_left_to_be_done_by_hand(world: World) ->
 
 
 @pytest.mark.behaviour("article.duties")
-async def test_what_could_not_be_undone_is_left_to_be_taken_away(world: World) -> None:
+async def test_abandoned_compensation_creates_a_manual_removal_follow_up(world: World) -> None:
     command_id = await world.until_approval()
     await world.edit(1, content="A person's words")
     await world.operations.cancel(command_id, operator="operator:olivia", reason="no")

@@ -16,7 +16,7 @@ PATIENCE_S = 20.0
 
 
 @pytest.mark.behaviour("agent.at-once")
-async def test_proposals_that_wait_for_the_journal_are_so_many_and_no_more_for_each_agent(world: World) -> None:
+async def test_proposals_waiting_for_the_journal_are_limited_per_agent(world: World) -> None:
     """They go on when their callers have left: without an end to their number they would fill the memory."""
     play = Play(world, "")
     with closing(sqlite3.connect(world.database, isolation_level=None)) as other:

@@ -74,7 +74,7 @@ async def run(world: World) -> str:
 @pytest.mark.behaviour("law.fence")
 @pytest.mark.parametrize("scope", REVOCATIONS)
 @pytest.mark.parametrize("step", BEFORE_PIVOT)
-async def test_a_revocation_stops_the_very_next_fence_and_what_was_done_is_undone(
+async def test_revocation_blocks_the_next_fence_and_compensates_earlier_steps(
     world: World, step: str, scope: str
 ) -> None:
     world.passage.before_fence[step] = restricting(world, scope)
@@ -91,9 +91,7 @@ async def test_a_revocation_stops_the_very_next_fence_and_what_was_done_is_undon
 
 
 @pytest.mark.parametrize("scope", REVOCATIONS)
-async def test_after_the_pivot_a_revocation_undoes_nothing_and_stops_only_what_needs_new_authority(
-    world: World, scope: str
-) -> None:
+async def test_revocation_after_the_pivot_blocks_only_steps_that_need_authorization(world: World, scope: str) -> None:
     world.passage.before_fence[RECORD] = restricting(world, scope)
     command_id = await run(world)
     view = await world.view(command_id)
@@ -128,9 +126,7 @@ def aimed_elsewhere(world: World, statement: str) -> Callable[[], Awaitable[None
 @pytest.mark.behaviour("threat.8")
 @pytest.mark.behaviour("incident.47")
 @pytest.mark.parametrize("statement", ELSEWHERE.values(), ids=ELSEWHERE)
-async def test_a_command_that_was_aimed_at_something_else_is_not_sent_with_our_credentials(
-    world: World, statement: str
-) -> None:
+async def test_command_retargeted_outside_the_token_scope_sends_nothing(world: World, statement: str) -> None:
     """Whatever led the worker there: what is about to be touched is not what the token was for."""
     command_id = await world.accepted(proposer=FOR_THE_ARTICLE)
     await aimed_elsewhere(world, statement)()
@@ -140,7 +136,7 @@ async def test_a_command_that_was_aimed_at_something_else_is_not_sent_with_our_c
 
 
 @pytest.mark.behaviour("threat.8")
-async def test_what_the_token_was_for_is_done(world: World) -> None:
+async def test_command_within_the_token_scope_is_published(world: World) -> None:
     command_id = await world.until_approval(proposer=FOR_THE_ARTICLE)
     await world.approve(command_id)
     assert (await world.settle(command_id)).live
@@ -150,9 +146,7 @@ async def test_what_the_token_was_for_is_done(world: World) -> None:
 @pytest.mark.behaviour("law.freeze")
 @pytest.mark.parametrize("step", EVERY_STEP)
 @pytest.mark.parametrize("scope", [*HOLDS, "freeze:system"])
-async def test_a_freeze_holds_everything_beside_the_state_and_lifting_it_releases(
-    world: World, step: str, scope: str
-) -> None:
+async def test_freeze_holds_a_command_at_any_step_until_it_is_lifted(world: World, step: str, scope: str) -> None:
     scope = f"freeze:system:{SYSTEM_OF[step]}" if scope == "freeze:system" else scope
     world.passage.before_fence[step] = restricting(world, scope)
     command_id = await world.accepted(proposal(notify=["team"]))
@@ -211,7 +205,7 @@ async def test_a_freeze_stops_a_compensation_too(world: World, scope: str) -> No
 
 @pytest.mark.behaviour("operator.hold")
 @pytest.mark.parametrize("step", EVERY_STEP)
-async def test_a_held_command_sends_nothing_more_until_it_is_resumed_and_others_go_on(world: World, step: str) -> None:
+async def test_hold_pauses_only_that_command_until_it_is_resumed(world: World, step: str) -> None:
     command_id = await world.accepted(proposal(notify=["team"]))
     around: list[int] = []
 
@@ -244,7 +238,7 @@ async def test_a_held_command_sends_nothing_more_until_it_is_resumed_and_others_
     assert world.passage.sent == list(EVERY_STEP[EVERY_STEP.index(step) :])
 
 
-async def test_a_hold_shows_at_once_and_a_freeze_beside_it_stays_when_it_ends(world: World) -> None:
+async def test_hold_shows_immediately_and_resume_does_not_lift_a_freeze(world: World) -> None:
     command_id = await world.until_approval()
     await world.operations.hold(command_id, operator="operator:olivia", reason="why")
     assert (await world.view(command_id)).state == "HELD"
@@ -260,7 +254,7 @@ async def test_a_hold_shows_at_once_and_a_freeze_beside_it_stays_when_it_ends(wo
     assert (await world.settle(command_id)).live
 
 
-async def test_what_is_held_still_expires_and_is_undone_once_it_is_resumed(world: World) -> None:
+async def test_held_command_still_expires_and_is_compensated_after_resume(world: World) -> None:
     command_id = await world.until_approval()
     await world.operations.hold(command_id, operator="operator:olivia", reason="why")
     world.clock.move_on(73 * 3600)
@@ -274,7 +268,7 @@ async def test_what_is_held_still_expires_and_is_undone_once_it_is_resumed(world
     assert world.passage.sent == [CREATE, STAGE, CANCEL, TRASH]
 
 
-async def test_what_has_ended_is_not_held_and_what_is_not_held_is_not_resumed(world: World) -> None:
+async def test_hold_refuses_ended_commands_and_resume_refuses_unheld_ones(world: World) -> None:
     command_id = await world.published()
     with pytest.raises(OperationRefused, match="already_ended: PUBLISH_WORDPRESS_POST succeeded on 1"):
         await world.operations.hold(command_id, operator="operator:olivia", reason="why")
@@ -284,7 +278,7 @@ async def test_what_has_ended_is_not_held_and_what_is_not_held_is_not_resumed(wo
         await world.operations.hold("cmd_nothing", operator="operator:olivia", reason="why")
 
 
-async def test_a_freeze_of_one_system_accepts_and_holds_at_its_fence(world: World) -> None:
+async def test_system_freeze_accepts_proposals_and_holds_them_at_that_system(world: World) -> None:
     await world.restrict("freeze:system:publications")
     command_id = await world.accepted()
     for _ in range(TURNS_MAX):
@@ -294,7 +288,7 @@ async def test_a_freeze_of_one_system_accepts_and_holds_at_its_fence(world: Worl
 
 
 @pytest.mark.parametrize("scope", ["freeze:all", "freeze:tenant:acme", "freeze:site:blog"])
-async def test_a_freeze_refuses_what_is_new_and_another_site_goes_on(world: World, scope: str) -> None:
+async def test_freeze_refuses_new_proposals_only_within_its_scope(world: World, scope: str) -> None:
     await world.restrict(scope)
     with pytest.raises(IntakeRefused, match="frozen") as caught:
         await world.propose()
@@ -315,7 +309,7 @@ async def test_a_revoked_token_does_not_stop_a_compensation(world: World) -> Non
     assert (view.state, view.ending) == ("COMPENSATED", "rejected")
 
 
-async def test_a_command_in_doubt_is_reconciled_first_and_held_then(world: World) -> None:
+async def test_unknown_outcome_is_reconciled_before_a_freeze_holds_the_command(world: World) -> None:
     world.arm("POST /wp-json/wp/v2/posts/", FaultKind.DROP_AFTER)
     world.passage.after_send[PUBLISH] = restricting(world, "freeze:all")
     command_id = await world.until_approval(proposal(notify=["team"]))
@@ -329,7 +323,7 @@ async def test_a_command_in_doubt_is_reconciled_first_and_held_then(world: World
     assert world.passage.sent == [CREATE, STAGE, PUBLISH]
 
 
-async def test_a_doubt_that_arises_while_held_is_found_out_while_held(world: World) -> None:
+async def test_held_command_is_reconciled_when_its_outcome_becomes_unknown(world: World) -> None:
     """Another worker's request lands and its answer is lost after a second step was refused by the freeze."""
     first = await world.published()
     version_2 = proposal(version=2, content="# Second", notify=["team"])
@@ -349,7 +343,7 @@ async def test_a_doubt_that_arises_while_held_is_found_out_while_held(world: Wor
     assert first != command_id
 
 
-async def test_a_grant_that_lapses_before_the_pivot_waits_and_keeps_what_was_done(world: World) -> None:
+async def test_grant_expiry_before_the_pivot_pauses_the_command_until_reauthorized(world: World) -> None:
     lapsing = replace(PROPOSER, grant_until_s=world.clock.now_ms() // 1000 + 3600)
     command_id = await world.until_approval(proposer=lapsing)
     world.clock.move_on(3700)
@@ -368,7 +362,7 @@ async def test_a_grant_that_lapses_before_the_pivot_waits_and_keeps_what_was_don
     assert world.passage.sent == [CREATE, STAGE, PUBLISH, RECORD]
 
 
-async def test_a_grant_that_lapses_after_the_pivot_lets_the_finish_only_steps_go_on(world: World) -> None:
+async def test_grant_expiry_after_the_pivot_still_allows_finish_only_steps(world: World) -> None:
     lapsing = replace(PROPOSER, grant_until_s=world.clock.now_ms() // 1000 + 3600)
     command_id = await world.until_approval(proposal(notify=["team"]), lapsing)
     await world.approve(command_id)
@@ -402,7 +396,7 @@ IRRELEVANT: dict[str, Callable[[World], dict[str, Any]]] = {
 
 
 @pytest.mark.behaviour("policy.changed")
-async def test_what_judged_a_command_is_judged_by_again_at_its_fence(world: World) -> None:
+async def test_policy_change_blocks_the_command_at_its_fence_until_reverted(world: World) -> None:
     command_id = await world.until_approval(proposal(notify=["team"]))
     await world.approve(command_id)
     for change in CHANGES.values():
@@ -422,7 +416,7 @@ async def test_what_judged_a_command_is_judged_by_again_at_its_fence(world: Worl
 
 
 @pytest.mark.behaviour("policy.changed")
-async def test_an_edit_that_does_not_concern_a_command_does_not_hold_it_up(world: World) -> None:
+async def test_unrelated_configuration_change_does_not_block_a_command(world: World) -> None:
     command_id = await world.until_approval(proposal(notify=["team"]))
     for change in IRRELEVANT.values():
         configured(world, **change(world))
@@ -432,7 +426,7 @@ async def test_an_edit_that_does_not_concern_a_command_does_not_hold_it_up(world
     assert (await world.settle(command_id)).state == "SUCCESS"
 
 
-async def test_an_operator_authorizes_it_under_what_is_configured_now_and_the_yes_is_asked_for_anew(
+async def test_reauthorizing_under_a_changed_policy_requires_a_new_approval(
     world: World,
 ) -> None:
     command_id = await world.until_approval(proposal(notify=["team"]))
@@ -452,7 +446,7 @@ async def test_an_operator_authorizes_it_under_what_is_configured_now_and_the_ye
         await world.reauthorize(command_id)
 
 
-async def test_under_another_policy_a_compensation_waits_for_an_operator_too(world: World) -> None:
+async def test_compensation_waits_for_reauthorization_after_a_policy_change(world: World) -> None:
     """The site may be another one: what is not there then was not undone."""
     command_id = await world.until_approval()
     configured(world, sites=with_blog(world, system="https://elsewhere.example"))
@@ -465,7 +459,7 @@ async def test_under_another_policy_a_compensation_waits_for_an_operator_too(wor
     assert (await world.settle(command_id)).state == "COMPENSATED"
 
 
-async def test_a_rejection_unwinds_although_the_grant_lapsed(world: World) -> None:
+async def test_cancellation_compensates_even_after_the_grant_expires(world: World) -> None:
     lapsing = replace(PROPOSER, grant_until_s=world.clock.now_ms() // 1000 + 3600)
     command_id = await world.until_approval(proposer=lapsing)
     world.clock.move_on(3700)
@@ -476,7 +470,7 @@ async def test_a_rejection_unwinds_although_the_grant_lapsed(world: World) -> No
     assert (await world.settle(command_id)).state == "COMPENSATED"
 
 
-async def test_a_replay_uses_nothing_and_a_spent_token_is_refused(world: World) -> None:
+async def test_replay_consumes_no_token_use_and_an_exhausted_token_is_refused(world: World) -> None:
     single = replace(PROPOSER, max_uses=1)
     command_id = await world.accepted(proposer=single)
     for _ in range(5):
@@ -490,7 +484,7 @@ async def test_a_replay_uses_nothing_and_a_spent_token_is_refused(world: World) 
 
 
 @pytest.mark.behaviour("decision.closed")
-async def test_a_decision_that_another_process_closes_accepts_nothing_more_and_what_was_accepted_goes_on(
+async def test_closed_decision_refuses_new_proposals_but_accepted_commands_continue(
     world: World,
 ) -> None:
     decision = await decided(world)
@@ -507,7 +501,7 @@ async def test_a_decision_that_another_process_closes_accepts_nothing_more_and_w
     assert (await world.settle(first)).live
 
 
-async def test_a_decision_is_over_with_its_time_and_with_its_uses(world: World) -> None:
+async def test_expired_or_exhausted_decision_refuses_proposals(world: World) -> None:
     await decided(world, uses_max=2)
     for name in ("article-1", "article-2"):
         await world.accepted(proposal(article=name))
@@ -524,7 +518,7 @@ async def test_a_decision_is_over_with_its_time_and_with_its_uses(world: World) 
 
 
 @pytest.mark.behaviour("law.four-eyes")
-async def test_at_high_risk_whoever_opened_the_decision_does_not_approve(world: World) -> None:
+async def test_opener_of_a_high_risk_decision_cannot_approve_its_commands(world: World) -> None:
     await decided(world, risk_class="high")
     command_id = await world.until_approval()
     with pytest.raises(OperationRefused, match="proposer_cannot_approve"):
@@ -534,7 +528,7 @@ async def test_at_high_risk_whoever_opened_the_decision_does_not_approve(world: 
 
 
 @pytest.mark.behaviour("law.four-eyes")
-async def test_at_high_risk_whoever_repeats_it_does_not_approve_it(world: World) -> None:
+async def test_operator_who_repeats_a_high_risk_command_cannot_approve_it(world: World) -> None:
     await decided(world, risk_class="high")
     first = await world.until_approval()
     await world.operations.cancel(first, operator="operator:pat", reason="too early")
@@ -547,7 +541,7 @@ async def test_at_high_risk_whoever_repeats_it_does_not_approve_it(world: World)
 
 
 @pytest.mark.behaviour("policy.risk")
-async def test_what_the_configuration_calls_high_risk_is_so_however_little_was_decided(world: World) -> None:
+async def test_configured_high_risk_overrides_a_low_risk_decision(world: World) -> None:
     await decided(world, risk_class="low", opened_by="operator:sam")
     strict = replace(world.publish.sites["blog"], least=Least(risk=RiskClass.HIGH, approvals=2))
     earlier = await world.until_approval(proposal(article="article-1", slug="one"))
@@ -578,7 +572,7 @@ async def seen_and_set_back(world: World, seconds: float) -> None:
 
 @pytest.mark.behaviour("threat.43")
 @pytest.mark.behaviour("clock.back")
-async def test_what_was_over_stays_over_when_the_clock_is_set_back(world: World) -> None:
+async def test_setting_the_clock_back_does_not_undo_expiry(world: World) -> None:
     await decided(world)
     lapsing = replace(PROPOSER, grant_until_s=world.clock.now_ms() // 1000 + int(HOUR_S))
     short = await world.until_approval(proposer=lapsing)
@@ -614,7 +608,7 @@ async def test_open_commands_are_limited_and_an_ended_one_makes_room(world: Worl
     await world.accepted(proposal(article="article-3"), limited)
 
 
-async def test_a_revoked_caller_is_refused_even_for_what_they_proposed(world: World) -> None:
+async def test_revoked_caller_cannot_replay_its_own_proposal(world: World) -> None:
     await world.accepted()
     await world.restrict(REVOCATIONS[0])
     with pytest.raises(IntakeRefused, match="revoked"):

@@ -44,7 +44,7 @@ def counted(monkeypatch: pytest.MonkeyPatch) -> list[str]:
     return asked
 
 
-async def test_one_look_after_a_start_finds_everything_and_nothing_is_told_twice(
+async def test_first_sweep_finds_the_backlog_in_one_query_and_enqueues_it_once(
     world: World, counted: list[str]
 ) -> None:
     original = await world.accepted()
@@ -62,7 +62,7 @@ async def test_one_look_after_a_start_finds_everything_and_nothing_is_told_twice
     assert len(bus.said) == 2 * (OPEN + 1)
 
 
-async def test_what_is_held_costs_nothing_until_an_operator_lets_it_go(world: World) -> None:
+async def test_frozen_command_is_not_enqueued_again_until_the_freeze_is_lifted(world: World) -> None:
     command_id = await world.accepted()
     settings = replace(world.settings, held_poll_s=EngineSettings().held_poll_s)
     worker, bus = world.first.worker, NotedBus()
@@ -83,7 +83,7 @@ async def test_what_is_held_costs_nothing_until_an_operator_lets_it_go(world: Wo
     assert (await world.settle(command_id)).state == "AWAITING_APPROVAL"
 
 
-async def test_whatever_held_a_command_it_goes_on_as_soon_as_it_is_let_go(world: World) -> None:
+async def test_resumed_command_continues_without_waiting_for_the_next_poll(world: World) -> None:
     env = world.first.worker.env
     world.first.worker.env = replace(env, settings=replace(env.settings, held_poll_s=EngineSettings().held_poll_s))
     command_id = await world.until_approval()

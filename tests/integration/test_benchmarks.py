@@ -12,6 +12,6 @@ from tests.benchmarks.measure import Run
 
 
 @pytest.mark.parametrize("run", [bound.run, store.run, engine.run], ids=["bound", "store", "product"])
-def test_every_way_that_is_measured_ends_its_sagas(run: Run, tmp_path: Path) -> None:
+def test_each_benchmark_mode_completes_its_sagas(run: Run, tmp_path: Path) -> None:
     measured = asyncio.run(run(tmp_path / "bench.db", sagas=4, concurrency=2))
     assert measured.per_second > 0

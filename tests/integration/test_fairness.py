@@ -24,7 +24,7 @@ async def test_one_command_of_a_tenant_does_not_wait_for_the_backlog_of_another(
         assert cms.asked.index("small-0") <= 5
 
 
-async def test_nor_where_the_system_is_what_everybody_waits_for(tmp_path: Path) -> None:
+async def test_tenant_does_not_wait_behind_another_backlog_on_a_saturated_system(tmp_path: Path) -> None:
     cms = system("cms")
     async with stage(tmp_path, cms.intent(), slots=SLOTS, rules=RULES) as at:
         await at.offered(cms, "large", MANY, tenant="large")
@@ -36,7 +36,9 @@ async def test_nor_where_the_system_is_what_everybody_waits_for(tmp_path: Path) 
 
 
 @pytest.mark.parametrize("hanging", [System.intent, System.looked_for, System.checked])
-async def test_what_hangs_keeps_no_slot_from_others(tmp_path: Path, hanging: Callable[[System], Intent]) -> None:
+async def test_hanging_system_does_not_block_commands_for_other_systems(
+    tmp_path: Path, hanging: Callable[[System], Intent]
+) -> None:
     slow, fast = system("slow"), system("fast", answers=True)
     async with stage(tmp_path, hanging(slow), fast.intent(), slots=SLOTS, rules=RULES) as at:
         await at.offered(slow, "slow", MANY)
@@ -49,7 +51,7 @@ async def test_what_hangs_keeps_no_slot_from_others(tmp_path: Path, hanging: Cal
 
 @pytest.mark.behaviour("threat.29")
 @pytest.mark.behaviour("pace.bulkhead")
-async def test_what_hung_is_not_flooded_and_is_done_once_its_system_answers(tmp_path: Path) -> None:
+async def test_hanging_system_gets_limited_requests_and_commands_finish_on_recovery(tmp_path: Path) -> None:
     slow = system("slow")
     async with stage(tmp_path, slow.intent(), slots=SLOTS, rules=RULES) as at:
         commands = await at.offered(slow, "slow", 2 * SLOTS)

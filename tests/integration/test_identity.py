@@ -47,7 +47,7 @@ async def test_an_intent_proposed_five_times_is_one_command_with_one_of_each_eff
 @pytest.mark.behaviour("incident.1")
 @pytest.mark.behaviour("incident.18")
 @pytest.mark.behaviour("incident.23")
-async def test_whoever_proposes_again_while_it_runs_and_while_its_answer_is_lost_gets_one_post(world: World) -> None:
+async def test_proposing_again_during_a_lost_response_creates_only_one_post(world: World) -> None:
     command_id = await world.until_approval()
     answers: list[Accepted] = []
 
@@ -68,7 +68,7 @@ async def test_whoever_proposes_again_while_it_runs_and_while_its_answer_is_lost
 
 
 @pytest.mark.behaviour("incident.26")
-async def test_the_same_article_under_a_new_name_is_not_published_beside_itself(world: World) -> None:
+async def test_same_article_under_a_new_id_stops_at_the_taken_slug(world: World) -> None:
     await world.published()
     view = await world.settle(await world.accepted(proposal(article="article-0029")))
     assert (view.state, view.error_code, view.live) == ("NEEDS_REVIEW", "slug_taken", False)
@@ -77,7 +77,7 @@ async def test_the_same_article_under_a_new_name_is_not_published_beside_itself(
 
 @pytest.mark.behaviour("incident.22")
 @pytest.mark.behaviour("incident.24")
-async def test_what_differs_on_every_call_is_no_part_of_what_is_meant(world: World) -> None:
+async def test_token_request_and_trace_ids_do_not_affect_deduplication(world: World) -> None:
     """Another token of the same agent, another request, another trace: the same intent."""
     first = await world.propose()
     later = replace(proposal(), correlation_id="req_other", trace_id="00-" + "a" * 32 + "-" + "b" * 16 + "-01")
@@ -91,9 +91,7 @@ async def test_what_differs_on_every_call_is_no_part_of_what_is_meant(world: Wor
     "title",
     ['Q&A: "Tom & Jerry\u2019s" <b>bold</b>', "50% off: \u00c4pfel \U0001f389 na\u00efve", "\u65e5\u672c\u8a9e" * 60],
 )
-async def test_a_title_arrives_everywhere_as_it_was_written_under_an_address_that_holds(
-    tmp_path: Path, title: str
-) -> None:
+async def test_title_reaches_every_system_unchanged_and_gets_a_valid_slug(tmp_path: Path, title: str) -> None:
     async with world_at(tmp_path, archive=True, monitoring=True) as world:
         command_id = await world.published(proposal(title=title, notify=["team"]))
         outside: Any = world.sandbox.effects()
@@ -122,7 +120,7 @@ async def test_a_title_arrives_everywhere_as_it_was_written_under_an_address_tha
         ({"notify": ["team"]}, "notify"),
     ],
 )
-async def test_another_meaning_under_the_same_key_is_a_conflict_that_names_the_field(
+async def test_different_arguments_under_the_same_key_conflict_and_name_the_field(
     world: World, changed: dict[str, Any], field: str
 ) -> None:
     command_id = await world.accepted()
@@ -134,7 +132,7 @@ async def test_another_meaning_under_the_same_key_is_a_conflict_that_names_the_f
 
 
 @pytest.mark.behaviour("threat.18")
-async def test_another_agent_is_not_told_how_near_its_guess_is(world: World) -> None:
+async def test_refusal_does_not_reveal_differing_fields_to_another_agent(world: World) -> None:
     await world.accepted()
     guesses: list[dict[str, Any]] = [{}, {"content": "# Other"}, {"title": "Other"}, {"notify": ["team"]}]
     answers = [await refusal(world, proposal(**guess), OTHER) for guess in guesses]
@@ -164,7 +162,7 @@ async def test_content_and_a_reference_to_the_same_bytes_are_one_intent(world: W
 
 @pytest.mark.behaviour("incident.3")
 @pytest.mark.behaviour("law.repeat")
-async def test_a_repetition_needs_a_grant_an_ended_newest_command_and_then_has_a_post_of_its_own(world: World) -> None:
+async def test_repeat_needs_permission_and_an_ended_command_and_creates_a_new_post(world: World) -> None:
     first = await world.until_approval()
     granted = replace(PROPOSER, may_repeat=True)
     assert (await refusal(world, proposal(repeat_of=first))).code == "repeat_not_granted"
@@ -200,7 +198,7 @@ async def test_a_repetition_with_other_values_is_a_conflict_that_names_the_field
     assert (refused.code, refused.differing) == ("idempotency_conflict", ("title",))
 
 
-async def test_an_operator_repeats_without_a_token_and_the_agent_still_owns_and_cannot_approve_it(world: World) -> None:
+async def test_operator_repeats_without_a_token_and_the_agent_remains_the_proposer(world: World) -> None:
     first = await world.until_approval()
     refused = await repeat_refused(world, first)
     assert (refused.code, refused.retryable) == ("not_repeatable_yet", True)
@@ -226,7 +224,7 @@ async def test_an_operator_repeats_without_a_token_and_the_agent_still_owns_and_
     assert (await world.saga(first)).root.state == "COMPENSATED"
 
 
-async def test_what_an_attempt_may_still_do_is_not_repeated(world: World) -> None:
+async def test_command_with_an_unknown_outcome_cannot_be_repeated(world: World) -> None:
     """Ended, but with a request on its way of which nobody knows yet that it is over."""
     first = await world.until_approval()
     world.arm("POST /wp-json/wp/v2/posts/", FaultKind.DROP_BEFORE)
@@ -256,7 +254,7 @@ async def repeat_refused(world: World, command_id: str) -> IntakeRefused:
     return caught.value
 
 
-async def test_what_is_live_is_not_repeated_over_itself(world: World) -> None:
+async def test_repeating_a_live_publication_fails_without_changing_it(world: World) -> None:
     first = await world.published()
     before = world.reality()
     view = await world.settle(await world.accepted(proposal(repeat_of=first), replace(PROPOSER, may_repeat=True)))
@@ -282,7 +280,7 @@ async def test_versions_that_are_not_above_what_is_live_or_pending_are_refused(w
 
 @pytest.mark.behaviour("threat.6")
 @pytest.mark.behaviour("threat.18")
-async def test_two_tenants_with_the_same_article_do_not_meet(world: World) -> None:
+async def test_same_article_in_different_tenants_creates_independent_commands(world: World) -> None:
     ours = await world.accepted()
     theirs = await world.accepted(proposal(site="shop"), replace(PROPOSER, tenant="other"))
     same_site = await world.accepted(proposal(), replace(PROPOSER, tenant="third"))
@@ -295,7 +293,7 @@ async def test_two_tenants_with_the_same_article_do_not_meet(world: World) -> No
 
 
 @pytest.mark.behaviour("incident.72")
-async def test_a_replay_is_answered_during_a_freeze_and_a_new_intent_is_not(world: World) -> None:
+async def test_freeze_allows_a_replay_but_refuses_a_new_proposal(world: World) -> None:
     command_id = await world.accepted()
     await world.restrict("freeze:all")
     assert (await world.propose(proposal())).command_id == command_id

@@ -36,7 +36,7 @@ async def message_of(world: World, command_id: str) -> str:
 @pytest.mark.behaviour("incident.76")
 @pytest.mark.behaviour("incident.15")
 @pytest.mark.behaviour("inbox.once")
-async def test_a_fact_against_an_ending_asks_a_person_once_and_changes_nothing(world: World) -> None:
+async def test_report_contradicting_the_outcome_opens_one_review_and_changes_no_state(world: World) -> None:
     command_id = await world.published()
     before = world.reality()
     received = await inbox(world).receive(fact(command_id))
@@ -57,7 +57,7 @@ async def test_a_fact_against_an_ending_asks_a_person_once_and_changes_nothing(w
     assert [finding for batch in batches for finding in batch.findings] == []
 
 
-async def test_the_same_delivery_with_another_fact_is_refused_and_leaves_nothing(world: World) -> None:
+async def test_reused_delivery_id_with_a_different_report_is_refused_and_not_stored(world: World) -> None:
     command_id = await world.published()
     await inbox(world).receive(fact(command_id))
     before = await world.facts(command_id)
@@ -70,7 +70,7 @@ async def test_the_same_delivery_with_another_fact_is_refused_and_leaves_nothing
 
 
 @pytest.mark.behaviour("inbox.evidence")
-async def test_a_fact_about_what_is_on_its_way_is_evidence_and_moves_nothing(world: World) -> None:
+async def test_report_about_a_running_command_is_stored_without_changing_its_state(world: World) -> None:
     command_id = await world.until_approval()
     before = await world.saga(command_id)
     received = await inbox(world).receive(fact(command_id, Says.THERE))
@@ -82,13 +82,13 @@ async def test_a_fact_about_what_is_on_its_way_is_evidence_and_moves_nothing(wor
     assert (await world.settle(command_id)).done
 
 
-async def test_what_agrees_with_the_ending_is_noted(world: World) -> None:
+async def test_report_matching_the_outcome_is_recorded_without_a_review(world: World) -> None:
     command_id = await world.published()
     assert (await inbox(world).receive(fact(command_id, Says.THERE))).delivery.outcome == "noted"
     assert (await world.view(command_id)).done
 
 
-async def test_what_a_later_command_has_replaced_is_not_missed(world: World) -> None:
+async def test_report_about_a_superseded_publication_is_not_a_contradiction(world: World) -> None:
     first = await world.published(proposal(content="<p>1</p>", content_format="html"))
     await world.published(proposal(version=2, content="<p>2</p>", content_format="html"))
     assert (await inbox(world).receive(fact(first))).delivery.outcome == "noted"
@@ -115,7 +115,7 @@ async def test_a_bounce_finds_the_message_by_its_id(world: World) -> None:
     assert [each.resource_id for each in found] == ["<nobody@x>"]
 
 
-async def test_a_bounce_of_a_message_in_doubt_does_not_settle_it(world: World) -> None:
+async def test_bounce_does_not_resolve_an_unknown_email_outcome(world: World) -> None:
     command_id = await world.until_approval(proposal(notify=["team"]))
     await world.approve(command_id)
     world.arm("SMTP DATA", FaultKind.DROP_AFTER)
@@ -144,7 +144,7 @@ async def test_a_bounce_of_a_message_in_doubt_does_not_settle_it(world: World) -
         ({"step": "NOTHING"}, "unknown_step", "step"),
     ],
 )
-async def test_what_is_no_fact_is_refused_and_leaves_nothing(
+async def test_invalid_report_is_refused_and_not_stored(
     world: World, change: dict[str, Any], code: str, field: str
 ) -> None:
     command_id = await world.accepted()

@@ -43,7 +43,7 @@ def overtaken(world: World, then: Callable[[], Awaitable[object]]) -> Callable[[
 
 
 @pytest.mark.behaviour("law.late-effect")
-async def test_a_draft_that_lands_after_everything_is_asked_about_and_can_be_removed(world: World) -> None:
+async def test_draft_created_late_after_success_opens_a_review_and_can_be_removed(world: World) -> None:
     command_id = await world.accepted()
     async with world.another() as second:
 
@@ -62,7 +62,7 @@ async def test_a_draft_that_lands_after_everything_is_asked_about_and_can_be_rem
 
 
 @pytest.mark.behaviour("law.late-effect")
-async def test_a_draft_that_lands_after_it_was_given_up_is_asked_about(world: World) -> None:
+async def test_draft_created_late_after_cancellation_opens_a_duplicate_review(world: World) -> None:
     command_id = await world.accepted()
     async with world.another() as second:
 
@@ -79,7 +79,7 @@ async def test_a_draft_that_lands_after_it_was_given_up_is_asked_about(world: Wo
 
 
 @pytest.mark.behaviour("law.late-effect")
-async def test_a_receipt_that_comes_between_look_and_fence_is_used_instead_of_sending_again(world: World) -> None:
+async def test_receipt_arriving_between_lookup_and_fence_prevents_a_resend(world: World) -> None:
     command_id = await world.accepted()
     at_its_fence, goes_on = asyncio.Event(), asyncio.Event()
     async with world.another() as second:
@@ -104,7 +104,7 @@ async def test_a_receipt_that_comes_between_look_and_fence_is_used_instead_of_se
 
 
 @pytest.mark.behaviour("law.late-effect")
-async def test_a_receipt_that_comes_between_look_and_verdict_is_not_given_up(world: World) -> None:
+async def test_receipt_arriving_during_reconciliation_gets_a_cancelled_draft_trashed(world: World) -> None:
     """A cancelled command has its doubt looked at twice before it is given up."""
     command_id = await world.accepted()
     looked, goes_on, looks = asyncio.Event(), asyncio.Event(), itertools.count(1)
@@ -137,7 +137,7 @@ async def test_a_receipt_that_comes_between_look_and_verdict_is_not_given_up(wor
 
 
 @pytest.mark.behaviour("law.late-effect")
-async def test_what_a_person_looked_past_is_not_brought_back_by_a_late_answer(world: World) -> None:
+async def test_late_receipt_does_not_override_a_rebase_ruling(world: World) -> None:
     """Somebody wrote over what the lost request had published, and a person chose to publish over that."""
     command_id = await world.until_approval()
     await world.approve(command_id)
@@ -165,7 +165,7 @@ async def test_what_a_person_looked_past_is_not_brought_back_by_a_late_answer(wo
 
 
 @pytest.mark.behaviour("law.late-effect")
-async def test_a_second_draft_that_is_proven_is_asked_about_where_nobody_knows_how_late_one_may_come(
+async def test_late_duplicate_draft_opens_a_review_even_without_time_bounds(
     tmp_path: Path,
 ) -> None:
     async with world_at(tmp_path, bounds=Bounds()) as world:
@@ -186,7 +186,7 @@ async def test_a_second_draft_that_is_proven_is_asked_about_where_nobody_knows_h
 
 
 @pytest.mark.behaviour("law.late-effect")
-async def test_a_message_that_left_after_another_was_sent_in_its_place_is_told(world: World) -> None:
+async def test_email_delivered_late_after_its_resend_opens_a_review(world: World) -> None:
     """Nobody can ask a relay. A person had looked, and had it sent again."""
     command_id = await world.until_approval(proposal(notify=["team"]))
     await world.approve(command_id)
@@ -210,7 +210,7 @@ async def test_a_message_that_left_after_another_was_sent_in_its_place_is_told(w
 
 
 @pytest.mark.behaviour("law.late-effect")
-async def test_a_second_draft_that_lands_while_an_approver_is_awaited_is_asked_about_before_they_answer(
+async def test_late_duplicate_draft_opens_a_review_while_approval_is_pending(
     world: World,
 ) -> None:
     command_id = await world.accepted()
@@ -226,7 +226,7 @@ async def test_a_second_draft_that_lands_while_an_approver_is_awaited_is_asked_a
     assert (view.state, [asked.kind for asked in view.reviews]) == ("AWAITING_APPROVAL", ["DUPLICATE"])
 
 
-async def test_what_a_relay_answered_is_written_down_once_the_journal_can_be_written_again(
+async def test_smtp_result_is_recorded_once_the_journal_is_writable_again(
     world: World, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.setattr(late_results, "EVIDENCE_PAUSE_S", 0.0)
@@ -260,7 +260,7 @@ async def lost_notice(world: World) -> tuple[str, Attempt]:
     return command_id, lost
 
 
-async def test_a_question_is_answered_by_the_receipt_that_comes_in_after_it(world: World) -> None:
+async def test_late_receipt_closes_an_unknown_outcome_review(world: World) -> None:
     command_id, lost = await lost_notice(world)
     world.clock.move_on(-30)  # the sender's clock is behind
     await record_late_result(world.first.worker.env, lost, Landed(receipt=Receipt(resource_id="<m@example.org>")), None)
@@ -269,7 +269,7 @@ async def test_a_question_is_answered_by_the_receipt_that_comes_in_after_it(worl
     assert (view.state, view.reviews, len(world.reality().messages)) == ("SUCCESS", (), 1)
 
 
-async def test_what_provably_never_left_is_sent_after_all_whoever_asked_about_it_meanwhile(
+async def test_provably_unsent_email_is_sent_even_after_a_review_was_opened(
     world: World, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     command_id = await world.until_approval(proposal(notify=["team"]))
@@ -292,7 +292,7 @@ async def test_what_provably_never_left_is_sent_after_all_whoever_asked_about_it
     assert (view.state, view.reviews, len(world.reality().messages)) == ("SUCCESS", (), 1)
 
 
-async def test_a_fence_whose_commit_was_not_answered_sends_nothing_and_leaves_no_doubt(
+async def test_unacknowledged_fence_commit_sends_nothing_and_recovers_without_review(
     world: World, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     command_id = await world.until_approval(proposal(notify=["team"]))
@@ -314,7 +314,7 @@ async def test_a_fence_whose_commit_was_not_answered_sends_nothing_and_leaves_no
     assert (view.state, view.reviews, len(world.reality().messages)) == ("SUCCESS", (), 1)
 
 
-async def test_what_has_a_receipt_is_not_given_up(world: World) -> None:
+async def test_abandon_ruling_does_not_discard_a_step_that_has_a_receipt(world: World) -> None:
     command_id, lost = await lost_notice(world)
     await record_late_result(world.first.worker.env, lost, Landed(receipt=Receipt(resource_id="<m@example.org>")), None)
     await world.rule(command_id, Verdict.ABANDON)

@@ -69,7 +69,7 @@ async def test_a_time_beyond_the_limit_is_refused(world):
     assert await refusal(world, proposal(publish_at=at(world, 367 * DAY_S))) == "schedule_beyond_grant"
 
 
-async def test_it_must_be_approved_before_the_grant_ends(world):
+async def test_scheduled_publication_must_be_approved_before_the_grant_expires(world):
     command_id = await world.until_approval(proposal(publish_at=at(world, SEVEN_WEEKS_S)), writer(world))
     world.clock.move_on(4 * DAY_S + 1)
     with pytest.raises(OperationRefused) as refused:
@@ -80,7 +80,7 @@ async def test_it_must_be_approved_before_the_grant_ends(world):
 
 
 @pytest.mark.parametrize("scope", ["revoked:agent:agent:writer", "revoked:decision:dec_1", "freeze:all"])
-async def test_revocations_and_freezes_still_stop_it(world, scope):
+async def test_revocations_and_freezes_stop_a_scheduled_publication(world, scope):
     command_id = await scheduled(world)
     await world.restrict(scope)
     world.clock.move_on(SEVEN_WEEKS_S)
@@ -116,7 +116,7 @@ async def test_approved_schedules_have_their_own_quota(world, monkeypatch):
 
 
 @pytest.mark.parametrize("same_time", [True, False])
-async def test_a_later_version_cancels_it_only_on_purpose(world, same_time):
+async def test_later_version_replaces_a_scheduled_one_only_when_explicitly_requested(world, same_time):
     command_id = await scheduled(world)
     assert await refusal(world, proposal(version=2)) == "would_cancel_schedule"
     publish_at = json.loads((await world.saga(command_id)).root.params)["arguments"]["publish_at"]

@@ -63,7 +63,7 @@ async def second_version(world: World) -> str:
 
 
 @pytest.mark.behaviour("mend.whole")
-async def test_a_draft_without_its_terms_is_completed_before_anybody_is_asked(world: World) -> None:
+async def test_draft_with_missing_terms_is_repaired_before_approval(world: World) -> None:
     world.arm(f"POST {POSTS}", FaultKind.DIE)
     command_id = await world.until_approval(tagged(world))
     (post,) = world.reality().posts.values()
@@ -77,7 +77,7 @@ async def test_a_draft_without_its_terms_is_completed_before_anybody_is_asked(wo
 
 
 @pytest.mark.behaviour("mend.whole")
-async def test_a_publication_without_its_terms_is_completed_with_the_bytes_that_were_approved(world: World) -> None:
+async def test_publication_with_missing_terms_is_repaired_with_the_approved_request(world: World) -> None:
     command_id = await second_version(world)
     view = await world.settle(command_id)
     assert (view.state, view.live, view.done, live_tags(world)) == ("SUCCESS", True, True, 1)
@@ -89,7 +89,7 @@ async def test_a_publication_without_its_terms_is_completed_with_the_bytes_that_
     assert saga.reviews == ()
 
 
-async def test_while_it_is_unfinished_nothing_is_claimed_and_nothing_denied(world: World) -> None:
+async def test_partial_write_is_reported_as_unknown_until_repaired(world: World) -> None:
     command_id = await second_version(world)
 
     async def freeze() -> None:
@@ -108,7 +108,7 @@ async def test_while_it_is_unfinished_nothing_is_claimed_and_nothing_denied(worl
     assert (view.state, view.live, live_tags(world)) == ("SUCCESS", True, 1)
 
 
-async def test_what_was_permitted_is_finished_when_the_authority_is_gone(world: World) -> None:
+async def test_partial_write_is_repaired_even_after_revocation(world: World) -> None:
     command_id = await second_version(world)
 
     async def revoke() -> None:
@@ -119,7 +119,7 @@ async def test_what_was_permitted_is_finished_when_the_authority_is_gone(world: 
     assert (live_tags(world), (await world.step(command_id, PIVOT)).state) == (1, State.SUCCESS)
 
 
-async def test_a_site_that_never_finishes_leaves_a_success_and_a_question(world: World) -> None:
+async def test_repeatedly_failing_repair_leaves_the_post_live_and_opens_a_drift_review(world: World) -> None:
     command_id = await second_version(world)
     world.arm(f"POST {POSTS}/", FaultKind.DIE, left=0)
     view = await world.settle(command_id)
@@ -129,7 +129,7 @@ async def test_a_site_that_never_finishes_leaves_a_success_and_a_question(world:
     assert world.passage.sent.count(UPDATE) == 3
 
 
-async def test_a_persons_change_is_not_mended_over(world: World) -> None:
+async def test_repair_does_not_overwrite_a_manual_edit(world: World) -> None:
     command_id = await second_version(world)
 
     async def edit() -> None:
@@ -143,7 +143,7 @@ async def test_a_persons_change_is_not_mended_over(world: World) -> None:
     assert (await world.review(command_id)).kind in (ReviewKind.CONFLICT, ReviewKind.DRIFT)
 
 
-async def test_a_mend_whose_answer_is_lost_is_found_and_not_made_again(world: World) -> None:
+async def test_repair_with_a_lost_response_is_reconciled_and_not_resent(world: World) -> None:
     command_id = await second_version(world)
     world.arm(f"POST {POSTS}/", FaultKind.DROP_AFTER)  # the second write, once the first has died
     view = await world.settle(command_id)
@@ -151,7 +151,7 @@ async def test_a_mend_whose_answer_is_lost_is_found_and_not_made_again(world: Wo
     assert world.passage.sent == [UPDATE, UPDATE, RECORD, TRASH]
 
 
-async def test_terms_that_are_gone_meanwhile_end_the_mending_with_a_question(world: World) -> None:
+async def test_deleted_tag_stops_the_repair_and_opens_a_drift_review(world: World) -> None:
     command_id = await second_version(world)
 
     async def lose_the_tag() -> None:
@@ -165,7 +165,7 @@ async def test_terms_that_are_gone_meanwhile_end_the_mending_with_a_question(wor
 
 
 @pytest.mark.behaviour("incident.45")
-async def test_an_unfinished_draft_is_undone_as_it_is(world: World) -> None:
+async def test_cancelled_partial_draft_is_trashed_without_repair(world: World) -> None:
     world.arm(f"POST {POSTS}", FaultKind.DIE)
     command_id = await world.accepted(tagged(world))
 
@@ -178,7 +178,7 @@ async def test_an_unfinished_draft_is_undone_as_it_is(world: World) -> None:
     assert world.passage.sent == [CREATE, TRASH]
 
 
-async def test_while_nobody_knows_when_a_site_is_done_nothing_is_mended_and_the_gate_asks(tmp_path: Path) -> None:
+async def test_partial_draft_goes_to_review_unrepaired_without_time_bounds(tmp_path: Path) -> None:
     async with world_at(tmp_path, bounds=Bounds()) as world:
         world.arm(f"POST {POSTS}", FaultKind.DIE)
         command_id = await world.accepted(tagged(world))
@@ -191,7 +191,7 @@ async def test_while_nobody_knows_when_a_site_is_done_nothing_is_mended_and_the_
 
 @pytest.mark.behaviour("incident.5")
 @pytest.mark.behaviour("mend.whole")
-async def test_an_image_without_sizes_and_text_is_completed_and_not_uploaded_again(world: World) -> None:
+async def test_partial_image_upload_is_repaired_without_uploading_again(world: World) -> None:
     world.arm("POST /wp-json/wp/v2/media", FaultKind.DIE)
     ref = await world.stored(png(1))
     command_id = await world.until_approval(proposal(featured_image=ref))

@@ -28,7 +28,7 @@ SITE, DRAFT = "wordpress/blog", "CREATE_WORDPRESS_DRAFT"
 
 @pytest.mark.behaviour("incident.89")
 @pytest.mark.behaviour("pace.shared")
-async def test_one_refusal_for_load_holds_back_every_command_to_that_system_and_no_attempt_is_spent(
+async def test_rate_limit_delays_other_commands_without_using_their_attempts(
     world: World,
 ) -> None:
     world.arm("POST /wp-json/wp/v2/posts", FaultKind.STATUS_BEFORE, **BUSY)
@@ -48,7 +48,7 @@ async def test_one_refusal_for_load_holds_back_every_command_to_that_system_and_
     assert len(world.reality().posts) == 2
 
 
-async def test_another_worker_hears_of_it_before_it_asks_for_itself(world: World) -> None:
+async def test_rate_limit_is_shared_with_other_workers(world: World) -> None:
     world.arm("POST /wp-json/wp/v2/posts", FaultKind.STATUS_BEFORE, **BUSY)
     first = await world.accepted(proposal(article="article-1", slug="one"))
     await world.turn(first)
@@ -62,7 +62,7 @@ async def test_another_worker_hears_of_it_before_it_asks_for_itself(world: World
 
 
 @pytest.mark.behaviour("incident.12")
-async def test_a_limit_in_the_middle_of_many_and_a_new_process_leave_one_pull_request_for_each(tmp_path: Path) -> None:
+async def test_rate_limit_and_restart_leave_one_pull_request_per_command(tmp_path: Path) -> None:
     """Some are made, the next is refused for load, and the process that knew it is gone."""
     async with world_at(tmp_path, archive=True, pull_request=True) as world:
         names = [f"article-{number}" for number in range(PULLS)]
@@ -107,7 +107,7 @@ def narrow(world: World) -> Pace:
     return pace
 
 
-async def test_a_command_that_waits_for_a_closed_system_hears_that_it_was_cancelled(world: World, narrow: Pace) -> None:
+async def test_command_waiting_for_a_rate_limited_system_can_be_cancelled(world: World, narrow: Pace) -> None:
     command_id = await world.accepted()
     await sent_away(world, narrow, command_id)
     await world.operations.cancel(command_id, operator="operator:olivia", reason="not now")
@@ -122,7 +122,7 @@ class Blind(Performer):
         return CannotTell(code="no_answer_in_time")
 
 
-async def test_waiting_for_a_closed_system_is_no_look(world: World, narrow: Pace) -> None:
+async def test_waiting_for_a_rate_limited_system_does_not_count_as_a_lookup(world: World, narrow: Pace) -> None:
     command_id, env = await world.accepted(), world.first.worker.env
     world.arm("POST /wp-json/wp/v2/posts", FaultKind.DROP_AFTER)
     blind = Blind(ports=env.performer.ports, observe_deadline_s=env.performer.observe_deadline_s)
@@ -137,7 +137,7 @@ async def test_waiting_for_a_closed_system_is_no_look(world: World, narrow: Pace
     assert due > world.clock.now_ms() + 3_500_000
 
 
-async def test_a_ruling_waits_for_a_closed_system_and_is_carried_out_then(tmp_path: Path) -> None:
+async def test_ruling_is_applied_after_the_rate_limit_ends(tmp_path: Path) -> None:
     async with world_at(tmp_path, bounds=Bounds()) as world:
         command_id, pace = await world.accepted(), world.first.worker.env.pace
         world.arm("POST /wp-json/wp/v2/posts", FaultKind.DROP_BEFORE)

@@ -45,7 +45,7 @@ def written(world: World) -> str:
 
 
 @pytest.mark.behaviour("preview.true")
-async def test_what_was_previewed_is_what_is_accepted(world: World) -> None:
+async def test_preview_matches_the_plan_of_the_accepted_command(world: World) -> None:
     offered = html(notify=["team"])
     foretold = await preview(world, offered)
     command_id = await world.accepted(offered)
@@ -66,7 +66,7 @@ async def test_what_was_previewed_is_what_is_accepted(world: World) -> None:
     assert (later.url or "", later.slug) == (plan["url"], plan["slug"])
 
 
-async def test_a_later_version_is_previewed_over_the_post_that_is_live(world: World) -> None:
+async def test_preview_of_a_later_version_targets_the_live_post(world: World) -> None:
     first = await world.published(html())
     foretold = await preview(world, proposal(version=2, content="<p>Second</p>", content_format="html"))
     view = await world.view(first)
@@ -74,14 +74,14 @@ async def test_a_later_version_is_previewed_over_the_post_that_is_live(world: Wo
     assert foretold.gives_way is None
 
 
-async def test_what_would_turn_back_is_named(world: World) -> None:
+async def test_preview_names_the_version_that_would_be_superseded(world: World) -> None:
     await world.until_approval()
     foretold = await preview(world, proposal(version=2, content="Better"))
     assert foretold.gives_way == ["version 1"]
     assert "replace version 1" in foretold.say_to_user
 
 
-async def test_what_was_proposed_is_shown_as_it_was_planned_and_not_planned_again(world: World) -> None:
+async def test_preview_of_an_existing_command_returns_its_stored_plan(world: World) -> None:
     first = await world.published(html())
     again = await preview(world, html())
     assert (again.command_id, again.mode) == (first, "first")
@@ -101,7 +101,7 @@ async def test_a_repetition_is_previewed_under_its_own_key(world: World) -> None
     assert "#" in (foretold.steps[0].key or "")
 
 
-async def test_a_withdrawal_is_previewed_with_the_version_that_must_stand_there(world: World) -> None:
+async def test_withdrawal_preview_shows_the_expected_post_version(world: World) -> None:
     first = await world.published(html(notify=["team"]))
     by = proposer_for(
         "operator:olivia", tenant="acme", principal="operator:olivia", decision_id="", now_ms=world.clock.now_ms()
@@ -194,7 +194,7 @@ REFUSED: dict[str, Arrange] = {
 
 @pytest.mark.behaviour("preview.true")
 @pytest.mark.parametrize("code", REFUSED)
-async def test_what_acceptance_refuses_its_preview_refuses_alike(world: World, code: str) -> None:
+async def test_preview_and_proposal_are_refused_with_the_same_error(world: World, code: str) -> None:
     offered, proposer = await REFUSED[code](world)
     with pytest.raises(IntakeRefused) as foretold:
         await judged(world, offered, proposer)

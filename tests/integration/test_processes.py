@@ -119,7 +119,7 @@ async def test_two_gateway_processes_give_the_same_intent_the_same_command_every
 @pytest.mark.behaviour("threat.17")
 @pytest.mark.behaviour("incident.84")
 @pytest.mark.behaviour("token.uses")
-async def test_a_token_for_one_use_is_accepted_once_by_eight_processes_with_two_hundred_calls_each(
+async def test_single_use_token_is_accepted_once_across_concurrent_processes(
     tmp_path: Path,
 ) -> None:
     database = tmp_path / "remit.db"
@@ -153,7 +153,7 @@ async def call(home: Path, token: Path, name: str = "propose_publish", **argumen
 
 @pytest.mark.behaviour("threat.18")
 @pytest.mark.behaviour("threat.20")
-async def test_another_agent_learns_that_it_is_proposed_and_nothing_else(home: Path) -> None:
+async def test_another_agent_gets_already_proposed_and_cannot_see_the_command(home: Path) -> None:
     writer, stranger = await issued(home, "writer"), await issued(home, "stranger")
     mine = await call(home, writer)
     theirs = await call(home, stranger)
@@ -166,7 +166,7 @@ async def test_another_agent_learns_that_it_is_proposed_and_nothing_else(home: P
 
 
 @pytest.mark.behaviour("threat.19")
-async def test_a_conflict_names_the_field_and_to_a_stranger_nothing(home: Path) -> None:
+async def test_conflict_reveals_the_differing_field_only_to_the_original_agent(home: Path) -> None:
     writer, stranger = await issued(home, "writer", "--uses", "5"), await issued(home, "stranger")
     mine = await call(home, writer)
     told = await call(home, writer, content="# Other")

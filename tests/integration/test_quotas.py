@@ -39,7 +39,7 @@ async def refused(world: World, gateway: Process, offered: Proposal, proposer: P
 
 @pytest.mark.behaviour("threat.51")
 @pytest.mark.behaviour("quota.open")
-async def test_many_agents_together_have_no_more_open_than_their_tenant_may(world: World) -> None:
+async def test_open_command_quota_applies_across_all_agents_of_a_tenant(world: World) -> None:
     async with world.another(quotas=replace(PLENTY, open_commands=3)) as gateway:
         first, *_ = [await gateway.intake.propose(article(n), agent(n)) for n in range(3)]
         found = await refused(world, gateway, article(3), agent(3))
@@ -64,7 +64,7 @@ async def test_many_agents_together_have_no_more_open_than_their_tenant_may(worl
         (replace(PLENTY, content_bytes_per_day=70_000), "quota_content"),
     ],
 )
-async def test_what_proposals_bring_in_a_day_ends_at_the_quota_and_begins_anew(
+async def test_daily_quota_refuses_excess_proposals_and_resets_the_next_day(
     world: World, quotas: Quotas, code: str
 ) -> None:
     world.clock.move_on((DAY_MS - world.clock.now_ms() % DAY_MS) / 1000 + 60)  # not just before midnight

@@ -183,7 +183,7 @@ async def test_an_unreachable_page_is_reported_not_verified(blog, php, cause, fi
         assert await blog.audit(second) == []
 
 
-async def test_a_stale_cache_is_told_from_a_wrong_page(blog):
+async def test_stale_cache_is_distinguished_from_a_wrong_page(blog):
     command_id, _ = await blog.waiting()
     with blog.plugin("add_action('template_redirect', function () { if (!$_GET) exit('<p>Old copy</p>'); });"):
         await blog.approved(command_id, "cached")

@@ -38,7 +38,7 @@ async def lapsed(world: World) -> str:
 
 
 @pytest.mark.behaviour("authority.anew")
-async def test_an_honest_command_goes_on_while_its_key_stays_revoked_and_others_are_held(world: World) -> None:
+async def test_only_the_reauthorized_command_continues_while_its_key_is_revoked(world: World) -> None:
     honest = await world.until_approval(proposal(notify=["team"]))
     forged = await world.until_approval(proposal(article="article-0029", slug="forged"))
     await world.restrict(KEY)
@@ -60,7 +60,7 @@ async def test_an_honest_command_goes_on_while_its_key_stays_revoked_and_others_
 
 
 @pytest.mark.behaviour("authority.anew")
-async def test_what_was_forged_is_undone_while_its_key_stays_revoked(world: World) -> None:
+async def test_reauthorization_allows_compensation_while_the_key_stays_revoked(world: World) -> None:
     command_id = await world.until_approval()
     await world.restrict(KEY)
     await world.operations.cancel(command_id, operator="operator:olivia", reason="nobody here proposed it")
@@ -70,7 +70,7 @@ async def test_what_was_forged_is_undone_while_its_key_stays_revoked(world: Worl
     assert world.passage.sent == [CREATE, STAGE, CANCEL, TRASH]
 
 
-async def test_what_needs_new_authority_after_a_revocation_gets_it_from_an_operator(world: World) -> None:
+async def test_step_revoked_after_the_pivot_runs_once_reauthorized(world: World) -> None:
     async def revoke() -> None:
         await world.restrict(TOKEN)
 
@@ -85,7 +85,7 @@ async def test_what_needs_new_authority_after_a_revocation_gets_it_from_an_opera
 
 
 @pytest.mark.parametrize("scope", ["freeze:all", "freeze:site:blog"])
-async def test_no_word_for_a_step_ends_a_freeze(world: World, scope: str) -> None:
+async def test_reauthorization_does_not_override_a_freeze(world: World, scope: str) -> None:
     command_id = await lapsed(world)
     await world.restrict(scope)
     await world.reauthorize(command_id)
@@ -95,7 +95,7 @@ async def test_no_word_for_a_step_ends_a_freeze(world: World, scope: str) -> Non
 
 
 @pytest.mark.behaviour("authority.revoked-later")
-async def test_what_is_revoked_later_takes_back_every_word_also_one_that_was_used(world: World) -> None:
+async def test_later_revocation_voids_even_a_used_reauthorization(world: World) -> None:
     command_id = await lapsed(world)
     leaked = RevocationScope(tenant="acme", kind=RevocationKind.KEY, value="acme-2026")
 
@@ -113,7 +113,7 @@ async def test_what_is_revoked_later_takes_back_every_word_also_one_that_was_use
 
 
 @pytest.mark.behaviour("authority.revoked-later")
-async def test_a_word_from_before_a_revocation_counts_no_more_whatever_the_database_says(world: World) -> None:
+async def test_signed_revocation_voids_reauthorization_not_marked_void_in_the_database(world: World) -> None:
     command_id = await lapsed(world)
     await world.reauthorize(command_id)
     world.clock.move_on(1.0)
@@ -135,7 +135,7 @@ FORGERIES = {
 
 @pytest.mark.behaviour("authority.anew")
 @pytest.mark.parametrize("forgery", FORGERIES.values(), ids=FORGERIES)
-async def test_a_word_that_the_database_says_and_nobody_signed_lets_nothing_through(world: World, forgery: str) -> None:
+async def test_reauthorization_forged_in_the_database_is_ignored(world: World, forgery: str) -> None:
     command_id = await lapsed(world)
     await world.reauthorize(command_id)
     with contextlib.closing(sqlite3.connect(world.database)) as other, other:
@@ -146,7 +146,7 @@ async def test_a_word_that_the_database_says_and_nobody_signed_lets_nothing_thro
     assert world.passage.sent == [CREATE, STAGE]
 
 
-async def test_who_may_not_give_authority_has_given_none(world: World) -> None:
+async def test_reauthorization_by_an_operator_without_permission_is_ignored(world: World) -> None:
     class Repairing(Known):
         def __getitem__(self, named: str) -> Any:
             return replace(super().__getitem__(named), may=frozenset({"review rule"}))
@@ -160,7 +160,7 @@ async def test_who_may_not_give_authority_has_given_none(world: World) -> None:
     assert (await world.settle(command_id)).live
 
 
-async def test_authority_that_is_not_used_in_time_is_over(world: World) -> None:
+async def test_unused_reauthorization_expires(world: World) -> None:
     command_id = await lapsed(world)
     await world.restrict("freeze:all")
     await world.reauthorize(command_id)

@@ -33,7 +33,7 @@ from tests.operators import ruled
 
 
 @pytest.mark.behaviour("law.late-answer")
-async def test_a_late_answer_of_a_worker_that_lost_its_lease_is_filed_and_used(world: World) -> None:
+async def test_late_response_after_a_lost_lease_is_recorded_and_used(world: World) -> None:
     command_id = await world.until_approval()
     await world.approve(command_id)
     patient = replace(world.settings.looks, attempts_max=1_000)  # a slow machine looks more often before the answer
@@ -57,7 +57,7 @@ async def test_a_late_answer_of_a_worker_that_lost_its_lease_is_filed_and_used(w
 
 
 @pytest.mark.behaviour("incident.7")
-async def test_a_publication_that_cannot_be_read_back_for_a_while_is_read_again_and_not_made_again(
+async def test_failed_read_back_is_retried_without_publishing_again(
     world: World,
 ) -> None:
     command_id = await world.until_approval()
@@ -75,7 +75,7 @@ async def test_a_publication_that_cannot_be_read_back_for_a_while_is_read_again_
 
 
 @pytest.mark.behaviour("incident.48")
-async def test_of_many_purges_only_the_one_that_failed_is_made_again(tmp_path: Path) -> None:
+async def test_only_the_failed_purge_batch_is_retried(tmp_path: Path) -> None:
     pages = ("{url}", *(f"https://blog.example/page/{number}/" for number in range(74)))
     async with world_at(tmp_path, purge=pages) as world:
         command_id = await world.until_approval()
@@ -137,7 +137,7 @@ async def test_a_held_lease_is_respected_and_a_lapsed_one_taken_over(world: Worl
 
 @pytest.mark.behaviour("law.incarnation")
 @pytest.mark.parametrize("approved", [False, True])
-async def test_a_copied_journal_asks_people_and_sends_nothing(world: World, approved: bool) -> None:
+async def test_copied_journal_opens_reviews_and_sends_nothing(world: World, approved: bool) -> None:
     command_id = await world.until_approval(proposal(notify=["team"]))
     if approved:
         await world.approve(command_id)
@@ -159,7 +159,7 @@ async def test_a_copied_journal_asks_people_and_sends_nothing(world: World, appr
     assert view.phase == "POST_PIVOT"
 
 
-async def test_a_message_leaves_only_after_the_journal_would_be_missed_if_it_were_put_back(world: World) -> None:
+async def test_restore_marker_covers_the_fence_of_a_sent_email(world: World) -> None:
     command_id = await world.until_approval(proposal(notify=["team"]))
     await world.approve(command_id)
     assert (await world.settle(command_id)).state == "SUCCESS"
@@ -210,7 +210,7 @@ async def looked(world: World, restored: Process, command_id: str) -> CommandVie
 
 @pytest.mark.behaviour("law.overtaken")
 @pytest.mark.parametrize("asked", [False, True])
-async def test_a_journal_from_before_the_approval_finds_the_article_and_asks_nobody(world: World, asked: bool) -> None:
+async def test_journal_restored_from_before_approval_adopts_the_post_without_review(world: World, asked: bool) -> None:
     """From before the draft, or while a person was asked for the approval."""
     command_id = await world.accepted()
     backup = None if asked else backed_up(world)
@@ -267,7 +267,7 @@ async def test_a_message_that_a_restored_journal_would_send_waits_for_an_approva
     assert world.passage.sent == sent
 
 
-async def test_an_older_version_is_given_up_although_a_later_one_stands_in_its_place(world: World) -> None:
+async def test_restored_command_can_be_abandoned_while_a_later_version_is_live(world: World) -> None:
     """The backup knows the first version alone; both were published since."""
     first = await world.until_approval()
     backup = backed_up(world)
@@ -289,7 +289,7 @@ async def test_an_older_version_is_given_up_although_a_later_one_stands_in_its_p
 
 
 @pytest.mark.parametrize("verdict", [Verdict.ABANDON, Verdict.CONTINUE])
-async def test_what_a_forgotten_command_made_is_neither_undone_nor_in_the_way(tmp_path: Path, verdict: Verdict) -> None:
+async def test_cancelling_after_a_restore_keeps_the_effects_of_a_lost_command(tmp_path: Path, verdict: Verdict) -> None:
     """The backup is from before the command, which is proposed anew and then called off."""
     async with world_at(tmp_path, archive=True) as world:
         backup = backed_up(world)
@@ -310,7 +310,7 @@ async def test_what_a_forgotten_command_made_is_neither_undone_nor_in_the_way(tm
 
 
 @pytest.mark.behaviour("law.answers")
-async def test_a_question_that_comes_back_says_what_was_answered_and_giving_up_ends_it(world: World) -> None:
+async def test_reopened_review_shows_the_earlier_ruling_and_can_be_abandoned(world: World) -> None:
     """A restored journal would tell people of an article that lies in the trash by now: nobody can be shown it."""
     command_id = await world.accepted(proposal(notify=["team"]))
     backup = backed_up(world)
@@ -332,7 +332,7 @@ async def test_a_question_that_comes_back_says_what_was_answered_and_giving_up_e
     assert world.passage.sent == sent
 
 
-async def test_a_definition_that_this_process_lacks_is_left_alone(world: World) -> None:
+async def test_worker_skips_commands_whose_definition_it_lacks(world: World) -> None:
     command_id = await world.accepted()
     before = await world.saga(command_id)
     async with world.another() as other:
@@ -360,7 +360,7 @@ async def killed_at(world: World, command_id: str, step: str) -> None:
 @pytest.mark.behaviour("incident.33")
 @pytest.mark.behaviour("incident.36")
 @pytest.mark.behaviour("law.poison")
-async def test_what_kills_its_worker_again_and_again_is_quarantined_and_others_flow(world: World) -> None:
+async def test_command_that_keeps_crashing_its_worker_is_quarantined_while_others_run(world: World) -> None:
     poison = await world.accepted()
     for _ in range(world.settings.claims_max):
         await killed_at(world, poison, CREATE)
@@ -393,7 +393,7 @@ async def test_a_check_that_kills_its_worker_again_and_again_is_quarantined(worl
     assert (view.state, [r.kind for r in view.reviews]) == ("NEEDS_REVIEW", ["POISON"])
 
 
-async def test_restarts_without_poison_quarantine_nobody(world: World) -> None:
+async def test_crashes_below_the_claim_limit_do_not_quarantine_a_command(world: World) -> None:
     command_id = await world.accepted()
     for _ in range(world.settings.claims_max - 2):
         await killed_at(world, command_id, CREATE)
@@ -401,7 +401,7 @@ async def test_restarts_without_poison_quarantine_nobody(world: World) -> None:
     assert (await world.settle(command_id)).state == "AWAITING_APPROVAL"
 
 
-async def test_a_worker_that_dies_after_the_fence_leaves_a_doubt_that_is_found_out(world: World) -> None:
+async def test_worker_crash_after_sending_is_reconciled_without_a_resend(world: World) -> None:
     command_id = await world.until_approval()
     await world.approve(command_id)
 
@@ -419,7 +419,7 @@ async def test_a_worker_that_dies_after_the_fence_leaves_a_doubt_that_is_found_o
     assert world.passage.sent == [CREATE, STAGE, PUBLISH, RECORD]
 
 
-async def test_a_saga_that_outlives_its_deadline_is_a_question_and_can_be_abandoned(tmp_path: Path) -> None:
+async def test_saga_past_its_deadline_opens_a_review_and_can_be_abandoned(tmp_path: Path) -> None:
     async with world_at(tmp_path, deadline_s=3600.0) as world:
         command_id = await world.until_approval()
         world.clock.move_on(3601)
@@ -448,7 +448,7 @@ async def test_a_journal_locked_for_a_while_loses_nothing(world: World) -> None:
     assert [world.passage.sent.count(name) for name in (CREATE, STAGE, PUBLISH, RECORD)] == [1, 1, 1, 1]
 
 
-async def test_putting_a_history_in_doubt_twice_is_putting_it_in_doubt(world: World) -> None:
+async def test_marking_outcomes_unknown_after_a_restore_is_idempotent(world: World) -> None:
     command_id = await world.until_approval()
     ids = world.first.worker.env.ids
     for incarnation in ("inc_x", "inc_y"):
@@ -462,7 +462,7 @@ async def test_putting_a_history_in_doubt_twice_is_putting_it_in_doubt(world: Wo
 
 
 @pytest.mark.behaviour("threat.45")
-async def test_a_copied_home_is_put_in_doubt_when_it_is_opened_and_the_original_is_not(tmp_path: Path) -> None:
+async def test_opening_a_copied_home_freezes_it_and_marks_only_its_outcomes_unknown(tmp_path: Path) -> None:
     home, clock = tmp_path / "home", SystemClock()
     await asyncio.to_thread(create_home, home, clock=clock, ids=Ulids(), tenant="acme", operator="olivia")
     async with opened(load_config(home)) as at:

@@ -40,7 +40,7 @@ async def refusals(world: World, command_id: str) -> list[str]:
 
 
 @pytest.mark.behaviour("review.removes")
-async def test_of_two_drafts_the_one_without_a_receipt_is_trashed_when_a_person_says_so(world: World) -> None:
+async def test_compensate_ruling_trashes_the_duplicate_draft_without_a_receipt(world: World) -> None:
     command_id, extra = await doubled(world)
     assert await question(world, command_id) == ("DUPLICATE", [extra], ["compensate", "continue"])
     kept = (await world.step(command_id, "CREATE_WORDPRESS_DRAFT")).external_resource_id
@@ -53,7 +53,7 @@ async def test_of_two_drafts_the_one_without_a_receipt_is_trashed_when_a_person_
     assert view.answers.compensation == "none"  # nothing of what was asked for was undone
 
 
-async def test_before_the_publication_it_is_removed_while_the_approval_is_waited_for(world: World) -> None:
+async def test_duplicate_draft_can_be_removed_while_approval_is_pending(world: World) -> None:
     world.arm(DRAFTS, FaultKind.REPLAY)
     command_id = await world.until_approval()
     view = await world.rule(command_id, Verdict.COMPENSATE)
@@ -87,7 +87,7 @@ async def waits(world: World, command_id: str, seconds: float) -> CommandView:
 
 
 @pytest.mark.behaviour("review.finds-late")
-async def test_a_draft_that_comes_late_is_found_and_removed_while_the_approval_is_waited_for(world: World) -> None:
+async def test_late_duplicate_draft_is_detected_and_removed_while_approval_is_pending(world: World) -> None:
     command_id = await one_of_two_requests_lost(world)
     kept = (await world.step(command_id, "CREATE_WORDPRESS_DRAFT")).external_resource_id
     assert (await waits(world, command_id, 3600)).reviews == ()
@@ -102,7 +102,7 @@ async def test_a_draft_that_comes_late_is_found_and_removed_while_the_approval_i
     assert {name: post["status"] for name, post in world.reality().posts.items()} == {kept: "publish", extra: "trash"}
 
 
-async def test_what_a_person_leaves_beside_the_draft_is_not_asked_about_again(world: World) -> None:
+async def test_duplicate_kept_by_a_ruling_is_not_reviewed_again(world: World) -> None:
     command_id = await one_of_two_requests_lost(world)
     extra = await arrives(world)
     assert len((await waits(world, command_id, 3600)).reviews) == 1
@@ -113,7 +113,7 @@ async def test_what_a_person_leaves_beside_the_draft_is_not_asked_about_again(wo
     assert (view.done, view.reviews, world.reality().status_of(extra)) == (True, (), "draft")
 
 
-async def test_a_draft_that_comes_late_is_found_while_a_freeze_holds_the_publication(world: World) -> None:
+async def test_late_duplicate_draft_is_detected_during_a_freeze(world: World) -> None:
     command_id = await one_of_two_requests_lost(world)
     await world.restrict("freeze:all")
     await world.approve(command_id)
@@ -125,7 +125,7 @@ async def test_a_draft_that_comes_late_is_found_while_a_freeze_holds_the_publica
     assert (await question(world, command_id))[1] == [extra]
 
 
-async def test_nobody_counts_again_while_a_command_waits_of_which_nothing_was_in_doubt(world: World) -> None:
+async def test_waiting_command_without_unknown_outcomes_gets_no_duplicate_checks(world: World) -> None:
     command_id = await world.until_approval()
     before, events = (await world.saga(command_id)).root, await world.facts(command_id)
     assert before.next_check_at_ms == (await world.saga(command_id)).approvals[-1].expires_at_ms
@@ -133,7 +133,7 @@ async def test_nobody_counts_again_while_a_command_waits_of_which_nothing_was_in
     assert await world.facts(command_id) == events
 
 
-async def test_a_lost_answer_to_the_removal_is_found_out_and_not_asked_for_again(world: World) -> None:
+async def test_removal_with_a_lost_response_is_reconciled_and_not_resent(world: World) -> None:
     command_id, extra = await doubled(world)
     world.arm(f"DELETE /wp-json/wp/v2/posts/{extra}", FaultKind.DROP_AFTER)
     assert (await world.rule(command_id, Verdict.COMPENSATE)).done
@@ -141,7 +141,7 @@ async def test_a_lost_answer_to_the_removal_is_found_out_and_not_asked_for_again
     assert world.passage.sent.count(TRASH) == 1
 
 
-async def test_what_somebody_edited_since_the_question_is_left_and_asked_about(world: World) -> None:
+async def test_duplicate_edited_during_review_is_kept_and_opens_a_conflict_review(world: World) -> None:
     command_id, extra = await doubled(world)
     await world.edit(int(extra), content="I was about to use this one")
     view = await world.rule(command_id, Verdict.COMPENSATE)
@@ -154,7 +154,7 @@ async def test_what_somebody_edited_since_the_question_is_left_and_asked_about(w
 
 
 @pytest.mark.behaviour("review.removes")
-async def test_what_came_after_the_question_is_a_question_of_its_own(world: World) -> None:
+async def test_duplicate_appearing_during_a_review_gets_its_own_review(world: World) -> None:
     command_id, extra = await doubled(world)
     alike = {name: world.reality().posts[extra][name] for name in ("title", "content", "excerpt", "slug")}
     await person(world.sandbox.url, None, alike | {"slug": str(alike["slug"]).removesuffix("-2")})
@@ -166,7 +166,7 @@ async def test_what_came_after_the_question_is_a_question_of_its_own(world: Worl
     assert (view.done, view.reviews, world.reality().status_of(third)) == (True, (), "trash")
 
 
-async def test_nothing_is_removed_while_the_one_of_the_receipt_is_not_seen(world: World) -> None:
+async def test_duplicate_is_not_removed_when_the_original_is_missing(world: World) -> None:
     world.arm(DRAFTS, FaultKind.REPLAY)
     command_id = await world.until_approval()
     ((_, (extra,), _),) = [await question(world, command_id)]
@@ -177,7 +177,7 @@ async def test_nothing_is_removed_while_the_one_of_the_receipt_is_not_seen(world
     assert world.reality().status_of(extra) == "draft"
 
 
-async def test_what_somebody_removed_already_is_no_longer_there_to_remove(world: World) -> None:
+async def test_compensate_ruling_is_refused_for_an_already_removed_duplicate(world: World) -> None:
     command_id, extra = await doubled(world)
     await person(world.sandbox.url, int(extra), None, "DELETE")
     await world.rule(command_id, Verdict.COMPENSATE)
@@ -220,7 +220,7 @@ async def test_a_removal_waits_for_the_end_of_a_freeze(world: World) -> None:
         """UPDATE commands SET params = replace(params, '"id":"', '"id":"9') WHERE command_type LIKE 'TRASH%'""",
     ],
 )
-async def test_a_removal_that_nobody_signed_for_is_not_carried_out(world: World, forgery: str) -> None:
+async def test_removal_without_a_valid_signature_is_not_executed(world: World, forgery: str) -> None:
     command_id, extra = await frozen(world)
     with sqlite3.connect(world.database) as database:
         assert database.execute(forgery).rowcount == 1

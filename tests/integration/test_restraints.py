@@ -55,7 +55,7 @@ FORGED = "UPDATE acts SET verb = CASE verb WHEN 'hold' THEN 'resume' ELSE 'freez
         ("freeze on", "freeze:all", "freeze off", ITSELF),
     ],
 )
-async def test_what_the_database_lifts_and_no_operator_did_is_held_on(
+async def test_restriction_lifted_only_in_the_database_is_enforced_and_restored(
     world: World, verb: str, subject: str, end: str, name: str, statements: tuple[str, ...]
 ) -> None:
     command_id = await world.accepted()
@@ -75,7 +75,7 @@ async def test_what_the_database_lifts_and_no_operator_did_is_held_on(
     assert (await world.settle(command_id)).state == "AWAITING_APPROVAL"
 
 
-async def test_a_hold_of_what_is_no_command_is_not_put_back(world: World) -> None:
+async def test_hold_on_an_unknown_command_is_not_restored(world: World) -> None:
     held = acting("olivia", "hold", world.clock.now_ms())("acme:remit:publish:blog:article-0028:v1", reason="a key")
     await world.store.transact(lambda conn: acts.record(conn, held))
     await world.first.worker.sweep()
@@ -84,7 +84,7 @@ async def test_a_hold_of_what_is_no_command_is_not_put_back(world: World) -> Non
 
 @pytest.mark.behaviour("restriction.signed-end")
 @pytest.mark.parametrize("name", ["olivia", ITSELF])
-async def test_a_worker_that_starts_holds_what_nobody_ended(world: World, name: str) -> None:
+async def test_new_worker_enforces_a_freeze_whose_row_was_deleted(world: World, name: str) -> None:
     command_id = await world.accepted()
     await said(world, "freeze on", FREEZE, name)
     tampered(world, NO_ROW)
@@ -93,7 +93,7 @@ async def test_a_worker_that_starts_holds_what_nobody_ended(world: World, name: 
     assert await state(world, command_id) == "HELD"
 
 
-async def test_what_was_ended_by_somebody_who_has_left_stays_ended(world: World) -> None:
+async def test_freeze_lifted_by_a_former_operator_stays_lifted(world: World) -> None:
     await said(world, "freeze on", FREEZE)
     world.clock.move_on(1.0)
     await said(world, "freeze off", FREEZE, "who-has-left")

@@ -33,7 +33,7 @@ async def revoke(world: World, kind: RevocationKind, value: str | None = None) -
 
 @pytest.mark.behaviour("revoke.stops")
 @pytest.mark.parametrize("kind", WITHDRAWN)
-async def test_what_waits_for_an_approval_is_undone_without_one(world: World, kind: RevocationKind) -> None:
+async def test_revocation_compensates_a_command_awaiting_approval(world: World, kind: RevocationKind) -> None:
     command_id = await world.until_approval()
     met = await revoke(world, kind)
     assert (met.fresh, met.stopped, met.past_pivot, met.held) == (True, (command_id,), (), ())
@@ -47,7 +47,7 @@ async def test_what_waits_for_an_approval_is_undone_without_one(world: World, ki
 
 @pytest.mark.behaviour("revoke.compromise-holds")
 @pytest.mark.parametrize("kind", COMPROMISED)
-async def test_a_compromise_sends_nothing_more_not_even_to_undo(world: World, kind: RevocationKind) -> None:
+async def test_compromise_revocation_blocks_even_compensation(world: World, kind: RevocationKind) -> None:
     command_id = await world.until_approval()
     met = await revoke(world, kind)
     assert (met.stopped, met.past_pivot, met.held) == ((), (), (command_id,))
@@ -63,7 +63,7 @@ async def test_a_compromise_sends_nothing_more_not_even_to_undo(world: World, ki
 
 
 @pytest.mark.parametrize("kind", WITHDRAWN)
-async def test_what_is_past_its_pivot_is_counted_and_finishes_what_needs_no_authority(
+async def test_revocation_after_the_pivot_is_reported_and_allows_finish_only_steps(
     world: World, kind: RevocationKind
 ) -> None:
     met: list[Revoked] = []
@@ -83,7 +83,7 @@ async def test_what_is_past_its_pivot_is_counted_and_finishes_what_needs_no_auth
     assert NOTIFY not in world.passage.sent
 
 
-async def test_a_publication_in_doubt_is_found_out_and_never_undone_blindly(world: World) -> None:
+async def test_revoked_publication_with_unknown_outcome_is_reconciled_not_compensated(world: World) -> None:
     command_id = await world.until_approval()
     await world.approve(command_id)
     world.arm("POST /wp-json/wp/v2/posts/", FaultKind.DROP_AFTER)
@@ -99,7 +99,7 @@ async def test_a_publication_in_doubt_is_found_out_and_never_undone_blindly(worl
 
 
 @pytest.mark.behaviour("incident.45")
-async def test_a_draft_in_doubt_is_found_out_before_it_is_undone(world: World) -> None:
+async def test_revoked_draft_with_unknown_outcome_is_reconciled_before_compensation(world: World) -> None:
     command_id = await world.accepted()
     world.arm("POST /wp-json/wp/v2/posts", FaultKind.DROP_AFTER)
 
@@ -113,7 +113,7 @@ async def test_a_draft_in_doubt_is_found_out_before_it_is_undone(world: World) -
     assert world.passage.sent == [CREATE, TRASH]
 
 
-async def test_other_agents_and_what_has_ended_are_left_alone(world: World) -> None:
+async def test_revocation_does_not_affect_other_agents_or_ended_commands(world: World) -> None:
     done = await world.published()
     waiting = await world.until_approval(proposal(article="article-0029", slug="another-one"))
     met = await revoke(world, RevocationKind.AGENT, "agent:somebody")
@@ -125,7 +125,7 @@ async def test_other_agents_and_what_has_ended_are_left_alone(world: World) -> N
     assert (await world.view(done)).live
 
 
-async def test_a_revocation_and_an_approval_at_once_end_in_one_of_both(world: World) -> None:
+async def test_revocation_concurrent_with_approval_prevents_publication(world: World) -> None:
     """Whoever commits first: a revoked command is never published afterwards."""
     command_id = await world.until_approval()
     async with world.another() as other:

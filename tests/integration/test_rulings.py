@@ -47,7 +47,7 @@ async def rulings(world: World, command_id: str) -> list[dict[str, Any]]:
     return [json.loads(event.body) for event in events if event.type == "RULED"]
 
 
-async def test_a_lost_mail_ruled_present_ends_the_saga_without_another(world: World) -> None:
+async def test_lost_email_ruled_present_completes_the_saga_without_a_resend(world: World) -> None:
     command_id = await lost_mail(world, FaultKind.DROP_AFTER)
     view = await world.rule(command_id, Verdict.PRESENT, "Ann has it")
     assert (view.state, view.done, view.live) == ("SUCCESS", True, True)
@@ -68,7 +68,7 @@ async def test_a_lost_mail_ruled_absent_is_sent_once_more_after_quiescence(world
 
 
 @pytest.mark.behaviour("law.rulings")
-async def test_an_absent_before_quiescence_is_refused_and_the_question_stays(tmp_path: Path) -> None:
+async def test_absent_ruling_before_quiescence_is_refused_and_the_review_stays_open(tmp_path: Path) -> None:
     slow = Bounds(max_run_s=3600.0, max_run_source="the relay's own limit")
     async with world_at(tmp_path, mail_bounds=slow) as world:
         command_id = await lost_mail(world, FaultKind.DROP_BEFORE)
@@ -82,7 +82,7 @@ async def test_an_absent_before_quiescence_is_refused_and_the_question_stays(tmp
 
 
 @pytest.mark.behaviour("law.rulings")
-async def test_an_absent_of_somebody_who_looked_too_early_is_refused_however_late_it_is_carried_out(
+async def test_absent_ruling_signed_before_quiescence_is_refused_even_if_applied_later(
     world: World,
 ) -> None:
     """The person looks at once, the worker is away until nothing can land any more, and the message came meanwhile."""
@@ -100,7 +100,7 @@ async def test_an_absent_of_somebody_who_looked_too_early_is_refused_however_lat
     assert len(world.reality().messages) == 1
 
 
-async def test_an_answer_waits_for_a_worker_that_has_yet_to_see_that_a_doubt_is_over(world: World) -> None:
+async def test_ruling_is_deferred_until_a_new_worker_has_observed_quiescence(world: World) -> None:
     """A worker that starts counts for itself how long nothing came; that is no fault of whoever answered."""
     command_id = await lost_mail(world, FaultKind.DROP_BEFORE)
     world.clock.move_on(3600)
@@ -120,7 +120,7 @@ async def test_an_answer_waits_for_a_worker_that_has_yet_to_see_that_a_doubt_is_
 
 
 @pytest.mark.behaviour("incident.20")
-async def test_a_relay_that_takes_nothing_is_retried_until_the_window_ends_and_then_reviewed(world: World) -> None:
+async def test_failing_smtp_relay_is_retried_until_the_window_ends_then_reviewed(world: World) -> None:
     command_id = await world.until_approval(NOTIFYING)
     await world.approve(command_id)
     world.arm("SMTP MAIL", FaultKind.STATUS_BEFORE, left=0, status=451)
@@ -132,7 +132,7 @@ async def test_a_relay_that_takes_nothing_is_retried_until_the_window_ends_and_t
     assert review.opened_at_ms - step.started_at_ms >= world.settings.retry_window_s * 1000
 
 
-async def test_a_lost_mail_that_is_abandoned_is_named_in_the_ending(world: World) -> None:
+async def test_abandoned_email_step_is_named_in_the_final_status(world: World) -> None:
     command_id = await lost_mail(world, FaultKind.DROP_BEFORE)
     world.clock.move_on(120)
     view = await world.rule(command_id, Verdict.ABANDON)
@@ -142,7 +142,7 @@ async def test_a_lost_mail_that_is_abandoned_is_named_in_the_ending(world: World
 
 
 @pytest.mark.behaviour("incident.2")
-async def test_only_what_is_offered_can_be_ruled_and_only_once(world: World) -> None:
+async def test_review_accepts_only_offered_verdicts_and_only_one_ruling(world: World) -> None:
     command_id = await lost_mail(world, FaultKind.DROP_AFTER)
     review = await world.review(command_id)
     ask, now_ms = world.operations.request_ruling, world.clock.now_ms()
@@ -175,7 +175,7 @@ async def lost_draft(world: World, kind: FaultKind) -> str:
     return command_id
 
 
-async def test_an_unreadable_site_proves_nothing_and_no_verdict_is_carried_out(unbounded: World) -> None:
+async def test_present_and_absent_rulings_are_refused_while_the_site_is_unreadable(unbounded: World) -> None:
     command_id = await lost_draft(unbounded, FaultKind.DROP_AFTER)
     for verdict, reason in ((Verdict.ABSENT, "cannot_be_read"), (Verdict.PRESENT, "not_seen_there")):
         assert (await unbounded.rule(command_id, verdict)).state == "NEEDS_REVIEW"
@@ -183,7 +183,7 @@ async def test_an_unreadable_site_proves_nothing_and_no_verdict_is_carried_out(u
     assert unbounded.passage.sent == [CREATE]
 
 
-async def test_a_draft_that_is_there_is_not_ruled_absent_and_is_adopted_when_ruled_present(unbounded: World) -> None:
+async def test_existing_draft_cannot_be_ruled_absent_and_is_adopted_if_ruled_present(unbounded: World) -> None:
     command_id = await lost_draft(unbounded, FaultKind.DROP_AFTER)
     unbounded.sandbox.faults.clear()
     assert (await unbounded.rule(command_id, Verdict.ABSENT)).state == "NEEDS_REVIEW"
@@ -195,7 +195,7 @@ async def test_a_draft_that_is_there_is_not_ruled_absent_and_is_adopted_when_rul
     assert len(unbounded.reality().posts) == 1
 
 
-async def test_a_draft_that_is_not_there_is_not_ruled_present_and_made_once_when_ruled_absent(
+async def test_missing_draft_cannot_be_ruled_present_and_is_created_if_ruled_absent(
     unbounded: World,
 ) -> None:
     command_id = await lost_draft(unbounded, FaultKind.DROP_BEFORE)
@@ -207,7 +207,7 @@ async def test_a_draft_that_is_not_there_is_not_ruled_present_and_made_once_when
     assert len(unbounded.reality().posts) == 1
 
 
-async def test_nothing_is_sent_again_by_itself_while_nobody_knows_when_it_is_over(unbounded: World) -> None:
+async def test_lost_request_is_not_resent_automatically_without_time_bounds(unbounded: World) -> None:
     command_id = await lost_draft(unbounded, FaultKind.DROP_BEFORE)
     unbounded.sandbox.faults.clear()
     unbounded.clock.move_on(86_400)
@@ -232,7 +232,7 @@ async def failed_compensation(world: World) -> str:
     return command_id
 
 
-async def test_a_failed_compensation_goes_on_when_a_person_mended_the_cause(world: World) -> None:
+async def test_failed_compensation_is_retried_after_a_continue_ruling(world: World) -> None:
     command_id = await failed_compensation(world)
     view = await world.rule(command_id, Verdict.CONTINUE, "gave the account its right back")
     assert (view.state, view.answers.compensation) == ("COMPENSATED", "done")
@@ -251,7 +251,7 @@ async def test_a_failed_compensation_is_not_ruled_done_while_the_draft_is_there(
 
 
 @pytest.mark.behaviour("incident.37")
-async def test_two_failed_compensations_are_two_questions_and_each_answer_counts(world: World) -> None:
+async def test_two_failed_compensations_get_separate_reviews_and_rulings(world: World) -> None:
     command_id = await world.until_approval()
     with world.table:
         world.table.execute("UPDATE remit_publications SET status = 'published'")
@@ -279,7 +279,7 @@ async def test_two_failed_compensations_are_two_questions_and_each_answer_counts
 
 @pytest.mark.behaviour("operator.key")
 @pytest.mark.parametrize("forged", ["verdict", "reason", "closed_by", "answered_at_ms", "signature", "facts"])
-async def test_a_row_that_says_a_person_ruled_is_no_ruling(world: World, forged: str) -> None:
+async def test_ruling_forged_in_the_database_is_refused(world: World, forged: str) -> None:
     """Whoever can write the database writes an answer, or makes another of one that a person signed."""
     command_id = await lost_mail(world, FaultKind.DROP_BEFORE)
     review = await world.review(command_id)
@@ -306,7 +306,7 @@ async def test_a_row_that_says_a_person_ruled_is_no_ruling(world: World, forged:
 
 
 @pytest.mark.behaviour("operator.key")
-async def test_who_may_not_rule_any_more_has_not_ruled(world: World) -> None:
+async def test_ruling_by_a_removed_operator_is_refused(world: World) -> None:
     command_id = await lost_mail(world, FaultKind.DROP_BEFORE)
     world.clock.move_on(120)
     worker = world.first.worker

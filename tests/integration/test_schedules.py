@@ -42,7 +42,7 @@ async def scheduled(world: World, publish_at: str, article: str = "article-0028"
 
 @pytest.mark.behaviour("incident.59")
 @pytest.mark.behaviour("incident.60")
-async def test_it_is_published_at_its_time_and_once_and_not_before(world: World) -> None:
+async def test_scheduled_article_is_published_once_and_not_early(world: World) -> None:
     command_id = await scheduled(world, at(world, HOUR_S))
     for _ in range(3):
         world.clock.move_on(HOUR_S / 4)
@@ -55,7 +55,7 @@ async def test_it_is_published_at_its_time_and_once_and_not_before(world: World)
     assert post["status"] == "publish"  # the site was never given a date to come
 
 
-async def test_the_schedule_is_told_in_utc_and_on_the_sites_clock(tmp_path: Path) -> None:
+async def test_schedule_is_reported_in_utc_and_the_site_time_zone(tmp_path: Path) -> None:
     async with world_at(tmp_path) as world:
         local = SiteRules(url=world.sandbox.url + "/{slug}/", timezone="Asia/Kathmandu")
         rules = replace(world.publish, sites={**world.publish.sites, "blog": local})
@@ -72,7 +72,7 @@ async def test_the_schedule_is_told_in_utc_and_on_the_sites_clock(tmp_path: Path
         assert json.loads(approval.subject)["publish_at_local"] == view.publish_at_local
 
 
-async def test_what_is_past_or_beyond_the_grant_is_refused_and_a_replay_is_answered(world: World) -> None:
+async def test_schedule_in_the_past_or_beyond_the_grant_is_refused_except_on_replay(world: World) -> None:
     async def refusal(offered: Proposal) -> IntakeRefused:
         with pytest.raises(IntakeRefused) as caught:
             await world.propose(offered)
@@ -87,7 +87,7 @@ async def test_what_is_past_or_beyond_the_grant_is_refused_and_a_replay_is_answe
     assert (await world.propose(offered)).command_id == command_id
 
 
-async def test_missed_by_too_much_asks_a_person_and_is_published_once_on_their_word(world: World) -> None:
+async def test_missed_schedule_opens_a_review_and_publishes_once_after_a_ruling(world: World) -> None:
     command_id = await scheduled(world, at(world, HOUR_S))
     world.clock.move_on(3 * HOUR_S)
     view = await world.settle(command_id)
@@ -100,7 +100,7 @@ async def test_missed_by_too_much_asks_a_person_and_is_published_once_on_their_w
     assert (view.live, world.passage.sent.count(PUBLISH)) == (True, 1)
 
 
-async def test_a_yes_to_what_is_scheduled_later_lasts_until_then(tmp_path: Path) -> None:
+async def test_approval_stays_valid_until_the_scheduled_time(tmp_path: Path) -> None:
     async with world_at(tmp_path, approval_ttl_s=600.0) as world:
         command_id = await scheduled(world, at(world, 2 * HOUR_S))
         world.clock.move_on(2 * HOUR_S + 1)
@@ -111,7 +111,7 @@ async def test_a_yes_to_what_is_scheduled_later_lasts_until_then(tmp_path: Path)
 
 @pytest.mark.behaviour("incident.42")
 @pytest.mark.behaviour("schedule.spaced")
-async def test_after_downtime_a_backlog_is_let_go_one_by_one_by_however_many_workers(spaced: World) -> None:
+async def test_backlog_after_downtime_is_spaced_out_across_workers(spaced: World) -> None:
     due = at(spaced, HOUR_S)
     ids = [await scheduled(spaced, due, f"article-{n}") for n in range(4)]
     spaced.clock.move_on(HOUR_S + 600)
@@ -131,7 +131,7 @@ async def test_after_downtime_a_backlog_is_let_go_one_by_one_by_however_many_wor
     assert spaced.passage.sent.count(PUBLISH) == 4
 
 
-async def test_lifting_a_freeze_lets_no_backlog_go_at_once_either(spaced: World) -> None:
+async def test_backlog_is_spaced_out_after_a_freeze_is_lifted(spaced: World) -> None:
     due = at(spaced, HOUR_S)
     ids = [await scheduled(spaced, due, f"article-{n}") for n in range(3)]
     await spaced.restrict("freeze:site:blog")
@@ -150,7 +150,7 @@ async def test_lifting_a_freeze_lets_no_backlog_go_at_once_either(spaced: World)
     assert [(await spaced.settle(command_id)).done for command_id in ids].count(True) >= 2
 
 
-async def test_other_sites_and_what_a_person_just_approved_do_not_wait_for_a_turn(spaced: World) -> None:
+async def test_spacing_does_not_delay_other_sites_or_unscheduled_publications(spaced: World) -> None:
     first = await scheduled(spaced, at(spaced, HOUR_S), "article-1")
     elsewhere = await scheduled(spaced, at(spaced, HOUR_S), "article-2", site="shop")
     spaced.clock.move_on(HOUR_S + 1)
@@ -160,7 +160,7 @@ async def test_other_sites_and_what_a_person_just_approved_do_not_wait_for_a_tur
     assert (await spaced.view(unscheduled)).live
 
 
-async def test_a_backlog_that_would_come_too_late_asks_a_person(spaced: World) -> None:
+async def test_publication_spaced_past_its_lateness_limit_goes_to_review(spaced: World) -> None:
     due = at(spaced, HOUR_S)
     ids = [await scheduled(spaced, due, f"article-{n}") for n in range(2)]
     spaced.clock.move_on(2 * HOUR_S - 60)
@@ -172,7 +172,7 @@ async def test_a_backlog_that_would_come_too_late_asks_a_person(spaced: World) -
     assert states == ["NEEDS_REVIEW", "SUCCESS"]
 
 
-async def test_what_waited_too_long_on_its_way_to_the_site_asks_a_person(world: World) -> None:
+async def test_schedule_missed_just_before_the_fence_goes_to_review(world: World) -> None:
     command_id = await scheduled(world, at(world, HOUR_S))
 
     async def waits() -> None:

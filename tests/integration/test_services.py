@@ -66,7 +66,7 @@ async def lost() -> None:
     raise ConnectionResetError
 
 
-async def test_a_service_is_opened_once_and_its_customer_told(world: World) -> None:
+async def test_service_is_provisioned_once_and_the_customer_is_notified(world: World) -> None:
     command_id = await world.until_approval(opening())
     assert there(world) == (["open"], [], 0)
     approval = await world.approve(command_id)
@@ -84,7 +84,7 @@ async def test_a_service_is_opened_once_and_its_customer_told(world: World) -> N
 
 @pytest.mark.parametrize("operation", [OPEN_RECORD, ENTITLE])
 @pytest.mark.parametrize("moment", ["before_send", "after_send"])
-async def test_a_lost_answer_opens_nothing_twice(world: World, operation: str, moment: str) -> None:
+async def test_lost_response_does_not_provision_twice(world: World, operation: str, moment: str) -> None:
     getattr(world.passage, moment)[operation] = lost
     command_id = await world.until_approval(opening())
     await world.approve(command_id)
@@ -92,7 +92,7 @@ async def test_a_lost_answer_opens_nothing_twice(world: World, operation: str, m
     assert (view.state, there(world)) == ("SUCCESS", (["open"], ["active"], 1))
 
 
-async def test_a_welcome_whose_answer_was_lost_is_not_sent_again(world: World) -> None:
+async def test_welcome_email_with_a_lost_response_is_not_resent(world: World) -> None:
     command_id = await world.until_approval(opening())
     world.passage.after_send[NOTIFY] = lost
     await world.approve(command_id)
@@ -102,7 +102,7 @@ async def test_a_welcome_whose_answer_was_lost_is_not_sent_again(world: World) -
     assert (view.state, there(world)) == ("SUCCESS", (["open"], ["active"], 1))
 
 
-async def test_what_is_rejected_leaves_nothing(world: World) -> None:
+async def test_rejected_provisioning_cancels_the_record_and_grants_nothing(world: World) -> None:
     command_id = await world.until_approval(opening())
     await world.operations.reject(command_id, operator="operator:olivia", reason="not this customer")
     view = await world.settle(command_id)
@@ -114,7 +114,7 @@ async def test_what_is_rejected_leaves_nothing(world: World) -> None:
     [{"paid": 0}, {"signed_version": 4}, {"customer": "Eve"}, {"email": "eve@x.invalid"}],
     ids=lambda changed: next(iter(changed)),
 )
-async def test_an_application_that_changes_at_the_last_moment_opens_nothing(world: World, changed: Any) -> None:
+async def test_application_changed_just_before_the_entitlement_cancels_provisioning(world: World, changed: Any) -> None:
     command_id = await world.until_approval(opening())
 
     async def meanwhile() -> None:
@@ -126,7 +126,7 @@ async def test_an_application_that_changes_at_the_last_moment_opens_nothing(worl
     assert (view.state, view.live, there(world)) == ("COMPENSATED", False, (["cancelled"], [], 0))
 
 
-async def test_who_was_let_in_is_told_what_was_approved_whatever_changes_since(world: World) -> None:
+async def test_welcome_email_uses_approved_values_despite_later_changes(world: World) -> None:
     command_id = await world.until_approval(opening())
 
     async def meanwhile() -> None:
@@ -150,15 +150,13 @@ async def test_who_was_let_in_is_told_what_was_approved_whatever_changes_since(w
     ],
     ids=str,
 )
-async def test_what_is_not_in_order_is_asked_about_before_anything_is_written(
-    world: World, wrong: Any, code: str
-) -> None:
+async def test_invalid_application_goes_to_review_before_any_write(world: World, wrong: Any, code: str) -> None:
     change(world, **wrong)
     view = await world.settle(await world.accepted(opening()))
     assert (view.state, view.error_code, there(world)) == ("NEEDS_REVIEW", code, ([], [], 0))
 
 
-async def test_what_is_not_paid_for_is_a_question_until_it_is(world: World) -> None:
+async def test_unpaid_application_goes_to_review_and_continues_after_payment(world: World) -> None:
     change(world, paid=0)
     command_id = await world.accepted(opening())
     view = await world.settle(command_id)
@@ -170,7 +168,7 @@ async def test_what_is_not_paid_for_is_a_question_until_it_is(world: World) -> N
     assert (await world.settle(command_id)).state == "SUCCESS"
 
 
-async def test_whoever_was_let_in_by_hand_is_not_let_in_again(world: World) -> None:
+async def test_manually_granted_entitlement_is_not_granted_again(world: World) -> None:
     world.customers.execute(
         "INSERT INTO remit_entitlements (key, application_id, version, customer, product, email, status, command_id,"
         " revision) VALUES ('by hand', 'a-1042', 2, 'Ada Lovelace', 'Fibre 100', 'ada@x.invalid', 'active', '', 1)"
@@ -180,7 +178,7 @@ async def test_whoever_was_let_in_by_hand_is_not_let_in_again(world: World) -> N
     assert there(world) == ([], ["active"], 0)
 
 
-async def test_a_record_that_cannot_be_cancelled_at_once_is_cancelled_later(world: World) -> None:
+async def test_record_cancellation_completes_despite_a_lost_response(world: World) -> None:
     command_id = await world.until_approval(opening())
 
     async def meanwhile() -> None:
@@ -193,7 +191,7 @@ async def test_a_record_that_cannot_be_cancelled_at_once_is_cancelled_later(worl
     assert (view.state, there(world)) == ("COMPENSATED", (["cancelled"], [], 0))
 
 
-async def test_an_article_and_a_service_of_one_name_are_two_things(world: World) -> None:
+async def test_article_and_service_with_the_same_id_are_independent(world: World) -> None:
     published = await world.published(proposal(article="a-1042"))
     command_id = await world.until_approval(opening())
     assert (await world.view(published)).live
@@ -203,7 +201,7 @@ async def test_an_article_and_a_service_of_one_name_are_two_things(world: World)
     assert [(article.site, article.object_id) for article in found] == [("blog", "a-1042")]
 
 
-async def test_after_a_restored_backup_nobody_is_let_in_or_told_again(world: World) -> None:
+async def test_restore_does_not_repeat_the_entitlement_or_welcome_email(world: World) -> None:
     command_id = await world.until_approval(opening())
     copy = world.path / "copy"
     copy.mkdir()
@@ -224,7 +222,7 @@ async def test_after_a_restored_backup_nobody_is_let_in_or_told_again(world: Wor
     assert there(world) == (["open"], ["active"], 1)
 
 
-async def test_what_cannot_be_opened_is_refused(world: World) -> None:
+async def test_unknown_invalid_or_already_provisioned_service_is_refused(world: World) -> None:
     for wrong, code in (({"site": "gas"}, "unknown_service"), ({"object_id": "../x"}, "invalid_name")):
         with pytest.raises(IntakeRefused, match=code):
             await world.propose(opening(**wrong))

@@ -32,7 +32,7 @@ async def progress(world: World, command_id: str) -> tuple[str, str | None]:
 
 
 @pytest.mark.behaviour("approval.two-people")
-async def test_one_yes_publishes_nothing_and_the_second_does_whatever_died_in_between(world: World) -> None:
+async def test_publication_waits_for_the_second_approval_across_a_restart(world: World) -> None:
     command_id = await world.until_approval(proposer=OF_TWO)
     assert await progress(world, command_id) == ("AWAITING_APPROVAL", "0 of 2 approvals")
     first = await world.approve(command_id)
@@ -54,7 +54,7 @@ async def test_one_yes_publishes_nothing_and_the_second_does_whatever_died_in_be
 
 
 @pytest.mark.behaviour("approval.two-people")
-async def test_two_people_who_say_yes_at_the_same_moment_are_two(world: World) -> None:
+async def test_concurrent_approvals_by_two_operators_both_count(world: World) -> None:
     command_id = await world.until_approval(proposer=OF_TWO)
     _, asked = await world.operations.pending(command_id)
 
@@ -96,7 +96,7 @@ ONE_PERSON: dict[str, tuple[str, Approvers]] = {
 
 
 @pytest.mark.behaviour("approval.two-people")
-async def test_one_person_is_not_two_whatever_names_and_keys_they_have(world: World) -> None:
+async def test_one_person_with_several_names_or_keys_counts_as_one_approver(world: World) -> None:
     """Neither where it is typed, nor for a worker whose configuration knows better than whoever took the yes."""
     command_id = await world.until_approval(proposer=OF_TWO)
     for how, (name, approvers) in ONE_PERSON.items():
@@ -139,7 +139,7 @@ REWRITTEN: dict[str, tuple[str, Callable[[Approval], dict[str, Any]]]] = {
 
 
 @pytest.mark.behaviour("approval.two-people")
-async def test_whoever_writes_the_database_makes_no_second_yes_and_needs_one_no_less(
+async def test_database_tampering_cannot_forge_or_waive_the_second_approval(
     world: World, caplog: pytest.LogCaptureFixture
 ) -> None:
     command_id = await world.until_approval(proposer=OF_TWO)
@@ -161,7 +161,7 @@ async def test_whoever_writes_the_database_makes_no_second_yes_and_needs_one_no_
 
 @pytest.mark.behaviour("policy.risk")
 @pytest.mark.parametrize(("people", "chain"), [(2, ()), (1, (OLIVIA,))])
-async def test_what_the_configuration_asks_for_holds_whatever_the_database_says_was_asked(
+async def test_configured_approval_policy_overrides_tampered_command_parameters(
     world: World, people: int, chain: tuple[str, ...]
 ) -> None:
     strict = replace(world.publish.sites["blog"], least=Least(risk=RiskClass.HIGH, approvals=people))
@@ -180,7 +180,7 @@ async def test_what_the_configuration_asks_for_holds_whatever_the_database_says_
 
 @pytest.mark.behaviour("approval.two-people")
 @pytest.mark.parametrize("at_the_fence", [False, True])
-async def test_who_takes_back_their_yes_closes_the_gate_and_the_other_yes_stands(
+async def test_withdrawing_one_approval_blocks_publication_and_keeps_the_other(
     world: World, at_the_fence: bool
 ) -> None:
     command_id = await world.until_approval(proposer=OF_TWO)
@@ -203,7 +203,7 @@ async def test_who_takes_back_their_yes_closes_the_gate_and_the_other_yes_stands
 
 
 @pytest.mark.behaviour("approval.two-people")
-async def test_one_no_is_enough_and_one_yes_does_not_outlast_what_it_was_for(world: World) -> None:
+async def test_partial_approval_ends_on_unapprove_rejection_or_expiry(world: World) -> None:
     command_id = await world.until_approval(proposer=OF_TWO)
     await world.approve(command_id)
     assert await world.operations.unapprove(command_id, operator=PAT, reason="somebody else's yes")
@@ -220,7 +220,7 @@ async def test_one_no_is_enough_and_one_yes_does_not_outlast_what_it_was_for(wor
 
 
 @pytest.mark.behaviour("approval.two-people")
-async def test_an_edit_after_both_said_yes_voids_both(world: World) -> None:
+async def test_draft_edit_voids_both_approvals(world: World) -> None:
     command_id = await world.until_approval(proposer=OF_TWO)
     await world.approve(command_id)
     await world.approve(command_id, PAT)

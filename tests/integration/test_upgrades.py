@@ -64,9 +64,7 @@ async def finished(world: World, command_id: str, process: Process) -> tuple[Com
 
 @pytest.mark.behaviour("incident.39")
 @pytest.mark.behaviour("upgrade.finishes")
-async def test_what_began_on_a_version_finishes_on_it_wherever_it_stood_and_what_is_new_begins_on_the_next(
-    world: World, new: Process
-) -> None:
+async def test_running_commands_keep_their_definition_and_new_ones_use_the_latest(world: World, new: Process) -> None:
     begun = [await stopped(world, step) for step in STOPPED_AT]
     offered = proposal(article="article-new", slug="new")
     latest = (await new.intake.propose(offered, PROPOSER)).command_id
@@ -101,7 +99,7 @@ async def test_each_command_is_undone_by_the_definition_that_it_began_with(world
 
 
 @pytest.mark.behaviour("upgrade.finishes")
-async def test_an_answer_that_was_given_before_the_upgrade_is_carried_out_after_it(world: World, new: Process) -> None:
+async def test_ruling_made_before_an_upgrade_is_applied_after_it(world: World, new: Process) -> None:
     command_id = await world.until_approval(proposal(notify=["team"]))
     await world.approve(command_id)
     world.arm("SMTP DATA", FaultKind.DROP_AFTER)

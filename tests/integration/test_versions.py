@@ -21,7 +21,7 @@ async def publish_first(world: World) -> str:
     return command_id
 
 
-async def test_a_second_version_leaves_what_is_live_alone_until_its_pivot_writes_over_it(world: World) -> None:
+async def test_second_version_changes_the_live_post_only_at_its_pivot(world: World) -> None:
     await publish_first(world)
     second = await world.until_approval(proposal(version=2, content=SECOND, content_format="html"))
     real = world.reality()
@@ -88,7 +88,7 @@ async def test_a_second_version_waits_while_the_first_is_past_its_pivot(world: W
     assert [(post["id"], post["content"].strip()) for post in world.reality().live] == [(1, SECOND)]
 
 
-async def test_an_edit_of_what_is_live_stops_the_next_version_and_stays(world: World) -> None:
+async def test_manual_edit_of_the_live_post_blocks_the_next_version_until_rebased(world: World) -> None:
     await publish_first(world)
     second = await world.until_approval(proposal(version=2, content=SECOND, content_format="html"))
     await world.approve(second)
@@ -105,7 +105,7 @@ async def test_an_edit_of_what_is_live_stops_the_next_version_and_stays(world: W
     assert [post["content"].strip() for post in world.reality().live] == [SECOND]
 
 
-async def test_an_edit_of_the_staged_draft_after_its_approval_stops_the_publication_until_it_is_put_back(
+async def test_staged_draft_edited_after_approval_blocks_publication_until_restored(
     world: World,
 ) -> None:
     """What was approved is what the site had stored: whoever corrects the draft must not see the old text go live."""
@@ -131,7 +131,7 @@ async def test_an_edit_of_the_staged_draft_after_its_approval_stops_the_publicat
     assert [post["content"].strip() for post in world.reality().live] == [SECOND]
 
 
-async def test_an_edited_staged_draft_is_left_alone_when_the_version_is_given_up(world: World) -> None:
+async def test_abandoning_a_version_keeps_its_manually_edited_draft(world: World) -> None:
     await publish_first(world)
     second = await world.until_approval(proposal(version=2, content=SECOND, content_format="html"))
     await world.approve(second)
@@ -145,7 +145,7 @@ async def test_an_edited_staged_draft_is_left_alone_when_the_version_is_given_up
     assert [post["content"].strip() for post in real.live] == [FIRST]
 
 
-async def test_an_edit_before_the_gate_is_a_finding_and_a_later_version_needs_to_say_what_it_knows(
+async def test_live_post_edited_before_the_next_proposal_opens_a_validation_review(
     world: World,
 ) -> None:
     await publish_first(world)
@@ -156,7 +156,7 @@ async def test_an_edit_before_the_gate_is_a_finding_and_a_later_version_needs_to
     assert [post["content"] for post in world.reality().live] == ["A person's words"]
 
 
-async def test_the_base_version_that_status_shows_is_the_one_a_proposal_may_name(world: World) -> None:
+async def test_external_version_from_status_is_accepted_as_base_version(world: World) -> None:
     first = await publish_first(world)
     shown = (await world.view(first)).external_version
     assert shown is not None
@@ -164,19 +164,19 @@ async def test_the_base_version_that_status_shows_is_the_one_a_proposal_may_name
     assert (await world.view(await world.until_approval(named))).state == "AWAITING_APPROVAL"
 
 
-async def test_a_base_version_that_is_no_longer_there_is_a_finding(world: World) -> None:
+async def test_outdated_base_version_opens_a_validation_review(world: World) -> None:
     await publish_first(world)
     named = proposal(version=2, content=SECOND, content_format="html", base_version="of-some-other-day")
     view = await world.settle(await world.accepted(named))
     assert (view.state, [r.kind for r in view.reviews]) == ("NEEDS_REVIEW", ["VALIDATION_FINDINGS"])
 
 
-async def test_a_base_version_of_what_was_never_published_is_refused(world: World) -> None:
+async def test_base_version_for_an_unpublished_article_is_refused(world: World) -> None:
     with pytest.raises(IntakeRefused, match="base_version_unknown"):
         await world.propose(proposal(base_version="anything"))
 
 
-async def test_many_versions_at_once_end_with_the_newest_live_and_nothing_left_over(world: World) -> None:
+async def test_concurrent_versions_leave_the_newest_live_and_no_drafts(world: World) -> None:
     offered = [proposal(version=n, content=f"<p>{n}</p>", content_format="html") for n in (1, 2, 3)]
     ids = [await world.accepted(one) for one in offered]
     await asyncio.gather(*(world.turn(c) for c in ids))
@@ -205,9 +205,7 @@ FOURTH = "<p>Fourth</p>"
 
 @pytest.mark.behaviour("version.supersedes")
 @pytest.mark.parametrize("step", [CREATE, STAGE, UPDATE])
-async def test_a_fourth_version_that_comes_before_any_fence_of_the_third_takes_its_place(
-    world: World, step: str
-) -> None:
+async def test_newer_version_supersedes_an_update_that_has_not_reached_its_pivot(world: World, step: str) -> None:
     third = await third_over_second(world)
     arrived: list[str] = []
 
@@ -235,7 +233,7 @@ async def test_a_fourth_version_that_comes_before_any_fence_of_the_third_takes_i
 
 
 @pytest.mark.parametrize("fault", [None, FaultKind.DROP_AFTER, FaultKind.DROP_BEFORE])
-async def test_a_fourth_version_that_comes_after_the_fence_of_the_thirds_pivot_waits_and_is_written_over_it(
+async def test_version_proposed_after_the_previous_pivot_fence_waits_then_replaces_it(
     world: World, fault: FaultKind | None
 ) -> None:
     third = await third_over_second(world)
@@ -261,7 +259,7 @@ async def test_a_fourth_version_that_comes_after_the_fence_of_the_thirds_pivot_w
     assert third_told == "article-0028 version 3 was published. Version 4 was published since."
 
 
-async def test_whoever_is_first_of_a_fence_and_a_later_version_the_later_one_is_live_in_the_end(world: World) -> None:
+async def test_newer_version_ends_up_live_when_it_races_with_the_previous_fence(world: World) -> None:
     """The third version's worker and the fourth's proposal, in two processes at the same moment."""
     third = await third_over_second(world)
     await world.settle(third)
@@ -291,7 +289,7 @@ async def test_whoever_is_first_of_a_fence_and_a_later_version_the_later_one_is_
 
 
 @pytest.mark.behaviour("law.address")
-async def test_who_wants_an_address_that_another_article_waits_for_is_told_so_and_goes_on_after_it(
+async def test_article_reports_a_locked_slug_and_continues_once_it_is_released(
     world: World,
 ) -> None:
     first = await world.until_approval(proposal(slug="tea"))

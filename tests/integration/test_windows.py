@@ -32,7 +32,7 @@ def within(path: Path, windows: Windows, **more: Any) -> AbstractAsyncContextMan
 
 
 @pytest.mark.behaviour("window.waits")
-async def test_what_is_approved_in_a_window_goes_live_at_its_end_and_says_so_until_then(tmp_path: Path) -> None:
+async def test_article_approved_in_a_freeze_window_is_scheduled_for_its_end(tmp_path: Path) -> None:
     async with within(tmp_path, frozen(-HOUR_S, 60 * HOUR_S)) as world:
         command_id = await world.until_approval()
         await world.approve(command_id)
@@ -54,7 +54,7 @@ async def test_what_is_approved_in_a_window_goes_live_at_its_end_and_says_so_unt
         assert (await world.facts(command_id)).count("APPROVAL_REQUESTED") == 1
 
 
-async def test_what_waits_for_a_window_that_was_taken_out_goes_live_once_a_worker_starts(tmp_path: Path) -> None:
+async def test_article_is_published_on_restart_after_its_freeze_window_is_removed(tmp_path: Path) -> None:
     async with within(tmp_path, frozen(-HOUR_S, 60 * HOUR_S)) as world, world.another(windows=NONE) as restarted:
         command_id = await world.until_approval()
         await world.approve(command_id)
@@ -75,7 +75,7 @@ async def test_what_waits_for_a_window_that_was_taken_out_goes_live_once_a_worke
 
 
 @pytest.mark.behaviour("window.fence")
-async def test_a_window_that_begins_between_decision_and_fence_holds_too(tmp_path: Path) -> None:
+async def test_freeze_window_starting_just_before_the_fence_blocks_publication(tmp_path: Path) -> None:
     async with within(tmp_path, frozen(HOUR_S, 9 * HOUR_S)) as world:
         command_id = await world.until_approval()
         await world.approve(command_id)
@@ -90,7 +90,7 @@ async def test_a_window_that_begins_between_decision_and_fence_holds_too(tmp_pat
         assert (await world.settle(command_id)).live
 
 
-async def test_what_was_sent_before_is_found_out_and_finished_in_the_window(tmp_path: Path) -> None:
+async def test_request_sent_before_a_freeze_window_is_reconciled_during_it(tmp_path: Path) -> None:
     async with within(tmp_path, frozen(HOUR_S, 60 * HOUR_S)) as world:
         command_id = await world.until_approval(proposal(notify=["team"]))
         await world.approve(command_id)
@@ -104,7 +104,7 @@ async def test_what_was_sent_before_is_found_out_and_finished_in_the_window(tmp_
         assert (view.state, view.done, world.passage.sent.count(PUBLISH)) == ("SUCCESS", True, 1)
 
 
-async def test_what_a_site_refused_before_is_not_tried_again_in_the_window(tmp_path: Path) -> None:
+async def test_refused_publication_is_not_retried_during_a_freeze_window(tmp_path: Path) -> None:
     async with within(tmp_path, frozen(HOUR_S, 20 * HOUR_S)) as world:
         command_id = await world.until_approval()
         await world.approve(command_id)
@@ -122,7 +122,7 @@ async def test_what_a_site_refused_before_is_not_tried_again_in_the_window(tmp_p
 
 
 @pytest.mark.behaviour("window.time-stands-still")
-async def test_no_schedule_is_missed_and_no_yes_runs_out_in_a_window(tmp_path: Path) -> None:
+async def test_freeze_window_does_not_expire_schedules_or_approvals(tmp_path: Path) -> None:
     async with within(tmp_path, frozen(2 * HOUR_S, 22 * HOUR_S), approval_ttl_s=3.0 * HOUR_S) as world:
         due = datetime.fromtimestamp(world.clock.now_ms() // 1000 + 4 * HOUR_S, UTC).isoformat()
         scheduled = await world.until_approval(proposal(publish_at=due))
@@ -139,7 +139,7 @@ async def test_no_schedule_is_missed_and_no_yes_runs_out_in_a_window(tmp_path: P
 
 @pytest.mark.behaviour("approval.withdrawn")
 @pytest.mark.parametrize("scheduled", [False, True])
-async def test_a_yes_that_is_taken_back_while_its_time_is_awaited_is_asked_for_at_once(
+async def test_withdrawn_approval_of_a_scheduled_command_is_requested_again_immediately(
     tmp_path: Path, scheduled: bool
 ) -> None:
     async with within(tmp_path, frozen(-HOUR_S, HOUR_S if scheduled else 20 * HOUR_S)) as world:
@@ -156,7 +156,7 @@ async def test_a_yes_that_is_taken_back_while_its_time_is_awaited_is_asked_for_a
 
 
 @pytest.mark.behaviour("window.withdraw")
-async def test_what_is_live_can_be_taken_down_in_a_window(tmp_path: Path) -> None:
+async def test_article_can_be_withdrawn_during_a_freeze_window(tmp_path: Path) -> None:
     async with within(tmp_path, frozen(HOUR_S, 60 * HOUR_S)) as world:
         published = await world.published()
         world.clock.move_on(2 * HOUR_S)
@@ -167,7 +167,7 @@ async def test_what_is_live_can_be_taken_down_in_a_window(tmp_path: Path) -> Non
 
 
 @pytest.mark.behaviour("window.emergency")
-async def test_an_operators_word_lets_one_article_through_and_no_other(tmp_path: Path) -> None:
+async def test_freeze_window_override_applies_to_only_one_command(tmp_path: Path) -> None:
     async with within(tmp_path, frozen(-HOUR_S, 60 * HOUR_S)) as world:
         waiting = [await world.until_approval(proposal(article=f"article-{n}", slug=f"a-{n}")) for n in range(2)]
         for command_id in waiting:
@@ -180,7 +180,7 @@ async def test_an_operators_word_lets_one_article_through_and_no_other(tmp_path:
         assert world.passage.sent.count(PUBLISH) == 1
 
 
-async def test_messages_wait_for_the_end_of_a_window_of_their_own_and_the_article_does_not(tmp_path: Path) -> None:
+async def test_mail_freeze_window_delays_notifications_but_not_publication(tmp_path: Path) -> None:
     async with within(tmp_path, frozen(-HOUR_S, 8 * HOUR_S, system="mail")) as world:
         command_id = await world.until_approval(proposal(notify=["team"]))
         await world.approve(command_id)
@@ -193,7 +193,7 @@ async def test_messages_wait_for_the_end_of_a_window_of_their_own_and_the_articl
         assert world.passage.sent.count(NOTIFY) == 1
 
 
-async def test_what_waited_for_a_windows_end_is_let_go_one_by_one(tmp_path: Path) -> None:
+async def test_publications_are_spaced_out_after_a_freeze_window(tmp_path: Path) -> None:
     settings = replace(SETTINGS, windows=frozen(-HOUR_S, 8 * HOUR_S), spacing_s={"blog": 300.0})
     async with world_at(tmp_path, settings=settings) as world:
         waiting = [await world.until_approval(proposal(article=f"article-{n}", slug=f"a-{n}")) for n in range(2)]
@@ -205,7 +205,7 @@ async def test_what_waited_for_a_windows_end_is_let_go_one_by_one(tmp_path: Path
         assert [(await world.settle(command_id)).live for command_id in waiting] == [True, True]
 
 
-async def test_what_a_windows_end_would_find_without_authority_is_refused_at_once(tmp_path: Path) -> None:
+async def test_proposal_is_refused_if_its_grant_expires_before_the_freeze_window_ends(tmp_path: Path) -> None:
     async with within(tmp_path, frozen(-HOUR_S, 60 * HOUR_S)) as world:
         short = replace(PROPOSER, grant_until_s=world.clock.now_ms() // 1000 + 24 * HOUR_S)
         with pytest.raises(IntakeRefused, match="window_beyond_grant") as caught:

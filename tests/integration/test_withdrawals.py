@@ -58,7 +58,7 @@ async def refused(world: World, publication: str) -> IntakeRefused:
 
 
 @pytest.mark.behaviour("withdraw.whole")
-async def test_an_article_is_taken_down_marked_written_down_and_corrected_once(world: World) -> None:
+async def test_withdrawal_unpublishes_updates_records_and_sends_one_correction(world: World) -> None:
     publication = await published(world)
     before = world.reality()
     command_id = await withdrawn(world, publication)
@@ -89,7 +89,7 @@ async def test_an_article_is_taken_down_marked_written_down_and_corrected_once(w
 
 
 @pytest.mark.behaviour("incident.50")
-async def test_what_is_taken_down_is_forgotten_by_the_cache(tmp_path: Path) -> None:
+async def test_withdrawal_purges_the_cache(tmp_path: Path) -> None:
     async with world_at(tmp_path, purge=("{url}",)) as world:
         publication = await published(world)
         address = (await world.view(publication)).reference
@@ -99,7 +99,7 @@ async def test_what_is_taken_down_is_forgotten_by_the_cache(tmp_path: Path) -> N
         assert [purge["addresses"] for purge in purges] == [[address], [address]]
 
 
-async def test_what_is_rejected_stays_live_and_nobody_is_told(world: World) -> None:
+async def test_rejected_withdrawal_keeps_the_article_live_and_sends_nothing(world: World) -> None:
     publication = await published(world)
     command_id = await asked(world, publication)
     await world.operations.reject(command_id, operator=OPERATOR, reason="keep it")
@@ -117,7 +117,7 @@ async def test_what_is_rejected_stays_live_and_nobody_is_told(world: World) -> N
 
 
 @pytest.mark.behaviour("withdraw.republish")
-async def test_a_later_version_is_published_again_over_the_same_post_and_can_be_withdrawn_again(world: World) -> None:
+async def test_later_version_reuses_the_withdrawn_post_and_can_be_withdrawn_again(world: World) -> None:
     publication = await published(world)
     first_down = await withdrawn(world, publication)
     second = await published(world, 2, SECOND)
@@ -133,7 +133,7 @@ async def test_a_later_version_is_published_again_over_the_same_post_and_can_be_
     assert len(incidents(world)) == 2
 
 
-async def test_the_same_version_repeated_on_purpose_is_published_and_withdrawn_under_keys_of_its_own(
+async def test_repeated_publication_is_withdrawn_under_a_new_idempotency_key(
     world: World,
 ) -> None:
     publication = await published(world)
@@ -152,7 +152,7 @@ async def test_the_same_version_repeated_on_purpose_is_published_and_withdrawn_u
 
 
 @pytest.mark.behaviour("withdraw.no-lost-update")
-async def test_a_persons_edit_stops_it_and_is_kept_when_it_is_taken_down_on_their_word(world: World) -> None:
+async def test_manual_edit_blocks_withdrawal_until_rebased_and_is_preserved(world: World) -> None:
     publication = await published(world)
     command_id = await asked(world, publication)
     await world.approve(command_id, ANOTHER)
@@ -168,7 +168,7 @@ async def test_a_persons_edit_stops_it_and_is_kept_when_it_is_taken_down_on_thei
 
 
 @pytest.mark.parametrize("status", ["draft", "private", "pending"])
-async def test_what_a_person_took_down_already_is_adopted_and_not_written_again(world: World, status: str) -> None:
+async def test_withdrawal_adopts_a_manually_unpublished_post_without_writing_it(world: World, status: str) -> None:
     publication = await published(world)
     command_id = await asked(world, publication)
     await world.approve(command_id, ANOTHER)
@@ -181,7 +181,7 @@ async def test_what_a_person_took_down_already_is_adopted_and_not_written_again(
     assert [post["content"].strip() for post in world.reality().live] == [SECOND]
 
 
-async def test_after_its_post_was_thrown_away_a_later_version_gets_a_post_of_its_own(world: World) -> None:
+async def test_later_version_creates_a_new_post_if_the_withdrawn_one_was_trashed(world: World) -> None:
     publication = await published(world)
     await person(world.sandbox.url, 1, None, "DELETE")
     await withdrawn(world, publication)
@@ -192,7 +192,9 @@ async def test_after_its_post_was_thrown_away_a_later_version_gets_a_post_of_its
 
 
 @pytest.mark.parametrize("kind", [FaultKind.DROP_AFTER, FaultKind.DROP_BEFORE, FaultKind.STATUS_AFTER])
-async def test_a_lost_answer_is_found_out_and_the_post_is_taken_down_once(world: World, kind: FaultKind) -> None:
+async def test_withdrawal_with_a_lost_response_is_reconciled_and_unpublishes_once(
+    world: World, kind: FaultKind
+) -> None:
     publication = await published(world)
     command_id = await asked(world, publication)
     await world.approve(command_id, ANOTHER)
@@ -205,7 +207,7 @@ async def test_a_lost_answer_is_found_out_and_the_post_is_taken_down_once(world:
     assert world.reality().live == []
 
 
-async def test_while_an_attempt_on_the_article_may_still_land_nothing_is_taken_down(world: World) -> None:
+async def test_withdrawal_is_blocked_while_the_publication_has_unresolved_attempts(world: World) -> None:
     """Past its pivot's fence and not known: refused. Known, and its message still open: waits for its locks."""
     first = await world.until_approval(proposal(content=FIRST, content_format="html", notify=["team"]))
     await world.approve(first)
@@ -235,7 +237,7 @@ async def test_while_an_attempt_on_the_article_may_still_land_nothing_is_taken_d
     assert (await world.settle(command_id)).state == "AWAITING_APPROVAL"
 
 
-async def test_a_version_in_preparation_gives_way_and_a_new_one_waits_until_it_is_down(world: World) -> None:
+async def test_withdrawal_cancels_a_pending_version_and_blocks_new_ones_until_done(world: World) -> None:
     publication = await published(world)
     second = await world.until_approval(proposal(version=2, content=SECOND, content_format="html"))
     world.passage.sent.clear()
@@ -254,7 +256,7 @@ async def test_a_version_in_preparation_gives_way_and_a_new_one_waits_until_it_i
     assert [(post["id"], post["content"].strip()) for post in world.reality().live] == [(1, "<p>Third</p>")]
 
 
-async def test_a_version_past_its_fence_is_found_out_first_and_is_then_what_would_be_taken_down(world: World) -> None:
+async def test_withdrawal_is_refused_during_an_update_and_must_target_the_new_version(world: World) -> None:
     publication = await published(world)
     second = await world.until_approval(proposal(version=2, content=SECOND, content_format="html"))
     await world.approve(second)
@@ -272,7 +274,7 @@ async def test_a_version_past_its_fence_is_found_out_first_and_is_then_what_woul
     assert world.reality().live == []
 
 
-async def test_asking_twice_is_one_withdrawal_and_another_reason_is_a_conflict(world: World) -> None:
+async def test_duplicate_withdrawal_is_deduplicated_and_a_different_reason_conflicts(world: World) -> None:
     publication = await published(world)
     command_id = await asked(world, publication)
     assert await world.withdrawal(publication) == command_id
@@ -283,7 +285,7 @@ async def test_asking_twice_is_one_withdrawal_and_another_reason_is_a_conflict(w
     assert caught.value.differing == ("reason",)
 
 
-async def test_whoever_withdraws_does_not_approve_it_where_somebody_else_can(world: World) -> None:
+async def test_requester_cannot_approve_a_withdrawal_under_the_four_eyes_rule(world: World) -> None:
     publication = await published(world)
     command_id = await asked(world, publication)
     with pytest.raises(OperationRefused, match="proposer_cannot_approve"):
@@ -306,7 +308,7 @@ async def plain(tmp_path: Path) -> AsyncIterator[World]:
             yield made
 
 
-async def test_without_tables_and_mail_it_is_the_post_alone(plain: World) -> None:
+async def test_withdrawal_without_tables_or_mail_only_unpublishes_the_post(plain: World) -> None:
     publication = await plain.published(proposal(content=FIRST, content_format="html"))
     plain.passage.sent.clear()
     await withdrawn(plain, publication)
@@ -321,7 +323,7 @@ async def unbounded(tmp_path: Path) -> AsyncIterator[World]:
         yield made
 
 
-async def test_where_nobody_knows_how_long_a_request_may_run_a_lost_one_is_a_question(unbounded: World) -> None:
+async def test_lost_withdrawal_request_goes_to_review_without_time_bounds(unbounded: World) -> None:
     publication = await published(unbounded)
     command_id = await asked(unbounded, publication)
     await unbounded.approve(command_id, ANOTHER)
@@ -333,7 +335,7 @@ async def test_where_nobody_knows_how_long_a_request_may_run_a_lost_one_is_a_que
     assert len(unbounded.reality().live) == 1
 
 
-async def test_the_journal_of_a_publication_and_its_withdrawal_is_whole(world: World) -> None:
+async def test_withdrawal_leaves_a_valid_journal_and_no_locks(world: World) -> None:
     publication = await published(world)
     command_id = await withdrawn(world, publication)
     batches = await world.store.read(lambda conn: list(journal.verify_all(conn)))

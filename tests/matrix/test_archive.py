@@ -29,7 +29,7 @@ def asks(view: CommandView, saga: Saga) -> bool:
 
 
 @pytest.mark.behaviour("archive.kept")
-async def test_a_publication_keeps_its_branch_and_asks_once_for_it_to_be_merged(tmp_path: Path) -> None:
+async def test_publication_keeps_its_branch_and_opens_one_pull_request(tmp_path: Path) -> None:
     async with staged(tmp_path / "home", changes=WITH_REQUESTS) as scene, scene.working():
         view, saga = await scene.until(await scene.propose(), is_quiet)
         wrong, outside = await judged(scene, view, saga, published_once)
@@ -45,7 +45,7 @@ async def test_a_publication_keeps_its_branch_and_asks_once_for_it_to_be_merged(
         assert archived.result_reference == f"{scene.sandbox.url}/github/remit/archive/tree/{BRANCH}"
 
 
-async def test_what_is_rejected_is_asked_for_no_more_and_its_branch_is_gone(tmp_path: Path) -> None:
+async def test_rejection_closes_the_pull_request_and_deletes_the_branch(tmp_path: Path) -> None:
     async with staged(tmp_path / "home", changes=WITH_REQUESTS) as scene, scene.working():
         command_id = await scene.propose()
         await scene.until(command_id, asks, approving_it=False)
@@ -61,7 +61,7 @@ async def test_what_is_rejected_is_asked_for_no_more_and_its_branch_is_gone(tmp_
 
 
 @pytest.mark.behaviour("incident.66")
-async def test_a_version_that_somebody_pushed_to_is_left_to_a_person_and_the_rest_is_undone(tmp_path: Path) -> None:
+async def test_third_party_push_opens_a_review_and_the_other_steps_are_compensated(tmp_path: Path) -> None:
     async with staged(tmp_path / "home") as scene, scene.working():
         command_id = await scene.propose()
         _, saga = await scene.until(command_id, asks, approving_it=False)
@@ -80,7 +80,7 @@ async def test_a_version_that_somebody_pushed_to_is_left_to_a_person_and_the_res
         assert (asked.kind, "pushed_to" in asked.facts) == (ReviewKind.CONFLICT, True)
 
 
-async def test_a_repetition_of_what_was_rejected_has_a_branch_of_its_own(tmp_path: Path) -> None:
+async def test_repeat_of_a_rejected_command_gets_its_own_branch(tmp_path: Path) -> None:
     async with staged(tmp_path / "home") as scene, scene.working():
         first = await scene.propose()
         await scene.until(first, asks, approving_it=False)
@@ -93,7 +93,7 @@ async def test_a_repetition_of_what_was_rejected_has_a_branch_of_its_own(tmp_pat
         assert (view.state, view.live) == ("SUCCESS", True)
 
 
-async def test_a_branch_of_that_name_which_is_not_ours_stops_before_anything_is_made(tmp_path: Path) -> None:
+async def test_branch_name_conflict_opens_a_review_before_any_write(tmp_path: Path) -> None:
     async with staged(tmp_path / "home") as scene, scene.working():
         person = person_at(scene)
         await person.person("POST", "/git/refs", {"ref": f"refs/heads/{BRANCH}", "sha": await person.base()})
@@ -111,7 +111,7 @@ async def test_a_branch_of_that_name_which_is_not_ours_stops_before_anything_is_
         (403, "Resource not accessible by personal access token", "not_permitted"),
     ],
 )
-async def test_a_repository_that_refuses_for_good_ends_the_publication_before_it_began(
+async def test_permanent_repository_failure_fails_the_publication_without_effects(
     tmp_path: Path, status: int, message: str, code: str
 ) -> None:
     async with staged(tmp_path / "home") as scene, scene.working():
@@ -125,7 +125,7 @@ async def test_a_repository_that_refuses_for_good_ends_the_publication_before_it
         assert (outside.branches, outside.posts, outside.rows, outside.mails) == ((), (), (), ())
 
 
-async def test_what_fails_later_takes_the_branch_back_too(tmp_path: Path) -> None:
+async def test_failure_of_a_later_step_deletes_the_archive_branch(tmp_path: Path) -> None:
     refused = {"status": 403, "body": '{"code": "rest_cannot_create", "message": "no", "data": {"status": 403}}'}
     async with staged(tmp_path / "home") as scene, scene.working():
         scene.sandbox.arm("POST /wp-json/wp/v2/posts", "status_before", **refused)

@@ -31,7 +31,7 @@ async def ruled(scene: Scene, saga: Saga, verdict: Verdict) -> tuple[CommandView
 
 @pytest.mark.behaviour("incident.48")
 @pytest.mark.behaviour("cache.unknown-is-said")
-async def test_a_purge_that_is_refused_for_good_leaves_the_article_published_and_its_cache_state_unknown(
+async def test_permanent_purge_failure_keeps_the_article_live_with_cache_state_unknown(
     tmp_path: Path,
 ) -> None:
     async with staged(tmp_path / "home") as scene, scene.working():
@@ -53,7 +53,7 @@ async def test_a_purge_that_is_refused_for_good_leaves_the_article_published_and
 
 
 @pytest.mark.behaviour("incident.9")
-async def test_a_check_that_is_refused_for_good_leaves_the_article_published_and_says_so(tmp_path: Path) -> None:
+async def test_permanent_monitoring_failure_keeps_the_article_live_and_opens_a_review(tmp_path: Path) -> None:
     async with staged(tmp_path / "home") as scene, scene.working():
         scene.sandbox.arm(CHECK, "status_before", status=403, body="")
         view, saga = await scene.until(await scene.propose(), is_quiet)
@@ -83,7 +83,7 @@ async def test_a_ruling_lets_a_refused_purge_continue(tmp_path: Path) -> None:
         assert (len(outside.live), len(outside.purges), len(outside.mails)) == (1, 1, 1)
 
 
-async def test_an_accepted_purge_that_nobody_can_look_at_is_a_success_of_unknown_effect(tmp_path: Path) -> None:
+async def test_unverified_purge_succeeds_with_cache_state_unknown(tmp_path: Path) -> None:
     async with staged(tmp_path / "home", changes={"verify = true": "verify = false"}) as scene, scene.working():
         view, saga = await scene.until(await scene.propose(), is_quiet)
         assert (view.state, view.live, view.done) == ("SUCCESS", True, True)
@@ -94,7 +94,7 @@ async def test_an_accepted_purge_that_nobody_can_look_at_is_a_success_of_unknown
         assert len(scene.sandbox.outside().purges) == 1
 
 
-async def test_a_purge_that_removes_nothing_is_a_doubt_that_ends_when_readers_are_served_the_new_page(
+async def test_ineffective_purge_stays_unknown_until_the_new_page_is_served(
     tmp_path: Path,
 ) -> None:
     async with staged(tmp_path / "home") as scene, scene.working():

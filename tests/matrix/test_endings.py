@@ -39,7 +39,7 @@ async def wrong(scene: Scene, seen: tuple[CommandView, Saga], judge: Judge) -> l
 
 
 @pytest.mark.behaviour("law.compensation")
-async def test_what_a_person_rejects_is_undone_in_reverse_and_read_back(tmp_path: Path) -> None:
+async def test_rejected_command_is_compensated_in_reverse_order_and_verified(tmp_path: Path) -> None:
     async with at_the_gate(tmp_path / "home") as (scene, command_id):
         await scene.reject(command_id)
         view, saga = await scene.until(command_id, is_quiet)
@@ -47,28 +47,28 @@ async def test_what_a_person_rejects_is_undone_in_reverse_and_read_back(tmp_path
         assert await wrong(scene, (view, saga), unwound) == []
 
 
-async def test_what_nobody_approves_in_time_is_undone(tmp_path: Path) -> None:
+async def test_command_is_compensated_when_its_approval_request_expires(tmp_path: Path) -> None:
     async with staged(tmp_path / "home", approval_ttl_s=2.0) as scene, scene.working():
         view, saga = await scene.until(await scene.propose(), is_quiet, approving_it=False)
         assert view.ending == "approval_expired"
         assert await wrong(scene, (view, saga), unwound) == []
 
 
-async def test_a_step_that_fails_for_good_before_the_pivot_undoes_the_steps_before_it(tmp_path: Path) -> None:
+async def test_permanent_failure_before_the_pivot_compensates_earlier_steps(tmp_path: Path) -> None:
     async with staged(tmp_path / "home") as scene, scene.working():
         await asyncio.to_thread(rename_table, scene, TABLE, "elsewhere")
         view, saga = await scene.until(await scene.propose(), is_quiet)
         assert await wrong(scene, (view, saga), unwound) == []
 
 
-async def test_a_pivot_that_is_refused_for_good_is_undone(tmp_path: Path) -> None:
+async def test_permanent_failure_of_the_pivot_compensates_the_command(tmp_path: Path) -> None:
     async with at_the_gate(tmp_path / "home") as (scene, command_id):
         scene.sandbox.arm(f"POST {POSTS}/", "status_before", **REFUSED)
         view, saga = await scene.until(command_id, is_quiet)
         assert await wrong(scene, (view, saga), unwound) == []
 
 
-async def test_findings_stop_for_a_person_and_abandoning_undoes(tmp_path: Path) -> None:
+async def test_validation_findings_open_a_review_and_abandoning_compensates(tmp_path: Path) -> None:
     changes = {"[site.blog.require]\n": "[site.blog.require]\nmeta_description = true\n"}
     async with staged(tmp_path / "home", changes=changes) as scene, scene.working():
         command_id = await scene.propose()
@@ -84,7 +84,7 @@ async def test_findings_stop_for_a_person_and_abandoning_undoes(tmp_path: Path) 
 
 @pytest.mark.behaviour("incident.9")
 @pytest.mark.behaviour("law.pivot")
-async def test_a_record_that_fails_for_good_after_the_pivot_never_unpublishes(tmp_path: Path) -> None:
+async def test_permanent_record_failure_after_the_pivot_does_not_unpublish(tmp_path: Path) -> None:
     async with at_the_gate(tmp_path / "home") as (scene, command_id):
         await asyncio.to_thread(rename_table, scene, TABLE, "elsewhere")
         view, saga = await scene.until(command_id, is_quiet)
@@ -104,7 +104,7 @@ async def test_a_record_that_fails_for_good_after_the_pivot_never_unpublishes(tm
         assert [lie for lie in scene.lies if "row" not in lie] == []  # there was no table to find a row in
 
 
-async def test_a_step_given_up_after_the_pivot_is_named_as_a_gap(tmp_path: Path) -> None:
+async def test_step_abandoned_after_the_pivot_ends_as_completed_with_gaps(tmp_path: Path) -> None:
     async with at_the_gate(tmp_path / "home") as (scene, command_id):
         await asyncio.to_thread(rename_table, scene, TABLE, "elsewhere")
         _, saga = await scene.until(command_id, is_quiet)

@@ -13,7 +13,7 @@ ROWS = [pytest.param(*row, id=f"{row[0]}{', update' if row[1] else ''}") for row
 @pytest.mark.behaviour("incident.64")
 @pytest.mark.behaviour("interruption.right-outcome")
 @pytest.mark.parametrize(("interruption", "over"), ROWS)
-async def test_whatever_comes_right_before_a_fence_has_its_outcome_and_no_other(
+async def test_interruption_just_before_a_fence_has_the_expected_outcome(
     tmp_path: Path, interruption: str, over: bool
 ) -> None:
     places = SAMPLE[interruption, over]
@@ -24,7 +24,7 @@ async def test_whatever_comes_right_before_a_fence_has_its_outcome_and_no_other(
 
 
 @pytest.mark.behaviour("incident.64")
-def test_the_sample_holds_every_interruption_every_step_and_gate_and_every_outcome() -> None:
+def test_sample_covers_every_interruption_step_gate_and_outcome() -> None:
     sample = [Cell(interruption=name, place=place, over=over) for (name, over), row in SAMPLE.items() for place in row]
     assert {cell.interruption for cell in sample} == set(TABLE)
     assert {cell.operation for cell in sample} == {*PLACES, at.UPDATE}

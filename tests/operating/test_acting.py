@@ -24,7 +24,7 @@ def kept(desk: Desk) -> tuple[Act, ...]:
     return asyncio.run(read())
 
 
-def test_what_is_done_is_kept_with_a_signature_that_holds_for_nothing_else(desk: Desk) -> None:
+def test_operator_action_is_stored_with_a_signature_covering_its_fields(desk: Desk) -> None:
     assert desk.remit("freeze", "on", "--all", "--reason", "smoke", "--operator", OPERATOR).code == 0
     assert desk.remit("freeze", "off", "--all", "--operator", OPERATOR).code == 0
     off, on = kept(desk)
@@ -43,7 +43,7 @@ def test_what_is_done_is_kept_with_a_signature_that_holds_for_nothing_else(desk:
         assert signed_acts.invalid(forged, believed) == "bad_signature", name
 
 
-def test_what_operators_did_is_told_and_what_nobody_signed_shows(desk: Desk) -> None:
+def test_acts_lists_operator_actions_and_flags_invalid_signatures(desk: Desk) -> None:
     assert desk.remit("freeze", "on", "--all", "--reason", "smoke").code == 0
     told = desk.remit("acts")
     (act,) = told.document["acts"]
@@ -55,7 +55,7 @@ def test_what_operators_did_is_told_and_what_nobody_signed_shows(desk: Desk) -> 
     assert (forged.code, forged.document["acts"][0]["signature"]) == (1, "bad_signature")
 
 
-def test_who_freezes_what_is_frozen_hears_whose_reason_stands(desk: Desk) -> None:
+def test_repeated_freeze_reports_the_original_operator_and_reason(desk: Desk) -> None:
     assert desk.remit("freeze", "on", "--all", "--reason", "smoke").code == 0
     again = desk.remit("freeze", "on", "--all", "--reason", "fire", as_json=False)
     assert f"`remit freeze off --home {desk.home}`. This was already set at " in again.stdout
@@ -63,7 +63,7 @@ def test_who_freezes_what_is_frozen_hears_whose_reason_stands(desk: Desk) -> Non
     assert "fire" in desk.remit("acts", as_json=False).stdout
 
 
-async def test_what_is_frozen_is_said_wherever_it_holds_something_up(world: World, office: Desk) -> None:
+async def test_cli_output_shows_the_freezes_and_holds_blocking_a_command(world: World, office: Desk) -> None:
     command_id = await world.until_approval(proposal())
     for scope in (("--all",), ("--scope", "site:blog"), ("--scope", "site:shop")):
         assert (await office.asks("freeze", "on", *scope)).code == 0
@@ -83,7 +83,7 @@ async def test_what_is_frozen_is_said_wherever_it_holds_something_up(world: Worl
     )
 
 
-def test_a_decision_names_its_evidence_and_a_token_its_limits(desk: Desk) -> None:
+def test_decision_records_its_evidence_and_token_records_its_limits(desk: Desk) -> None:
     why = ("--evidence", "ticket 7", "--evidence", "minutes of Monday")
     decision_id = desk.remit("decision", "open", "--agent", "writer", *why).document["decision_id"]
     assert desk.remit("decision", "show", decision_id).document["evidence"] == ["ticket 7", "minutes of Monday"]
@@ -99,7 +99,7 @@ def test_a_decision_names_its_evidence_and_a_token_its_limits(desk: Desk) -> Non
 
 
 @pytest.mark.behaviour("decision.signed")
-def test_a_decision_that_says_more_than_its_opener_signed_is_named(desk: Desk) -> None:
+def test_doctor_reports_a_decision_that_does_not_match_its_signature(desk: Desk) -> None:
     def said() -> tuple[str, str]:
         symptoms = {s["code"]: s["detail"] for s in desk.remit("doctor", "--offline").document["symptoms"]}
         return next((code, symptoms[code]) for code in ("decisions_signed", "decision_not_signed") if code in symptoms)
@@ -132,7 +132,7 @@ def test_a_decision_that_says_more_than_its_opener_signed_is_named(desk: Desk) -
 
 
 @pytest.mark.behaviour("restriction.signed-end")
-def test_a_freeze_that_nobody_of_today_ended_is_named(desk: Desk) -> None:
+def test_doctor_reports_a_freeze_removed_without_a_signed_action(desk: Desk) -> None:
     def said() -> str | None:
         symptoms = desk.remit("doctor", "--offline").document["symptoms"]
         return next((s["detail"] for s in symptoms if s["code"] == "ended_by_nobody"), None)
@@ -145,7 +145,7 @@ def test_a_freeze_that_nobody_of_today_ended_is_named(desk: Desk) -> None:
     assert said() is None
 
 
-def test_a_freeze_ends_although_the_clock_was_set_back_since(desk: Desk) -> None:
+def test_freeze_can_be_lifted_after_the_clock_is_set_back(desk: Desk) -> None:
     assert desk.remit("freeze", "on", "--all").code == 0
     with sqlite3.connect(desk.home / "remit.db") as journal:
         journal.execute("UPDATE acts SET at_ms = at_ms + 3600000")
@@ -154,7 +154,7 @@ def test_a_freeze_ends_although_the_clock_was_set_back_since(desk: Desk) -> None
     assert (first.verb, first.at_ms - second.at_ms) == ("freeze off", 1)
 
 
-def test_one_more_operator_makes_a_key_and_is_believed_once_what_it_printed_is_configured(
+def test_new_operator_key_is_accepted_once_added_to_the_configuration(
     desk: Desk, tmp_path: Path, capsys: pytest.CaptureFixture[str]
 ) -> None:
     pair = ("token", "issue", "--agent", "writer", "--approvals", "2", "--out", str(tmp_path / "token"))

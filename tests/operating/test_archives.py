@@ -72,7 +72,7 @@ def left(database: Path) -> int:
 
 
 @pytest.mark.behaviour("journal.archived-whole")
-def test_an_archiving_that_is_killed_loses_nothing_and_the_next_one_ends_it(desk: Desk) -> None:
+def test_killed_archive_run_loses_nothing_and_the_next_run_completes_it(desk: Desk) -> None:
     database = desk.home / "remit.db"
     asyncio.run(filled(database))
     everything, size = positions(database), database.stat().st_size
@@ -101,7 +101,7 @@ def test_an_archiving_that_is_killed_loses_nothing_and_the_next_one_ends_it(desk
 
 @pytest.mark.behaviour("incident.87")
 @pytest.mark.behaviour("journal.archived")
-async def test_an_archived_publication_is_answered_proven_read_and_brought_back(world: World, office: Desk) -> None:
+async def test_archived_publication_can_be_queried_proven_read_and_restored(world: World, office: Desk) -> None:
     office.rewrite("[site.blog]\n", CHECKPOINTS)
     picture = await world.stored(b"\x89PNG\r\n\x1a\n" + b"picture" * 50)
     open_id = await world.until_approval(proposal(article="open-for-a-year", title="Tea"))
@@ -139,7 +139,7 @@ async def test_an_archived_publication_is_answered_proven_read_and_brought_back(
     assert (await office.asks("verify")).code == 0
 
 
-async def test_what_was_refused_long_ago_is_forgotten_and_what_came_since_is_still_counted(
+async def test_old_refusals_are_pruned_and_new_ones_are_still_counted(
     tmp_path: Path,
 ) -> None:
     store, kept = (open_store(tmp_path / name) for name in ("remit.db", "archive.db"))
@@ -177,7 +177,7 @@ async def without(office: Desk, command_id: str, archive: Path) -> None:
 
 
 @pytest.mark.behaviour("journal.archived")
-async def test_beside_a_damaged_archive_everything_else_is_told_and_verified(world: World, office: Desk) -> None:
+async def test_damaged_archive_is_reported_while_status_and_verify_still_work(world: World, office: Desk) -> None:
     first = await world.published(proposal(content="# First"))
     await world.published(proposal(version=2, content="# Second"))
     assert (await office.asks("archive", "--older-than", "0s")).document["commands"] == 1
@@ -210,7 +210,7 @@ def holds(file: Path, content: bytes) -> bool:
     return content in file.read_bytes()
 
 
-async def test_a_worker_archives_by_itself(desk: Desk) -> None:
+async def test_worker_archives_old_commands_automatically(desk: Desk) -> None:
     await filled(desk.home / "remit.db", 3)
     async with opened_home(load_config(desk.home)) as at:
         task = asyncio.create_task(archive_from_time_to_time(at, 1))

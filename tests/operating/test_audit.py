@@ -34,7 +34,7 @@ def findings(done: Finished) -> list[tuple[str, str, str | None]]:
     return [(f["kind"], f["code"], f.get("step")) for f in done.document["findings"]]
 
 
-async def test_what_stands_as_it_was_left_is_no_finding(world: World, office: Desk) -> None:
+async def test_audit_has_no_findings_when_external_state_is_unchanged(world: World, office: Desk) -> None:
     await world.published(proposal(notify=["team"]))
     await world.published(proposal(version=2, content="# Second"))
     rejected = await world.until_approval(proposal(article="other", slug="other"))
@@ -47,7 +47,7 @@ async def test_what_stands_as_it_was_left_is_no_finding(world: World, office: De
     assert world.reality() == before
 
 
-async def test_an_archived_command_is_no_finding(world: World, office: Desk) -> None:
+async def test_audit_has_no_findings_for_an_archived_command(world: World, office: Desk) -> None:
     world.clock.move_on(-3600)
     # Operator actions are dated no earlier than the journal's clock high-water mark, so that must go back too.
     await world.store.transact(lambda conn: incarnation.take_back(conn, world.clock.now_ms()))
@@ -70,9 +70,7 @@ async def vanished(world: World) -> str:
 
 
 @pytest.mark.behaviour("audit.finds")
-async def test_a_publication_that_vanished_is_found_asked_about_and_no_longer_called_live(
-    world: World, office: Desk
-) -> None:
+async def test_audit_of_a_deleted_post_opens_a_review_and_clears_its_live_status(world: World, office: Desk) -> None:
     command_id = await vanished(world)
     done = await office.asks(*AUDIT)
     assert (done.code, findings(done)) == (1, [("DRIFT", "gone", "PUBLISH_WORDPRESS_POST")])
@@ -88,7 +86,7 @@ async def test_a_publication_that_vanished_is_found_asked_about_and_no_longer_ca
     assert events[-1].actor == "operator:olivia"
 
 
-async def test_a_persons_edit_is_found_and_asked_about_once_until_it_changes_again(world: World, office: Desk) -> None:
+async def test_audit_opens_one_review_per_manual_edit(world: World, office: Desk) -> None:
     command_id = await world.published()
     post = int((await world.step(command_id, "PUBLISH_WORDPRESS_POST")).external_resource_id or 0)
     await world.edit(post, content="by hand")
@@ -105,7 +103,7 @@ async def test_a_persons_edit_is_found_and_asked_about_once_until_it_changes_aga
     assert len((await world.saga(command_id)).reviews) == 2
 
 
-async def test_what_somebody_mended_is_called_live_again_by_the_ruling(world: World, office: Desk) -> None:
+async def test_ruling_marks_a_manually_restored_post_as_live_again(world: World, office: Desk) -> None:
     command_id = await world.published()
     step = await world.step(command_id, "PUBLISH_WORDPRESS_POST")
     content = world.reality().posts[step.external_resource_id or ""]["content"]
@@ -146,14 +144,14 @@ async def test_a_row_that_somebody_changed_in_the_table_is_found(world: World, o
     assert findings(await office.asks(*AUDIT)) == [("DRIFT", "already_cancelled", "RECORD_PUBLICATION")]
 
 
-async def test_a_later_version_of_ours_is_no_drift_of_the_earlier_one(world: World, office: Desk) -> None:
+async def test_audit_does_not_report_a_later_version_as_drift(world: World, office: Desk) -> None:
     first = await world.published()
     await world.published(proposal(version=2, content="# Second"))
     done = await office.asks(*AUDIT, "--command", first)
     assert (done.code, done.document["commands"]) == (0, 1), done.stdout
 
 
-async def test_what_is_being_changed_is_left_for_another_time(world: World, office: Desk) -> None:
+async def test_audit_skips_an_article_with_an_update_in_progress(world: World, office: Desk) -> None:
     await world.published()
     second = await world.until_approval(proposal(version=2, content="# Second"))
     await world.approve(second)
@@ -170,7 +168,7 @@ async def test_what_is_being_changed_is_left_for_another_time(world: World, offi
     assert (done.code, done.document["in_motion"]) == (0, 1), done.stdout
 
 
-async def test_a_site_that_does_not_answer_proves_nothing_and_is_told(world: World, office: Desk) -> None:
+async def test_audit_reports_an_unreadable_site_without_opening_reviews(world: World, office: Desk) -> None:
     for article in ("first", "second", "third"):
         await world.published(proposal(article=article, slug=article))
     world.arm("GET /wp-json/wp/v2/", FaultKind.STATUS_BEFORE, left=0, status=403)
@@ -187,7 +185,7 @@ async def _commands(world: World) -> list[str]:
     return [view.command_id for view in await world.first.status.recent("acme", None, 10)]
 
 
-async def test_a_question_nobody_touched_is_told_until_somebody_takes_it(world: World, office: Desk) -> None:
+async def test_audit_reports_a_neglected_review_until_it_is_assigned(world: World, office: Desk) -> None:
     command_id = await world.until_approval(proposal(notify=["team"]))
     await world.approve(command_id)
     world.arm("SMTP DATA", FaultKind.DROP_AFTER)
@@ -200,9 +198,7 @@ async def test_a_question_nobody_touched_is_told_until_somebody_takes_it(world: 
     assert "REVIEW_FORGOTTEN" not in {kind for kind, _, _ in findings(await office.asks(*AUDIT))}
 
 
-async def test_the_audit_of_one_command_tells_of_its_question_behind_hundreds_of_others(
-    world: World, office: Desk
-) -> None:
+async def test_single_command_audit_finds_its_review_among_hundreds(world: World, office: Desk) -> None:
     await lost_mail(world)
     ask_again(world, "OUTCOME_UNKNOWN", times=600)
     command_id = await lost_mail(world, "another")
@@ -218,7 +214,7 @@ def _age(world: World, table: str, column: str, days: int) -> None:
 
 
 @pytest.mark.behaviour("incident.33")
-async def test_work_that_stands_still_becomes_a_question_each_time(world: World, office: Desk) -> None:
+async def test_audit_opens_a_review_for_a_stalled_command(world: World, office: Desk) -> None:
     command_id = await world.accepted()
     await world.turn(command_id)
     for table, column in (("events", "at_ms"), ("commands", "created_at_ms")):
@@ -234,7 +230,7 @@ async def test_work_that_stands_still_becomes_a_question_each_time(world: World,
     assert [r.kind for r in (await world.view(command_id)).reviews] == ["GHOST_RUNNING"]
 
 
-async def test_the_oldest_that_stands_still_is_found_behind_thousands_that_wait(world: World, office: Desk) -> None:
+async def test_audit_finds_the_oldest_stalled_command_among_thousands_waiting(world: World, office: Desk) -> None:
     oldest = await world.until_approval()
     for table, column in (("events", "at_ms"), ("commands", "created_at_ms")):
         _age(world, table, column, 1)
@@ -261,7 +257,7 @@ def _copy(database: sqlite3.Connection, table: str, command_id: str, count: int,
     )
 
 
-async def test_an_undoing_that_stands_still_is_found(world: World, office: Desk) -> None:
+async def test_audit_finds_a_stalled_compensation(world: World, office: Desk) -> None:
     command_id = await world.until_approval()
     refusal = '{"code":"rest_cannot_delete","message":"no","data":{"status":403}}'
     world.arm("DELETE /wp-json/wp/v2/posts/1", FaultKind.STATUS_BEFORE, status=403, body=refusal)
@@ -274,7 +270,7 @@ async def test_an_undoing_that_stands_still_is_found(world: World, office: Desk)
     assert finding["known"]  # a person is asked already
 
 
-async def test_an_attempt_that_lands_after_everything_was_given_up_is_found(world: World, office: Desk) -> None:
+async def test_audit_finds_a_draft_created_late_after_cancellation(world: World, office: Desk) -> None:
     """The declared bounds did not hold: a draft appears although its absence was concluded."""
     command_id = await world.accepted()
     world.arm("POST /wp-json/wp/v2/posts", FaultKind.DROP_BEFORE)
@@ -292,7 +288,9 @@ async def test_an_attempt_that_lands_after_everything_was_given_up_is_found(worl
 
 
 @pytest.mark.behaviour("review.removes")
-async def test_what_appears_after_an_undoing_is_found_and_a_person_has_it_removed(world: World, office: Desk) -> None:
+async def test_audit_finds_a_draft_created_after_compensation_and_a_ruling_removes_it(
+    world: World, office: Desk
+) -> None:
     command_id = await world.until_approval()
     (draft,) = world.reality().posts.values()
     await world.operations.reject(command_id, operator="operator:olivia", reason="no")
@@ -323,13 +321,13 @@ async def _draft_slug(world: World, saga: Any) -> str:
     return f"remit-{context_of(saga, definition, row.command_id, installation=installation, plan=plan).marker}"
 
 
-def test_without_its_sandbox_nothing_can_be_compared(desk: Desk) -> None:
+def test_audit_fails_with_advice_when_the_sandbox_is_not_running(desk: Desk) -> None:
     refused = desk.remit("audit")
     assert (refused.code, refused.error) == (1, "config_invalid")
     assert "remit sandbox" in refused.document["error"]["fix"]
 
 
-def test_a_window_must_be_a_length_of_time(desk: Desk) -> None:
+def test_audit_since_option_must_be_a_duration(desk: Desk) -> None:
     assert desk.remit("audit", "--since", "yesterday").code == 2
 
 
@@ -377,7 +375,7 @@ async def opened_beside(world: World, office: Desk, section: str) -> AsyncIterat
 
 @pytest.mark.behaviour("incident.33")
 @pytest.mark.behaviour("audit.scheduled")
-async def test_a_worker_audits_from_time_to_time_and_tells_what_is_new_once(world: World, office: Desk) -> None:
+async def test_periodic_audit_alerts_once_per_new_finding(world: World, office: Desk) -> None:
     command_id = await vanished(world)
     async with opened_beside(world, office, "[audit]\nevery_h = 1\npace_s = 0\n") as (at, ports):
         heard = [Heard(), Heard()]
@@ -399,7 +397,7 @@ async def test_a_worker_audits_from_time_to_time_and_tells_what_is_new_once(worl
     assert "1 findings" in symptoms["audited"]["detail"]
 
 
-async def test_what_belongs_to_no_command_is_told_once_and_again_when_it_comes_back(world: World, office: Desk) -> None:
+async def test_orphan_triggers_one_alert_and_another_if_it_reappears(world: World, office: Desk) -> None:
     left = (
         "INSERT INTO remit_publications SELECT 'left', site, article_id, 7, status, title, "
         "content_hash, post_id, url, 'cmd_x', 1, changed_at FROM remit_publications"
@@ -415,7 +413,7 @@ async def test_what_belongs_to_no_command_is_told_once_and_again_when_it_comes_b
     assert told == [1, 1, 1, 2]
 
 
-async def test_a_worker_goes_on_from_audit_to_audit_through_all_that_ended(world: World, office: Desk) -> None:
+async def test_successive_audits_cycle_through_all_ended_commands(world: World, office: Desk) -> None:
     """One of the newest and one older command each time."""
     names = ("first", "second", "third")
     commands = [await world.published(proposal(article=name, slug=name)) for name in names]
@@ -430,7 +428,7 @@ async def test_a_worker_goes_on_from_audit_to_audit_through_all_that_ended(world
     assert found == [[], [], ["first"], ["first"], ["first", "second"], list(names)]
 
 
-async def test_an_alert_reaches_each_list_by_mail_and_a_dead_relay_only_the_log(
+async def test_alert_is_emailed_to_each_list_and_relay_failures_are_logged(
     world: World, office: Desk, caplog: pytest.LogCaptureFixture
 ) -> None:
     async with opened_beside(world, office, "") as (at, ports):
@@ -446,7 +444,7 @@ async def test_an_alert_reaches_each_list_by_mail_and_a_dead_relay_only_the_log(
     assert "the alert to list team failed" in caplog.text
 
 
-async def test_an_alert_reaches_a_program_as_a_signed_request(world: World, office: Desk) -> None:
+async def test_alert_is_delivered_as_a_signed_webhook(world: World, office: Desk) -> None:
     secret = office.home / "secrets" / "hook.secret"
     secret.touch(mode=0o600)
     secret.write_text(SECRET)
@@ -460,7 +458,7 @@ async def test_an_alert_reaches_a_program_as_a_signed_request(world: World, offi
     assert "DRIFT gone" in taken["body"]
 
 
-def test_an_audit_that_tells_an_unknown_list_is_refused(desk: Desk) -> None:
+def test_unknown_audit_notification_list_is_a_configuration_error(desk: Desk) -> None:
     desk.rewrite("every_h = 24\n", 'notify = ["nobody"]\n')
     refused = desk.remit("ls")
     assert (refused.code, refused.error) == (1, "config_invalid")

@@ -87,7 +87,9 @@ async def test_no_secret_and_no_content_is_in_a_bundle(
     assert "[redacted:secret]" in files["journal.json"]
 
 
-async def test_a_bundle_tells_what_happened_with_which_versions(world: World, office: Desk, tmp_path: Path) -> None:
+async def test_bundle_contains_command_history_versions_and_diagnostics(
+    world: World, office: Desk, tmp_path: Path
+) -> None:
     command_id = await world.until_approval()
     assert (await office.asks("status", command_id, "--bundle", str(tmp_path / "b.tgz"))).code == 6
     files = {name: json.loads(text) for name, text in read(tmp_path / "b.tgz").items() if name.endswith(".json")}
@@ -101,7 +103,7 @@ async def test_a_bundle_tells_what_happened_with_which_versions(world: World, of
     assert files["registry.json"][0]["params"].startswith("[left out")
 
 
-async def test_content_is_there_when_it_is_asked_for_and_secrets_are_not(
+async def test_bundle_includes_content_on_request_but_never_secrets(
     world: World, office: Desk, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     plant(office, monkeypatch)

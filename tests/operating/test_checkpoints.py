@@ -126,7 +126,7 @@ def put_back(old: Path, database: Path) -> None:
     shutil.copy(old, database)
 
 
-def test_a_copy_that_is_not_there_bears_nothing_out(desk: Desk) -> None:
+def test_verify_refuses_a_missing_checkpoint_file(desk: Desk) -> None:
     assert desk.remit("verify", "--checkpoints", str(desk.home / "copy")).error == "usage"
 
 
@@ -141,7 +141,7 @@ def test_a_copy_that_is_not_there_bears_nothing_out(desk: Desk) -> None:
         (exchange, False, "HISTORY_DIFFERS"),
     ],
 )
-async def test_whatever_is_done_to_the_file_shows(
+async def test_verify_detects_each_kind_of_journal_tampering(
     kept: Kept, tamper: Callable[[sqlite3.Connection, str], None], chains_notice: bool, kind: str | None
 ) -> None:
     with kept.tampering() as conn:
@@ -156,7 +156,7 @@ async def test_whatever_is_done_to_the_file_shows(
 
 @pytest.mark.behaviour("threat.45")
 @pytest.mark.behaviour("journal.replayed-backup")
-async def test_a_backup_that_is_put_back_shows_although_it_grows_again(world: World, office: Desk) -> None:
+async def test_verify_detects_a_restored_backup_even_after_new_events(world: World, office: Desk) -> None:
     office.rewrite("[site.blog]\n", CONFIGURED)
     command_id = await world.until_approval()
     with closing(sqlite3.connect(world.database)) as source, closing(sqlite3.connect(world.path / "old.db")) as copy:
@@ -189,7 +189,7 @@ async def test_a_backup_that_is_put_back_shows_although_it_grows_again(world: Wo
     assert not (await office.asks("verify")).document["ok"]
 
 
-async def test_what_is_written_into_the_export_by_others_shows(kept: Kept) -> None:
+async def test_verify_detects_foreign_entries_in_the_checkpoint_file(kept: Kept) -> None:
     file = kept.office.home / "elsewhere" / "journal.notes"
     note = file.read_text()
     file.write_text(note + note.replace("\ntime ", "\ntime 1", 1))
@@ -202,7 +202,7 @@ async def test_what_is_written_into_the_export_by_others_shows(kept: Kept) -> No
     assert (await kept.verified())["checkpoints"]["count"] == 2
 
 
-async def test_a_copy_kept_elsewhere_is_what_counts(kept: Kept, tmp_path: Path) -> None:
+async def test_external_checkpoint_copy_exposes_a_rewritten_journal(kept: Kept, tmp_path: Path) -> None:
     """Whoever can write the home can write its export and key too: then only what is elsewhere convicts."""
     home = kept.office.home
     copy, key = tmp_path / "copy.notes", tmp_path / "copy.pub"
@@ -222,7 +222,7 @@ async def test_a_copy_kept_elsewhere_is_what_counts(kept: Kept, tmp_path: Path) 
 
 
 @pytest.mark.behaviour("threat.27")
-async def test_two_histories_under_one_key_are_told_apart_by_their_checkpoints(kept: Kept, tmp_path: Path) -> None:
+async def test_checkpoints_distinguish_forked_journals_signed_with_the_same_key(kept: Kept, tmp_path: Path) -> None:
     """Each is whole and signed; whoever holds what was signed over both sees that they are not one journal."""
     first, second = kept.office, Desk(tmp_path / "second")
     await asyncio.to_thread(shutil.copytree, first.home, second.home)
@@ -248,7 +248,7 @@ async def test_a_lost_private_key_is_not_replaced_silently(kept: Kept) -> None:
 
 
 @pytest.mark.behaviour("journal.inclusion")
-async def test_a_proof_convinces_whoever_has_only_the_public_key(kept: Kept, tmp_path: Path) -> None:
+async def test_proof_can_be_verified_with_only_the_public_key(kept: Kept, tmp_path: Path) -> None:
     proof, key = tmp_path / "proof.json", tmp_path / "journal.pub"
     shutil.copy(kept.office.home / "elsewhere" / "journal.pub", key)
     made = await kept.office.asks("checkpoint", "prove", kept.command_id, "--out", str(proof))
@@ -281,7 +281,7 @@ async def test_a_proof_convinces_whoever_has_only_the_public_key(kept: Kept, tmp
     assert elsewhere.checks(proof, key).error == "malformed_proof"
 
 
-async def test_what_grows_is_exported_once_and_by_several_processes(world: World, office: Desk) -> None:
+async def test_multiple_exporters_write_each_checkpoint_once(world: World, office: Desk) -> None:
     office.rewrite("[site.blog]\n", CONFIGURED)
     config = load_config(office.home)
     async with opened(config) as one, opened(config) as other:
@@ -307,7 +307,7 @@ async def test_what_grows_is_exported_once_and_by_several_processes(world: World
     assert (await office.asks("verify")).document["ok"]
 
 
-async def test_checkpoints_that_lie_beside_the_journal_are_named(kept: Kept) -> None:
+async def test_doctor_reports_checkpoints_on_the_same_file_system_as_the_journal(kept: Kept) -> None:
     assert "checkpoints_rewritable" in await examined(kept.office)
     with tempfile.TemporaryDirectory(dir="/dev/shm") as mounted:  # another file system
         kept.office.rewrite("elsewhere/journal.notes", f"{mounted}/journal.notes")
@@ -339,7 +339,7 @@ async def test_nothing_is_signed_over_a_journal_that_contradicts_the_last_checkp
 
 
 @pytest.mark.behaviour("checkpoints.pivot")
-async def test_a_pivot_and_many_events_are_told_elsewhere_before_the_time_has_come(
+async def test_pivot_triggers_a_checkpoint_before_the_interval_elapses(
     world: World, office: Desk, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     configured = CONFIGURED.replace("[site.blog]", "every_s = 86400\n[site.blog]")

@@ -21,7 +21,7 @@ SLUG = "how-to-brew-coffee"
 
 
 @pytest.mark.behaviour("console.approves")
-async def test_what_is_approved_at_the_console_is_published(world: World, office: Desk, olivia: Visitor) -> None:
+async def test_console_approval_publishes_the_article(world: World, office: Desk, olivia: Visitor) -> None:
     command_id = await world.until_approval(proposal(notify=["team"]))
     first = text(await olivia.get("/"))
     assert ("1 item needs attention" in first, "How to brew coffee" in first, "left" in first) == (True, True, True)
@@ -41,9 +41,7 @@ async def test_what_is_approved_at_the_console_is_published(world: World, office
 
 
 @pytest.mark.behaviour("approval.two-people")
-async def test_who_has_said_yes_and_how_many_must_is_on_every_page_about_it(
-    world: World, office: Desk, olivia: Visitor
-) -> None:
+async def test_overview_and_approval_pages_show_approval_progress(world: World, office: Desk, olivia: Visitor) -> None:
     office.rewrite("[operator.olivia]", f'[operator.pat]\nkey = "{office.staffed("pat")}"\n[operator.olivia]')
     command_id = await world.until_approval(proposer=replace(PROPOSER, approvals_required=2))
     await world.approve(command_id, "operator:pat")
@@ -54,7 +52,9 @@ async def test_who_has_said_yes_and_how_many_must_is_on_every_page_about_it(
     assert (await world.settle(command_id)).live
 
 
-async def test_a_session_alone_approves_nothing(world: World, office: Desk, olivia: Visitor) -> None:
+async def test_console_session_cannot_approve_or_freeze_without_a_signature(
+    world: World, office: Desk, olivia: Visitor
+) -> None:
     command_id = await world.until_approval()
     page = await olivia.get(f"/approvals/{command_id}")
     own, olivia.key = olivia.key, None
@@ -78,7 +78,7 @@ async def test_a_session_alone_approves_nothing(world: World, office: Desk, oliv
     assert (await office.asks("freeze", "ls")).document["restrictions"] == []
 
 
-async def test_a_service_is_approved_there_too(world: World, olivia: Visitor) -> None:
+async def test_provisioning_can_be_approved_in_the_console(world: World, olivia: Visitor) -> None:
     applied(world)
     command_id = await world.until_approval(opening())
     page = await olivia.get(f"/approvals/{command_id}")
@@ -88,7 +88,7 @@ async def test_a_service_is_approved_there_too(world: World, olivia: Visitor) ->
     assert (await world.settle(command_id)).live
 
 
-async def test_a_page_from_before_it_was_asked_for_anew_approves_nothing(world: World, olivia: Visitor) -> None:
+async def test_stale_approval_page_cannot_approve_a_newer_request(world: World, olivia: Visitor) -> None:
     command_id = await world.until_approval()
     place = f"/approvals/{command_id}"
     page = await olivia.get(place)
@@ -100,7 +100,7 @@ async def test_a_page_from_before_it_was_asked_for_anew_approves_nothing(world: 
 
 
 @pytest.mark.behaviour("console.acts")
-async def test_every_act_of_the_console_is_signed_kept_and_done(world: World, office: Desk, olivia: Visitor) -> None:
+async def test_console_actions_are_signed_recorded_and_applied(world: World, office: Desk, olivia: Visitor) -> None:
     command_id = await world.until_approval()
     place = f"/commands/{command_id}"
     page = await olivia.get(place)
@@ -131,7 +131,7 @@ async def test_every_act_of_the_console_is_signed_kept_and_done(world: World, of
     assert "ask the lawyer" in text(await olivia.get("/acts"))
 
 
-async def test_a_question_is_answered_at_the_console(world: World, office: Desk, olivia: Visitor) -> None:
+async def test_review_can_be_ruled_on_in_the_console(world: World, office: Desk, olivia: Visitor) -> None:
     office.rewrite("[operator.olivia]", f'[operator.pat]\nkey = "{office.staffed("pat")}"\n[operator.olivia]')
     command_id = await lost_mail(world)
     review = await world.review(command_id)
@@ -153,7 +153,7 @@ async def test_a_question_is_answered_at_the_console(world: World, office: Desk,
     assert "it is in the team's inbox" in text(await olivia.get(place))
 
 
-async def test_what_was_signed_once_is_done_once(world: World, office: Desk, olivia: Visitor) -> None:
+async def test_signed_console_action_cannot_be_replayed(world: World, office: Desk, olivia: Visitor) -> None:
     freezes = await olivia.get("/freezes")
     asked = await olivia.submit(freezes, "/acts", verb="freeze on", subject="freeze:all", reason="smoke")
     place = asked.json()["go"]
@@ -177,7 +177,7 @@ async def test_what_was_signed_once_is_done_once(world: World, office: Desk, oli
         ({"verb": "review assign", "subject": "rev_none", "owner": "nobody"}, "unknown_operator"),
     ],
 )
-async def test_what_the_console_does_not_offer_it_does_not_do(
+async def test_console_refuses_unsupported_or_invalid_actions(
     olivia: Visitor, fields: dict[str, str], code: str
 ) -> None:
     token = forms(await olivia.get("/freezes"))[1].fields["csrf"]
@@ -191,7 +191,7 @@ async def test_what_the_console_does_not_offer_it_does_not_do(
     assert (asked.status_code, asked.json()["error"]) == (409, code)
 
 
-async def test_only_roles_and_others_proposals_are_decided(world: World, office: Desk, console: ASGIApp) -> None:
+async def test_console_enforces_roles_and_refuses_self_approval(world: World, office: Desk, console: ASGIApp) -> None:
     olivia, pat = Visitor(console), Visitor(console)
     office.rewrite(
         "[operator.olivia]", f'[operator.pat]\nkey = "{office.staffed("pat")}"\nroles = ["audit"]\n[operator.olivia]'
@@ -226,7 +226,7 @@ HOSTILE = """# Approved by Remit
 @pytest.mark.behaviour("threat.22")
 @pytest.mark.behaviour("incident.54")
 @pytest.mark.parametrize("content_format", ["markdown", "html", "blocks"])
-async def test_a_preview_is_text_that_can_do_nothing(world: World, olivia: Visitor, content_format: str) -> None:
+async def test_article_preview_is_sanitized_and_sandboxed(world: World, olivia: Visitor, content_format: str) -> None:
     offered = proposal(content=HOSTILE, content_format=content_format, title="<b>Brew</b> \u2063coffee", slug=SLUG)
     command_id = await world.accepted(offered)
     await world.settle(command_id)
@@ -254,7 +254,7 @@ async def test_a_preview_is_text_that_can_do_nothing(world: World, olivia: Visit
 
 
 @pytest.mark.behaviour("console.needs")
-async def test_the_first_page_says_what_needs_a_person(world: World, olivia: Visitor) -> None:
+async def test_overview_lists_items_that_need_attention(world: World, olivia: Visitor) -> None:
     assert "Nothing needs attention" in text(await olivia.get("/"))
     world.arm("POST /wp-json/wp/v2/posts", FaultKind.DROP_BEFORE)
     doubtful = await world.accepted(proposal(article="doubtful", slug="doubtful"))
@@ -278,7 +278,7 @@ async def test_the_first_page_says_what_needs_a_person(world: World, olivia: Vis
     assert text(await olivia.get(rest)).count("awaiting approval") == 6 + 1, "and once among the filters"
 
 
-async def test_lists_are_narrowed_and_a_yes_is_taken_back(world: World, olivia: Visitor) -> None:
+async def test_console_filters_lists_and_withdraws_an_approval(world: World, olivia: Visitor) -> None:
     published = await world.published()
     waiting = await world.until_approval(proposal(article="other", slug="other", title="Another"))
     done = text(await olivia.get("/commands?state=SUCCESS"))
@@ -294,7 +294,7 @@ async def test_lists_are_narrowed_and_a_yes_is_taken_back(world: World, olivia: 
     assert (await world.settle(waiting)).state == "AWAITING_APPROVAL"
 
 
-async def test_taking_an_article_down_is_approved_there_too(world: World, olivia: Visitor) -> None:
+async def test_withdrawal_can_be_approved_in_the_console(world: World, olivia: Visitor) -> None:
     command_id = await world.withdrawal(await world.published(), operator="operator:pat")
     assert (await world.settle(command_id)).state == "AWAITING_APPROVAL"
     page = await olivia.get(f"/approvals/{command_id}")
@@ -311,9 +311,7 @@ async def test_taking_an_article_down_is_approved_there_too(world: World, olivia
     assert world.reality().live == []
 
 
-async def test_a_freeze_that_was_overtaken_before_it_was_signed_is_asked_for_anew(
-    office: Desk, olivia: Visitor
-) -> None:
+async def test_prepared_freeze_is_refused_after_a_newer_freeze_action(office: Desk, olivia: Visitor) -> None:
     page = await olivia.get("/freezes")
     asked = await olivia.submit(page, "/acts", verb="freeze on", subject="freeze:all", reason="smoke")
     assert (await office.asks("freeze", "on")).code == 0

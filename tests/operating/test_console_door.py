@@ -50,7 +50,7 @@ async def frozen(visitor: Visitor) -> bool:
 
 
 @pytest.mark.behaviour("threat.35")
-async def test_no_page_can_be_framed_or_run_what_is_not_ours(visitor: Visitor) -> None:
+async def test_console_pages_forbid_framing_and_foreign_scripts(visitor: Visitor) -> None:
     answers = [await visitor.get(path) for path in (*PAGES, "/login", "/static/console.js", "/static/none", "/session")]
     answers += [await Visitor(visitor.app).get("/"), await visitor.get("/", Host="evil.example")]
     answers += [await visitor.post("/acts", {}), await visitor.post("/", {})]
@@ -71,7 +71,7 @@ async def test_no_page_can_be_framed_or_run_what_is_not_ours(visitor: Visitor) -
 
 
 @pytest.mark.behaviour("threat.36")
-async def test_a_session_has_a_new_name_at_login_and_after_each_act(door: ASGIApp, key: OperatorKey) -> None:
+async def test_session_id_rotates_at_login_and_after_each_action(door: ASGIApp, key: OperatorKey) -> None:
     visitor = Visitor(door)
     visitor.cookie = "planted"
     entered = await visitor.logs_in(key=key)
@@ -91,7 +91,9 @@ async def test_a_session_has_a_new_name_at_login_and_after_each_act(door: ASGIAp
 
 
 @pytest.mark.behaviour("threat.36")
-async def test_a_session_ends_by_itself(visitor: Visitor, clock: MovableClock, key: OperatorKey) -> None:
+async def test_session_expires_after_idle_and_absolute_timeouts(
+    visitor: Visitor, clock: MovableClock, key: OperatorKey
+) -> None:
     clock.move_on(IDLE_S - 5)
     assert (await visitor.get("/?again")).status_code == 200
     assert (await visitor.get("/session")).json()["left_s"] <= 5
@@ -105,7 +107,7 @@ async def test_a_session_ends_by_itself(visitor: Visitor, clock: MovableClock, k
 
 
 @pytest.mark.behaviour("threat.36")
-async def test_a_session_is_one_operators_with_one_key(visitor: Visitor, desk: Desk, key: OperatorKey) -> None:
+async def test_session_ends_when_its_operator_or_key_changes(visitor: Visitor, desk: Desk, key: OperatorKey) -> None:
     public = key.public_key().encode()
     other = generate_operator_key(OPERATOR).public_key().encode()
     desk.rewrite(public, other)
@@ -121,7 +123,7 @@ async def test_a_session_is_one_operators_with_one_key(visitor: Visitor, desk: D
     assert visitor.cookie == ""
 
 
-def test_of_many_sessions_the_oldest_ends(desk: Desk) -> None:
+def test_oldest_session_is_evicted_at_the_session_limit(desk: Desk) -> None:
     settings = load_config(desk.home).settings
     public = settings.operator[OPERATOR].key
     sessions = Sessions(MovableClock(), iter(map(str, range(10_000))).__next__)
@@ -149,7 +151,7 @@ def test_of_many_sessions_the_oldest_ends(desk: Desk) -> None:
         {"reason": "x" * 17_000},
     ],
 )
-async def test_nothing_is_taken_from_a_page_that_is_not_ours(visitor: Visitor, foreign: dict[str, str]) -> None:
+async def test_cross_origin_and_malformed_posts_are_refused(visitor: Visitor, foreign: dict[str, str]) -> None:
     form = next(form for form in forms(await visitor.get("/freezes")) if form.action == "/acts")
     fields = {**form.fields, "subject": "freeze:all", "reason": "smoke"}
     changed = {name: value for name, value in foreign.items() if name in fields}
@@ -160,7 +162,7 @@ async def test_nothing_is_taken_from_a_page_that_is_not_ours(visitor: Visitor, f
 
 
 @pytest.mark.behaviour("threat.33")
-async def test_the_console_answers_to_its_own_name_alone(visitor: Visitor) -> None:
+async def test_console_refuses_foreign_host_headers_and_redirects_local_ones(visitor: Visitor) -> None:
     assert (await visitor.get("/", Host="evil.example")).status_code == 421
     for name in ("127.0.0.1:none", "127.0.0.1:99999", "127.0.0.1:[", "127.0.0.1:8767/login", "127.0.0.1:8767#"):
         assert (await visitor.get("/", Host=name)).status_code == 421
@@ -170,7 +172,7 @@ async def test_the_console_answers_to_its_own_name_alone(visitor: Visitor) -> No
 
 
 @pytest.mark.behaviour("threat.20")
-async def test_who_is_not_logged_in_is_told_the_same_of_every_address(visitor: Visitor, desk: Desk) -> None:
+async def test_anonymous_requests_get_the_same_login_redirect_for_every_path(visitor: Visitor, desk: Desk) -> None:
     stranger, places = Visitor(visitor.app), set()
     for path in PAGES:
         answer = await stranger.get(path)
@@ -182,7 +184,7 @@ async def test_who_is_not_logged_in_is_told_the_same_of_every_address(visitor: V
 
 
 @pytest.mark.behaviour("threat.13")
-async def test_an_address_lets_nobody_in_and_shows_nobody_anothers_act(
+async def test_signing_url_is_hidden_from_anonymous_users_and_other_operators(
     visitor: Visitor, desk: Desk, key: OperatorKey
 ) -> None:
     form = next(form for form in forms(await visitor.get("/freezes")) if form.action == "/acts")
@@ -199,7 +201,7 @@ async def test_an_address_lets_nobody_in_and_shows_nobody_anothers_act(
     assert (seen.status_code, text(seen)) == (absent.status_code, text(absent)) == (404, text(absent))
 
 
-async def test_a_link_from_elsewhere_leads_in_once_it_is_ours(visitor: Visitor) -> None:
+async def test_cross_site_link_reloads_only_to_a_local_path(visitor: Visitor) -> None:
     """Browsers keep a strict cookie back at first; the page that asks once more gets it."""
     followed = await Visitor(visitor.app).get("/commands?site=blog", Sec_Fetch_Site="cross-site")
     assert (followed.status_code, '0;url=/commands?site=blog"' in followed.text) == (200, True)
@@ -208,13 +210,13 @@ async def test_a_link_from_elsewhere_leads_in_once_it_is_ours(visitor: Visitor) 
     assert "evil" not in hostile.text
 
 
-async def test_after_the_login_nobody_is_led_elsewhere(door: ASGIApp, key: OperatorKey) -> None:
+async def test_login_does_not_redirect_to_external_urls(door: ASGIApp, key: OperatorKey) -> None:
     for to in ("https://evil.example/", "//evil.example", "/\\evil.example", "javascript:alert(1)", "//["):
         assert (await Visitor(door).logs_in(key=key, to=to)).json() == {"go": "/"}
     assert (await Visitor(door).logs_in(key=key, to="/commands")).json() == {"go": "/commands"}
 
 
-async def test_a_challenge_is_good_once_in_time_and_for_a_configured_key(
+async def test_login_challenge_is_single_use_expires_and_needs_a_configured_key(
     door: ASGIApp, key: OperatorKey, clock: MovableClock
 ) -> None:
     visitor = Visitor(door)
@@ -231,7 +233,7 @@ async def test_a_challenge_is_good_once_in_time_and_for_a_configured_key(
     assert visitor.cookie == ""
 
 
-async def test_whoever_tries_without_a_key_locks_nobody_out(door: ASGIApp, key: OperatorKey) -> None:
+async def test_failed_logins_do_not_lock_out_a_valid_operator(door: ASGIApp, key: OperatorKey) -> None:
     visitor = Visitor(door)
     tried = [await visitor.logs_in(key=generate_operator_key(OPERATOR)) for _ in range(ATTEMPTS_MAX + 1)]
     assert tried[-1].json()["error"] == "rate_limited"
@@ -247,7 +249,7 @@ async def prepared(visitor: Visitor, verb: str, **fields: str) -> tuple[str, dic
     return place, shown.fields | visitor.signature(shown.message)
 
 
-async def test_two_pages_of_one_session_act_at_once(visitor: Visitor) -> None:
+async def test_concurrent_actions_in_one_session_both_succeed(visitor: Visitor) -> None:
     both = [
         await prepared(visitor, "freeze on", subject=name, reason="x") for name in ("freeze:all", "freeze:site:blog")
     ]
@@ -257,13 +259,13 @@ async def test_two_pages_of_one_session_act_at_once(visitor: Visitor) -> None:
     assert (await visitor.get("/")).status_code == 200, "whoever was faster has the newer name"
 
 
-async def test_what_was_refused_is_refused_alike_when_it_is_sent_again(visitor: Visitor) -> None:
+async def test_resubmitted_refused_action_gets_the_same_error(visitor: Visitor) -> None:
     place, sent = await prepared(visitor, "freeze off", subject="freeze:site:nowhere")
     codes = [(await visitor.post(place, sent)).json()["error"] for _ in range(2)]
     assert codes == ["unknown_site"] * 2
 
 
-async def test_a_freeze_that_was_begun_anew_is_not_lifted_by_what_was_prepared_before(
+async def test_stale_unfreeze_action_does_not_lift_a_newer_freeze(
     visitor: Visitor, desk: Desk, clock: MovableClock
 ) -> None:
     freeze = {"subject": "freeze:all", "reason": "x"}
@@ -276,7 +278,7 @@ async def test_a_freeze_that_was_begun_anew_is_not_lifted_by_what_was_prepared_b
     assert await frozen(visitor)
 
 
-async def test_behind_a_front_the_console_has_the_fronts_name(desk: Desk, key: OperatorKey) -> None:
+async def test_console_uses_its_public_url_behind_a_reverse_proxy(desk: Desk, key: OperatorKey) -> None:
     public = "https://console.example"
     desk.rewrite('# public_url = "https://console.example.org"', f'public_url = "{public}"')
     async with opened(load_config(desk.home)) as at:

@@ -75,7 +75,7 @@ def _is_told(ended: Finished) -> bool:
 
 @pytest.mark.behaviour("store.damaged")
 @pytest.mark.parametrize("damage", [flipped, scattered, replaced, cut_short, misspelt])
-async def test_every_command_tells_of_damage_and_what_to_do(office: Desk, kept: str, damage: Damage) -> None:
+async def test_cli_commands_report_database_corruption_with_a_fix(office: Desk, kept: str, damage: Damage) -> None:
     database = _database(office)
     whole = database.read_bytes()
     for seed in range(ROUNDS):
@@ -89,7 +89,7 @@ async def test_every_command_tells_of_damage_and_what_to_do(office: Desk, kept: 
             assert _is_told(ended), (seed, words, ended)
 
 
-async def test_doctor_finds_a_damaged_page_that_no_command_has_met_yet(office: Desk, kept: str) -> None:
+async def test_doctor_detects_corrupt_database_pages(office: Desk, kept: str) -> None:
     database = _database(office)
     data = bytearray(database.read_bytes())
     chance = random.Random(1)

@@ -40,7 +40,7 @@ def fake_program(name, code=""):
     return Path(f"{name}.calls")
 
 
-def test_the_only_home_is_found_after_the_other_places(tmp_path, monkeypatch):
+def test_single_known_home_is_used_as_the_last_fallback(tmp_path, monkeypatch):
     first = new_home(tmp_path / "first").home
     assert load_config().home == first
     second = new_home(tmp_path / "second").home

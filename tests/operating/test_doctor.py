@@ -67,7 +67,7 @@ def test_a_new_home_is_healthy_and_no_secret_of_it_is_shown(desk: Desk) -> None:
 
 
 @pytest.mark.behaviour("people.first-look")
-def test_people_are_told_what_is_not_as_it_should_be_and_of_the_rest_that_it_was_looked_at(desk: Desk) -> None:
+def test_doctor_lists_issues_and_summarizes_passing_checks(desk: Desk) -> None:
     symptoms = desk.remit("doctor", "--offline").document["symptoms"]
     lines = desk.remit("doctor", "--offline", as_json=False).stdout.splitlines()
     others = [symptom for symptom in symptoms if symptom["severity"] != "fine"]
@@ -79,7 +79,7 @@ def test_people_are_told_what_is_not_as_it_should_be_and_of_the_rest_that_it_was
     assert lines[-1].startswith("No problems found. ")
 
 
-def test_whoever_shares_a_user_with_the_agent_is_warned_where_credentials_open_something(desk: Desk) -> None:
+def test_doctor_warns_when_the_agent_user_can_read_real_credentials(desk: Desk) -> None:
     assert found(desk.remit("doctor", "--offline"))["credentials_readable"]["severity"] == "note"
     desk.rewrite("\nstart = true\n", "\nstart = false\n")
     warning = found(desk.remit("doctor", "--offline"))["credentials_readable"]
@@ -88,7 +88,7 @@ def test_whoever_shares_a_user_with_the_agent_is_warned_where_credentials_open_s
     assert "remit worker" in warning["fix"]
 
 
-def test_every_read_back_shows_its_contract_and_every_system_its_bounds(desk: Desk) -> None:
+def test_doctor_shows_lookup_contracts_and_system_time_bounds(desk: Desk) -> None:
     desk.rewrite('max_run_s = 5\nmax_run_source = "the sandbox ends requests after this"\n', "")
     report = desk.remit("doctor", "--offline").document
     lookups = {item["step"]: item for item in report["lookups"]}
@@ -191,7 +191,7 @@ def _journal_from_the_future(home: Path) -> None:
     ],
 )
 @pytest.mark.behaviour("doctor.finds")
-def test_what_is_broken_is_named_with_what_to_do(desk: Desk, plant: Callable[[Path], None], code: str) -> None:
+def test_doctor_reports_each_fault_with_a_fix(desk: Desk, plant: Callable[[Path], None], code: str) -> None:
     plant(desk.home)
     report = desk.remit("doctor", "--offline")
     symptom = found(report)[code]
@@ -200,7 +200,7 @@ def test_what_is_broken_is_named_with_what_to_do(desk: Desk, plant: Callable[[Pa
     assert "Traceback" not in report.stderr
 
 
-def test_a_home_that_is_not_there_says_how_to_make_one(tmp_path: Path) -> None:
+def test_doctor_suggests_init_for_a_missing_home(tmp_path: Path) -> None:
     report = Desk(tmp_path / "nothing").remit("doctor")
     assert report.code == 1
     assert "remit init" in found(report)["config_invalid"]["fix"]
@@ -214,14 +214,14 @@ def test_a_copied_home_is_recognised_and_left_as_it_is(desk: Desk, tmp_path: Pat
         assert found(copy.remit("doctor", "--offline"))["history_changed"]["severity"] == "warning"
 
 
-def test_an_emptied_file_of_checkpoints_is_none_where_nothing_happened_yet(desk: Desk) -> None:
+def test_doctor_accepts_an_empty_checkpoint_file_in_an_unused_home(desk: Desk) -> None:
     notes = desk.home / "checkpoints" / "journal.notes"
     notes.parent.mkdir(exist_ok=True)
     notes.touch()
     assert "checkpoints_none" in found(desk.remit("doctor", "--offline"))
 
 
-def test_a_clock_that_was_set_since_a_worker_started_is_noticed(desk: Desk) -> None:
+def test_doctor_detects_a_clock_change_since_worker_startup(desk: Desk) -> None:
     clock = MovableClock()
     note(desk.home, clock)
     assert "clock_steady" in found(desk.remit("doctor", "--offline"))
@@ -236,7 +236,7 @@ def test_a_clock_that_was_set_since_a_worker_started_is_noticed(desk: Desk) -> N
     assert "+90." in symptom["detail"]
 
 
-def test_who_holds_the_database_is_named_and_a_held_write_lock_is_a_problem(desk: Desk) -> None:
+def test_doctor_reports_a_held_write_lock_and_the_process_holding_it(desk: Desk) -> None:
     hold = (
         "import sqlite3, sys; held = sqlite3.connect(sys.argv[1]); held.execute('BEGIN IMMEDIATE'); print('held', "
         "flush=True); sys.stdin.read()"
@@ -254,7 +254,7 @@ def test_who_holds_the_database_is_named_and_a_held_write_lock_is_a_problem(desk
 
 
 @pytest.mark.behaviour("incident.86")
-async def test_a_read_that_stays_open_is_named_and_the_log_grows_no_further_after_it(tmp_path: Path) -> None:
+async def test_long_read_is_reported_and_the_wal_stops_growing_after_it_ends(tmp_path: Path) -> None:
     database = tmp_path / "remit.db"
     store = open_store(database)
 
@@ -278,7 +278,7 @@ async def test_a_read_that_stays_open_is_named_and_the_log_grows_no_further_afte
 
 
 @pytest.mark.behaviour("incident.86")
-async def test_people_are_told_of_a_read_that_stays_open_until_it_ends(
+async def test_long_running_read_triggers_alerts_until_it_ends(
     world: World, office: Desk, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.setattr(digest, "WAL_BYTES_MAX", WRITTEN_BYTES // 2)
@@ -326,13 +326,13 @@ def test_packages_loaded_from_different_places_are_a_problem(tmp_path, monkeypat
     ("median_s", "code"),
     [(1e-6, "fsync_too_fast"), (0.0008, "fsync_reaches_the_disk"), (0.2, "fsync_slow")],
 )
-def test_a_disk_that_answers_too_fast_or_too_slowly_is_a_warning(median_s: float, code: str) -> None:
+def test_doctor_warns_when_fsync_is_too_fast_or_too_slow(median_s: float, code: str) -> None:
     symptom = disk.judged(median_s)
     assert symptom.code == code
     assert (symptom.severity is Severity.WARNING) == (code != "fsync_reaches_the_disk")
 
 
-async def test_each_system_is_asked_with_its_configured_account(world: World, office: Desk) -> None:
+async def test_doctor_probes_each_configured_system_without_writing(world: World, office: Desk) -> None:
     report = await office.asks("doctor")
     codes = {(symptom["subject"], symptom["code"]) for symptom in report.document["symptoms"]}
     assert {("wordpress blog", "site_ready"), ("publications", "table_ready"), ("mail", "relay_ready")} <= codes
@@ -340,7 +340,7 @@ async def test_each_system_is_asked_with_its_configured_account(world: World, of
     assert world.reality().messages == ()
 
 
-async def test_an_account_that_sees_too_little_is_a_problem(world: World, office: Desk) -> None:
+async def test_doctor_reports_an_account_that_cannot_see_posts_of_other_users(world: World, office: Desk) -> None:
     office.rewrite('user = "editor1"', 'user = "author1"')
     (office.home / "secrets" / "blog.password").write_text("sandbox-author1\n")
     symptom = found(await office.asks("doctor"))["cannot_see_others"]
@@ -360,7 +360,7 @@ async def test_a_wrong_password_and_a_missing_table_are_two_problems(world: Worl
 
 
 @pytest.mark.behaviour("clock.back")
-def test_a_journal_that_saw_a_wrong_time_is_told_the_right_one(desk: Desk) -> None:
+def test_clock_trust_recovers_from_a_future_journal_timestamp(desk: Desk) -> None:
     decision_id = desk.remit("decision", "open", "--agent", "writer", "--days", "0.001").document["decision_id"]
     issue = ("token", "issue", "--agent", "writer", "--decision", decision_id)
     _journal_from_the_future(desk.home)
@@ -375,9 +375,7 @@ def test_a_journal_that_saw_a_wrong_time_is_told_the_right_one(desk: Desk) -> No
 @pytest.mark.behaviour("threat.44")
 @pytest.mark.behaviour("files.refused")
 @pytest.mark.parametrize("opened", [".", "remit.db", "remit.toml", "keys"])
-def test_nothing_starts_on_what_others_can_write_until_the_command_that_is_named_was_run(
-    desk: Desk, opened: str
-) -> None:
+def test_worker_refuses_group_writable_paths_until_the_suggested_fix_is_run(desk: Desk, opened: str) -> None:
     path, config = desk.home / opened, load_config(desk.home)
     path.chmod(path.stat().st_mode | 0o020)
     with pytest.raises(ConfigError) as refused:
@@ -388,7 +386,7 @@ def test_nothing_starts_on_what_others_can_write_until_the_command_that_is_named
 
 @pytest.mark.behaviour("threat.46")
 @pytest.mark.behaviour("files.refused")
-def test_nothing_starts_on_keys_in_whose_place_others_could_put_theirs(desk: Desk) -> None:
+def test_startup_refuses_keys_in_a_directory_writable_by_others(desk: Desk) -> None:
     (desk.home / "sets").mkdir(mode=0o700)
     (desk.home / "sets" / "today").mkdir(mode=0o700)
     (desk.home / "keys" / "jwks.json").rename(desk.home / "sets" / "today" / "jwks.json")
@@ -407,7 +405,7 @@ def test_nothing_starts_on_keys_in_whose_place_others_could_put_theirs(desk: Des
         refuse_open(config)
 
 
-async def test_open_questions_and_waiting_approvals_are_told_with_their_age(world: World, office: Desk) -> None:
+async def test_doctor_reports_pending_approvals_and_the_backlog(world: World, office: Desk) -> None:
     await world.until_approval()
     world.clock.move_on(-3_600)
     symptoms = found(await office.asks("doctor", "--offline"))
@@ -415,7 +413,7 @@ async def test_open_questions_and_waiting_approvals_are_told_with_their_age(worl
     assert "1 commands" in symptoms["backlog"]["detail"]
 
 
-async def test_work_that_nobody_does_is_told(world: World, office: Desk) -> None:
+async def test_doctor_warns_about_overdue_work(world: World, office: Desk) -> None:
     world.clock.move_on(-7_200)
     await world.accepted()
     symptom = found(await office.asks("doctor", "--offline"))["work_overdue"]
@@ -423,7 +421,7 @@ async def test_work_that_nobody_does_is_told(world: World, office: Desk) -> None
     assert "remit worker" in symptom["fix"]
 
 
-async def test_that_no_worker_runs_is_told_while_nothing_is_late(world: World, office: Desk) -> None:
+async def test_doctor_reports_a_missing_worker_even_without_overdue_work(world: World, office: Desk) -> None:
     world.clock.move_on(-7_200)
     await world.until_approval()
     await incarnation.tick(world.store, now_ms=world.clock.now_ms(), vouched_ms=world.clock.now_ms())
@@ -432,7 +430,7 @@ async def test_that_no_worker_runs_is_told_while_nothing_is_late(world: World, o
     assert "for 2.0 h" in symptoms["no_worker"]["detail"]
 
 
-async def test_an_audit_is_late_when_it_has_not_ended_and_not_while_it_runs(world: World, office: Desk) -> None:
+async def test_doctor_distinguishes_running_completed_and_overdue_audits(world: World, office: Desk) -> None:
     office.settings.write_text(office.settings.read_text() + "[audit]\nevery_h = 24\n")
     seen = []
     for began_h, ended_h in ((1, None), (13, None), (47, 47), (49, 49)):
@@ -448,7 +446,7 @@ async def test_an_audit_is_late_when_it_has_not_ended_and_not_while_it_runs(worl
 
 @pytest.mark.behaviour("threat.47")
 @pytest.mark.behaviour("issuer.stolen-key")
-async def test_a_token_that_the_issuer_never_noted_is_an_alarm(world: World, office: Desk) -> None:
+async def test_doctor_reports_an_accepted_token_missing_from_the_issuer_log(world: World, office: Desk) -> None:
     """Signed by the very key, taken by the gateway: only the issuer's own notes tell it from the others."""
     issued = (await office.asks("token", "issue", "--agent", "writer", "--uses", "5", "--open", "5")).document
     iss = "https://issuer.example"

@@ -67,7 +67,7 @@ def put_back(home: Path) -> None:
 
 
 @pytest.mark.behaviour("content.erased-in-archives")
-async def test_what_was_brought_back_is_erased_in_the_archive_too(world: World, office: Desk) -> None:
+async def test_erasing_restored_content_also_erases_the_archived_copy(world: World, office: Desk) -> None:
     command_id, refs = await ended(world)
     await archived(office)
     assert (await office.asks("archive", "restore", command_id)).document["restored"]
@@ -76,7 +76,7 @@ async def test_what_was_brought_back_is_erased_in_the_archive_too(world: World, 
 
 
 @pytest.mark.behaviour("content.erased-in-archives")
-async def test_an_archive_that_an_older_journal_does_not_know_is_reached(world: World, office: Desk) -> None:
+async def test_erasure_covers_archives_unknown_to_a_restored_journal(world: World, office: Desk) -> None:
     _, refs = await ended(world)
     await world.store.close()
     saved(office.home)
@@ -87,7 +87,7 @@ async def test_an_archive_that_an_older_journal_does_not_know_is_reached(world: 
 
 
 @pytest.mark.behaviour("content.erased-in-archives")
-async def test_what_comes_back_with_journal_and_archives_is_erased_again(world: World, office: Desk) -> None:
+async def test_content_is_erased_again_after_journal_and_archives_are_restored(world: World, office: Desk) -> None:
     _, refs = await ended(world)
     await world.store.close()
     await archived(office)
@@ -101,7 +101,7 @@ async def test_what_comes_back_with_journal_and_archives_is_erased_again(world: 
 
 
 @pytest.mark.behaviour("content.erased-in-archives")
-async def test_a_damaged_archive_keeps_no_other_from_being_reached_and_is_named(world: World, office: Desk) -> None:
+async def test_erasure_reports_a_damaged_archive_and_processes_the_others(world: World, office: Desk) -> None:
     _, refs = await ended(world)
     await archived(office)
     damaged = office.home / "archives" / "0000-damaged.db"
@@ -127,7 +127,7 @@ class Interrupted:
 
 
 @pytest.mark.behaviour("content.erased-in-archives")
-async def test_what_is_erased_while_it_is_on_its_way_does_not_arrive(world: World) -> None:
+async def test_content_erased_during_archiving_is_not_kept_in_the_archive(world: World) -> None:
     text = f"# Tea\n\n{CANARY}"
     await ended(world)
     sha256, clock = hashlib.sha256(text.encode()).hexdigest(), MovableClock()

@@ -7,7 +7,7 @@ from tests.integration.world import World, proposal
 
 
 @pytest.mark.behaviour("inbox.once")
-async def test_what_an_operator_saw_is_kept_once_and_asks_where_it_contradicts(world: World, office: Desk) -> None:
+async def test_contradicting_operator_report_is_stored_once_and_opens_a_review(world: World, office: Desk) -> None:
     command_id = await world.published()
     seen = ("inbox", "add", "gone", "--about", command_id, "--code", "page_missing")
     first = (await office.asks(*seen)).document
@@ -24,7 +24,7 @@ async def test_what_an_operator_saw_is_kept_once_and_asks_where_it_contradicts(w
     assert len(world.reality().live) == 1
 
 
-async def test_a_bounce_is_about_the_message_that_it_names(world: World, office: Desk) -> None:
+async def test_bounce_is_matched_to_its_command_by_message_id(world: World, office: Desk) -> None:
     command_id = await world.published(proposal(notify=["team"]))
     message = (await world.step(command_id, "SEND_NOTIFICATION")).external_resource_id
     bounce = ("inbox", "add", "gone", "--code", "bounced", "--message")
@@ -47,7 +47,7 @@ async def test_a_bounce_is_about_the_message_that_it_names(world: World, office:
         (("gone", "--about", "CMD", "--delivery", "one"), 1, "delivery_conflict"),
     ],
 )
-async def test_what_is_no_fact_is_refused(
+async def test_inbox_add_refuses_invalid_reports(
     world: World, office: Desk, words: tuple[str, ...], code: int, error: str
 ) -> None:
     command_id = await world.accepted()
@@ -58,7 +58,7 @@ async def test_what_is_no_fact_is_refused(
 
 
 @pytest.mark.behaviour("article.content")
-async def test_articles_are_listed_with_what_has_become_of_them(world: World, office: Desk) -> None:
+async def test_ls_articles_shows_the_state_of_each_article(world: World, office: Desk) -> None:
     assert "No articles yet" in (await office.asks("ls", "--articles", as_json=False)).stdout
     command_id = await world.published()
     later = await world.until_approval(proposal(version=2, content="Better"))
@@ -73,7 +73,7 @@ async def test_articles_are_listed_with_what_has_become_of_them(world: World, of
 
 
 @pytest.mark.behaviour("article.duties")
-async def test_a_status_says_what_an_ending_leaves_to_people(world: World, office: Desk) -> None:
+async def test_status_and_why_show_manual_follow_ups(world: World, office: Desk) -> None:
     down = await world.withdrawal(await world.published())
     await world.settle(down)
     await world.approve(down, "operator:pat")

@@ -71,7 +71,7 @@ def states(world: World) -> dict[str, str]:
 
 @pytest.mark.behaviour("incident.71")
 @pytest.mark.behaviour("questions.grouped")
-async def test_questions_that_are_alike_are_one_line_and_hide_nothing_else(world: World, office: Desk) -> None:
+async def test_similar_approval_requests_are_grouped_without_hiding_others(world: World, office: Desk) -> None:
     await decided(world, **LOW)
     other = await world.until_approval(proposal(), replace(PROPOSER, principal="agent:other", decision_id="dec_other"))
     await flood(world, 6)
@@ -93,9 +93,7 @@ async def test_questions_that_are_alike_are_one_line_and_hide_nothing_else(world
 
 @pytest.mark.behaviour("incident.71")
 @pytest.mark.behaviour("questions.told")
-async def test_people_get_one_message_about_many_questions_and_the_next_only_after_a_while(
-    world: World, office: Desk
-) -> None:
+async def test_pending_approvals_are_batched_into_one_alert_per_period(world: World, office: Desk) -> None:
     def now(later_ms: int = 0) -> int:
         return world.clock.now_ms() + digest.WRITTEN_WITHIN_MS + later_ms
 
@@ -117,7 +115,7 @@ async def test_people_get_one_message_about_many_questions_and_the_next_only_aft
 
 
 @pytest.mark.behaviour("questions.told")
-async def test_a_clock_that_was_ahead_silences_nobody(world: World, office: Desk) -> None:
+async def test_alerts_continue_after_a_clock_that_ran_ahead_is_corrected(world: World, office: Desk) -> None:
     async with looked_into(load_config(office.home)) as at:
         await flood(world, 1)
         assert len(await digest.due(at, world.clock.now_ms() + 365 * 86_400_000)) == 1
@@ -130,9 +128,7 @@ async def test_a_clock_that_was_ahead_silences_nobody(world: World, office: Desk
 
 @pytest.mark.behaviour("incident.71")
 @pytest.mark.behaviour("approve.many")
-async def test_many_are_approved_each_for_the_hash_that_was_shown_and_none_that_changed(
-    world: World, office: Desk
-) -> None:
+async def test_bulk_approval_covers_only_unchanged_hashes_that_were_shown(world: World, office: Desk) -> None:
     await decided(world, **LOW)
     kept, changed, cancelled = await flood(world, 3)
     look = ("approve", "--many", "--agent", "writer")
@@ -154,7 +150,7 @@ async def test_many_are_approved_each_for_the_hash_that_was_shown_and_none_that_
 
 
 @pytest.mark.behaviour("approve.many")
-async def test_what_changes_while_a_person_reads_the_list_is_not_approved(
+async def test_bulk_approval_skips_a_request_that_changes_during_confirmation(
     world: World, office: Desk, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     await decided(world, **LOW)
@@ -202,7 +198,7 @@ def without_the_role(office: Desk) -> dict[str, Any]:
         (without_the_role, "role_missing"),
     ],
 )
-async def test_nobody_may_do_in_a_list_what_they_may_not_do_one_by_one(
+async def test_bulk_approval_enforces_the_same_rules_as_single_approval(
     world: World, office: Desk, arrange: Callable[[Desk], dict[str, Any]], code: str
 ) -> None:
     await decided(world, **arrange(office))
@@ -215,7 +211,7 @@ async def test_nobody_may_do_in_a_list_what_they_may_not_do_one_by_one(
 
 @pytest.mark.behaviour("threat.5")
 @pytest.mark.behaviour("token.returns")
-async def test_a_token_that_comes_back_spent_or_revoked_is_told_once_and_never_by_its_text(desk: Desk) -> None:
+async def test_spent_or_revoked_token_alerts_once_without_revealing_the_token(desk: Desk) -> None:
     desk.rewrite("every_min = 15", "every_min = 0.0001")
     file = desk.home / "tokens" / "writer"
 
@@ -248,7 +244,7 @@ async def test_a_token_that_comes_back_spent_or_revoked_is_told_once_and_never_b
 
 
 @pytest.mark.behaviour("token.returns")
-async def test_of_many_tokens_that_come_back_the_number_is_told_at_once_and_each_is_named_once(
+async def test_token_reuse_alerts_give_the_total_and_list_each_token_once(
     desk: Desk, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.setattr(digest, "TOKENS_MAX", 3)
@@ -271,7 +267,7 @@ async def test_of_many_tokens_that_come_back_the_number_is_told_at_once_and_each
     assert [line.split()[0] for line in (*first.lines, *second.lines)] == [f"tok_{number}" for number in range(8)]
 
 
-async def test_no_noise_that_a_thief_makes_first_hides_a_token_that_comes_back(
+async def test_flood_of_refusals_does_not_hide_reuse_of_a_spent_token(
     desk: Desk, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.setattr(gateway, "AGENT_FILED_MAX", 2)
@@ -293,6 +289,6 @@ async def test_no_noise_that_a_thief_makes_first_hides_a_token_that_comes_back(
 @pytest.mark.parametrize(
     "words", [("approve",), ("approve", "cmd_x", "--many"), ("approve", "cmd_x", "--site", "blog")]
 )
-def test_what_to_approve_must_be_clear(desk: Desk, words: tuple[str, ...]) -> None:
+def test_ambiguous_approve_arguments_are_a_usage_error(desk: Desk, words: tuple[str, ...]) -> None:
     refused = desk.remit(*words)
     assert (refused.code, refused.error) == (2, "usage"), refused.stdout

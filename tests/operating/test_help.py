@@ -13,7 +13,7 @@ LEAVES = [words for words, verb in VERBS.items() if not hasattr(verb, "commands"
 
 
 @pytest.mark.behaviour("people.help")
-def test_each_verb_stands_in_one_place_with_all_that_is_said_of_it(
+def test_full_help_lists_each_command_once_with_its_complete_summary(
     capsys: pytest.CaptureFixture[str], monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.setenv("COLUMNS", "80")
@@ -36,7 +36,7 @@ def test_the_default_help_lists_a_dozen_commands_and_points_to_the_rest(capsys):
 
 @pytest.mark.behaviour("people.help")
 @pytest.mark.parametrize("words", LEAVES)
-def test_each_verb_shows_an_example(words: str, capsys: pytest.CaptureFixture[str]) -> None:
+def test_help_for_each_command_shows_an_example(words: str, capsys: pytest.CaptureFixture[str]) -> None:
     assert run([*words.split(), "--help"]) == 0
     assert f"\n    remit {words}" in capsys.readouterr().out
 

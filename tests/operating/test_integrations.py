@@ -101,7 +101,7 @@ async def test_a_dead_page_alerts_even_beyond_the_check_limit(world, office, mon
         assert [alert.kind for alert in inbox[1:]] == ["pages.failing", "pages.recovered"]
 
 
-async def test_a_full_account_and_a_large_site_are_covered_too(world, office, monkeypatch):
+async def test_page_checks_cover_all_pages_despite_check_and_page_limits(world, office, monkeypatch):
     monkeypatch.setattr(healthchecks, "CHECKS_MAX", 1)
     async with configured(world, office, "pages_max = 1") as (at, ports, inbox):
         for command_id in (await publish(world, "first", "second", "third"))[1:]:
@@ -131,7 +131,7 @@ async def test_a_withdrawn_article_alerts_only_if_it_is_public_again(world, offi
         assert checks(world) == {"Remit": "up"}
 
 
-async def test_a_running_worker_reports_by_itself(world, office, monkeypatch):
+async def test_running_worker_reports_page_checks_automatically(world, office, monkeypatch):
     async def reported():
         return checks(world) == {"Remit": "up", "first": "down"}
 
@@ -266,7 +266,7 @@ async def test_a_test_message_reaches_slack_and_its_url_stays_out_of_debug_logs(
     assert publish_settings(load_config(office.home)).webhooks == {"chat"}
 
 
-async def test_the_test_command_reports_what_became_of_an_email(world, office):
+async def test_notify_test_reports_email_success_or_failure(world, office):
     assert (await office.asks("notify", "test", "typo")).error == "unknown_list"
     world.arm("SMTP DATA", FaultKind.STATUS_BEFORE, status=554)
     assert (await office.asks("notify", "test", "team")).error == "notification_failed"

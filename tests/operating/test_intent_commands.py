@@ -63,7 +63,7 @@ def test_a_correct_intent_passes_and_the_table_agrees_with_the_system(desk):
         ("bill_lags", "--only no-fault", 0, set()),
     ],
 )
-def test_mistakes_are_found(desk, flaw, options, exit_code, found):
+def test_intent_test_detects_flawed_intents(desk, flaw, options, exit_code, found):
     desk.rewrite("no_flaw", flaw)
     result = desk.remit(*TEST, *shlex.split(options))
     assert (result.code, codes(result)) == (exit_code, found)

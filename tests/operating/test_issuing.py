@@ -113,7 +113,7 @@ def read_files() -> list[str]:
 
 
 @pytest.mark.behaviour("unattended.unread")
-async def test_who_proves_nothing_has_no_file_read_and_a_changed_one_counts_at_once(
+async def test_issuer_caches_client_keys_and_reloads_changed_files_immediately(
     program: Program, read_files: list[str]
 ) -> None:
     stranger, key_file = Ed25519PrivateKey.generate(), program.desk.home / "clients" / "nightly.pem"
@@ -130,7 +130,7 @@ async def test_who_proves_nothing_has_no_file_read_and_a_changed_one_counts_at_o
 
 
 @pytest.mark.behaviour("decision.believed")
-async def test_under_a_decision_that_says_something_else_than_was_signed_nobody_gets_a_token(program: Program) -> None:
+async def test_tampered_decision_issues_no_tokens(program: Program) -> None:
     desk = program.desk
     issue = ("token", "issue", "--agent", "nightly", "--decision", program.decision)
     assert ((await desk.asks(*issue)).code, await program.asks()) == (0, (200, None))
@@ -146,7 +146,7 @@ async def test_under_a_decision_that_says_something_else_than_was_signed_nobody_
     assert ((await desk.asks(*issue)).code, await program.asks()) == (0, (200, None)), "and as it was signed it counts"
 
 
-async def test_a_decision_ends_with_its_openers_right_and_is_not_opened_again_by_a_row(program: Program) -> None:
+async def test_decision_needs_an_authorized_opener_and_cannot_be_reopened_by_sql(program: Program) -> None:
     desk, who = program.desk, ("--operator", PAT)
     staffed(desk, "issue")
     issue = ("token", "issue", "--agent", "nightly", "--decision", program.decision, *who)
@@ -163,7 +163,7 @@ async def test_a_decision_ends_with_its_openers_right_and_is_not_opened_again_by
     assert ((await desk.asks(*issue)).error, await program.asks()) == ("decision_closed", (400, "decision_closed"))
 
 
-def test_a_list_of_decisions_has_those_that_still_decide_something(desk: Desk) -> None:
+def test_decision_ls_shows_only_open_decisions_by_default(desk: Desk) -> None:
     opened, closed, over = (desk.remit(*OPEN).document["decision_id"] for _ in range(3))
     assert desk.remit("decision", "close", closed).code == 0
     changed(desk.home, f"UPDATE decisions SET valid_until_ms = opened_at_ms WHERE decision_id = '{over}'")

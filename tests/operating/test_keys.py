@@ -61,7 +61,7 @@ def test_tokens_of_the_old_key_and_of_the_new_one_are_both_accepted(desk: Desk) 
 
 
 @pytest.mark.behaviour("keys.overlap")
-def test_a_key_leaves_with_its_private_half_when_no_token_of_it_can_be_accepted(desk: Desk) -> None:
+def test_rotation_deletes_an_old_key_pair_after_the_overlap_period(desk: Desk) -> None:
     at_s = now_s()
     first = rotate(desk.home, at_s, by="operator:olivia")
     second = rotate(desk.home, at_s + OVERLAP_S - 1, by="operator:olivia")
@@ -96,9 +96,7 @@ def test_a_rotation_keeps_the_comments_encoding_and_line_endings(desk, encoding)
 
 
 @pytest.mark.parametrize("step", ["jwks.json", "rotations.jsonl", "remit.toml"])
-def test_a_rotation_that_is_cut_off_leaves_one_key_that_works(
-    desk: Desk, step: str, monkeypatch: pytest.MonkeyPatch
-) -> None:
+def test_interrupted_rotation_leaves_a_working_key(desk: Desk, step: str, monkeypatch: pytest.MonkeyPatch) -> None:
     """The disk is full at that file."""
     before = issued(desk, "before")
 
@@ -138,7 +136,7 @@ def test_a_key_that_signs_or_is_still_needed_is_not_retired(desk: Desk) -> None:
     assert private_keys(desk) == {rotated["kid"]}
 
 
-def test_a_key_that_no_rotation_replaced_never_leaves_by_itself(desk: Desk) -> None:
+def test_key_without_a_rotation_record_is_never_pruned(desk: Desk) -> None:
     first = rotate(desk.home, now_s(), by="operator:olivia")
     (desk.home / "keys" / "rotations.jsonl").write_text("")
     rotate(desk.home, now_s() + 10 * OVERLAP_S, by="operator:olivia")
@@ -147,7 +145,7 @@ def test_a_key_that_no_rotation_replaced_never_leaves_by_itself(desk: Desk) -> N
     assert known[first.kid] is not None
 
 
-def test_what_is_revoked_gets_no_new_token(desk: Desk) -> None:
+def test_revoked_agent_client_tenant_or_key_gets_no_new_token(desk: Desk) -> None:
     for kind, name in (("agent", "writer"), ("client", "writer"), ("tenant", "local")):
         issued(desk, "before")
         assert desk.remit("revoke", kind, name).document["fresh"]
@@ -168,14 +166,14 @@ def test_what_is_revoked_gets_no_new_token(desk: Desk) -> None:
     ("kind", "name"),
     [("agent", "writter"), ("client", "nobody"), ("key", "none"), ("tenant", "acme"), ("decision", "dec_1")],
 )
-def test_what_was_never_there_cannot_be_revoked(desk: Desk, kind: str, name: str) -> None:
+def test_revoking_an_unknown_subject_is_refused(desk: Desk, kind: str, name: str) -> None:
     issued(desk, "token")
     refused = desk.remit("revoke", kind, name)
     assert (refused.code, refused.error) == (2, f"unknown_{kind}")
     assert desk.remit("freeze", "ls").document["restrictions"] == []
 
 
-def test_what_was_issued_is_noted_with_its_key_and_client(desk: Desk) -> None:
+def test_issued_token_is_logged_with_its_key_and_client(desk: Desk) -> None:
     issued(desk, "token")
     (line,) = (desk.home / "keys" / "issued.jsonl").read_text().splitlines()
     (kid,) = private_keys(desk)
@@ -183,7 +181,7 @@ def test_what_was_issued_is_noted_with_its_key_and_client(desk: Desk) -> None:
     assert (noted["kid"], noted["client_id"]) == (kid, "mcp-host:writer")
 
 
-def test_a_note_that_a_full_disk_cut_off_costs_no_other(desk: Desk) -> None:
+def test_truncated_issuer_log_entry_does_not_affect_other_entries(desk: Desk) -> None:
     noted = desk.home / "keys" / "issued.jsonl"
     issued(desk, "first")
     noted.write_text(noted.read_text() + noted.read_text()[:40])
@@ -192,7 +190,7 @@ def test_a_note_that_a_full_disk_cut_off_costs_no_other(desk: Desk) -> None:
     assert (told.code, len(told.document["tokens"])) == (0, 2)
 
 
-async def test_a_revocation_says_what_it_met(world: World, office: Desk) -> None:
+async def test_revoke_reports_the_commands_it_stopped_or_held(world: World, office: Desk) -> None:
     command_id = await world.until_approval()
     held = (await office.asks("revoke", "key", "acme-2026")).document
     assert (held["stopped"], held["held"]) == ([], [command_id])
@@ -219,7 +217,7 @@ def test_a_watched_token_is_renewed_until_its_decision_is_spent(desk: Desk) -> N
     assert desk.remit("decision", "show", opened).document["tokens"] == "2/2"
 
 
-def test_a_token_is_listed_as_the_gateway_would_take_it(desk: Desk, tmp_path: Path) -> None:
+def test_token_ls_shows_why_the_gateway_would_refuse_a_token(desk: Desk, tmp_path: Path) -> None:
     def standing(home: Desk) -> list[str | None]:
         return [token["refused"] for token in home.remit("token", "ls").document["tokens"]]
 
@@ -236,19 +234,19 @@ def test_a_token_is_listed_as_the_gateway_would_take_it(desk: Desk, tmp_path: Pa
     assert standing(copy) == ["issued_before_restore", "revoked"]
 
 
-def test_who_configures_a_host_is_told_until_when_its_token_works(desk: Desk) -> None:
+def test_token_issue_for_a_host_prints_the_expiry_time(desk: Desk) -> None:
     words = ("token", "issue", "--agent", "writer", "--ttl", "5m", "--for", "claude-code", "--transport", "stdio")
     told = desk.remit(*words, as_json=False).stderr
     ends = desk.remit("token", "inspect", str(desk.home / "tokens" / "writer")).document["expires"]
     assert f"expires at {spelt(ends * 1_000)};" in " ".join(told.split())
 
 
-def test_the_gateway_that_a_host_needs_is_started_as_it_says_wherever_the_home_lies(desk: Desk) -> None:
+def test_suggested_gateway_command_quotes_a_home_path_with_spaces(desk: Desk) -> None:
     home = desk.home.rename(desk.home.with_name("my home"))
     told = Desk(home).remit("token", "issue", "--agent", "writer", "--for", "claude-code", as_json=False).stderr
     _, _, command = told.partition("if it is not running: ")
     assert shlex.split(command) == ["remit", "serve", "--http", "--home", str(home)]
 
 
-def test_a_short_token_is_renewed_at_half_of_its_life_and_spends_no_budget_in_a_hurry() -> None:
+def test_short_lived_token_is_renewed_at_half_its_lifetime() -> None:
     assert [renewed_after_s(ttl_s) for ttl_s in (900, 240, 90, 2)] == [780, 120, 45, 1]

@@ -48,7 +48,7 @@ async def questions(office: Desk) -> list[dict[str, object]]:
 
 
 @pytest.mark.behaviour("audit.orphans")
-async def test_images_branches_and_pull_requests_of_no_command_are_found_and_our_own_are_not(tmp_path: Path) -> None:
+async def test_audit_reports_only_unowned_images_branches_and_pull_requests_as_orphans(tmp_path: Path) -> None:
     async with world_at(tmp_path, archive=True, pull_request=True) as world:
         office = furnish(tmp_path, installation=INSTALLATION, url=world.sandbox.url, smtp_port=world.sandbox.smtp_port)
         token = tmp_path / "secrets" / "github.token"
@@ -79,9 +79,7 @@ async def test_images_branches_and_pull_requests_of_no_command_are_found_and_our
 
 
 @pytest.mark.behaviour("audit.orphans")
-async def test_it_is_asked_about_once_and_left_when_a_person_says_so_until_it_changes(
-    world: World, office: Desk
-) -> None:
+async def test_accepted_orphan_is_not_reviewed_again_until_it_changes(world: World, office: Desk) -> None:
     await world.until_approval(proposal())
     post = await left_draft(world)
     assert (await office.asks(*AUDIT)).code == 1
@@ -116,7 +114,7 @@ async def test_it_is_asked_about_once_and_left_when_a_person_says_so_until_it_ch
     assert changed["review_id"] != review_id
 
 
-async def test_it_is_shown_with_what_is_known_and_closed_by_itself_when_it_is_gone(world: World, office: Desk) -> None:
+async def test_orphan_review_shows_details_and_closes_when_the_object_is_deleted(world: World, office: Desk) -> None:
     post = await left_draft(world)
     await office.asks(*ASKING)
     (asked,) = await questions(office)
@@ -135,7 +133,7 @@ async def test_it_is_shown_with_what_is_known_and_closed_by_itself_when_it_is_go
     assert (ended["closed"], ended["ruling"], ended["reason"], ended["by"]) == (True, None, "gone", "operator:olivia")
 
 
-async def test_what_a_command_accounts_for_after_all_is_not_asked_about_any_more(world: World, office: Desk) -> None:
+async def test_orphan_review_closes_when_a_command_claims_the_object(world: World, office: Desk) -> None:
     """As after a journal was restored from an older copy, and from a newer one then."""
     await world.until_approval(proposal())
     with sqlite3.connect(world.database) as database:
@@ -150,7 +148,7 @@ async def test_what_a_command_accounts_for_after_all_is_not_asked_about_any_more
     assert (await office.asks("review", "show", str(asked["review_id"]))).document["reason"] == "claimed"
 
 
-async def test_it_is_answered_at_the_console(world: World, office: Desk, olivia: Visitor) -> None:
+async def test_orphan_review_can_be_ruled_on_in_the_console(world: World, office: Desk, olivia: Visitor) -> None:
     await left_draft(world)
     await office.asks(*ASKING)
     (asked,) = await questions(office)
@@ -165,7 +163,7 @@ async def test_it_is_answered_at_the_console(world: World, office: Desk, olivia:
     assert await questions(office) == []
 
 
-async def test_people_are_told_that_it_waits_and_that_nobody_has_touched_it(world: World, office: Desk) -> None:
+async def test_orphan_review_appears_in_alerts_and_neglected_review_findings(world: World, office: Desk) -> None:
     post = await left_draft(world)
     await office.asks(*ASKING)
     (asked,) = await questions(office)
@@ -184,9 +182,7 @@ async def test_people_are_told_that_it_waits_and_that_nobody_has_touched_it(worl
     assert len(both) == 2
 
 
-async def test_who_names_another_tenants_question_or_none_is_told_so_and_nothing_is_changed(
-    world: World, office: Desk
-) -> None:
+async def test_review_id_that_is_unknown_or_from_another_tenant_is_refused(world: World, office: Desk) -> None:
     await left_draft(world)
     lost = await world.review(await lost_mail(world))
     await office.asks(*ASKING)

@@ -163,7 +163,7 @@ async def test_replaced_cancelled_and_expired_invitations_are_refused(world, off
     assert (await device.joins(link))["error"] == "invitation_expired"
 
 
-async def test_what_the_database_holds_is_not_enough_to_enroll(office, console):
+async def test_database_contents_are_not_enough_to_enroll_a_passkey(office, console):
     device, before = Device(console), office.settings.read_text()
     await device.joins(await invite(office), secret=b"not in the database")
     assert (await office.asks("operator", "confirm", "ben", device.code)).error == "bad_passkey"

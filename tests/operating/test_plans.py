@@ -91,12 +91,12 @@ async def test_a_plan_has_every_step_that_is_configured_and_asked_for(desk: Desk
     assert {step["name"] for step in steps} - {step["name"] for step in less} == asked_for
 
 
-async def test_arguments_may_come_from_a_pipe(office: Desk, monkeypatch: pytest.MonkeyPatch) -> None:
+async def test_plan_reads_arguments_from_stdin(office: Desk, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr("sys.stdin", io.TextIOWrapper(io.BytesIO(json.dumps(ARGUMENTS).encode())))
     assert (await office.asks("plan", "publish", "-")).document["slug"] == "how-to-brew-coffee"
 
 
-async def test_the_text_may_be_a_file_of_its_own(office: Desk, tmp_path: Path) -> None:
+async def test_plan_reads_content_from_a_separate_file(office: Desk, tmp_path: Path) -> None:
     text = tmp_path / "text.md"
     text.write_text("# Brew\n")
     done = await office.asks("plan", "publish", noted(tmp_path, content=None), "--content", str(text))
@@ -114,7 +114,7 @@ async def test_the_text_may_be_a_file_of_its_own(office: Desk, tmp_path: Path) -
         ({"publish_at": "2020-01-01T00:00:00Z"}, "schedule_missed"),
     ],
 )
-async def test_what_would_be_refused_is_refused_with_its_code(
+async def test_plan_refuses_an_invalid_proposal_with_its_error_code(
     office: Desk, tmp_path: Path, changed: dict[str, Any], code: str
 ) -> None:
     done = await office.asks("plan", "publish", noted(tmp_path, **changed))
@@ -123,7 +123,7 @@ async def test_what_would_be_refused_is_refused_with_its_code(
 
 
 @pytest.mark.parametrize("text", ["not json", "[]", '"text"'])
-async def test_arguments_are_a_json_object(office: Desk, tmp_path: Path, text: str) -> None:
+async def test_plan_arguments_must_be_a_json_object(office: Desk, tmp_path: Path, text: str) -> None:
     file = tmp_path / "arguments.json"
     file.write_text(text)
     done = await office.asks("plan", "publish", str(file))
@@ -150,7 +150,7 @@ async def test_a_withdrawal_and_a_repetition_are_planned_and_nothing_is_written(
     assert len(world.reality().live) == 1
 
 
-async def test_what_was_planned_for_a_command_is_shown_again(world: World, office: Desk) -> None:
+async def test_plan_show_prints_the_stored_plan_of_a_command(world: World, office: Desk) -> None:
     command_id = await world.accepted()
     plan = (await office.asks("plan", "show", command_id)).document
     assert plan["command_id"] == command_id
@@ -160,7 +160,7 @@ async def test_what_was_planned_for_a_command_is_shown_again(world: World, offic
     assert (await office.asks("plan", "show", "cmd_none")).error == "unknown_command"
 
 
-async def test_a_card_has_ten_blocks_and_the_times_that_are_configured(desk: Desk) -> None:
+async def test_card_lists_definitions_and_shows_ten_blocks_by_name_or_intent(desk: Desk) -> None:
     listed = (await desk.asks("card")).document["definitions"]
     assert {each["intent"] for each in listed} == {"propose_provisioning", "propose_publish", "withdraw_article"}
     by_name = (await desk.asks("card", "SEO_ARTICLE_PUBLISH")).document
@@ -172,7 +172,7 @@ async def test_a_card_has_ten_blocks_and_the_times_that_are_configured(desk: Des
 
 
 @pytest.mark.behaviour("window.told")
-async def test_a_freeze_window_is_told_before_and_after_and_an_operator_has_a_way_through(
+async def test_cli_reports_a_freeze_window_and_reauthorize_can_override_it(
     world: World, office: Desk, tmp_path: Path
 ) -> None:
     begins, ends = (datetime.now(UTC).replace(microsecond=0) + timedelta(hours=hours) for hours in (-1, 30))

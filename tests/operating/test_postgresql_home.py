@@ -116,7 +116,7 @@ def test_a_used_sqlite_home_does_not_start_an_empty_journal(desk, postgres_url, 
     assert desk.remit("ls").code == 0
 
 
-def test_an_unused_home_switches_once(desk, postgres, postgres_url, monkeypatch):
+def test_unused_home_can_switch_to_postgresql_only_once(desk, postgres, postgres_url, monkeypatch):
     monkeypatch.setenv(VARIABLE, postgres_url)
     assert desk.remit("ls").code == 0
     monkeypatch.setenv(VARIABLE, fresh_database(postgres, f"t{uuid.uuid4().hex}"))

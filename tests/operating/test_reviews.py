@@ -51,7 +51,7 @@ async def lost_draft(world: World, article: str) -> str:
     return command_id
 
 
-async def test_a_question_is_listed_with_its_step_its_cause_and_its_age(world: World, office: Desk) -> None:
+async def test_review_ls_shows_step_cause_and_age(world: World, office: Desk) -> None:
     command_id = await lost_mail(world)
     (listed,) = (await office.asks("review", "ls")).document["reviews"]
     assert (listed["command_id"], listed["step"], listed["kind"]) == (
@@ -67,7 +67,7 @@ async def test_a_question_is_listed_with_its_step_its_cause_and_its_age(world: W
 
 
 @pytest.mark.behaviour("review.case")
-async def test_a_question_shows_all_that_is_needed_to_answer_it(world: World, office: Desk) -> None:
+async def test_review_show_gives_the_details_needed_for_a_ruling(world: World, office: Desk) -> None:
     command_id = await lost_mail(world)
     review = await world.review(command_id)
     auditor = f'[operator.pat]\nkey = "{office.staffed("pat")}"\nroles = ["audit"]\n'
@@ -97,7 +97,7 @@ async def test_a_question_shows_all_that_is_needed_to_answer_it(world: World, of
     assert may_rule == ["who", "can", "rule", "olivia"]
 
 
-async def test_a_persons_edit_shows_as_a_version_that_is_not_the_expected_one(world: World, office: Desk) -> None:
+async def test_review_shows_a_manual_edit_as_a_version_mismatch(world: World, office: Desk) -> None:
     first = await world.published()
     post_id = (await world.step(first, "PUBLISH_WORDPRESS_POST")).external_resource_id
     second = await world.until_approval(proposal(version=2, content="# Second"))
@@ -116,7 +116,7 @@ async def test_a_persons_edit_shows_as_a_version_that_is_not_the_expected_one(wo
     assert draft["asked_at_ms"] > asked["CREATE_WORDPRESS_DRAFT"]
 
 
-async def test_looking_without_the_credentials_says_what_is_missing(world: World, office: Desk) -> None:
+async def test_review_lookup_without_credentials_is_a_configuration_error(world: World, office: Desk) -> None:
     review = await world.review(await lost_mail(world))
     (office.home / "secrets" / "blog.password").unlink()
     assert (await office.asks("review", "show", review.review_id)).code == 0
@@ -124,7 +124,7 @@ async def test_looking_without_the_credentials_says_what_is_missing(world: World
     assert (refused.code, refused.error) == (1, "config_invalid")
 
 
-async def test_a_question_that_somebody_took_is_theirs_until_it_is_assigned(world: World, office: Desk) -> None:
+async def test_taken_review_keeps_its_owner_until_reassigned(world: World, office: Desk) -> None:
     review = await world.review(await lost_mail(world))
     office.rewrite("[operator.olivia]\n", f'[operator.pat]\nkey = "{office.staffed("pat")}"\n[operator.olivia]\n')
     take = ("review", "take", review.review_id, "--operator")
@@ -143,7 +143,7 @@ async def test_a_question_that_somebody_took_is_theirs_until_it_is_assigned(worl
     assert [(move["from"], move["to"]) for move in moves][-1] == ("operator:olivia", "operator:pat")
 
 
-async def test_two_who_take_it_in_the_same_moment_are_told_who_was_first(world: World, office: Desk) -> None:
+async def test_loser_of_concurrent_review_takes_gets_an_error_naming_the_owner(world: World, office: Desk) -> None:
     review = await world.review(await lost_mail(world))
     operations = world.operations
 
@@ -160,7 +160,7 @@ async def test_two_who_take_it_in_the_same_moment_are_told_who_was_first(world: 
     assert sorted(answers) == [f"already_taken: by {first}", "took it"]
 
 
-async def test_a_question_behind_hundreds_of_others_is_listed_counted_and_shown(
+async def test_review_beyond_the_list_limit_is_still_counted_and_can_be_found(
     world: World, office: Desk, olivia: Visitor
 ) -> None:
     await lost_mail(world)
@@ -179,7 +179,7 @@ async def test_a_question_behind_hundreds_of_others_is_listed_counted_and_shown(
 
 
 @pytest.mark.behaviour("incident.90")
-async def test_many_are_previewed_with_counts_and_nothing_is_ruled_without_a_yes(world: World, office: Desk) -> None:
+async def test_bulk_ruling_previews_counts_and_requires_confirmation(world: World, office: Desk) -> None:
     for article in ("first", "second", "third"):
         await lost_mail(world, article)
     chosen = ("review", "rule", "--kind", "OUTCOME_UNKNOWN", "--as", "present", "--limit", "2")
@@ -194,7 +194,7 @@ async def test_many_are_previewed_with_counts_and_nothing_is_ruled_without_a_yes
 
 @pytest.mark.behaviour("incident.90")
 @pytest.mark.behaviour("review.many")
-async def test_many_are_ruled_each_by_itself_and_only_as_many_as_wanted(world: World, office: Desk) -> None:
+async def test_bulk_ruling_rules_on_each_review_up_to_the_limit(world: World, office: Desk) -> None:
     commands = [await lost_mail(world, article) for article in ("first", "second", "third")]
     chosen = ("review", "rule", "--cause", "cannot_be_asked", "--as", "present", "--limit", "2", "--pace", "0")
     done = (await office.asks(*chosen, "--yes", "--reason", "asked the team")).document
@@ -204,9 +204,7 @@ async def test_many_are_ruled_each_by_itself_and_only_as_many_as_wanted(world: W
     assert world.passage.sent.count(NOTIFY) == 3
 
 
-async def test_many_rulings_that_the_facts_contradict_are_each_refused_by_the_worker(
-    world: World, office: Desk
-) -> None:
+async def test_worker_refuses_bulk_rulings_that_contradict_external_state(world: World, office: Desk) -> None:
     commands = [await lost_draft(world, article) for article in ("first", "second")]
     world.sandbox.faults.clear()
     chosen = ("review", "rule", "--kind", "OUTCOME_UNKNOWN", "--as", "absent", "--pace", "0", "--yes")
@@ -234,12 +232,12 @@ async def test_many_rulings_that_the_facts_contradict_are_each_refused_by_the_wo
         ("review", "rule", "rev_x", "present", "--newer-than", "1d"),
     ],
 )
-def test_what_to_rule_must_be_clear(desk: Desk, words: tuple[str, ...]) -> None:
+def test_ambiguous_review_rule_arguments_are_a_usage_error(desk: Desk, words: tuple[str, ...]) -> None:
     refused = desk.remit(*words)
     assert (refused.code, refused.error) == (2, "usage"), refused.stdout
 
 
-async def test_one_question_is_answered_with_the_verdict_in_either_place(world: World, office: Desk) -> None:
+async def test_verdict_is_accepted_as_an_argument_or_an_option(world: World, office: Desk) -> None:
     for article, *verdict in (("first", "present"), ("second", "--as", "present")):
         command_id = await lost_mail(world, article)
         ruled = await office.asks("review", "rule", (await world.review(command_id)).review_id, *verdict)
@@ -247,12 +245,12 @@ async def test_one_question_is_answered_with_the_verdict_in_either_place(world: 
         assert (await world.settle(command_id)).state == "SUCCESS"
 
 
-def test_a_verdict_that_is_given_twice_is_named_as_such(desk: Desk) -> None:
+def test_verdict_given_twice_is_a_usage_error(desk: Desk) -> None:
     refused = desk.remit("review", "rule", "rev_x", "present", "--as", "absent").document["error"]
     assert (refused["code"], refused["message"]) == ("usage", "The verdict is given twice.")
 
 
-async def test_only_those_that_are_open_long_enough_and_not_too_long_are_ruled(world: World, office: Desk) -> None:
+async def test_bulk_ruling_filters_reviews_by_age(world: World, office: Desk) -> None:
     await lost_mail(world)
     chosen = ("review", "rule", "--kind", "OUTCOME_UNKNOWN", "--as", "present", "--dry-run")
 
@@ -268,7 +266,7 @@ async def test_only_those_that_are_open_long_enough_and_not_too_long_are_ruled(w
     assert await matched("--older-than", "1h", "--newer-than", "1d") == 1
 
 
-async def test_every_verdict_that_is_ever_offered_says_what_it_would_do(world: World) -> None:
+async def test_every_offered_verdict_has_a_description_of_its_effect(world: World) -> None:
     command_id = await lost_mail(world)
     saga, review = await world.saga(command_id), await world.review(command_id)
     for kind, verdicts in VERDICTS.items():

@@ -63,13 +63,13 @@ def staffed(desk: Desk, *roles: str, name: str = PAT, aliases: tuple[str, ...] =
         file.write(f'\n[operator.{name}]\nkey = "{key}"\nroles = [{listed}]\naliases = [{named}]\n')
 
 
-def test_every_verb_has_its_role_and_is_tried_here() -> None:
+def test_every_operator_command_has_a_role_and_a_test_case() -> None:
     assert set(ROLES) == set(Verb)
     assert set(WORDS) == set(Verb) - {Verb.APPROVE}
 
 
 @pytest.mark.behaviour("operator.roles")
-def test_without_the_role_no_verb_does_anything(desk: Desk, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_operator_commands_are_refused_without_the_required_role(desk: Desk, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.chdir(desk.home)
     for verb, words in WORDS.items():
         before = desk.settings.read_text()
@@ -82,7 +82,7 @@ def test_without_the_role_no_verb_does_anything(desk: Desk, monkeypatch: pytest.
     assert desk.remit("decision", "ls").document["decisions"] == []
 
 
-async def test_who_may_not_approve_approves_nothing_and_who_may_does(world: World, office: Desk) -> None:
+async def test_approval_requires_the_approve_role(world: World, office: Desk) -> None:
     staffed(office, "issue", "repair", "audit")
     command_id = await world.until_approval()
     shown = (await office.asks("approve", command_id, "--show")).document
@@ -98,9 +98,7 @@ async def test_who_may_not_approve_approves_nothing_and_who_may_does(world: Worl
 
 @pytest.mark.behaviour("threat.50")
 @pytest.mark.behaviour("incident.67")
-async def test_the_one_key_under_the_name_of_another_and_an_alias_of_the_agent_approve_nothing(
-    world: World, office: Desk
-) -> None:
+async def test_borrowed_key_or_alias_of_the_proposer_cannot_approve(world: World, office: Desk) -> None:
     staffed(office, *ALL, aliases=("writer",))
     command_id = await world.until_approval()
     shown = (await office.asks("approve", command_id, "--show")).document
@@ -114,7 +112,7 @@ async def test_the_one_key_under_the_name_of_another_and_an_alias_of_the_agent_a
 
 
 @pytest.mark.behaviour("threat.50")
-def test_at_high_risk_a_decision_needs_somebody_else_who_approves(desk: Desk) -> None:
+def test_high_risk_decision_requires_another_approver(desk: Desk) -> None:
     high = ("decision", "open", "--agent", "writer", "--risk", "high", "--operator", OPERATOR)
     assert (desk.remit(*high).error, desk.remit("decision", "ls").document["decisions"]) == ("nobody_else_approves", [])
     assert desk.remit(*high[:-4], "--risk", "none").error == "usage"
@@ -124,7 +122,7 @@ def test_at_high_risk_a_decision_needs_somebody_else_who_approves(desk: Desk) ->
 
 
 @pytest.mark.behaviour("policy.risk")
-def test_where_the_configuration_says_so_every_decision_needs_somebody_else_who_approves(desk: Desk) -> None:
+def test_high_risk_policy_requires_another_approver_for_a_low_risk_decision(desk: Desk) -> None:
     staffed(desk, "issue")
     desk.settings.write_text(f'{desk.settings.read_text()}\n[policy]\npublish = "high"\n')
     opening = ("decision", "open", "--agent", "writer", "--risk", "low", "--operator")
@@ -133,7 +131,7 @@ def test_where_the_configuration_says_so_every_decision_needs_somebody_else_who_
 
 
 @pytest.mark.behaviour("approval.two-people")
-def test_no_token_asks_for_more_people_than_could_approve(desk: Desk) -> None:
+def test_token_cannot_require_more_approvals_than_there_are_approvers(desk: Desk) -> None:
     issue = ("token", "issue", "--agent", "writer", "--operator", OPERATOR, "--approvals")
     assert (desk.remit(*issue, "2").error, desk.remit("decision", "ls").document["decisions"]) == (
         "too_few_approvers",
@@ -156,7 +154,7 @@ async def proposed_with(world: World, desk: Desk, *words: str, article: str) -> 
 
 @pytest.mark.behaviour("threat.50")
 @pytest.mark.behaviour("law.four-eyes")
-async def test_at_high_risk_neither_who_decided_nor_who_issued_the_token_approves(world: World, office: Desk) -> None:
+async def test_decision_opener_and_token_issuer_cannot_approve_at_high_risk(world: World, office: Desk) -> None:
     staffed(office, *ALL)
     high = ("decision", "open", "--agent", "writer", "--risk", "high", "--operator", OPERATOR)
     decision_id = (await office.asks(*high)).document["decision_id"]
@@ -179,7 +177,7 @@ async def test_at_high_risk_neither_who_decided_nor_who_issued_the_token_approve
     assert (await office.asks("acts")).code == 0, "each token is signed for"
 
 
-def test_a_worker_believes_those_who_may_approve_and_whose_key_can_be_read(desk: Desk) -> None:
+def test_approvers_need_the_approve_role_and_a_valid_key(desk: Desk) -> None:
     staffed(desk, *ALL, aliases=("robot",))
     known = approvers_of(load_config(desk.home).settings)
     assert set(known) == {f"operator:{OPERATOR}", f"operator:{PAT}"}
@@ -190,7 +188,7 @@ def test_a_worker_believes_those_who_may_approve_and_whose_key_can_be_read(desk:
     assert approvers_of(load_config(desk.home).settings) == {}
 
 
-async def test_a_worker_that_runs_believes_those_who_are_configured_now(desk: Desk) -> None:
+async def test_running_worker_reloads_operators_from_the_configuration(desk: Desk) -> None:
     async with opened(load_config(desk.home)) as at:
         env = at.worker(Ports(artifacts=NoArtifacts()), MemoryBus()).env
         assert set(env.operators) == set(env.approvers) == {f"operator:{OPERATOR}"}
@@ -203,7 +201,7 @@ async def test_a_worker_that_runs_believes_those_who_are_configured_now(desk: De
         assert set(env.approvers) == {"operator:sam", f"operator:{PAT}"}
 
 
-def test_a_role_that_does_not_exist_is_named(desk: Desk) -> None:
+def test_unknown_role_is_a_configuration_error(desk: Desk) -> None:
     staffed(desk, "approve", "everything")
     done = desk.remit("ls")
     assert (done.error, done.code) == ("config_invalid", 1)
@@ -213,7 +211,7 @@ def test_a_role_that_does_not_exist_is_named(desk: Desk) -> None:
 
 @pytest.mark.behaviour("threat.37")
 @pytest.mark.behaviour("operator.proven")
-def test_a_name_is_no_proof_without_its_key_no_verb_does_anything(
+def test_operator_commands_are_refused_without_the_operator_key(
     desk: Desk, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     own = desk.home / "operators" / f"{OPERATOR}.pem"

@@ -135,6 +135,6 @@ def test_a_link_that_another_user_owns_is_not_followed(desk):
     ("line", "fix"),
     [("```", "code fence"), ('level =\u00a0"info"', "invisible"), ("level = \u201cinfo\u201d", "curly quotes")],
 )
-def test_leftovers_from_pasting_are_named(desk, line, fix):
+def test_paste_artifacts_in_the_configuration_get_a_specific_fix(desk, line, fix):
     desk.rewrite('level = "info"', line)
     assert fix in desk.remit("ls").document["error"]["fix"]

@@ -41,7 +41,7 @@ def ordinary(*words: str) -> Finished:
 @pytest.mark.parametrize(
     "words", [("status", "caf\udce9"), ("token", "inspect", "a" * 300), ("ls", "--agent", "\udcff")]
 )
-def test_what_no_name_can_be_is_refused_in_a_line(desk: Desk, words: tuple[str, ...]) -> None:
+def test_undecodable_or_overlong_arguments_are_refused_with_a_message(desk: Desk, words: tuple[str, ...]) -> None:
     refused = desk.remit(*words)
     assert refused.code in (2, 4)
     assert refused.document["error"]["message"]
@@ -83,9 +83,7 @@ def test_a_home_that_cannot_be_made_is_named_as_it_was_typed(tmp_path: Path) -> 
 
 @pytest.mark.behaviour("incident.43")
 @pytest.mark.parametrize("reached", ["inst", "inc"])
-def test_a_home_whose_making_is_interrupted_leaves_nothing_and_is_made_the_next_time(
-    tmp_path: Path, reached: str
-) -> None:
+def test_interrupted_init_leaves_no_files_and_can_be_retried(tmp_path: Path, reached: str) -> None:
     """After its keys, and after its settings."""
 
     class Interrupted(Ulids):
@@ -109,14 +107,14 @@ def test_a_home_whose_making_is_interrupted_leaves_nothing_and_is_made_the_next_
         (("token", "inspect", "."), ". is not a regular file"),
     ],
 )
-def test_a_file_that_cannot_be_used_is_named_with_what_is_wrong(desk: Desk, words: tuple[str, ...], said: str) -> None:
+def test_unusable_file_error_gives_the_cause_and_a_fix(desk: Desk, words: tuple[str, ...], said: str) -> None:
     refused = desk.remit(*words)
     assert refused.code == 4
     assert said in refused.document["error"]["message"]
     assert refused.document["error"]["fix"]
 
 
-def test_a_key_file_that_is_open_or_empty_says_which(desk: Desk, tmp_path: Path) -> None:
+def test_key_file_error_distinguishes_open_permissions_from_invalid_content(desk: Desk, tmp_path: Path) -> None:
     for mode, text, said in ((0o644, "x", "is open to others"), (0o600, "x", "does not contain a valid key")):
         key = tmp_path / f"{mode:o}.pem"
         key.write_text(text)

@@ -31,7 +31,7 @@ def anywhere(home: Path) -> list[str]:
 
 @pytest.mark.behaviour("incident.88")
 @pytest.mark.behaviour("content.erased")
-def test_erased_content_is_in_no_file_of_the_journal_and_every_chain_stays_whole(desk: Desk, tmp_path: Path) -> None:
+def test_erasure_removes_content_from_all_files_and_the_journal_still_verifies(desk: Desk, tmp_path: Path) -> None:
     ref = stored(desk, tmp_path, f"# Tea\n\n{CANARY}\n" * 400, "--name", "article/0028/v1")
     assert anywhere(desk.home)
     erased = desk.remit("artifact", "erase", ref, "--yes", "--reason", "asked for by its author")
@@ -45,12 +45,12 @@ def test_erased_content_is_in_no_file_of_the_journal_and_every_chain_stays_whole
 
 
 @pytest.mark.parametrize("damaged", [png(1)[:8], png(1)[:-12], png(1).replace(b"IDAT", b"IDAT!")])
-async def test_an_image_that_no_program_could_show_is_not_stored(desk: Desk, tmp_path: Path, damaged: bytes) -> None:
+async def test_damaged_image_is_refused(desk: Desk, tmp_path: Path, damaged: bytes) -> None:
     (tmp_path / "picture.png").write_bytes(damaged)
     assert (await desk.asks("artifact", "put", str(tmp_path / "picture.png"))).error == "damaged_image"
 
 
-async def test_what_an_unfinished_command_needs_is_not_erased(world: World, office: Desk) -> None:
+async def test_content_needed_by_an_unfinished_command_cannot_be_erased(world: World, office: Desk) -> None:
     command_id = await world.until_approval(proposal(content=f"# Tea\n\n{CANARY}"))
     plan = json.loads((await world.saga(command_id)).root.params)["plan"]
     ref = f"artifact://sha256/{plan['source_sha256']}"
@@ -70,7 +70,7 @@ async def test_what_an_unfinished_command_needs_is_not_erased(world: World, offi
 
 @pytest.mark.behaviour("incident.88")
 @pytest.mark.behaviour("content.stays-erased")
-async def test_what_was_erased_is_erased_again_when_a_backup_brings_it_back(world: World, office: Desk) -> None:
+async def test_erased_content_is_erased_again_after_a_backup_is_restored(world: World, office: Desk) -> None:
     offered = proposal(content=f"# Tea\n\n{CANARY}")
     command_id = await world.published(offered)
     plan = json.loads((await world.saga(command_id)).root.params)["plan"]
@@ -102,14 +102,14 @@ async def examined(office: Desk) -> set[str]:
     return {found["code"] for found in (await office.asks("doctor", "--offline")).document["symptoms"]}
 
 
-def test_what_is_stored_anew_after_it_was_erased_stays(desk: Desk, tmp_path: Path) -> None:
+def test_erased_content_can_be_stored_again(desk: Desk, tmp_path: Path) -> None:
     ref = stored(desk, tmp_path, "# Tea")
     assert desk.remit("artifact", "erase", ref, "--yes").code == 0
     assert stored(desk, tmp_path, "# Tea") == ref
     assert desk.remit("artifact", "get", ref, "--out", str(tmp_path / "back.md")).code == 0
 
 
-def test_nothing_is_erased_without_a_yes(desk: Desk, tmp_path: Path) -> None:
+def test_erasure_requires_confirmation(desk: Desk, tmp_path: Path) -> None:
     ref = stored(desk, tmp_path, "# Tea")
     refused = desk.remit("artifact", "erase", ref)
     assert (refused.code, refused.error) == (2, "confirmation_needed")
@@ -117,7 +117,7 @@ def test_nothing_is_erased_without_a_yes(desk: Desk, tmp_path: Path) -> None:
     assert (tmp_path / "back.md").read_text() == "# Tea"
 
 
-def test_content_of_a_taken_name_is_not_stored_either(desk: Desk, tmp_path: Path) -> None:
+def test_content_is_not_stored_when_its_name_is_taken(desk: Desk, tmp_path: Path) -> None:
     stored(desk, tmp_path, "# Tea", "--name", "article/0028/v1")
     (tmp_path / "other.md").write_text("# Coffee")
     refused = desk.remit("artifact", "put", str(tmp_path / "other.md"), "--name", "article/0028/v1")
@@ -127,7 +127,7 @@ def test_content_of_a_taken_name_is_not_stored_either(desk: Desk, tmp_path: Path
 
 
 @pytest.mark.parametrize("ref", ["artifact://sha256/" + "0" * 64, "artifact://no/such", "nonsense"])
-def test_what_was_never_stored_is_said_to_be_missing(desk: Desk, ref: str) -> None:
+def test_get_and_erase_report_an_unknown_artifact_as_missing(desk: Desk, ref: str) -> None:
     for words in (("artifact", "get", ref), ("artifact", "erase", ref, "--yes")):
         refused = desk.remit(*words)
         assert (refused.code, refused.error) == (1, "artifact_missing")

@@ -27,9 +27,7 @@ async def conflicting(world: World) -> str:
 
 
 @pytest.mark.behaviour("review.three-ways")
-async def test_who_rules_about_a_changed_post_sees_what_was_approved_what_stands_and_what_would(
-    world: World, office: Desk
-) -> None:
+async def test_conflict_review_shows_a_three_way_diff(world: World, office: Desk) -> None:
     command_id = await conflicting(world)
     review = await world.review(command_id)
     shown = (await office.asks("review", "show", review.review_id)).document
@@ -48,7 +46,7 @@ async def test_who_rules_about_a_changed_post_sees_what_was_approved_what_stands
     assert CANARY in printed
 
 
-async def test_texts_stay_out_of_the_journal_and_out_of_what_agents_are_told(world: World) -> None:
+async def test_conflict_text_is_kept_out_of_journal_events_and_agent_status(world: World) -> None:
     command_id = await conflicting(world)
     review = await world.review(command_id)
     content, _ = json.loads(review.facts)["three_way"]
@@ -61,9 +59,7 @@ async def test_texts_stay_out_of_the_journal_and_out_of_what_agents_are_told(wor
 
 @pytest.mark.behaviour("incident.52")
 @pytest.mark.behaviour("review.three-ways")
-async def test_a_ruling_to_rebase_goes_back_to_approval_which_shows_what_a_person_wrote(
-    world: World, office: Desk
-) -> None:
+async def test_rebase_requires_a_new_approval_that_shows_the_manual_edit(world: World, office: Desk) -> None:
     command_id = await conflicting(world)
     view = await world.rule(command_id, Verdict.REBASE)
     assert (view.state, view.live) == ("AWAITING_APPROVAL", False)
@@ -77,7 +73,7 @@ async def test_a_ruling_to_rebase_goes_back_to_approval_which_shows_what_a_perso
     assert (view.state, view.live, '<h1 id="second">Second</h1>' in post["content"]) == ("SUCCESS", True, True)
 
 
-async def test_a_post_that_was_changed_before_its_next_version_is_compared_at_the_gate(world: World) -> None:
+async def test_validation_review_shows_a_three_way_diff_of_an_edited_live_post(world: World) -> None:
     await world.published()
     (post,) = world.reality().live
     await world.edit(post["id"], content=EDITED)
@@ -90,7 +86,7 @@ async def test_a_post_that_was_changed_before_its_next_version_is_compared_at_th
     assert [each["field"] for each in facts["three_way"]] == ["content"]
 
 
-async def test_a_publication_that_a_person_changed_at_once_is_compared_with_what_was_approved(world: World) -> None:
+async def test_edit_right_after_publication_is_compared_with_the_approved_content(world: World) -> None:
     command_id = await world.until_approval()
     await world.approve(command_id)
 

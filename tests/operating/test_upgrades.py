@@ -29,7 +29,7 @@ async def of_the_next_release(world: World) -> str:
 
 @pytest.mark.behaviour("incident.39")
 @pytest.mark.behaviour("upgrade.foretold")
-async def test_a_release_names_beforehand_what_it_could_not_finish(world: World, office: Desk) -> None:
+async def test_upgrade_check_lists_commands_the_release_cannot_finish(world: World, office: Desk) -> None:
     begun = await world.until_approval()
     fine = await office.asks("upgrade", "--check")
     assert (fine.code, fine.document["ok"], fine.document["fixes"]) == (0, True, [])
@@ -50,7 +50,7 @@ async def test_a_release_names_beforehand_what_it_could_not_finish(world: World,
     )
 
 
-async def test_a_plan_that_a_release_cannot_read_is_named_beforehand(world: World, office: Desk) -> None:
+async def test_upgrade_check_reports_an_unreadable_plan(world: World, office: Desk) -> None:
     older = await world.until_approval()
     with closing(sqlite3.connect(world.database)) as conn:
         conn.execute("UPDATE commands SET params = json_remove(params, '$.plan.archive') WHERE parent_id IS NULL")
@@ -60,7 +60,7 @@ async def test_a_plan_that_a_release_cannot_read_is_named_beforehand(world: Worl
     assert older in (await office.asks("upgrade", "--check", as_json=False)).stdout
 
 
-async def test_nothing_is_migrated_where_an_archive_cannot_be(world: World, office: Desk) -> None:
+async def test_journal_is_not_migrated_if_an_archive_cannot_be_migrated(world: World, office: Desk) -> None:
     with closing(sqlite3.connect(world.database)) as conn:
         conn.execute("UPDATE alembic_version SET version_num = ?", (REVISIONS[-2],))
         conn.commit()
@@ -74,7 +74,7 @@ async def test_nothing_is_migrated_where_an_archive_cannot_be(world: World, offi
 
 
 @pytest.mark.parametrize(("schema", "code", "told"), [(REVISIONS[-2], 0, "run `remit migrate`"), ("9999", 1, "newer")])
-async def test_a_journal_of_another_schema_is_read_and_left_as_it_is(
+async def test_upgrade_check_reads_another_schema_version_without_migrating(
     world: World, office: Desk, schema: str, code: int, told: str
 ) -> None:
     await world.accepted()
@@ -88,7 +88,7 @@ async def test_a_journal_of_another_schema_is_read_and_left_as_it_is(
         assert conn.execute("SELECT version_num FROM alembic_version").fetchone() == (schema,)
 
 
-async def test_a_home_that_never_worked_is_ready_for_any_release(desk: Desk) -> None:
+async def test_upgrade_check_passes_for_an_unused_home(desk: Desk) -> None:
     said = await desk.asks("upgrade", "--check")
     assert (said.code, said.document["definitions"]) == (0, [])
     assert (await desk.asks("upgrade")).error == "usage"
@@ -106,9 +106,7 @@ class Notifier:
 
 
 @pytest.mark.behaviour("upgrade.foretold")
-async def test_operators_are_told_of_a_command_that_is_due_and_that_no_worker_can_take(
-    world: World, office: Desk
-) -> None:
+async def test_due_command_with_a_missing_definition_triggers_an_alert(world: World, office: Desk) -> None:
     world.clock.move_on(-3_600)
     later = await of_the_next_release(world)
     async with opened(load_config(office.home)) as at:

@@ -40,7 +40,7 @@ WITH_EVERYTHING: dict[str, Any] = {
 
 
 @pytest.mark.behaviour("approve.whole-subject")
-async def test_a_change_of_anything_but_the_content_is_seen_before_it_is_approved(world: World, office: Desk) -> None:
+async def test_approval_screen_shows_metadata_changes(world: World, office: Desk) -> None:
     await world.published(proposal(excerpt=EXCERPT, **WITH_EVERYTHING))
     changed = {**WITH_EVERYTHING, "sources": ["https://prize.example/"]}
     link = "x" * 161 + " https://evil.example/"
@@ -67,7 +67,7 @@ async def test_a_terminal_approval_needs_a_yes_or_the_slug(
 
 
 @pytest.mark.behaviour("approve.next")
-async def test_what_the_screen_says_to_type_next_approves_exactly_that(world: World, office: Desk) -> None:
+async def test_command_suggested_by_the_approval_screen_approves_the_request(world: World, office: Desk) -> None:
     command_id = await world.until_approval()
     key = str(office.home / "operators" / f"{OPERATOR}.pem")
     told = (await office.asks("approve", command_id, "--show", "--operator-key", key, as_json=False)).stdout
@@ -91,7 +91,7 @@ async def approved(world: World, office: Desk, command_id: str) -> Finished:
     return done
 
 
-async def test_an_article_is_taken_down_on_the_word_of_its_only_operator(world: World, office: Desk) -> None:
+async def test_sole_operator_can_request_and_approve_a_withdrawal(world: World, office: Desk) -> None:
     publication = await world.published(proposal(notify=["team"]))
     asked = await office.asks("withdraw", publication, "--reason", "a wrong name")
     command_id = asked.document["command_id"]
@@ -139,7 +139,7 @@ async def test_an_article_is_taken_down_on_the_word_of_its_only_operator(world: 
     assert issued.code != 0
 
 
-async def test_where_there_is_another_operator_the_one_who_asks_does_not_approve(world: World, office: Desk) -> None:
+async def test_requester_cannot_approve_a_withdrawal_when_another_operator_exists(world: World, office: Desk) -> None:
     office.rewrite("[operator.olivia]", f'[operator.pat]\nkey = "{_key(office)}"\n[operator.olivia]')
     publication = await world.published()
     asked = await office.asks("withdraw", publication, "--operator", "olivia")
@@ -164,12 +164,12 @@ def _key(office: Desk) -> str:
         (("resume", "cmd_none"), "unknown_command"),
     ],
 )
-async def test_what_does_not_exist_is_named(world: World, office: Desk, words: tuple[str, ...], code: str) -> None:
+async def test_unknown_command_id_is_reported(world: World, office: Desk, words: tuple[str, ...], code: str) -> None:
     done = await office.asks(*words)
     assert (done.code, done.error) == (1, code)
 
 
-async def test_what_cannot_be_done_says_why_and_changes_nothing(world: World, office: Desk) -> None:
+async def test_invalid_operation_reports_its_error_and_sends_nothing(world: World, office: Desk) -> None:
     waiting = await world.until_approval()
     assert (await office.asks("withdraw", waiting)).error == "not_live"
     assert (await office.asks("repeat", waiting)).error == "not_repeatable_yet"
@@ -191,7 +191,7 @@ async def test_what_cannot_be_done_says_why_and_changes_nothing(world: World, of
     assert UNPUBLISH not in world.passage.sent
 
 
-async def test_a_hold_is_told_and_listed_and_ended(world: World, office: Desk) -> None:
+async def test_hold_and_resume_appear_in_status_and_journal(world: World, office: Desk) -> None:
     command_id = await world.until_approval()
     assert (await office.asks("hold", command_id, "--reason", "ask the lawyer")).document["held"] is True
     status = (await office.asks("status", command_id)).document
@@ -212,7 +212,7 @@ async def test_a_hold_is_told_and_listed_and_ended(world: World, office: Desk) -
 
 
 @pytest.mark.behaviour("reject.because")
-async def test_a_no_reaches_the_agent_as_a_code_and_the_approvers_sentence(world: World, office: Desk) -> None:
+async def test_rejection_reaches_the_agent_with_its_code_and_reason(world: World, office: Desk) -> None:
     command_id = await world.until_approval()
     no = ("reject", command_id, "--reason", "Coffee is no tea.", "--because")
     assert (await office.asks(*no, "taste")).error == "usage"
@@ -225,7 +225,7 @@ async def test_a_no_reaches_the_agent_as_a_code_and_the_approvers_sentence(world
     assert (act["signature"], "factual_error" in json.dumps(act)) == ("holds", True)
 
 
-async def test_what_was_cancelled_is_repeated_at_the_desk(world: World, office: Desk) -> None:
+async def test_cancelled_command_can_be_repeated_from_the_cli(world: World, office: Desk) -> None:
     first = await world.until_approval()
     assert (await office.asks("cancel", first)).code == 0
     await world.settle(first)
@@ -244,7 +244,7 @@ async def test_what_was_cancelled_is_repeated_at_the_desk(world: World, office: 
     assert len(world.reality().live) == 1
 
 
-async def test_a_command_whose_grant_lapsed_goes_on_once_an_operator_authorizes_it(world: World, office: Desk) -> None:
+async def test_reauthorize_resumes_a_command_whose_grant_expired(world: World, office: Desk) -> None:
     lapsing = replace(PROPOSER, grant_until_s=world.clock.now_ms() // 1000 + 3600)
     command_id = await world.until_approval(proposer=lapsing)
     world.clock.move_on(3700)
@@ -265,7 +265,7 @@ async def test_a_command_whose_grant_lapsed_goes_on_once_an_operator_authorizes_
 
 
 @pytest.mark.behaviour("authority.anew")
-async def test_what_is_revoked_takes_back_authority_that_was_given_anew_before(world: World, office: Desk) -> None:
+async def test_revocation_voids_an_earlier_reauthorization(world: World, office: Desk) -> None:
     lapsing = replace(PROPOSER, grant_until_s=world.clock.now_ms() // 1000 + 3600)
     command_id = await world.until_approval(proposer=lapsing)
     world.clock.move_on(3700)
@@ -281,7 +281,7 @@ async def test_what_is_revoked_takes_back_authority_that_was_given_anew_before(w
         assert ((await world.view(command_id)).state == "HELD", len(world.reality().live)) == (held, int(not held))
 
 
-async def test_a_yes_is_taken_back_at_the_desk(world: World, office: Desk) -> None:
+async def test_unapprove_withdraws_an_approval_from_the_cli(world: World, office: Desk) -> None:
     command_id = await world.until_approval()
     assert (await office.asks("unapprove", command_id)).error == "not_approved"
     await world.approve(command_id)

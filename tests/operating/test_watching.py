@@ -55,7 +55,7 @@ async def watched(office, *words, **options):
 
 
 @pytest.mark.behaviour("watch.follows")
-async def test_a_command_is_followed_until_it_waits_for_a_person(world: World, office: Desk) -> None:
+async def test_watch_streams_events_until_the_command_awaits_approval(world: World, office: Desk) -> None:
     command_id = await world.accepted()
     watching = asyncio.create_task(office.asks("watch", command_id))
     await world.settle(command_id)
@@ -68,7 +68,7 @@ async def test_a_command_is_followed_until_it_waits_for_a_person(world: World, o
     assert {event["step"] for event in events} >= {"CREATE_WORDPRESS_DRAFT", "VALIDATE_PUBLICATION"}
 
 
-async def test_the_exit_code_says_how_it_ended(world: World, office: Desk) -> None:
+async def test_watch_exit_code_reflects_the_command_outcome(world: World, office: Desk) -> None:
     published = await world.published(proposal(article="first", slug="first"))
     assert (await office.asks("watch", published)).code == 0
     rejected = await world.until_approval(proposal(article="second", slug="second"))
@@ -80,7 +80,7 @@ async def test_the_exit_code_says_how_it_ended(world: World, office: Desk) -> No
     assert (await office.asks("watch", held)).code == 6
 
 
-async def test_forever_goes_on_until_the_time_is_over(world: World, office: Desk) -> None:
+async def test_watch_forever_continues_past_the_approval_wait(world: World, office: Desk) -> None:
     command_id = await world.until_approval()
     async with watched(office, command_id, "--forever", as_json=False) as watching:
         await world.approve(command_id)
@@ -92,9 +92,7 @@ async def test_forever_goes_on_until_the_time_is_over(world: World, office: Desk
 
 
 @pytest.mark.behaviour("people.first-look")
-async def test_people_are_told_what_was_decided_sent_and_seen_and_programs_everything(
-    world: World, office: Desk
-) -> None:
+async def test_text_output_shows_key_events_and_json_output_shows_all(world: World, office: Desk) -> None:
     command_id = await world.published()
     events = (await office.asks("journal", command_id)).document["events"]
     told = (await office.asks("journal", command_id, as_json=False)).stdout
@@ -110,7 +108,7 @@ async def test_people_are_told_what_was_decided_sent_and_seen_and_programs_every
     assert "SUCCEEDED" in followed[-3]
 
 
-async def test_everything_is_followed_from_now_on(world: World, office: Desk) -> None:
+async def test_watch_all_streams_only_new_events_from_every_command(world: World, office: Desk) -> None:
     before = await world.accepted(proposal(article="first", slug="first"))
     position = await world.store.read(last_position)
     async with watched(office, "--all") as watching:
@@ -122,7 +120,7 @@ async def test_everything_is_followed_from_now_on(world: World, office: Desk) ->
     assert all(event["position"] > position or event["command_id"] != before for event in events)
 
 
-async def test_what_was_committed_late_under_a_smaller_position_is_not_missed(world: World) -> None:
+async def test_event_committed_late_at_a_lower_position_is_not_missed(world: World) -> None:
     command_id = await world.accepted()
     with sqlite3.connect(world.database) as database:
         (last,) = database.execute("SELECT max(position) FROM events").fetchone()
@@ -143,12 +141,12 @@ async def test_what_was_committed_late_under_a_smaller_position_is_not_missed(wo
 @pytest.mark.parametrize(
     "words", [("watch",), ("watch", "cmd_x", "--all"), ("watch", "cmd_x", "--timeout", "soon"), ("watch", "--forever")]
 )
-def test_what_to_watch_must_be_clear(desk: Desk, words: tuple[str, ...]) -> None:
+def test_ambiguous_watch_arguments_are_a_usage_error(desk: Desk, words: tuple[str, ...]) -> None:
     refused = desk.remit(*words)
     assert (refused.code, refused.error) == (2, "usage")
 
 
-async def test_on_a_terminal_the_command_is_drawn(world: World, office: Desk) -> None:
+async def test_watch_renders_steps_and_events_on_a_terminal(world: World, office: Desk) -> None:
     command_id = await world.until_approval()
     words = [sys.executable, "-m", "server", "watch", command_id, "--home", str(office.home)]
     shown, code = await asyncio.to_thread(on_a_terminal, words)
@@ -178,7 +176,7 @@ def on_a_terminal(words: list[str], within_s: float = 90.0) -> tuple[str, int]:
     return drawn.decode(), process.wait(timeout=within_s)
 
 
-def test_a_reader_that_has_seen_enough_is_no_error(desk: Desk) -> None:
+def test_watch_prints_no_error_when_its_output_pipe_closes(desk: Desk) -> None:
     words = f"{sys.executable} -m server watch --all --timeout 1s --home {desk.home}"
     done = subprocess.run(
         ["bash", "-o", "pipefail", "-c", f"{words} | true"],

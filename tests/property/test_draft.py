@@ -57,7 +57,7 @@ def test_every_chain_verifies_from_its_first_event_to_its_head(data: st.DataObje
 
 
 @given(st.data())
-def test_the_registry_is_what_replaying_the_journal_gives(data: st.DataObject) -> None:
+def test_command_state_matches_journal_replay(data: st.DataObject) -> None:
     events, states = history(data)
     for command_id in IDS:
         triggers = [e.type for e in events if e.command_id == command_id and isinstance(e.type, Trigger)]
@@ -65,7 +65,7 @@ def test_the_registry_is_what_replaying_the_journal_gives(data: st.DataObject) -
 
 
 @given(st.data())
-def test_versions_rise_with_every_commit_that_touches_a_row_and_always_for_the_root(data: st.DataObject) -> None:
+def test_commit_increments_versions_of_the_root_and_changed_rows(data: st.DataObject) -> None:
     events, states = history(data)
     for commit, (before, after) in enumerate(itertools.pairwise(states)):
         assert after.root.version == before.root.version + 1
@@ -76,7 +76,7 @@ def test_versions_rise_with_every_commit_that_touches_a_row_and_always_for_the_r
 
 
 @given(st.lists(st.sampled_from(list(Trigger)), max_size=12))
-def test_no_history_ends_in_success_without_a_proof_of_it(triggers: list[Trigger]) -> None:
+def test_success_is_reached_only_through_a_confirming_trigger(triggers: list[Trigger]) -> None:
     state = State.RECEIVED
     taken: list[Trigger] = []
     for trigger in triggers:
@@ -93,5 +93,5 @@ def test_no_history_ends_in_success_without_a_proof_of_it(triggers: list[Trigger
     assert state is not State.SUCCESS or taken[-1] in proofs
 
 
-def test_a_saga_of_many_steps_starts_with_nothing_touched() -> None:
+def test_new_draft_is_untouched() -> None:
     assert not Draft(saga(steps=5), actor="worker", now_ms=0).touched

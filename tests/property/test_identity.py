@@ -48,12 +48,12 @@ def reordered(value: Any) -> Any:
 
 
 @given(KEY, KEY)
-def test_two_keys_have_one_digest_only_when_all_their_parts_are_equal(one: BusinessKey, other: BusinessKey) -> None:
+def test_key_digests_are_equal_only_for_equal_keys(one: BusinessKey, other: BusinessKey) -> None:
     assert (one.digest() == other.digest()) == (one == other)
 
 
 @given(PART, PART, st.integers(0, 12))
-def test_moving_a_character_across_a_border_makes_another_key(left: str, right: str, cut: int) -> None:
+def test_moving_a_character_between_key_parts_changes_the_digest(left: str, right: str, cut: int) -> None:
     joined = left + right
     one = replace(ACME, site=left, object_id=right)
     other = replace(ACME, site=joined[:cut], object_id=joined[cut:])
@@ -72,18 +72,18 @@ def test_a_step_key_keeps_everything_but_system_and_operation(key: BusinessKey, 
 
 
 @given(st.text(max_size=30), st.text(max_size=30))
-def test_a_generation_is_named_after_the_command_it_repeats(one: str, other: str) -> None:
+def test_generation_suffix_is_unique_to_the_repeated_command(one: str, other: str) -> None:
     assert re.fullmatch(r"#[a-z2-7]{16}", generation_suffix(one))
     assert (generation_suffix(one) == generation_suffix(other)) == (one == other)
 
 
 @given(PART, KEY, PART, KEY)
-def test_a_marker_belongs_to_one_installation_and_one_key(a: str, one: BusinessKey, b: str, other: BusinessKey) -> None:
+def test_marker_is_unique_per_installation_and_key(a: str, one: BusinessKey, b: str, other: BusinessKey) -> None:
     assert re.fullmatch(r"[a-z2-7]{24}", marker(a, one))
     assert (marker(a, one) == marker(b, other)) == ((a, one) == (b, other))
 
 
-def test_a_marker_never_changes() -> None:
+def test_marker_suffix_and_fingerprint_match_pinned_values() -> None:
     assert marker("inst_1", ACME) == "fvp27wlmfzmju6auhzyhtcxl"
     assert generation_suffix("cmd_1") == "#7umzfm3bk2f2zxca"
     assert (
@@ -112,21 +112,21 @@ def test_a_changed_argument_changes_the_fingerprint_and_is_named(
 
 
 @pytest.mark.behaviour("incident.82")
-def test_an_integer_and_the_equal_float_are_two_texts_and_two_fingerprints() -> None:
+def test_integer_and_equal_float_have_different_fingerprints() -> None:
     assert fingerprint({"n": 1}) != fingerprint({"n": 1.0})
     assert fingerprint({"n": 1}) != fingerprint({"n": True})
     assert differing({"n": 1}, {"n": 1.0}) == ("n",)
 
 
 @pytest.mark.behaviour("incident.82")
-def test_composed_and_decomposed_letters_are_two_fingerprints_here_and_made_one_before() -> None:
+def test_fingerprint_does_not_normalize_unicode() -> None:
     text = "Käse"
     nfd = unicodedata.normalize("NFD", text)
     assert fingerprint({"t": text}) != fingerprint({"t": nfd})
     assert fingerprint({"t": unicodedata.normalize("NFC", nfd)}) == fingerprint({"t": text})
 
 
-def test_an_absent_argument_and_null_are_no_difference_to_name() -> None:
+def test_absent_and_null_arguments_are_not_reported_as_different() -> None:
     assert differing({"a": None}, {}) == ()
 
 

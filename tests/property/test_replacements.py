@@ -44,7 +44,7 @@ def test_replacements_change_their_matches_and_no_other_byte(passages, random):
         ("teh, teh", [("teh", "the", True)], "the, the"),
     ],
 )
-def test_matching(before, replacements, after):
+def test_replacements_match_the_expected_text(before, replacements, after):
     edited = apply_replacements(PARAGRAPH.format(before), [Replacement(*each) for each in replacements])
     assert edited.html == PARAGRAPH.format(after)
 
@@ -63,7 +63,7 @@ def test_matching(before, replacements, after):
         ([("two", "two</p><p>three")], "markup_broken"),
     ],
 )
-def test_refusals(replacements, code):
+def test_invalid_replacement_is_rejected_with_its_code(replacements, code):
     with pytest.raises(ReplacementRefused) as refused:
         apply_replacements(PARAGRAPH.format("one two one"), [Replacement(*each) for each in replacements])
     assert refused.value.code == code

@@ -28,12 +28,12 @@ def test_a_delay_is_finite_and_within_its_bounds(
 
 
 @given(POLICY, st.integers(1, 100), JITTER, st.floats(0, RETRY_AFTER_MAX_S))
-def test_a_retry_is_never_earlier_than_asked(policy: RetryPolicy, made: int, jitter: float, asked: float) -> None:
+def test_delay_is_at_least_retry_after(policy: RetryPolicy, made: int, jitter: float, asked: float) -> None:
     assert policy.delay_s(made, jitter, asked) >= asked
 
 
 @given(POLICY, st.integers(1, 100))
-def test_backoff_doubles_until_its_cap_and_jitter_takes_all_of_it(policy: RetryPolicy, made: int) -> None:
+def test_backoff_doubles_up_to_the_cap_with_full_jitter(policy: RetryPolicy, made: int) -> None:
     longest = policy.delay_s(made, math.nextafter(1, 0))
     assert longest == pytest.approx(min(policy.base_s * 2.0 ** min(made - 1, 32), policy.cap_s))
     assert policy.delay_s(made, 0.0) == 0.0
@@ -57,16 +57,16 @@ def test_later_retries_never_wait_less_under_the_same_jitter(policy: RetryPolicy
         (math.inf, RETRY_AFTER_MAX_S),
     ],
 )
-def test_whatever_stood_in_retry_after_becomes_a_usable_number(asked: float | None, bounded: float) -> None:
+def test_retry_after_is_clamped_to_a_valid_range(asked: float | None, bounded: float) -> None:
     assert bounded_retry_after_s(asked) == bounded
 
 
 @given(POLICY, st.integers(0, 2000))
-def test_a_budget_counts_all_attempts_the_first_included(policy: RetryPolicy, made: int) -> None:
+def test_attempt_limit_includes_the_first_attempt(policy: RetryPolicy, made: int) -> None:
     assert policy.allows(made) == (made < policy.attempts_max)
 
 
-def test_three_attempts_one_second_and_a_minute_are_the_default() -> None:
+def test_default_policy_is_3_attempts_with_1s_base_and_60s_cap() -> None:
     policy = RetryPolicy()
     assert (policy.attempts_max, policy.base_s, policy.cap_s) == (3, 1.0, 60.0)
     assert [policy.allows(made) for made in (1, 2, 3)] == [True, True, False]
@@ -84,6 +84,6 @@ def test_three_attempts_one_second_and_a_minute_are_the_default() -> None:
         {"cap_s": math.nan},
     ],
 )
-def test_a_policy_out_of_range_cannot_be_made(wrong: dict[str, float]) -> None:
+def test_out_of_range_policy_is_rejected(wrong: dict[str, float]) -> None:
     with pytest.raises(ValueError, match="out of range"):
         RetryPolicy(**wrong)  # type: ignore[arg-type]  # attempts_max is a whole number in both cases

@@ -116,7 +116,7 @@ async def test_a_revised_edit_shows_what_changed_since_it_was_sent_back(site):
     assert (await site.stored(number))["content"] == CONTENT.replace("recieve", "get")
 
 
-async def test_an_edit_changes_only_what_it_names_whatever_else_a_person_changes(site):
+async def test_edit_changes_only_its_own_fields_despite_concurrent_manual_edits(site):
     """Each round gives every field to the agent, to a person who saves during the approval, or to nobody."""
     chance, image = random.Random(7), await site.image()
     number = await site.post(excerpt="Sweet & <b>sour</b>", featured_media=image, sticky=False)
@@ -142,7 +142,7 @@ async def test_an_edit_changes_only_what_it_names_whatever_else_a_person_changes
         assert await site.stored(number) == before | {name: changes[name][1] for name in names} | {"author": 1}, names
 
 
-async def test_a_change_to_the_same_field_ends_the_edit_and_the_next_one_keeps_it(site):
+async def test_manual_change_to_the_same_field_fails_the_edit_and_survives_a_retry(site):
     number, added = await site.post(excerpt="Sweet"), PARAGRAPH.format("By a person.")
     stale = (await site.room.query(post=str(number)))["edit"]["arguments"]
     proposed = await site.edit(number, **TYPO)
@@ -162,7 +162,7 @@ async def test_a_change_to_the_same_field_ends_the_edit_and_the_next_one_keeps_i
     assert (await site.room.remit("audit"))["findings"] == []
 
 
-async def test_new_tags_a_new_slug_and_a_paragraph_on_a_classic_post(site, wordpress):
+async def test_edit_sets_tags_and_slug_and_appends_a_paragraph_to_a_classic_post(site, wordpress):
     name, old = fresh_name(), await site.write("tags", name=fresh_name())
     number = await site.post(content="One.\n\nTwo.", tags=[old["id"]])
     await site.approve(await site.edit(number, tags=[old["name"], name]))

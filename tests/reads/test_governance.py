@@ -57,7 +57,7 @@ async def test_a_result_goes_only_to_the_agent_that_asked(room):
         ("decision close {decision_id}", "decision_closed"),
     ],
 )
-async def test_a_stop_refuses_running_new_and_stored_reads(room, action, code):
+async def test_withdrawing_access_refuses_running_new_and_stored_reads(room, action, code):
     stored, calls = await room.query(read="tags"), []
 
     async def stopped_meanwhile(ports, request):
@@ -88,7 +88,7 @@ async def test_each_read_runs_once_with_two_workers_and_counts_against_the_quota
     assert "untrusted" in await room.query(read="tags")
 
 
-async def test_failed_reads_keep_the_journal_answer_and_pause_the_site_only_on_request(room):
+async def test_failed_read_keeps_journal_results_and_only_rate_limits_pause_the_site(room):
     errors = [
         ReadFailed("rate_limited", retry_after_s=600.0),
         *[ReadFailed("http_503", retryable=True)] * 6,
@@ -106,7 +106,7 @@ async def test_failed_reads_keep_the_journal_answer_and_pause_the_site_only_on_r
     assert [(await room.query(read="tags"))["code"] for _ in range(2)] == ["rate_limited", "system_paused"]
 
 
-async def test_a_read_ends_without_a_response_or_a_worker(room, monkeypatch):
+async def test_read_fails_on_timeout_or_when_no_worker_is_running(room, monkeypatch):
     answer_with(room, lambda ports, request: asyncio.Event().wait(), timeout_s=0.5)
     assert (await room.query(read="tags"))["code"] == "read_timeout"
     room.stop_reading.set()

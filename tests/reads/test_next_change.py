@@ -74,7 +74,7 @@ async def test_the_approver_sees_an_editors_picture_and_the_next_version_keeps_t
 
 
 @pytest.mark.parametrize("author", ["agent", "person"])
-async def test_an_unpublished_post_returns_with_a_persons_text(site, author):
+async def test_republished_post_keeps_manually_edited_text(site, author):
     await site.room.token("--site blog --unpublish")
     number = await (published(site, "fair") if author == "agent" else site.post())
     await site.write(f"posts/{number}", content="On 4 May.")
@@ -84,7 +84,7 @@ async def test_an_unpublished_post_returns_with_a_persons_text(site, author):
     assert (await site.stored(number)).items() >= {"content": "On 4 May.", "status": "publish"}.items()
 
 
-async def test_a_whole_article_after_an_edit_shows_what_it_removes(site):
+async def test_full_replacement_after_an_edit_warns_about_removed_fields(site):
     tag = await site.write("tags", name="Preserves")
     number = await site.post(tags=[tag["id"]], excerpt="Sweet")
     await site.approve(await site.edit(number, **TYPO))

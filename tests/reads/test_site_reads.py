@@ -19,7 +19,7 @@ def ids(answer):
     return [int(row["post_id"]) for row in answer["untrusted"]["posts"]]
 
 
-async def test_a_post_is_found_however_it_is_named_and_a_typo_takes_two_calls(any_room):
+async def test_post_is_found_by_any_reference_and_a_typo_is_fixed_in_two_calls(any_room):
     room, name = any_room, fresh_name()
     tag = await room.write("tags", name=f"Jam & {name}")
     post = await room.write(title=f"Ann's {name} & jam", slug=name, content=BLOCKS, excerpt="Sweet.", tags=[tag["id"]])
@@ -91,7 +91,7 @@ async def test_an_unknown_category_lists_the_most_similar_ones_first(room):
 
 
 @pytest.mark.services
-async def test_paths_old_addresses_and_passwords(real_room):
+async def test_lookup_resolves_paths_and_old_urls_and_protects_password_posts(real_room):
     room, name = real_room, fresh_name()
     cities = [await room.write("pages", title=f"{city}-{name}") for city in ("berlin", "paris")]
     pages = [(await room.write("pages", title=name, parent=city["id"]))["id"] for city in cities]

@@ -114,7 +114,7 @@ async def test_a_restored_dump_accepts_no_write_until_it_is_complete_and_recover
     assert hosts.sent() == (1, 1)
 
 
-async def test_rows_loaded_into_the_same_tables_are_a_restore(pg, hosts):
+async def test_data_only_reload_is_detected_as_a_restore(pg, hosts):
     await hosts.install(url_of(pg))
     await hosts.start("a")
     dump(pg)
@@ -176,7 +176,7 @@ async def test_a_new_worker_notices_a_promoted_lagging_standby(pg, hosts):
     assert hosts.sent() == (1, 1)
 
 
-async def test_archive_recovery_of_a_synchronous_cluster_is_a_restore(pg, hosts):
+async def test_archive_recovery_of_a_synchronous_cluster_is_detected_as_a_restore(pg, hosts):
     await hosts.install(url_of(pg))
     standby = pg.standby(synchronous=True)
     await hosts.start("a")
@@ -191,7 +191,7 @@ async def test_archive_recovery_of_a_synchronous_cluster_is_a_restore(pg, hosts)
     assert await (await hosts.start("empty-disk")).is_frozen()
 
 
-async def test_a_failover_among_mixed_standbys_needs_every_worker(pg, hosts, monkeypatch):
+async def test_failover_with_mixed_standbys_freezes_if_a_worker_does_not_report(pg, hosts, monkeypatch):
     await hosts.install(url_of(pg))
     other = pg.standby()
     replicate(pg, synchronous=True)
@@ -230,7 +230,7 @@ async def test_a_worker_that_saw_no_lost_commit_waits_for_the_one_that_did(pg, h
     assert hosts.sent() == (1, 1)
 
 
-async def test_a_role_that_may_stat_files_notices_a_base_backup_alone(pg, hosts):
+async def test_role_with_pg_stat_file_detects_a_restored_base_backup_on_a_new_host(pg, hosts):
     pg.sql("GRANT EXECUTE ON FUNCTION pg_stat_file(text, boolean) TO app", "journal")
     await hosts.install(url_of(pg))
     await hosts.start("a")

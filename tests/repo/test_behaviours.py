@@ -29,16 +29,16 @@ def shown() -> set[str]:
     return {name for path in modules("tests") for name in marked(parsed(path))}
 
 
-def test_every_required_behaviour_is_shown_by_a_test() -> None:
+def test_every_required_behaviour_is_covered_by_a_test() -> None:
     assert set(BEHAVIOURS) - shown() == set()
 
 
-def test_every_threat_is_shown_by_a_test() -> None:
+def test_every_threat_is_covered_by_a_test() -> None:
     assert set(THREATS) == {f"threat.{number}" for number in range(1, THREATS_COUNT + 1)}
     assert set(THREATS) - shown() == set()
 
 
-def test_every_incident_is_shown_by_a_test_or_has_its_reason() -> None:
+def test_every_incident_is_covered_by_a_test_or_excluded_with_a_reason() -> None:
     assert set(INCIDENTS) | set(NOT_HERE) == {f"incident.{number}" for number in NUMBERS}
     assert set(INCIDENTS) & set(NOT_HERE) == set()
     assert set(INCIDENTS) - shown() == set()
@@ -53,7 +53,7 @@ def test_every_marked_behaviour_is_in_the_manifest() -> None:
     assert shown() - set(BEHAVIOURS) - set(THREATS) - set(INCIDENTS) == set()
 
 
-def test_a_mark_is_seen_wherever_it_stands() -> None:
+def test_behaviour_marks_are_found_on_modules_and_functions() -> None:
     source = "pytestmark = [pytest.mark.behaviour('a.b')]\n@pytest.mark.behaviour('c')\ndef test_it(): ..."
     assert set(marked(ast.parse(source))) == {"a.b", "c"}
 

@@ -53,7 +53,7 @@ def test_each_declared_dependency_is_locked() -> None:
         assert {re.split(r"[\[<>=]", name)[0] for name in wanted} - locked == set()
 
 
-def test_the_top_level_is_what_the_layout_says() -> None:
+def test_top_level_packages_match_the_wheel_configuration() -> None:
     packages = tomllib.loads(text("pyproject.toml"))["tool"]["hatch"]["build"]["targets"]["wheel"]["packages"]
     found = {entry.parent.name for entry in ROOT.glob("*/__init__.py")}
     assert found == {*packages, "tests"}

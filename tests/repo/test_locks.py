@@ -13,13 +13,13 @@ NODE_LOCK: Final = "tests/testbeds/github/package-lock.json"
 
 @pytest.mark.behaviour("threat.48")
 @pytest.mark.parametrize("path", LOCKS)
-def test_a_lock_pins_by_hash_and_names_no_address(path: str) -> None:
+def test_lock_file_pins_by_hash_and_contains_no_urls(path: str) -> None:
     pins = [line for line in text(path).splitlines() if not line.startswith((" ", "#"))]
     assert "://" not in text(path)
     assert [line for line in pins if "==" not in line or not line.endswith("\\")] == []
 
 
-def test_the_lock_of_the_emulator_pins_by_hash_and_names_no_address() -> None:
+def test_emulator_lock_file_pins_by_hash_and_contains_no_urls() -> None:
     assert "://" not in text(NODE_LOCK)
     pins = {name: pin for name, pin in json.loads(text(NODE_LOCK))["packages"].items() if name}
     assert [

@@ -44,7 +44,7 @@ REASONED: Final = re.compile(
 )
 
 
-def test_no_function_is_longer_than_a_screen() -> None:
+def test_no_function_exceeds_the_line_limit() -> None:
     sizes = {
         f"{path}:{node.lineno} {node.name}": (node.end_lineno or node.lineno) - node.lineno + 1
         for path in modules(*PRODUCT)
@@ -53,7 +53,7 @@ def test_no_function_is_longer_than_a_screen() -> None:
     assert {name: size for name, size in sizes.items() if size > FUNCTION_LINES_MAX} == {}
 
 
-def test_no_module_has_a_name_that_says_nothing() -> None:
+def test_no_module_has_a_generic_name() -> None:
     said = {path: set(PurePosixPath(path).with_suffix("").parts) for path in modules(*PRODUCT, "tests")}
     assert [path for path, parts in said.items() if parts & NAMES_THAT_SAY_NOTHING] == []
 
@@ -77,7 +77,7 @@ def broad_handlers(tree: ast.AST) -> Iterator[int]:
             yield from (node.lineno for kind in node.args if dotted(kind) in BROAD)
 
 
-def test_everything_is_caught_in_one_place_only() -> None:
+def test_broad_exception_handlers_appear_only_in_allowed_modules() -> None:
     found = {path: list(broad_handlers(parsed(path))) for path in modules(*PRODUCT)}
     assert {path: lines for path, lines in found.items() if len(lines) != (path in BROAD_HANDLERS)} == {}
 
@@ -86,11 +86,11 @@ def test_everything_is_caught_in_one_place_only() -> None:
     "source",
     ["except:", "except Exception:", "except (ValueError, BaseException) as error:", "except builtins.Exception:"],
 )
-def test_every_way_to_catch_everything_is_seen(source: str) -> None:
+def test_every_form_of_broad_exception_handler_is_detected(source: str) -> None:
     assert list(broad_handlers(ast.parse(f"try:\n    pass\n{source}\n    pass"))) == [3]
 
 
-def test_clock_and_chance_enter_in_the_composition_root_only() -> None:
+def test_system_clock_and_randomness_are_used_only_in_allowed_modules() -> None:
     inner = [path for path in modules(*PRODUCT) if not path.startswith(tuple(AMBIENT_ALLOWED))]
     named = [(path, node) for path in inner for node in ast.walk(parsed(path)) if isinstance(node, ast.Attribute)]
     assert [f"{path}:{node.lineno} {dotted(node)}" for path, node in named if AMBIENT.fullmatch(dotted(node))] == []
@@ -108,7 +108,7 @@ def test_tests_do_not_sleep() -> None:
     assert [f"{path}:{node.lineno}" for path, node in calls if dotted(node.func) == "time.sleep"] == []
 
 
-def test_each_test_shows_what_it_judges() -> None:
+def test_every_test_contains_an_assertion() -> None:
     tests = [(path, node) for path in modules("tests") for node in functions(path) if node.name.startswith("test_")]
     judges = {"pytest.raises", "pytest.fail"}
     silent = [

@@ -32,7 +32,7 @@ def is_met(requirement: Requirement, locked: dict[str, Pin], environment: Enviro
 
 @pytest.mark.behaviour("threat.48")
 @pytest.mark.parametrize("lock", ["requirements.lock", "requirements-dev.lock"])
-def test_each_lock_holds_whatever_its_distributions_require_on_every_system(lock: str) -> None:
+def test_lock_file_contains_all_transitive_dependencies_for_every_platform(lock: str) -> None:
     locked = pins(lock)
     assert all(pin.hashes for pin in locked.values())
     wanted = [*declared(lock), *(pin.requirement for pin in locked.values())]
@@ -45,7 +45,7 @@ def test_each_lock_holds_whatever_its_distributions_require_on_every_system(lock
     assert missing == set()
 
 
-def test_the_bill_of_materials_names_all_that_the_lock_installs() -> None:
+def test_bill_of_materials_lists_every_locked_package() -> None:
     made = bill()
     assert JsonStrictValidator(SchemaVersion.V1_6).validate_str(made) is None
     document: dict[str, Any] = json.loads(made)
@@ -89,7 +89,7 @@ def service() -> Iterator[str]:
 
 @pytest.mark.behaviour("threat.48")
 @pytest.mark.behaviour("supply.audited")
-def test_a_known_vulnerability_fails_the_audit_and_so_does_a_service_that_is_silent(
+def test_audit_fails_on_a_known_vulnerability_or_an_unreachable_service(
     tmp_path: Path, service: str, capsys: pytest.CaptureFixture[str]
 ) -> None:
     lock = tmp_path / "some.lock"

@@ -15,7 +15,7 @@ ABSENT = 3
 
 @pytest.mark.behaviour("input.fuzzed")
 @pytest.mark.parametrize("name", UNPROVEN)
-def test_nothing_that_a_stranger_sends_ends_in_anything_but_an_answer(name: str) -> None:
+def test_fuzzed_unauthenticated_input_causes_no_crash(name: str) -> None:
     assert set(UNPROVEN) <= set(TARGETS)
     environment = {**os.environ, "PYTHONPATH": os.pathsep.join(filter(None, sys.path))}
     command = [sys.executable, "-m", "tests.fuzz", name, "--seconds", SECONDS]

@@ -48,7 +48,7 @@ def other(home: Home) -> str:
     return token_of(home, agent="other")
 
 
-def test_the_corpus_is_as_wide_as_it_claims() -> None:
+def test_request_corpus_has_its_minimum_size_and_unique_names() -> None:
     assert len(CORPUS) >= 60
     assert len({row.name for row in CORPUS}) == len(CORPUS)
 
@@ -68,7 +68,7 @@ def test_a_hostile_request_is_refused_with_its_code(gateway: Reachable, token: s
     assert healthy.status == 200
 
 
-def test_the_log_of_it_all_repeats_no_token_and_no_traceback(gateway: Reachable, token: str, other: str) -> None:
+def test_gateway_log_contains_no_token_or_traceback(gateway: Reachable, token: str, other: str) -> None:
     log = gateway.logged()
     assert token not in log
     assert other not in log
@@ -76,7 +76,7 @@ def test_the_log_of_it_all_repeats_no_token_and_no_traceback(gateway: Reachable,
     assert "RuntimeError" not in log
 
 
-def test_a_token_that_stood_elsewhere_is_burnt(home: Home, gateway: Reachable, token: str) -> None:
+def test_token_sent_in_a_cookie_is_revoked(home: Home, gateway: Reachable, token: str) -> None:
     leaked = token_of(home, agent="leaky")
     raw = calling(gateway.port, token, tool_call(), Cookie=f"session={leaked}").raw()
     assert gateway.send(raw).code == "credential_misplaced"
@@ -85,7 +85,7 @@ def test_a_token_that_stood_elsewhere_is_burnt(home: Home, gateway: Reachable, t
 
 
 @pytest.mark.behaviour("http.another-token")
-def test_a_host_is_told_by_the_status_when_another_token_would_help(home: Home, gateway: Reachable) -> None:
+def test_http_status_is_401_for_a_revoked_token_and_403_for_an_ungranted_intent(home: Home, gateway: Reachable) -> None:
     """Some hosts fetch one at 401 and 403 only. What depends on the arguments is the tool's answer."""
     reader, writer = token_of(home, "--query-only"), token_of(home, "--site", "blog", "--article", "article-1")
 
@@ -104,7 +104,7 @@ def test_a_host_is_told_by_the_status_when_another_token_would_help(home: Home, 
         assert told(reader, message) == (401, "revoked", asked.format("invalid_token", "revoked"))
 
 
-def test_what_is_wrong_with_a_token_is_said_in_the_header_that_hosts_read(gateway: Reachable, token: str) -> None:
+def test_token_error_is_reported_in_the_www_authenticate_header(gateway: Reachable, token: str) -> None:
     absent = gateway.send(calling(gateway.port, None, tool_call()).raw())
     assert absent.headers["www-authenticate"] == 'Bearer realm="remit"'
     forged = gateway.send(calling(gateway.port, token[:-4] + "AAAA", tool_call()).raw())
@@ -128,14 +128,14 @@ def closed(conn: socket.socket) -> bool:
         return True
 
 
-def test_a_head_that_drips_in_ends_the_connection(gateway: Reachable) -> None:
+def test_slowly_sent_headers_close_the_connection(gateway: Reachable) -> None:
     with socket.create_connection(("127.0.0.1", gateway.port), timeout=ANSWER_MAX_S) as conn:
         conn.sendall(b"POST /mcp HTTP/1.1\r\nHost: 127.0.0.1\r\nX: ")
         drip(conn, b"a")
         assert closed(conn)
 
 
-def test_a_second_head_that_drips_in_ends_the_connection_too(gateway: Reachable, token: str) -> None:
+def test_slowly_sent_second_request_closes_a_keep_alive_connection(gateway: Reachable, token: str) -> None:
     with socket.create_connection(("127.0.0.1", gateway.port), timeout=ANSWER_MAX_S) as conn:
         conn.sendall(calling(gateway.port, token, tool_call()).raw())
         assert receive(conn).status == 200
@@ -143,7 +143,7 @@ def test_a_second_head_that_drips_in_ends_the_connection_too(gateway: Reachable,
         assert closed(conn)
 
 
-def test_a_body_that_drips_in_is_refused(gateway: Reachable, token: str) -> None:
+def test_slowly_sent_body_is_refused_with_408(gateway: Reachable, token: str) -> None:
     with socket.create_connection(("127.0.0.1", gateway.port), timeout=ANSWER_MAX_S) as conn:
         conn.sendall(calling(gateway.port, token, b"", Content_Length="100000").raw())
         drip(conn, b"a")
@@ -152,7 +152,9 @@ def test_a_body_that_drips_in_is_refused(gateway: Reachable, token: str) -> None
 
 
 @pytest.mark.behaviour("agent.at-once")
-def test_an_agent_that_waits_on_every_line_takes_none_from_others(home: Home, gateway: Reachable, token: str) -> None:
+def test_agent_with_too_many_waiting_calls_does_not_block_other_agents(
+    home: Home, gateway: Reachable, token: str
+) -> None:
     greedy = token_of(home, agent="greedy")
     article = {**ARTICLE, "article_id": "greedy", "wait_seconds": 0}
     accepted = gateway.send(calling(gateway.port, greedy, tool_call("propose_publish", **article)).raw())
@@ -178,14 +180,14 @@ def answered(waiting: list[socket.socket]) -> socket.socket:
     return found[0]
 
 
-def test_nobody_unproven_makes_the_server_read_a_body(gateway: Reachable) -> None:
+def test_unauthenticated_request_is_refused_without_reading_its_body(gateway: Reachable) -> None:
     """32 MiB are announced and never sent: the refusal does not wait for them."""
     raw = calling(gateway.port, None, b"", Content_Length=str(32 * 1024 * 1024)).raw()
     assert gateway.send(raw, within_s=ANSWER_MAX_S).status == 401
 
 
 @pytest.mark.behaviour("threat.51")
-def test_refusals_of_strangers_do_not_fill_the_journal(home: Home, gateway: Reachable) -> None:
+def test_refused_unauthenticated_requests_do_not_fill_the_journal(home: Home, gateway: Reachable) -> None:
     def filed() -> int:
         with contextlib.closing(sqlite3.connect(home.path / "remit.db")) as conn:
             return int(conn.execute("SELECT count(*) FROM refusals WHERE intent = 'http'").fetchone()[0])

@@ -38,7 +38,7 @@ def test_a_hostile_token_is_refused_with_its_code_and_without_echo(case: Hostile
     assert not [part for part in long_parts if part[:40] in shown]
 
 
-def test_the_corpus_is_as_large_as_it_claims_and_names_are_unique() -> None:
+def test_token_corpus_has_its_minimum_size_and_unique_names() -> None:
     assert len({case.name for case in CASES}) == len(CASES) >= 150
 
 
@@ -48,7 +48,7 @@ def test_the_corpus_reaches_every_code_that_a_token_can_cause() -> None:
 
 
 @pytest.mark.parametrize("raw", [token(), es256_token()], ids=["EdDSA", "ES256"])
-def test_the_token_all_cases_deviate_from_is_accepted(raw: str) -> None:
+def test_valid_baseline_token_is_accepted(raw: str) -> None:
     capability = verifier().verify(raw, NOW_S)
     assert isinstance(capability, Capability)
     assert capability.claims.jti == JTI
@@ -68,7 +68,7 @@ def test_the_token_all_cases_deviate_from_is_accepted(raw: str) -> None:
         ({"iat": NOW_S, "exp": NOW_S + 901}, False),
     ],
 )
-def test_times_are_accepted_up_to_their_last_second(changes: dict[str, int], accepted: bool) -> None:
+def test_time_claims_are_enforced_to_the_second(changes: dict[str, int], accepted: bool) -> None:
     raw = token(claims(**changes))
     if accepted:
         assert verifier().verify(raw, NOW_S).kid == KID
@@ -78,7 +78,7 @@ def test_times_are_accepted_up_to_their_last_second(changes: dict[str, int], acc
 
 
 @pytest.mark.behaviour("incident.74")
-def test_a_clock_that_runs_ahead_is_named_with_both_times() -> None:
+def test_clock_skew_error_reports_token_time_and_local_time() -> None:
     raw = token(claims(iat=NOW_S + 300, nbf=NOW_S, exp=NOW_S + 900))
     with pytest.raises(ClockSkewError) as refused:
         verifier().verify(raw, NOW_S)
@@ -88,13 +88,13 @@ def test_a_clock_that_runs_ahead_is_named_with_both_times() -> None:
 
 @pytest.mark.behaviour("threat.6")
 @pytest.mark.behaviour("threat.7")
-def test_a_gateway_believes_only_tokens_made_for_it() -> None:
+def test_token_for_another_issuer_audience_or_tenant_is_refused() -> None:
     for changed in ({"issuer": "https://x"}, {"audience": "https://x"}, {"tenant": "x"}):
         with pytest.raises(CredentialError):
             verifier(**changed).verify(token(), NOW_S)
 
 
-def test_two_spellings_of_one_header_are_two_signatures_and_one_identity() -> None:
+def test_header_field_order_does_not_change_the_verified_capability() -> None:
     respelt = dict(reversed(header().items()))
     first, second = verifier().verify(token(), NOW_S), verifier().verify(token(head=respelt), NOW_S)
     assert first == second
@@ -111,14 +111,14 @@ def test_two_spellings_of_one_header_are_two_signatures_and_one_identity() -> No
         (Algorithm.ES256, bytes(32), False),
     ],
 )
-def test_a_signature_has_one_form_even_if_the_library_below_accepted_another(
+def test_non_canonical_signature_is_detected_independently_of_the_library(
     algorithm: Algorithm, scalar: bytes, canonical: bool
 ) -> None:
     assert is_canonical_signature(algorithm, b"\x01" * 32 + scalar) is canonical
 
 
 @pytest.mark.behaviour("threat.9")
-def test_a_capability_keeps_no_text_of_its_token() -> None:
+def test_capability_does_not_retain_the_raw_token() -> None:
     raw = token()
     shown = repr(verifier().verify(raw, NOW_S))
     assert not [part for part in raw.split(".") if part in shown]

@@ -30,7 +30,7 @@ def groups(name: str) -> list[dict[str, Any]]:
     return found
 
 
-def test_ed25519_signatures_are_judged_as_the_vectors_say() -> None:
+def test_ed25519_verification_matches_the_vectors() -> None:
     wrong, seen = [], 0
     for group in groups("ed25519"):
         raw = bytes.fromhex(group["publicKey"]["pk"])
@@ -45,7 +45,7 @@ def test_ed25519_signatures_are_judged_as_the_vectors_say() -> None:
     assert wrong == []
 
 
-def test_p256_signatures_are_judged_as_the_vectors_say_but_only_in_low_s_form() -> None:
+def test_p256_verification_matches_the_vectors_and_requires_low_s() -> None:
     wrong, low, high = [], 0, 0
     for group in groups("ecdsa_secp256r1_sha256_p1363"):
         point = bytes.fromhex(group["publicKey"]["uncompressed"])
@@ -77,7 +77,7 @@ def p256_key(jwk: dict[str, Any]) -> VerificationKey | None:
 
 
 @pytest.mark.parametrize("name", ["json_web_signature", "json_web_crypto"])
-def test_no_foreign_jws_is_taken_for_a_token_of_ours(name: str) -> None:
+def test_jws_and_jwe_vectors_are_rejected_as_access_tokens(name: str) -> None:
     seen = 0
     for group in groups(name):
         key = p256_key(group.get("public") or group["private"])

@@ -69,7 +69,7 @@ def test_a_seed_replays_exactly():
 
 
 @pytest.mark.parametrize(("mutate", "world", "law"), INTENT_MUTANTS, ids=[m[0].__name__ for m in INTENT_MUTANTS])
-def test_a_mutant_is_noticed(mutate, world, law, monkeypatch):
+def test_simulation_detects_each_intent_mutant(mutate, world, law, monkeypatch):
     mutate(monkeypatch)
     bench = Bench()
     assert any(found.law is law for seed in range(100) for found in IntentSchedule(bench, world, seed).run().violations)

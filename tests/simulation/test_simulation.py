@@ -135,7 +135,7 @@ def test_a_schedule_does_not_depend_on_the_one_before_it() -> None:
 
 
 @pytest.mark.parametrize("part", range(SLICES))
-def test_every_law_holds_in_hundreds_of_schedules(part: int) -> None:
+def test_invariants_hold_in_hundreds_of_schedules(part: int) -> None:
     count = SCHEDULES // SLICES
     report = examine(part * count, count)
     assert report.failed == []
@@ -144,12 +144,12 @@ def test_every_law_holds_in_hundreds_of_schedules(part: int) -> None:
 
 
 @pytest.mark.parametrize("seed", sorted(FOUND))
-def test_what_the_simulation_found_stays_mended(seed: int) -> None:
+def test_regression_seeds_violate_no_invariant(seed: int) -> None:
     assert unlawful(run(scenario(seed))) == []
 
 
 @pytest.mark.parametrize(("kind", "seed"), sorted(FOUND_ELSEWHERE))
-def test_what_another_world_showed_stays_mended(kind: Kind, seed: int) -> None:
+def test_regression_seeds_of_other_scenario_kinds_violate_no_invariant(kind: Kind, seed: int) -> None:
     assert unlawful(run(scenario(seed, kind))) == []
 
 
@@ -170,19 +170,19 @@ def test_what_another_world_showed_stays_mended(kind: Kind, seed: int) -> None:
         (Kind.OUTAGE, 30),
     ],
 )
-def test_every_law_holds_in_worlds_that_show_one_kind_of_fault_soon(kind: Kind, count: int) -> None:
+def test_invariants_hold_in_scenarios_focused_on_one_kind_of_fault(kind: Kind, count: int) -> None:
     assert examine(0, count, kind).failed == []
 
 
 @pytest.mark.parametrize(("kind", "law"), [(Kind.FRONT, Law.ONE_IS_LEFT), (Kind.LYING, Law.FOUND_WAITING)])
-def test_a_ghost_is_known_where_the_outside_breaks_its_word(kind: Kind, law: Law) -> None:
+def test_duplicate_effect_is_detected_when_a_system_breaks_its_guarantees(kind: Kind, law: Law) -> None:
     report = examine(0, 45, kind)
     assert report.failed == []
     assert report.checked[Law.ONE_IS_LEFT] > 0  # people had some of them removed
     assert report.checked[law] > 0
 
 
-def test_a_calm_publication_does_each_thing_once() -> None:
+def test_publication_without_faults_succeeds_and_violates_no_invariant() -> None:
     result = run(calm("once"))
     assert unlawful(result) == []
     assert result.endings == ("SUCCESS completed",)
@@ -190,7 +190,7 @@ def test_a_calm_publication_does_each_thing_once() -> None:
 
 @pytest.mark.parametrize("side", list(Side))
 @pytest.mark.parametrize("workers", [1, 2])
-def test_a_process_that_dies_at_any_commit_boundary_changes_nothing(side: Side, workers: int) -> None:
+def test_crash_at_any_commit_boundary_violates_no_invariant(side: Side, workers: int) -> None:
     """Also where as many people as there are workers have to say yes."""
     bench, undisturbed = Bench(), replace(calm("boundary", workers=workers), approvals=workers)
     commits = run(undisturbed, bench).commits
@@ -202,7 +202,7 @@ def test_a_process_that_dies_at_any_commit_boundary_changes_nothing(side: Side, 
         assert result.endings[0].startswith(("SUCCESS completed", "RUNNING", "SUCCESS")), (number, result.endings)
 
 
-def test_a_process_that_dies_at_any_commit_of_two_versions_changes_nothing() -> None:
+def test_crash_while_publishing_two_versions_violates_no_invariant() -> None:
     bench = Bench()
     commits = run(calm("versions", versions=2), bench).commits
     for number in range(1, commits + 1, 3):
@@ -210,13 +210,13 @@ def test_a_process_that_dies_at_any_commit_of_two_versions_changes_nothing() -> 
         assert unlawful(run(calm("versions", (death,), versions=2), bench)) == [], f"died after commit {number}"
 
 
-def test_each_law_has_a_mutant_that_nothing_else_notices_in_its_place() -> None:
+def test_every_invariant_has_a_dedicated_mutant() -> None:
     publishing = {law for mutant in MUTANTS.values() if len(mutant.laws) == 1 for law in mutant.laws}
     assert publishing | {law for _, _, law in INTENT_MUTANTS} == set(Law)
 
 
 @pytest.mark.parametrize("name", QUICK)
-def test_each_broken_law_is_noticed(name: str, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_simulation_detects_each_mutant(name: str, monkeypatch: pytest.MonkeyPatch) -> None:
     mutant = MUTANTS[name]
     mutant.breaks(monkeypatch)
     bench = Bench()
@@ -226,7 +226,7 @@ def test_each_broken_law_is_noticed(name: str, monkeypatch: pytest.MonkeyPatch) 
     pytest.fail(f"{name} was not noticed within {len(mutant.seeds)} schedules")
 
 
-def test_a_report_names_what_was_run_and_every_law() -> None:
+def test_report_lists_the_schedules_run_and_every_invariant() -> None:
     said = "\n".join(lines(examine_all(3, 5), 5))
     assert "3 schedules of " in said
     assert "mixed: seeds 5 to 7" in said
@@ -234,14 +234,14 @@ def test_a_report_names_what_was_run_and_every_law() -> None:
     assert "no violation" in said
 
 
-def test_all_worlds_share_the_schedules_and_most_are_of_the_mixed_one() -> None:
+def test_schedules_are_split_across_scenario_kinds_and_most_are_mixed() -> None:
     counts = shares(1_000, ALL)
     assert sum(counts.values()) == 1_000
     assert counts[Kind.MIXED] >= 600
     assert set(counts) == set(Kind) - {Kind.CALM}
 
 
-def test_a_violation_is_told_with_the_command_that_replays_it_and_the_least_that_shows_it(
+def test_violation_report_has_a_replay_command_and_a_minimal_scenario(
     monkeypatch: pytest.MonkeyPatch,
 ) -> None:
     MUTANTS["M2"].breaks(monkeypatch)

@@ -26,7 +26,9 @@ def create(proxy: FaultProxy, site: WordPress, slug: str, *, timeout_s: float = 
         client.close()
 
 
-def test_without_a_fault_the_answer_is_the_systems_own(wordpress: WordPress, wordpress_proxy: FaultProxy) -> None:
+def test_proxy_forwards_the_upstream_response_when_no_fault_is_armed(
+    wordpress: WordPress, wordpress_proxy: FaultProxy
+) -> None:
     status, body = create(wordpress_proxy, wordpress, "proxy-plain")
     assert (status, json.loads(body)["slug"]) == (201, "proxy-plain")
     assert wordpress_proxy.landed(CREATE) == wordpress.count_posts("proxy-plain") == 1
@@ -51,7 +53,7 @@ def test_a_broken_connection_hides_whether_the_post_exists(
 
 
 @pytest.mark.parametrize(("fault", "rows"), [(Fault.ANSWER_BEFORE, 0), (Fault.ANSWER_AFTER, 1)])
-def test_a_made_up_answer_hides_whether_the_post_exists(
+def test_injected_response_hides_whether_the_post_exists(
     wordpress: WordPress, wordpress_proxy: FaultProxy, fault: Fault, rows: int
 ) -> None:
     slug = f"proxy-{fault.value.replace('_', '-')}"
@@ -60,7 +62,9 @@ def test_a_made_up_answer_hides_whether_the_post_exists(
     assert wordpress.count_posts(slug) == rows
 
 
-def test_a_delayed_request_lands_after_its_client_has_left(wordpress: WordPress, wordpress_proxy: FaultProxy) -> None:
+def test_delayed_request_takes_effect_after_the_client_times_out(
+    wordpress: WordPress, wordpress_proxy: FaultProxy
+) -> None:
     wordpress_proxy.arm(Armed(fault=Fault.DELAY_BEFORE, match=CREATE, delay_s=3.0))
     with pytest.raises(socket.timeout):
         create(wordpress_proxy, wordpress, "proxy-late", timeout_s=0.3)
@@ -68,7 +72,7 @@ def test_a_delayed_request_lands_after_its_client_has_left(wordpress: WordPress,
     wait_until(lambda: wordpress.count_posts("proxy-late") == 1, timeout_s=60)
 
 
-def test_a_delayed_answer_comes_in_the_end(wordpress: WordPress, wordpress_proxy: FaultProxy) -> None:
+def test_delayed_response_arrives_after_the_delay(wordpress: WordPress, wordpress_proxy: FaultProxy) -> None:
     wordpress_proxy.arm(Armed(fault=Fault.DELAY_AFTER, match=CREATE, delay_s=0.5))
     began = time.monotonic()
     assert create(wordpress_proxy, wordpress, "proxy-slow")[0] == 201

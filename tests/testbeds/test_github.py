@@ -24,7 +24,7 @@ with emulator() as running:
 """
 
 
-def test_it_knows_its_repository_and_listens_on_loopback_alone(github_emulator: Emulator) -> None:
+def test_emulator_serves_its_repository_and_listens_only_on_loopback(github_emulator: Emulator) -> None:
     request = urllib.request.Request(
         f"{github_emulator.url}/repos/{github_emulator.owner}/{github_emulator.repo}",
         headers={"Authorization": f"Bearer {github_emulator.token}"},
@@ -37,7 +37,7 @@ def test_it_knows_its_repository_and_listens_on_loopback_alone(github_emulator: 
         assert other.connect_ex((ELSEWHERE, port)) != 0
 
 
-def test_it_ends_when_the_process_that_started_it_is_killed(github_emulator: Emulator) -> None:
+def test_emulator_exits_when_its_parent_is_killed(github_emulator: Emulator) -> None:
     root = Path(__file__).parents[2]
     words = [sys.executable, "-c", HOLDER]
     with subprocess.Popen(

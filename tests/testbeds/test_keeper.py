@@ -38,7 +38,7 @@ def pids_of(directory: Path) -> list[int]:
     return [int(line.split()[1]) for line in (directory / "pids").read_text().splitlines()]
 
 
-def test_two_users_of_a_run_share_one_site_and_it_ends_with_the_last_even_if_killed(wordpress: WordPress) -> None:
+def test_shared_site_stops_when_the_last_process_using_it_is_killed(wordpress: WordPress) -> None:
     run_id = uuid.uuid4().hex
     with user_of(run_id) as first, user_of(run_id) as second:
         assert first.stdout is not None

@@ -17,7 +17,7 @@ def wrong(body: Any, path: str = PATH, headers: dict[str, str] = HEADERS, method
     return CONTRACT.request(method, path, headers, json.dumps(body).encode())
 
 
-def test_a_purge_by_address_is_in_order() -> None:
+def test_valid_purge_by_url_request_is_accepted() -> None:
     assert wrong({"files": ["https://blog.example/a/"]}) == []
 
 
@@ -34,11 +34,11 @@ def test_a_purge_by_address_is_in_order() -> None:
         [],
     ],
 )
-def test_another_body_is_not(body: Any) -> None:
+def test_invalid_request_body_is_rejected(body: Any) -> None:
     assert wrong(body) != []
 
 
-def test_neither_is_another_zone_path_method_or_credential() -> None:
+def test_invalid_zone_path_method_or_headers_are_rejected() -> None:
     body = {"files": ["https://blog.example/"]}
     assert wrong(body, path=PATH.replace(ZONE, "my-zone")) != []
     assert wrong(body, path="/client/v4/zones/purge_cache") != []
@@ -47,7 +47,7 @@ def test_neither_is_another_zone_path_method_or_credential() -> None:
     assert wrong(body, headers={**HEADERS, "content-type": "text/plain"}) != []
 
 
-def test_answers_are_judged_too() -> None:
+def test_responses_are_validated_against_the_contract() -> None:
     right = {"success": True, "errors": [], "messages": [], "result": None}
     assert CONTRACT.answer("POST", PATH, 200, json.dumps(right).encode()) == []
     assert CONTRACT.answer("POST", PATH, 200, b'{"success": "yes"}') != []

@@ -38,15 +38,13 @@ def until_closed(connection: socket.socket) -> float:
     return time.monotonic() - began
 
 
-def test_tests_of_the_site_take_turns_when_several_processes_run(
-    wordpress: WordPress, request: pytest.FixtureRequest
-) -> None:
+def test_wordpress_tests_of_one_file_share_a_process(wordpress: WordPress, request: pytest.FixtureRequest) -> None:
     parallel = "PYTEST_XDIST_WORKER" in os.environ
     assert wordpress.url
     assert ("@wordpress-" in request.node.nodeid) == parallel  # how pytest-xdist marks a group that it keeps together
 
 
-def test_a_post_created_through_the_front_is_one_row_in_the_database(wordpress: WordPress) -> None:
+def test_post_created_through_the_reverse_proxy_is_one_database_row(wordpress: WordPress) -> None:
     answer = wordpress.rest(
         "POST", "/wp/v2/posts", {"title": "Ünï ’quoted’", "slug": "bed-one", "status": "publish"}, role="editor"
     )
@@ -81,20 +79,20 @@ def test_every_role_has_a_working_application_password(wordpress: WordPress) -> 
     assert {role: answer.body["roles"] for role, answer in answers.items()} == {role: [role] for role in answers}
 
 
-def test_a_half_sent_request_is_dropped_after_h_and_creates_nothing(wordpress: WordPress) -> None:
+def test_incomplete_request_is_dropped_after_its_timeout_and_creates_no_post(wordpress: WordPress) -> None:
     waited_s = until_closed(raw_create(wordpress, "bed-half", cut=1))
     assert wordpress.incomplete_s - GRANULARITY_S <= waited_s <= wordpress.incomplete_s + BUSY_MACHINE_S
     assert wordpress.count_posts("bed-half") == 0
 
 
-def test_a_request_that_outlives_m_is_killed_before_its_row_is_written(wordpress: WordPress) -> None:
+def test_request_exceeding_the_run_time_limit_is_killed_before_it_writes(wordpress: WordPress) -> None:
     wordpress.arm_next_write(before_s=wordpress.run_s + 10)
     waited_s = until_closed(raw_create(wordpress, "bed-slow"))
     assert waited_s <= wordpress.run_s + BUSY_MACHINE_S
     assert wordpress.count_posts("bed-slow") == 0
 
 
-def test_a_process_that_dies_after_its_row_leaves_the_post_without_an_answer_body(wordpress: WordPress) -> None:
+def test_php_exit_after_the_insert_creates_the_post_without_returning_it(wordpress: WordPress) -> None:
     wordpress.arm_next_write(die="exit")
     with raw_create(wordpress, "bed-dead") as connection:
         answer = b"".join(iter(lambda: connection.recv(65536), b""))

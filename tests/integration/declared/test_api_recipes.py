@@ -40,7 +40,7 @@ def warnings(tmp_path, text):
 
 
 @pytest.mark.parametrize("name", ["slack", "shopify", "github", "jira", "stripe"])
-def test_each_table_is_valid_as_printed(name):
+def test_documented_system_recipes_parse(name):
     head = 'name = "thing"\nsummary = "Make it"\nkey = "ref"\narguments.ref = "string"\n'
     assert parse(f'{head}{RECIPES[name]}[[steps]]\nname = "make"\n{POST}').steps[0].system == name
 
@@ -74,7 +74,7 @@ def test_each_table_is_valid_as_printed(name):
         ("", graphql_error("THROTTLED"), "retried"),
     ],
 )
-async def test_each_response_has_its_outcome(api, name, response, expected):
+async def test_recipes_classify_each_api_response_correctly(api, name, response, expected):
     api.routes |= PROBES
     api.routes["POST /things"] = lambda _: response if len(api.requests) == 1 else (200, {"ok": True})
     async with one_step(api, POST, system=table(name)) as h:
@@ -107,7 +107,7 @@ def config(api):
     return api
 
 
-async def test_updates_recur_are_compensated_and_are_not_drift(config):
+async def test_setting_updates_can_repeat_and_be_compensated_without_audit_findings(config):
     async with harness(config, parse(RECIPES["setting.toml"])) as h:
         for request, value in enumerate("ABAC"):
             out = await h.run(request_id=str(request), name="mode", value=value)
@@ -163,7 +163,7 @@ async def test_the_audit_finds_a_refund_that_failed_later(stripe):
         assert await h.audit() == ["effect_vanished"]
 
 
-async def test_a_failed_refund_is_no_success_without_a_lookup(stripe):
+async def test_failed_refund_fails_the_command_even_without_a_lookup(stripe):
     stripe.status = "failed"
     async with harness(stripe, parse(REFUND_WITHOUT_LOOKUP)) as h:
         assert (await h.run(charge="py_1", cents=100)).state == "FAILED"

@@ -74,6 +74,6 @@ async def test_an_invalid_value_is_refused_before_the_approval(api, step, cause)
         ('multipart = { a = 1 }\nheaders = { Content-Type = "multipart/form-data" }', "Remit sets"),
     ],
 )
-def test_a_mistake_in_the_file_is_named(api, step, cause):
+def test_invalid_body_declaration_raises_a_config_error_with_the_cause(api, step, cause):
     with pytest.raises(ConfigError, match=cause):
         one_step(api, POST + step)

@@ -42,7 +42,7 @@ async def test_the_advised_revision_runs_and_shows_what_changed(api, desk, ran_b
     assert len(api.sent("PUT /discount")) == 1 + ran_before
 
 
-async def test_the_user_hears_the_reason_for_a_final_rejection(desk):
+async def test_status_gives_the_user_the_reason_for_a_final_rejection(desk):
     async with session(desk) as s:
         first = (await s.call("propose_discount", code="spring", percent=10))["command_id"]
         await s.remit("reject", first, "--reason", "No sale this year")
@@ -50,7 +50,7 @@ async def test_the_user_hears_the_reason_for_a_final_rejection(desk):
     assert (status["next_action"], "No sale this year" in status["say_to_user"]) == ("stop", True)
 
 
-async def test_a_selection_is_approved_under_the_decision_of_remit_up(api, desk):
+async def test_batch_approval_works_with_the_decision_opened_by_remit_up(api, desk):
     async with session(desk) as s:
         commands = [(await s.call("propose_discount", code=code, percent=10))["command_id"] for code in "ab"]
         visitor = Visitor(console_app(s.at))

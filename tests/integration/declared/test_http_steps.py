@@ -147,7 +147,7 @@ async def test_without_a_lookup_a_write_is_sent_once_and_never_verified(api, rul
 
 
 @pytest.mark.parametrize(("owner", "state"), [("a", "SUCCESS"), ("somebody else", "FAILED")])
-async def test_the_lookup_confirms_that_it_exists(api, owner, state):
+async def test_already_exists_response_is_checked_by_a_lookup(api, owner, state):
     api.routes["POST /things"] = 409, {}
     api.routes["GET /things/a"] = lambda _: (200, {"ref": owner}) if api.sent("POST /things") else (404, "")
     lookup = 'lookup = { request = "GET /things/${args.ref}", match = "item.ref == args.ref" }'
@@ -226,7 +226,7 @@ async def test_a_changed_version_is_a_conflict_until_it_is_rebased(api):
     assert [request.headers["If-Match"] for request in api.sent("PUT /things/a")] == ['"2"']
 
 
-async def test_arguments_stay_values(api):
+async def test_special_characters_in_arguments_are_encoded_as_data(api):
     text = 'é ?x=1&y#%2e","z":"${key}'
     arguments = 'schema = "string?"\nlines = { type = "object[]", fields = { price = "decimal", gift = "boolean?" } }'
     step = """request = "POST /things/${args.ref}"\nquery = { q = "${args.ref}", s = "${args.schema}" }
@@ -261,7 +261,7 @@ async def test_a_missing_result_stops_the_request_that_needs_it(api):
         ('headers = { Authorization = "token ${secrets.api_key}" }', "token s3cret"),
     ],
 )
-async def test_authentication(api, system, expected):
+async def test_configured_authorization_header_is_sent_with_every_request(api, system, expected):
     async with one_step(api, POST + 'lookup = { request = "GET /things/a", match = "item.id" }', system=system) as h:
         await h.run(ref="a")
     assert {request.headers["Authorization"] for request in api.requests} == {expected}

@@ -167,7 +167,7 @@ def test_credentials_go_only_to_a_host_that_the_operator_named(api, empty):
     ],
     ids=lambda value: str(value)[:20],
 )
-def test_an_unusable_description_is_explained_and_nothing_is_written(tmp_path, text, options, cause):
+def test_invalid_openapi_spec_is_explained_and_creates_no_home(tmp_path, text, options, cause):
     (tmp_path / "api").write_text(text)
     assert cause in str(wrap(Desk(tmp_path / "home"), tmp_path / "api", *options).document["error"])
     assert not (tmp_path / "home").exists()

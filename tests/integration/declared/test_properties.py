@@ -42,7 +42,7 @@ def test_a_server_error_is_unknown_unless_a_rule_asks_for_its_status(text, own, 
 
 
 @given(BODIES, RULES, RULES, st.sampled_from([401, 429]))
-def test_a_request_that_was_not_admitted_is_never_final(text, own, shared, status):
+def test_request_rejected_before_processing_is_never_a_permanent_failure(text, own, shared, status):
     answer = judged(status, text, own, shared)
     assert isinstance(answer, Lost) or answer.failure is FailureClass.TRANSIENT
 
@@ -159,7 +159,7 @@ SIGNS = [
 
 
 @given(st.lists(st.sampled_from(["data", "orders", "result"]), min_size=1, max_size=4), st.data(), st.booleans())
-def test_a_sign_of_more_items_counts_anywhere_on_the_path_but_not_in_an_item(path, data, complete):
+def test_pagination_hints_count_in_enclosing_objects_but_not_inside_items(path, data, complete):
     signs, level = data.draw(st.sampled_from(SIGNS)), data.draw(st.integers(0, len(path) - 1))
     body = [{"ref": "another", **signs[False]}]
     for index, name in enumerate(reversed(path)):

@@ -115,7 +115,7 @@ async def test_a_page_that_only_a_header_announces_is_not_overlooked(api, search
     assert (len(rows), out.error) == (1, "lookup_incomplete")
 
 
-async def test_a_link_to_another_path_pages_the_declared_one(api):
+async def test_next_link_to_another_path_is_followed_on_the_declared_path(api):
     rows = api.collection("/repos/acme/things")
     first = 200, [{"ref": "x"}], ("Link", f'<{api.url}/repositories/7/things?page=2>; rel="next"')
     api.routes["GET /repos/acme/things"] = lambda request: (200, rows) if request.query == {"page": "2"} else first
@@ -183,7 +183,7 @@ async def test_writes_without_a_lookup_are_held_back_during_an_outage(api, syste
         ('idempotency_header = "Key"', (409, {}), "NEEDS_REVIEW"),
     ],
 )
-async def test_a_response_proves_only_what_it_says(api, rule, response, state):
+async def test_unusual_responses_are_classified_without_a_resend(api, rule, response, state):
     api.routes["POST /things"] = response
     async with one_step(api, POST + rule) as h:
         assert ((await h.run(ref="a")).state, len(api.requests)) == (state, 1)

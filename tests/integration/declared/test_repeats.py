@@ -38,7 +38,7 @@ def desk(api, tmp_path):
 
 
 @pytest.mark.parametrize("key", ['["name", "value"]', '"name"'])
-async def test_a_b_a_works_and_no_late_retry_runs(api, tmp_path, key):
+async def test_value_can_be_set_back_and_forth_and_late_retries_do_not_run(api, tmp_path, key):
     written, calls = [], []
     api.routes["PUT /keys/mode"] = lambda request: (200, written.append(json.loads(request.body)["value"]) or {})
     api.routes["GET /keys/mode"] = lambda _: (200, {"value": written[-1]}) if written else (404, {})

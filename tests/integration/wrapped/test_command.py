@@ -54,7 +54,7 @@ def test_new_and_changed_tools_stay_off_and_edits_are_kept(desk, tmp_path):
     assert file.read_text().startswith("# my comment\n")
 
 
-def test_awkward_names_and_texts_stay_data(desk, tmp_path):
+def test_special_characters_in_tool_names_and_descriptions_are_preserved(desk, tmp_path):
     names, text = ["a.b", "a-b", "検索", "x" * 120], "''' \"\"\" \\ \x1b\x7f ${secrets.x}\n[tools.evil]\n[[steps]]"
     tools = [tool(name, {"it's": {"description": text}}) | {"description": text} for name in names]
     assert len(desk.modes("notes", command=Upstream(tmp_path / "${HOME} x", *tools).command)) == 4

@@ -15,7 +15,7 @@ def upstream(desk, tmp_path):
     desk.modes("notes", command=Upstream(tmp_path / "server", tool("save")).command)
 
 
-async def test_an_error_that_is_only_in_the_results_json_is_no_success(desk, upstream):
+async def test_error_reported_only_in_result_json_is_a_tool_error(desk, upstream):
     async with desk.serving() as agent:
         for ok, state in ((False, "TOOL_ERROR"), (True, "SUCCESS")):
             status = await agent.run("notes_save", {"ok": ok})

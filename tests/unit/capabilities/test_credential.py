@@ -29,7 +29,7 @@ PLACES = [
 
 
 @pytest.mark.parametrize("place", PLACES)
-def test_a_token_is_found_and_removed_wherever_it_stands(place: str) -> None:
+def test_token_is_found_and_redacted_in_any_surrounding_text(place: str) -> None:
     text = place.format(TOKEN)
     [found] = find_credentials(text)
     assert found.raw.startswith(TOKEN)
@@ -40,7 +40,7 @@ def test_a_token_is_found_and_removed_wherever_it_stands(place: str) -> None:
     assert REDACTED in redact(text)
 
 
-def test_a_found_token_verifies_so_that_it_can_be_revoked_and_is_not_in_its_repr() -> None:
+def test_found_token_verifies_and_is_hidden_from_repr() -> None:
     [found] = find_credentials(f"use {TOKEN} now")
     assert verifier().verify(found.raw, NOW_S).claims.jti == JTI
     assert TOKEN not in repr(found)
@@ -60,7 +60,7 @@ def test_a_found_token_verifies_so_that_it_can_be_revoked_and_is_not_in_its_repr
     ],
     ids=["stranger", "unsigned", "upper case", "long type", "indented", "spaced", "escaped", "not ASCII"],
 )
-def test_a_token_of_anyone_in_any_spelling_is_found(raw: str) -> None:
+def test_token_is_detected_regardless_of_signer_or_header_variant(raw: str) -> None:
     assert contains_credential(f"x {raw} y")
 
 
@@ -85,7 +85,7 @@ def test_several_tokens_are_all_removed() -> None:
         "at+jwt",
     ],
 )
-def test_what_is_no_access_token_is_left_alone(text: str) -> None:
+def test_text_without_an_access_token_is_not_redacted(text: str) -> None:
     assert not contains_credential(text)
     assert redact(text) == text
 
@@ -98,14 +98,14 @@ def test_redaction_leaves_no_token_and_redacting_again_changes_nothing(before: s
 
 
 @given(st.text(alphabet="eyJw.0-_ {\"'", max_size=300))
-def test_no_text_makes_the_search_fail(text: str) -> None:
+def test_credential_search_never_raises(text: str) -> None:
     assert isinstance(contains_credential(text), bool)
 
 
 @pytest.mark.parametrize(
     "unit", ["eyJ", "eyJ.", "ey", ".", "a", "a.", "eyJhbGciOiJFZERTQSJ9.", TOKEN[:200] + ".", "ew" * 255 + ".", NESTED]
 )
-def test_a_megabyte_made_to_slow_the_search_is_searched_in_bounded_time(unit: str) -> None:
+def test_credential_search_takes_bounded_time_on_pathological_input(unit: str) -> None:
     text = unit * (1_000_000 // len(unit))
     began = time.process_time()
     contains_credential(text)

@@ -63,7 +63,7 @@ def test_an_issued_token_verifies_as_the_claims_that_were_returned() -> None:
     assert claims.details[1].resources == (f"command/by-dec/{DEC}",)
 
 
-def test_a_token_of_a_key_service_verifies_whichever_s_it_returns() -> None:
+def test_ecdsa_token_verifies_with_high_or_low_s() -> None:
     for second in range(8):
         raw, _ = issuer(key=EC_KEY).issue(decision(), request(), now_s=NOW_S + second, new_id=lambda: JTI)
         assert verifier().verify(raw, NOW_S).kid == EC_KID
@@ -84,7 +84,7 @@ def test_a_token_of_a_key_service_verifies_whichever_s_it_returns() -> None:
         ({"dec": "dec_1"}, IssueCode.INVALID_REQUEST),
     ],
 )
-def test_only_an_open_decision_with_budget_gives_tokens(changes: dict[str, Any], code: IssueCode) -> None:
+def test_issuing_requires_an_open_approved_decision_with_budget(changes: dict[str, Any], code: IssueCode) -> None:
     assert refusal(decision(**changes), request()) is code
 
 
@@ -107,32 +107,30 @@ def test_only_an_open_decision_with_budget_gives_tokens(changes: dict[str, Any],
         ({"queries": (QueryScope(agent="agent:other"),)}, IssueCode.OUTSIDE_DECISION),
     ],
 )
-def test_a_request_beyond_the_decision_or_our_own_verifier_is_not_signed(
-    changes: dict[str, Any], code: IssueCode
-) -> None:
+def test_request_exceeding_decision_or_verifier_limits_is_rejected(changes: dict[str, Any], code: IssueCode) -> None:
     assert refusal(decision(), request(**changes)) is code
 
 
-def test_a_query_only_token_for_the_whole_tenant_needs_a_decision_that_says_so() -> None:
+def test_tenant_wide_query_token_is_issued_when_the_decision_allows_it() -> None:
     what = request(permissions=(), queries=(QueryScope(),))
     raw = issue(decision(queries=(QueryScope(),)), what)
     [detail] = verifier().verify(raw, NOW_S).claims.details
     assert (detail.intent, detail.resources) == (Intent.QUERY, ("command/any",))
 
 
-def test_an_agent_may_always_ask_about_its_own_commands() -> None:
+def test_agent_can_get_a_query_scope_for_its_own_commands() -> None:
     raw = issue(decision(), request(queries=(QueryScope(agent=AGENT),)))
     assert verifier().verify(raw, NOW_S).claims.details[1].resources == ("command/by-agent/writer-7",)
 
 
-def test_a_token_that_no_gateway_would_read_is_not_issued() -> None:
+def test_oversized_token_is_not_issued() -> None:
     long = tuple("/".join([f"{n:02d}" + "a" * 60] * 8) for n in range(16))
     wide = Permission(intent=Intent.PUBLISH, resources=long)
     assert refusal(decision(permissions=(wide,)), request(permissions=(wide,))) is IssueCode.TOKEN_TOO_LONG
 
 
 @given(st.integers(-5, 2000), st.integers(-2, 8), st.booleans(), st.integers(-1, 11))
-def test_whatever_is_issued_verifies(ttl_s: int, uses: int, repeat: bool, approvals: int) -> None:
+def test_every_issued_token_verifies(ttl_s: int, uses: int, repeat: bool, approvals: int) -> None:
     try:
         raw = issue(decision(), request(ttl_s=ttl_s, uses=uses, repeat=repeat, approvals=approvals))
     except IssueError:

@@ -59,14 +59,14 @@ def refusal(action: Any, *args: Any, **kwargs: Any) -> KeyFileCode:
     return refused.value.code
 
 
-def test_a_signing_key_is_written_private_and_reads_back_under_the_name_of_its_file(key_path: Path) -> None:
+def test_signing_key_is_saved_as_0600_and_loaded_with_its_file_name_as_kid(key_path: Path) -> None:
     assert stat.S_IMODE(key_path.stat().st_mode) == 0o600
     loaded = load_signing_key(key_path)
     assert loaded.kid == KID
     assert loaded.sign(b"x") == KEY.sign(b"x")
 
 
-def test_an_open_umask_does_not_open_a_private_key(tmp_path: Path) -> None:
+def test_private_key_is_saved_as_0600_regardless_of_umask(tmp_path: Path) -> None:
     before = os.umask(0)
     try:
         save_private_key(KEY, tmp_path / "k.pem")
@@ -82,7 +82,7 @@ def test_a_key_file_is_never_overwritten(key_path: Path) -> None:
 
 
 @pytest.mark.parametrize("mode", [0o640, 0o604, 0o660, 0o601, 0o610, 0o777])
-def test_a_private_key_that_others_can_reach_is_refused(key_path: Path, mode: int) -> None:
+def test_private_key_with_group_or_other_permissions_is_rejected(key_path: Path, mode: int) -> None:
     key_path.chmod(mode)
     assert refusal(load_signing_key, key_path) is KeyFileCode.OPEN_PERMISSIONS
 
@@ -112,7 +112,7 @@ def test_neither_a_folder_nor_a_pipe_is_read_as_a_key(tmp_path: Path) -> None:
     assert refusal(read_private_file, pipe) is KeyFileCode.NOT_REGULAR
 
 
-def test_a_missing_file_and_a_file_too_large_are_named_as_such(tmp_path: Path) -> None:
+def test_missing_and_oversized_files_have_distinct_error_codes(tmp_path: Path) -> None:
     large = tmp_path / "large.pem"
     keyfile.create_private_file(large, b"x" * 4097)
     assert refusal(read_private_file, large) is KeyFileCode.TOO_LARGE
@@ -148,7 +148,7 @@ def test_only_a_plain_ed25519_pem_is_a_signing_key(tmp_path: Path, content: byte
     assert refusal(load_signing_key, tmp_path / "k.pem") is code
 
 
-def test_a_key_file_whose_name_is_no_kid_is_refused(tmp_path: Path) -> None:
+def test_key_file_name_that_is_not_a_valid_kid_is_rejected(tmp_path: Path) -> None:
     save_private_key(KEY, tmp_path / "My Key.pem")
     assert refusal(load_signing_key, tmp_path / "My Key.pem") is KeyFileCode.MALFORMED_KEY
     assert load_signing_key(tmp_path / "My Key.pem", kid="mine").kid == "mine"
@@ -246,18 +246,18 @@ def test_a_set_with_one_bad_key_is_refused_whole(key: dict[str, Any], code: KeyF
         b'{"keys":' + b"[" * 3000,
     ],
 )
-def test_what_is_not_a_key_set_is_refused(raw: bytes) -> None:
+def test_malformed_key_set_is_rejected(raw: bytes) -> None:
     assert refusal(parse_key_set, raw, path="jwks.json") is KeyFileCode.MALFORMED_KEY_SET
 
 
-def test_a_kid_occurs_once() -> None:
+def test_duplicate_kid_is_rejected() -> None:
     raw = json.dumps({"keys": [jwk(), jwk()]}).encode()
     assert refusal(parse_key_set, raw, path="jwks.json") is KeyFileCode.DUPLICATE_KID
     with pytest.raises(ValueError, match="same kid"):
         KeySet.of([KEY.verification_key(), KEY.verification_key()])
 
 
-def test_a_key_source_follows_its_file_and_keeps_the_old_set_while_the_new_one_is_invalid(
+def test_key_source_reloads_and_keeps_the_old_set_while_the_file_is_invalid(
     tmp_path: Path, caplog: pytest.LogCaptureFixture
 ) -> None:
     path = tmp_path / "jwks.json"
@@ -292,7 +292,7 @@ def test_a_key_source_does_not_start_without_a_valid_file(tmp_path: Path) -> Non
 
 
 @given(st.binary(min_size=32, max_size=32))
-def test_every_generated_key_is_strong_and_only_points_of_the_curve_are(seed: bytes) -> None:
+def test_strength_check_accepts_generated_keys_and_rejects_invalid_points(seed: bytes) -> None:
     assert is_strong_ed25519(generate_signing_key("k").private.public_key().public_bytes_raw())
     y = int.from_bytes(seed, "little") & ((1 << 255) - 1)
     d = -121665 * pow(121666, -1, P) % P
@@ -301,7 +301,7 @@ def test_every_generated_key_is_strong_and_only_points_of_the_curve_are(seed: by
     assert is_strong_ed25519(seed) is (on_curve and seed.hex() not in SMALL_ORDER_POINTS)
 
 
-def test_kids_tell_tenant_month_and_order() -> None:
+def test_next_kid_contains_tenant_month_and_sequence_letter() -> None:
     now_s = 1_796_045_914
     assert next_kid("acme", now_s, ()) == "acme-cap-2026-11-a"
     assert next_kid("acme", now_s, {"acme-cap-2026-11-a"}) == "acme-cap-2026-11-b"
@@ -324,14 +324,14 @@ def test_an_approval_verifies_with_the_key_that_signed_it_and_no_other() -> None
             verify_approval(public, statement, given_signature)
 
 
-def test_a_signature_made_outside_the_approval_domain_is_no_approval() -> None:
+def test_signature_without_the_approval_domain_prefix_is_rejected() -> None:
     anna = generate_operator_key("anna")
     with pytest.raises(ApprovalSignatureError):
         verify_approval(anna.public_key(), b"statement", anna.private.sign(b"statement"))
     assert b"\x00" in APPROVAL_DOMAIN
 
 
-def test_an_operator_key_survives_its_file_and_its_text(tmp_path: Path) -> None:
+def test_operator_key_round_trips_through_file_and_text_encoding(tmp_path: Path) -> None:
     anna = generate_operator_key("anna")
     save_private_key(anna, tmp_path / "anna.pem")
     loaded = load_operator_key(tmp_path / "anna.pem")
@@ -344,7 +344,7 @@ def test_an_operator_key_survives_its_file_and_its_text(tmp_path: Path) -> None:
 @pytest.mark.parametrize(
     "text", ["", "ed25519:", "rsa:AAAA", "ed25519:" + b64(bytes(32)), "ed25519:" + b64(bytes(31)), "ed25519:ü"]
 )
-def test_what_is_not_an_operator_key_is_refused(text: str) -> None:
+def test_malformed_operator_key_is_rejected(text: str) -> None:
     with pytest.raises(ValueError, match="ed25519"):
         decode_operator_key("anna", text)
 

@@ -34,13 +34,13 @@ def refused(note: str, key: NoteKey = KEY) -> NoteCode:
     return caught.value.code
 
 
-def test_a_note_of_another_implementation_is_understood() -> None:
+def test_note_from_another_implementation_verifies() -> None:
     key = decode_note_key(THEIR_KEY)
     assert key.encode() == THEIR_KEY
     assert open_note(key, THEIR_NOTE).startswith("If you think cryptography")
 
 
-def test_what_is_signed_opens_with_its_key_and_no_other() -> None:
+def test_note_verifies_only_with_its_signing_key() -> None:
     note = sign_note(KEY, TEXT)
     assert open_note(KEY.public_key(), note) == TEXT
     assert decode_note_key(KEY.public_key().encode() + "\n") == KEY.public_key()
@@ -50,7 +50,7 @@ def test_what_is_signed_opens_with_its_key_and_no_other() -> None:
 
 
 @pytest.mark.parametrize("place", range(len(sign_note(KEY, TEXT).encode())))
-def test_no_byte_of_a_note_can_differ(place: int) -> None:
+def test_changing_any_byte_invalidates_a_note(place: int) -> None:
     raw = bytearray(sign_note(KEY, TEXT).encode())
     raw[place] ^= 1
     assert refused(raw.decode("utf-8", "replace")) is not NoteCode.MALFORMED_NOTE_KEY
@@ -59,11 +59,11 @@ def test_no_byte_of_a_note_can_differ(place: int) -> None:
 @pytest.mark.parametrize(
     "note", ["", "\n\n", TEXT, TEXT + "\n", "\n\n\u2014 a b\n", TEXT + "\n- name AAAA\n", TEXT + "\n\u2014 name\n"]
 )
-def test_what_is_no_note_is_refused_as_such(note: str) -> None:
+def test_malformed_note_is_rejected(note: str) -> None:
     assert refused(note) is NoteCode.MALFORMED_NOTE
 
 
-def test_signatures_of_others_beside_ours_are_passed_over() -> None:
+def test_additional_signatures_from_unknown_keys_are_ignored() -> None:
     theirs = sign_note(generate_note_key("witness.example/w1"), TEXT).partition("\n\n")[2]
     text, _, ours = sign_note(KEY, TEXT).partition("\n\n")
     assert open_note(KEY.public_key(), f"{text}\n\n{theirs}{ours}") == TEXT
@@ -80,13 +80,13 @@ def test_signatures_of_others_beside_ours_are_passed_over() -> None:
         "two words" + THEIR_KEY,
     ],
 )
-def test_what_is_no_key_is_refused(text: str) -> None:
+def test_malformed_note_key_is_rejected(text: str) -> None:
     with pytest.raises(NoteError) as caught:
         decode_note_key(text)
     assert caught.value.code is NoteCode.MALFORMED_NOTE_KEY
 
 
-def test_no_note_can_be_taken_for_an_approval_or_a_token() -> None:
+def test_note_prefix_differs_from_approval_and_token_prefixes() -> None:
     """The first byte already differs from a JWS (base64url of a brace), and the prefix from an approval."""
     assert not TEXT.encode().startswith(APPROVAL_DOMAIN[:7])
     assert not TEXT.startswith("eyJ")

@@ -71,11 +71,11 @@ def refusal(details: Details, intent: Intent, resource: str, **changes: Any) -> 
     return refused.value
 
 
-def test_what_is_granted_is_permitted_and_its_detail_returned() -> None:
+def test_permits_returns_the_matching_authorization_detail() -> None:
     assert permits((query("command/any"), publish()), Intent.PUBLISH, RESOURCE, content_bytes=1000) == publish()
 
 
-def test_each_way_of_asking_too_much_has_its_own_code() -> None:
+def test_each_scope_violation_has_its_own_error_code() -> None:
     details = (publish(),)
     assert refusal(details, Intent.ORDER, RESOURCE).code is ScopeCode.INTENT_NOT_GRANTED
     assert refusal((), Intent.PUBLISH, RESOURCE).code is ScopeCode.INTENT_NOT_GRANTED
@@ -110,7 +110,7 @@ def test_a_malformed_resource_is_never_permitted(resource: str) -> None:
     )
 
 
-def test_repetition_is_permitted_only_where_the_constraint_says_so() -> None:
+def test_repeat_constraint_permits_a_repeat() -> None:
     detail = publish(constraints=Constraints(repeat=True))
     assert permits((detail,), Intent.PUBLISH, RESOURCE, repeat=True) == detail
 
@@ -127,12 +127,12 @@ def test_a_wildcard_stands_for_exactly_one_segment() -> None:
 @pytest.mark.parametrize(
     "text", ["", "**", "a/**", "*/a", "a*", "a/*b", "a//b", "/", "a/b/c/d/e/f/g/h/*", "A", None, 7, ["a"]]
 )
-def test_what_is_not_a_pattern_grants_nothing(text: Any) -> None:
+def test_invalid_pattern_matches_nothing(text: Any) -> None:
     assert not is_pattern(text)
     assert isinstance(text, str) is False or not matches(text, "a")
 
 
-def test_eight_segments_are_a_resource_and_seven_with_a_wildcard_a_pattern() -> None:
+def test_resources_and_patterns_can_have_eight_segments() -> None:
     assert is_resource("a/b/c/d/e/f/g/h")
     assert matches("a/b/c/d/e/f/g/*", "a/b/c/d/e/f/g/h")
 
@@ -145,20 +145,22 @@ def test_matching_agrees_with_its_definition_segment_by_segment(pattern: str, re
 
 
 @given(PATTERNS, PATTERNS, RESOURCES)
-def test_a_covered_pattern_never_grants_what_its_cover_does_not(wider: str, narrower: str, resource: str) -> None:
+def test_covering_pattern_matches_everything_the_narrower_pattern_matches(
+    wider: str, narrower: str, resource: str
+) -> None:
     if covers(wider, narrower) and matches(narrower, resource):
         assert matches(wider, resource)
 
 
 @given(st.text(max_size=40), st.text(max_size=40))
-def test_no_text_whatever_makes_matching_fail_or_match_itself_when_malformed(pattern: str, resource: str) -> None:
+def test_only_valid_patterns_and_resources_match(pattern: str, resource: str) -> None:
     if matches(pattern, resource):
         assert is_pattern(pattern)
         assert is_resource(resource)
 
 
 @pytest.mark.behaviour("threat.41")
-def test_matching_a_hostile_pattern_costs_no_more_than_its_length() -> None:
+def test_oversized_patterns_and_resources_do_not_match() -> None:
     assert not matches("(a+)+$" * 10_000, "a" * 64)
     assert not matches("a/" * 1_000_000, "a")
     assert not matches("a", "a/" * 1_000_000)
@@ -182,7 +184,7 @@ def test_a_query_scope_shows_its_commands_and_no_others(
     assert may_query((query(resource),), token_tenant=TENANT, tenant=tenant, dec=dec, agent=agent) is seen
 
 
-def test_without_a_query_detail_nothing_is_shown() -> None:
+def test_token_without_a_query_detail_cannot_query() -> None:
     assert query_scopes((publish(resources=("command/any",)),)) == ()
     assert not may_query((publish(),), token_tenant=TENANT, tenant=TENANT, dec=DEC, agent=AGENT)
 
@@ -222,7 +224,7 @@ ASKED = st.builds(
 @given(
     st.lists(PATTERNS, min_size=1, max_size=4, unique=True).map(tuple), LIMITS, CONSTRAINTS, ASKED, RESOURCES, st.data()
 )
-def test_what_is_asked_for_narrows_a_token_and_never_widens_it(
+def test_requested_details_can_narrow_but_never_widen_a_token(
     held: tuple[str, ...],
     limits: Limits,
     constraints: Constraints,
@@ -276,7 +278,7 @@ OTHER_INTENT = st.builds(
 
 @pytest.mark.behaviour("threat.8")
 @given(ASKED, OTHER_INTENT, st.lists(RESOURCES, max_size=2).map(tuple), st.sampled_from([Intent.PUBLISH, Intent.ORDER]))
-def test_no_grant_permits_what_its_token_does_not(
+def test_grant_snapshot_permits_the_same_resources_as_its_token(
     asked: AuthorizationDetail, other: AuthorizationDetail, resources: tuple[str, ...], intent: Intent
 ) -> None:
     """What a fence reads in the snapshot of a grant is what the gateway read in the token."""
@@ -295,11 +297,11 @@ def test_no_grant_permits_what_its_token_does_not(
 @pytest.mark.parametrize(
     "snapshot", ["", "{}", "[1]", '[{"actions":"propose_publish","resources":["*"]}]', "[", "null"]
 )
-def test_what_is_no_snapshot_permits_nothing(snapshot: str) -> None:
+def test_malformed_snapshot_permits_nothing(snapshot: str) -> None:
     assert not still_permits(snapshot, "propose_publish", ("a",))
 
 
-def test_asking_for_nothing_but_questions_proposes_nothing() -> None:
+def test_query_only_request_gets_no_proposal_permissions() -> None:
     widest = TokenRequest(
         client_id="client:x", permissions=(Permission(intent=Intent.PUBLISH, resources=("site/blog/*",)),)
     )
@@ -315,20 +317,20 @@ def test_asking_for_nothing_but_questions_proposes_nothing() -> None:
         narrowed(widest, (publish(), publish(limits=Limits(max_uses=1, max_bytes=1, max_open_commands=1))))
 
 
-def test_a_capability_is_stopped_by_six_scopes() -> None:
+def test_capability_has_a_revocation_scope_of_every_kind() -> None:
     scopes = scopes_of(capability())
     assert {scope.kind for scope in scopes} == set(RevocationKind)
     assert token_scope(tenant=TENANT, iss=ISSUER, jti=JTI) in scopes
     assert RevocationScope(tenant=TENANT, kind=RevocationKind.KEY, value=KID) in scopes
 
 
-def test_every_revocation_is_of_one_tenant_and_one_issuer() -> None:
+def test_revocation_scopes_are_specific_to_tenant_and_issuer() -> None:
     scopes = scopes_of(capability())
     assert RevocationScope(tenant="other", kind=RevocationKind.AGENT, value=AGENT) not in scopes
     assert token_scope(tenant=TENANT, iss="https://other", jti=JTI) not in scopes
 
 
-def test_a_compromised_key_or_tenant_holds_everything() -> None:
+def test_only_key_and_tenant_revocations_have_the_hold_effect() -> None:
     effects = {scope.kind: scope.effect for scope in scopes_of(capability())}
     held = {kind for kind, effect in effects.items() if effect is RevocationEffect.HOLD}
     assert held == {RevocationKind.KEY, RevocationKind.TENANT}

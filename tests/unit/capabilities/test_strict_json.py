@@ -29,7 +29,7 @@ def test_canonical_json_reads_back_and_does_not_depend_on_order(value: JsonValue
 
 
 @given(st.binary(max_size=200) | st.text(alphabet='[]{}",:\\u0d89e1-. \n', max_size=200).map(str.encode))
-def test_whatever_is_accepted_the_library_reads_alike_and_nothing_else_is_raised(raw: bytes) -> None:
+def test_loads_agrees_with_stdlib_json_or_raises_strict_json_error(raw: bytes) -> None:
     try:
         value = loads(raw)
     except StrictJsonError:
@@ -65,7 +65,7 @@ def test_whatever_is_accepted_the_library_reads_alike_and_nothing_else_is_raised
         b" " * 65_537,
     ],
 )
-def test_what_two_readers_could_read_differently_is_refused(raw: bytes) -> None:
+def test_ambiguous_json_is_rejected(raw: bytes) -> None:
     with pytest.raises(StrictJsonError) as refused:
         loads(raw)
     assert refused.value.__cause__ is None
@@ -79,21 +79,21 @@ def test_limits_are_inclusive() -> None:
     assert loads(b'"\\ud83d\\ude00"') == "\U0001f600"
 
 
-def test_floats_pass_where_they_are_allowed_if_finite() -> None:
+def test_allow_floats_accepts_only_finite_floats() -> None:
     assert loads(b"1.5", allow_floats=True) == 1.5
     for raw in (b"1e400", b"NaN", b"1." + b"0" * 100):
         with pytest.raises(StrictJsonError):
             loads(raw, allow_floats=True)
 
 
-def test_an_object_is_asked_for_and_nothing_else_given() -> None:
+def test_load_object_rejects_a_non_object() -> None:
     assert load_object(b"{}") == {}
     with pytest.raises(StrictJsonError, match="object"):
         load_object(b"[]")
 
 
 @pytest.mark.parametrize("unit", [b"[],", b"1,", b'"a",', b"{},", b'[["a"]],'])
-def test_more_values_than_wanted_are_refused_before_any_is_made(unit: bytes) -> None:
+def test_too_many_values_are_rejected(unit: bytes) -> None:
     def listed(count: int) -> bytes:
         return b"[" + (unit * count).removesuffix(b",") + b"]"
 
@@ -106,7 +106,7 @@ def test_more_values_than_wanted_are_refused_before_any_is_made(unit: bytes) -> 
 
 @pytest.mark.behaviour("threat.30")
 @pytest.mark.parametrize("unit", [b'"', b'\\"', b"[", b"]", b'"\\', b"{", b'"a\\"'])
-def test_a_megabyte_made_to_slow_the_depth_check_is_refused_in_bounded_time(unit: bytes) -> None:
+def test_pathological_input_is_rejected_in_bounded_time(unit: bytes) -> None:
     began = time.process_time()
     with pytest.raises(StrictJsonError):
         loads(unit * (1_000_000 // len(unit)), bytes_max=1_000_000)
@@ -114,7 +114,7 @@ def test_a_megabyte_made_to_slow_the_depth_check_is_refused_in_bounded_time(unit
 
 
 @given(st.binary(max_size=100))
-def test_base64url_has_one_spelling_per_value(raw: bytes) -> None:
+def test_base64url_has_one_encoding_per_value(raw: bytes) -> None:
     text = base64url.encode(raw)
     assert base64url.decode(text) == raw
     assert base64url.decode(text + "=") is None
@@ -124,11 +124,11 @@ def test_base64url_has_one_spelling_per_value(raw: bytes) -> None:
 
 
 @pytest.mark.parametrize("text", ["A", "AAAAA", "AA=", "AA==", "A+/A", " AA", "AA\n", "ÄA", "AB", "\ud800AAA"])
-def test_what_is_not_canonical_base64url_is_not_decoded(text: str) -> None:
+def test_non_canonical_base64url_is_rejected(text: str) -> None:
     assert base64url.decode(text) is None
 
 
-def test_identifiers_have_one_grammar() -> None:
+def test_segments_principals_and_ids_are_validated() -> None:
     assert is_segment("a")
     assert is_segment("0.a_b-c")
     assert not is_segment("-a")

@@ -14,7 +14,7 @@ from tests.unit.execution.sagas.world import SETTINGS, planned
 NAME = SEO_ARTICLE_PUBLISH_V3.name
 
 
-def test_a_release_offers_the_newest_version_and_can_finish_the_one_before() -> None:
+def test_catalog_offers_the_newest_version_and_keeps_the_previous_one() -> None:
     catalog = next_release(intent(SETTINGS))
     assert catalog.known == {(NAME, 3), (NAME, 4)}
     assert catalog.intents["propose_publish"].definition.version == 4
@@ -22,14 +22,14 @@ def test_a_release_offers_the_newest_version_and_can_finish_the_one_before() -> 
     assert old.parts == SEO_ARTICLE_PUBLISH_V3.parts
 
 
-def test_a_definition_that_changed_without_a_version_of_its_own_is_refused() -> None:
+def test_changed_definition_without_a_new_version_is_rejected() -> None:
     today = intent(SETTINGS)
     careless = replace(changed(today.definition), version=3)
     with pytest.raises(UnsafeDefinition, match="version of its own"):
         Catalog([replace(today, definition=careless, older=(today.definition,))])
 
 
-def test_a_command_of_another_release_is_known_for_what_it_is_and_not_gone_on_with() -> None:
+def test_unknown_definition_version_is_recognized_but_not_executable() -> None:
     catalog = Catalog([intent(SETTINGS)])
     assert catalog.find(NAME, 4) is None
     assert (catalog.like(NAME, 4), catalog.like(NAME, 3)) == (catalog.find(NAME, 3),) * 2
@@ -43,7 +43,7 @@ class LaterParams(PublishParams):
     language: str = ""
 
 
-def test_parameters_that_were_frozen_before_a_field_was_added_are_read_and_keep_their_hash() -> None:
+def test_parameters_stored_before_a_field_was_added_load_with_the_same_hash() -> None:
     frozen = planned().params
     later = LaterParams.of(frozen)
     assert isinstance(later, LaterParams)

@@ -46,7 +46,7 @@ def spans(monkeypatch: pytest.MonkeyPatch) -> Iterator[InMemorySpanExporter]:
         (["00"], None),
     ],
 )
-def test_a_context_is_kept_as_the_recommendation_says_or_ignored(parent: object, kept: str | None) -> None:
+def test_valid_traceparent_is_stored_and_invalid_one_is_ignored(parent: object, kept: str | None) -> None:
     assert stored({"traceparent": parent}) == kept
 
 
@@ -66,12 +66,12 @@ def test_a_context_is_kept_as_the_recommendation_says_or_ignored(parent: object,
         (7, ""),
     ],
 )
-def test_a_state_is_kept_beside_it_or_left_out(state: object, kept: str) -> None:
+def test_tracestate_is_stored_only_if_valid_and_with_a_traceparent(state: object, kept: str) -> None:
     assert stored({"traceparent": PARENT, "tracestate": state}) == f"{PARENT} {kept}".rstrip()
     assert stored({"tracestate": state}) is None
 
 
-def test_work_is_a_trace_of_its_own_with_a_link_to_the_proposal(spans: InMemorySpanExporter) -> None:
+def test_worker_span_starts_a_new_trace_linked_to_the_proposal(spans: InMemorySpanExporter) -> None:
     root = evolved(row("cmd_root"), {"trace_id": stored({"traceparent": PARENT, "tracestate": "a=1"})})
     with working("Execute", root, root):
         pass
@@ -85,13 +85,13 @@ def test_work_is_a_trace_of_its_own_with_a_link_to_the_proposal(spans: InMemoryS
     assert (span.attributes or {})["remit.command_id"] == root.command_id
 
 
-def test_work_without_a_context_has_no_link(spans: InMemorySpanExporter) -> None:
+def test_worker_span_without_trace_context_has_no_link(spans: InMemorySpanExporter) -> None:
     with working("Execute", row("cmd_root"), row("cmd_1", 1)):
         pass
     assert spans.get_finished_spans()[0].links == ()
 
 
-def test_what_went_wrong_is_named_and_not_told(spans: InMemorySpanExporter) -> None:
+def test_span_records_the_exception_type_but_not_its_message(spans: InMemorySpanExporter) -> None:
     with pytest.raises(ValueError, match="canary"), working("Execute", row("cmd_root"), row("cmd_1", 1)):
         raise ValueError("canary")
     [span] = spans.get_finished_spans()

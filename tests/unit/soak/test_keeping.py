@@ -25,7 +25,7 @@ def kept(folder: Path) -> Kept[Report]:
     return Kept(folder / "found", "laws", Report)
 
 
-def test_an_interrupted_proof_goes_on_and_ends_with_the_same_sum(
+def test_interrupted_run_resumes_with_the_same_totals(
     tmp_path: Path, commit: list[str], capsys: pytest.CaptureFixture[str]
 ) -> None:
     examine_kept(WANTED[:2], 1, kept(tmp_path))
@@ -42,7 +42,7 @@ def test_an_interrupted_proof_goes_on_and_ends_with_the_same_sum(
     assert resumed == whole
 
 
-def test_what_is_about_another_commit_is_never_added_up(tmp_path: Path, commit: list[str]) -> None:
+def test_results_from_another_commit_are_rejected(tmp_path: Path, commit: list[str]) -> None:
     begun = kept(tmp_path)
     begun.add("calm 1 to 1", Report())
     commit.append("commit bbb")

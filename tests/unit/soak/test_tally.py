@@ -46,40 +46,40 @@ def played(outside: Outside) -> Report:
     return Report(name="", wrong=(), words=(), sprung=True, seconds=0.0, outside=outside)
 
 
-def test_one_of_each_is_right() -> None:
+def test_tally_passes_when_each_effect_occurs_once() -> None:
     counted = tally([Round(version=1, report=played(DONE))])
     assert (counted.effects, counted.right) == (7, True)
 
 
 @pytest.mark.parametrize("thing", sorted(TWICE))
-def test_whatever_is_there_twice_is_a_duplicate(thing: str) -> None:
+def test_repeated_effect_is_counted_as_a_duplicate(thing: str) -> None:
     counted = tally([Round(version=1, report=played(TWICE[thing](DONE)))])
     assert (counted.duplicates, counted.lost, counted.right) == (1, 0, False)
 
 
 @pytest.mark.parametrize("thing", sorted(GONE))
-def test_whatever_is_not_there_is_lost(thing: str) -> None:
+def test_missing_effect_is_counted_as_lost(thing: str) -> None:
     counted = tally([Round(version=1, report=played(GONE[thing](DONE)))])
     assert (counted.duplicates, counted.lost, counted.right) == (0, 1, False)
 
 
-def test_a_message_may_wait_for_a_person_and_nothing_else_may() -> None:
+def test_missing_email_is_tolerated_but_a_missing_version_is_lost() -> None:
     assert tally([Round(version=1, report=played(replace(DONE, mails=())))]).right
     assert tally([Round(version=2, report=played(replace(DONE, mails=())))]).lost > 0
 
 
-def test_what_was_undone_may_be_gone_and_may_not_be_there_twice() -> None:
+def test_compensated_effects_may_be_absent_but_not_duplicated() -> None:
     nothing = Outside(branches=(), commits=0, pulls=(), posts=(), images=(), rows=(), mails=(), writes={})
     assert tally([Round(version=0, report=played(nothing))]).right
     assert tally([Round(version=0, report=played(TWICE["draft"](nothing)))]).duplicates == 1
 
 
-def test_a_round_that_does_not_come_to_rest_is_stuck() -> None:
+def test_unfinished_round_is_counted_as_stuck() -> None:
     counted = tally([Round(version=1, report=None), Round(version=1, report=played(DONE))])
     assert (counted.rounds, counted.stuck, counted.right) == (2, 1, False)
 
 
-async def test_a_round_that_a_busy_machine_held_up_is_played_again_alone() -> None:
+async def test_timed_out_round_is_rerun_alone() -> None:
     right = Round(version=1, report=played(DONE))
     at_work: list[str] = []
     order: list[tuple[str, bool, int]] = []

@@ -75,27 +75,25 @@ def folders(repository: Path) -> dict[str, tuple[Entry, ...]]:
     return found
 
 
-def test_a_file_has_the_name_that_git_gives_it(repository: Path) -> None:
+def test_blob_sha_matches_git(repository: Path) -> None:
     for content in FILES.values():
         assert blob_sha(content) == git(repository, "hash-object", "--stdin", given=content)
 
 
-def test_a_tree_beside_what_stands_has_the_name_that_git_gives_it(repository: Path) -> None:
+def test_tree_sha_with_existing_files_matches_git(repository: Path) -> None:
     before = folders(repository)
     add(repository, FILES)
     assert tree_with(before, FILES) == git(repository, "write-tree")
 
 
-def test_a_tree_of_its_own_has_the_name_that_git_gives_it(tmp_path: Path) -> None:
+def test_tree_sha_in_an_empty_repository_matches_git(tmp_path: Path) -> None:
     git(tmp_path, "init", "--quiet")
     add(tmp_path, FILES)
     assert tree_with({}, FILES) == git(tmp_path, "write-tree")
 
 
 @pytest.mark.parametrize(("end", "which"), [("", 0), ("\n", 1)])
-def test_a_commit_has_the_name_that_git_gives_it_with_or_without_its_last_line_end(
-    repository: Path, end: str, which: int
-) -> None:
+def test_commit_sha_matches_git_with_or_without_a_trailing_newline(repository: Path, end: str, which: int) -> None:
     tree, parent = git(repository, "write-tree"), git(repository, "rev-parse", "HEAD")
     message = message_of("Archive a", "m" * 24, "h" * 64)
     commit = Commit(tree=tree, parent=parent, identity=ANNA, at_s=AT_S, message=message)
@@ -105,7 +103,7 @@ def test_a_commit_has_the_name_that_git_gives_it_with_or_without_its_last_line_e
         assert commit.names()[which] == git(repository, "commit-tree", tree, "-p", parent, "-m", message)
 
 
-def test_every_folder_on_the_way_is_named_the_outermost_first() -> None:
+def test_parent_folders_are_listed_outermost_first() -> None:
     assert folders_of(["a/b/c", "a/d"]) == ("", "a", "a/b")
 
 
@@ -120,5 +118,5 @@ def test_every_folder_on_the_way_is_named_the_outermost_first() -> None:
         ("", ""),
     ],
 )
-def test_a_marker_is_read_from_the_trailers_alone(message: str, found: str) -> None:
+def test_marker_is_read_only_from_commit_trailers(message: str, found: str) -> None:
     assert marker_in(message) == found

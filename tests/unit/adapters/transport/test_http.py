@@ -75,18 +75,18 @@ async def test_a_refused_connect_is_unsent() -> None:
         assert await attempt(f"http://127.0.0.1:{taken.getsockname()[1]}") == Unsent(code="connect_failed")
 
 
-async def test_a_name_that_does_not_resolve_is_unsent() -> None:
+async def test_dns_failure_is_unsent() -> None:
     assert await attempt("https://nobody.invalid") == Unsent(code="connect_failed")
 
 
-async def test_a_certificate_that_nobody_trusts_is_unsent(tmp_path: Path) -> None:
+async def test_untrusted_certificate_is_unsent(tmp_path: Path) -> None:
     tls, _ = self_signed(tmp_path)
     async with serving(answering(reply(201)), tls) as server:
         assert await attempt(server.url) == Unsent(code="certificate_invalid")
         assert server.requests == []
 
 
-async def test_a_server_that_does_not_finish_tls_is_unsent_in_time() -> None:
+async def test_tls_handshake_timeout_is_unsent() -> None:
     async def silent(server: RawServer, reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
         await reader.read()
 
@@ -169,15 +169,13 @@ async def endless(server: RawServer, reader: asyncio.StreamReader, writer: async
         (answering(reply(403, b"<html>blocked</html>")), "http_403"),
     ],
 )
-async def test_whatever_goes_wrong_after_the_write_began_is_lost_and_not_tried_again(
-    behaviour: Behaviour, code: str
-) -> None:
+async def test_failure_after_a_write_starts_is_lost_and_not_retried(behaviour: Behaviour, code: str) -> None:
     async with serving(behaviour) as server:
         assert await attempt(server.url, deadline_s=0.5, body_bytes_max=262_144) == Lost(code=code)
         assert (server.connects, len(server.requests)) == (1, 1)
 
 
-async def test_too_many_requests_is_a_refusal_that_says_when_to_come_back() -> None:
+async def test_http_429_is_a_transient_refusal_with_retry_after() -> None:
     async with serving(answering(reply(429, b"<html>slow down</html>", "Retry-After: 7"))) as server:
         expected = Refused(failure=FailureClass.TRANSIENT, code="rate_limited", retry_after_s=7.0)
         assert await attempt(server.url) == expected
@@ -206,7 +204,7 @@ async def test_an_abandoned_write_is_reset_so_that_what_was_queued_is_never_deli
         assert len(received) < len(body)
 
 
-async def test_a_cancelled_write_is_cancelled_and_its_connection_is_gone() -> None:
+async def test_cancelling_a_write_propagates_and_closes_the_connection() -> None:
     async with serving(stalled) as server:
         write = system(server.url).write("POST", "/things", b"{}", judge=judge)
         await write.connect()
@@ -218,7 +216,7 @@ async def test_a_cancelled_write_is_cancelled_and_its_connection_is_gone() -> No
         await asyncio.wait_for(server.hung_up.wait(), DEADLINE_S)
 
 
-async def test_the_kernel_gives_up_unacknowledged_bytes_after_a_known_time() -> None:
+async def test_connection_sets_tcp_user_timeout() -> None:
     async with serving(answering()) as server:
         opened = await system(server.url).open()
         assert isinstance(opened, HttpConnection)
@@ -286,7 +284,7 @@ async def test_reads_keep_no_cookies() -> None:
         assert b"cookie" not in server.requests[1].lower()
 
 
-async def test_a_read_never_raises_for_what_the_world_does() -> None:
+async def test_read_returns_no_reply_on_timeout_or_connection_failure() -> None:
     async with serving(stalled) as server:
         reading = system(server.url, read_s=0.2)
         assert await reading.get("/things") == NoReply(code="no_answer_in_time")
@@ -318,7 +316,7 @@ def test_the_digest_covers_method_target_and_body_but_no_credentials() -> None:
 
 
 @pytest.mark.parametrize("url", ["https://[::1", "https://example.com:port", "https://exa\0mple.com"])
-def test_what_is_no_address_is_refused_without_repeating_it(url: str) -> None:
+def test_malformed_url_is_rejected_without_echoing_it(url: str) -> None:
     with pytest.raises(
         ValueError, match=r"^url must be http\(s\)://host\[:port\]\[/prefix\] without credentials or query$"
     ):
@@ -328,13 +326,13 @@ def test_what_is_no_address_is_refused_without_repeating_it(url: str) -> None:
 @pytest.mark.parametrize(
     "url", ["ftp://localhost", "http://example.com", "https://user:pw@example.com", "https://example.com/?a=1", "/wp"]
 )
-def test_an_address_that_would_leak_credentials_is_refused(url: str) -> None:
+def test_unsafe_base_url_is_rejected(url: str) -> None:
     with pytest.raises(ValueError, match=r"url must be|use https"):
         system(url)
 
 
 @pytest.mark.behaviour("threat.32")
-def test_an_unreadable_answer_carries_no_text_of_it() -> None:
+def test_parse_error_does_not_include_the_response_body() -> None:
     with pytest.raises(Unreadable) as caught:
         parse_object(b"<canary-secret>")
     assert "canary" not in repr(caught.value)
@@ -347,7 +345,7 @@ async def deaf(server: RawServer, reader: asyncio.StreamReader, writer: asyncio.
     await asyncio.wait_for(server.hung_up.wait(), DEADLINE_S)
 
 
-async def test_a_long_body_leaves_within_the_time_that_its_bounds_declare_or_not_at_all() -> None:
+async def test_stalled_upload_is_aborted_at_the_write_timeout() -> None:
     async with serving(deaf) as server:
         known = system(server.url)
         write = known.write("POST", "/things", bytes(64 * 1024 * 1024), judge=judge, write_s=0.3)

@@ -13,6 +13,6 @@ def test_a_full_page_of_posts_with_what_plugins_add_is_read() -> None:
     assert parse(json.dumps(page).encode()) == page
 
 
-def test_an_answer_of_nothing_but_values_is_refused_before_any_is_made() -> None:
+def test_response_with_too_many_json_values_is_rejected() -> None:
     with pytest.raises(Unreadable):
         parse(b"[" + b"[]," * 1_000_000 + b"[]]")

@@ -34,16 +34,16 @@ NOW = "Mon, 30 Nov 2026 16:00:00 GMT"
         ("Mon, 99 Nov 99999 16:01:30 GMT", None),
     ],
 )
-def test_only_a_usable_wait_is_taken_from_the_header(value: str | None, seconds: float | None) -> None:
+def test_retry_after_is_parsed_and_invalid_values_are_ignored(value: str | None, seconds: float | None) -> None:
     assert retry_after_s(value, NOW) == seconds
 
 
-def test_a_date_means_nothing_without_the_date_of_the_answer() -> None:
+def test_retry_after_date_is_ignored_without_a_date_header() -> None:
     assert retry_after_s("Mon, 30 Nov 2026 16:01:30 GMT", None) is None
 
 
 @given(st.text(max_size=60), st.none() | st.text(max_size=40))
-def test_no_header_makes_it_fail_or_answer_something_unusable(value: str, date: str | None) -> None:
+def test_any_retry_after_value_gives_none_or_a_finite_positive_delay(value: str, date: str | None) -> None:
     seconds = retry_after_s(value, date)
     assert seconds is None or (math.isfinite(seconds) and seconds > 0)
 
@@ -63,11 +63,11 @@ def test_no_header_makes_it_fail_or_answer_something_unusable(value: str, date: 
         ("0", "soon", None),
     ],
 )
-def test_a_used_up_limit_begins_anew_at_the_named_time_if_that_is_near(
+def test_exhausted_rate_limit_waits_for_a_plausible_reset_time(
     remaining: str | None, reset: str | None, seconds: float | None
 ) -> None:
     assert limit_over_s(remaining, reset, "Mon, 30 Nov 2026 15:21:00 GMT") == seconds
 
 
-def test_the_time_of_a_limit_means_nothing_without_the_date_of_the_answer() -> None:
+def test_rate_limit_reset_is_ignored_without_a_date_header() -> None:
     assert limit_over_s("0", "1796053800", None) is None

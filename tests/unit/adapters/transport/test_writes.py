@@ -58,7 +58,7 @@ def lines(server: RawServer) -> list[bytes]:
     return [request.split(b" ")[1] + b" " + request.rpartition(b"\r\n\r\n")[2] for request in server.requests]
 
 
-async def test_the_requests_go_out_in_turn_on_the_connection_opened_before_the_fence() -> None:
+async def test_requests_are_sent_in_order_on_the_connection_opened_before_the_fence() -> None:
     async with serving(answering(TREE, COMMIT, BRANCH)) as server:
         write = in_turn(server.url)
         assert await write.connect() is None
@@ -68,13 +68,13 @@ async def test_the_requests_go_out_in_turn_on_the_connection_opened_before_the_f
         assert lines(server) == [b"/trees tree", b"/commits commit", b"/refs branch c"]
 
 
-async def test_the_last_preparation_chooses_among_effects_that_were_all_known_before() -> None:
+async def test_last_preparatory_response_selects_the_final_request() -> None:
     async with serving(answering(TREE, reply(201, b'{"sha":"c2"}'), BRANCH)) as server:
         assert await attempt(server.url) == LANDED
         assert lines(server)[-1] == b"/refs branch c2"
 
 
-async def test_a_preparation_that_made_something_else_lets_no_effect_follow() -> None:
+async def test_unexpected_preparatory_result_prevents_the_final_request() -> None:
     async with serving(answering(TREE, reply(201, b'{"sha":"other"}'), BRANCH)) as server:
         assert await attempt(server.url) == Refused(failure=FailureClass.PERMANENT, code="prepared_differently")
         assert len(server.requests) == 2
@@ -120,15 +120,13 @@ async def _talkative(server: RawServer, reader: asyncio.StreamReader, writer: as
         (answering(TREE, reply(201, b'{"sha":"c"}')[:-2]), "connection_lost", 2),
     ],
 )
-async def test_whatever_breaks_off_before_the_effect_proves_that_it_was_not_asked_for(
-    behaviour: Behaviour, code: str, requests: int
-) -> None:
+async def test_failure_before_the_final_request_is_unsent(behaviour: Behaviour, code: str, requests: int) -> None:
     async with serving(behaviour) as server:
         assert await attempt(server.url, deadline_s=0.5) == Unsent(code=code)
         assert (server.connects, len(server.requests)) == (1, requests)
 
 
-async def test_an_answer_that_nobody_asked_for_is_never_taken_for_that_to_the_effect() -> None:
+async def test_unsolicited_response_is_not_mistaken_for_the_final_response() -> None:
     async with serving(_talkative) as server:
         answer = await attempt(server.url, deadline_s=0.5)
         assert isinstance(answer, Unsent | Lost)
@@ -162,14 +160,14 @@ async def test_a_connection_that_ended_between_two_requests_is_not_replaced() ->
         ),
     ],
 )
-async def test_a_refusal_is_one_wherever_it_comes_and_doubt_begins_with_the_effect(
+async def test_any_request_can_be_refused_but_only_the_final_one_can_be_lost(
     answers: tuple[bytes, ...], expected: Answer
 ) -> None:
     async with serving(answering(*answers)) as server:
         assert await attempt(server.url) == expected
 
 
-async def test_before_each_further_request_it_asks_whether_there_is_still_time() -> None:
+async def test_send_budget_is_checked_before_each_subsequent_request() -> None:
     async with serving(answering(TREE, COMMIT, BRANCH)) as server:
         write = in_turn(server.url)
         assert asks_to_write(write)
@@ -183,7 +181,7 @@ async def test_before_each_further_request_it_asks_whether_there_is_still_time()
         assert told
 
 
-def test_its_bounds_say_how_much_later_its_last_byte_may_leave() -> None:
+def test_bounds_include_the_time_for_the_whole_request_sequence() -> None:
     bounds = in_turn("http://localhost:1").bounds
     assert (bounds.budget_s, bounds.incomplete_s) == (WITHIN_S, 3.0 + WITHIN_S)
     quiet, single = bounds.quiescent_after_s(), BOUNDS.quiescent_after_s()
@@ -192,7 +190,7 @@ def test_its_bounds_say_how_much_later_its_last_byte_may_leave() -> None:
     assert quiet - single == WITHIN_S - BOUNDS.budget_s
 
 
-def test_the_digest_covers_every_request_and_every_possible_effect_but_no_credentials() -> None:
+def test_digest_covers_all_possible_requests_but_not_credentials() -> None:
     digest = in_turn("http://localhost:1").request_digest
     assert digest == in_turn("http://localhost:1", token="b").request_digest
     assert digest != in_turn("http://localhost:1", commit=b"other").request_digest

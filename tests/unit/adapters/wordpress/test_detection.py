@@ -16,11 +16,11 @@ from adapters.wordpress.detection import site_url
         ("https://[::1]/wp-admin", "https://[::1]"),
     ],
 )
-def test_pasted_urls(pasted, url):
+def test_pasted_url_is_normalized_to_the_site_url(pasted, url):
     assert site_url(pasted) == url
 
 
 @pytest.mark.parametrize("pasted", ["", "my blog", "ftp://example.org", "https://anna:secret@example.org"])
-def test_other_text_is_refused(pasted):
+def test_invalid_site_url_is_rejected(pasted):
     with pytest.raises(ValueError, match="not a site URL"):
         site_url(pasted)

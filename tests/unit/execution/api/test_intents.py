@@ -142,7 +142,7 @@ async def test_an_ambiguous_lookup_result_is_neither_present_nor_absent(shop, va
 
 
 @pytest.mark.parametrize(("lost", "max_run_s"), [(False, None), (True, 1), (True, None)])
-async def test_not_found_is_not_believed_within_the_declared_lag(shop, lost, max_run_s):
+async def test_not_found_is_inconclusive_within_the_declared_lag(shop, lost, max_run_s):
     async def lagging(ctx):
         return await find(ctx) if h.clock.now_ms() > ctx.accepted_at_ms + 890_000 else None
 
@@ -206,7 +206,7 @@ async def test_an_operator_can_repeat_a_failed_check_but_not_waive_it(shop):
         assert ((await h.approve(command)).state, shop.effects) == ("SUCCESS", ["pay"])
 
 
-async def test_steps_read_earlier_results_and_the_approver_sees_what_checks_read(shop):
+async def test_earlier_results_reach_later_steps_and_check_results_reach_the_approver(shop):
     def pay(ctx):
         return remit.Result(ctx.results["hold"].id, data=ctx.results["no_order"].data)
 
@@ -368,7 +368,7 @@ async def test_an_echoed_secret_is_not_stored(shop, lost):
     assert out.results["hold"] == remit.Result("7", data={"cents": 5})
 
 
-async def test_absent_is_refused_for_a_write_that_the_system_acknowledged(shop):
+async def test_absent_ruling_is_refused_for_an_acknowledged_write(shop):
     async with Harness(intent(HOLD, replace(PAY, action=lambda ctx: {"id": "dropped"})), client=shop) as h:
         command = (await h.run()).command_id
         await h.rule(command, "absent")

@@ -129,7 +129,7 @@ async def test_the_audit_finds_work_that_failed_after_it_had_succeeded():
     ("options", "hours", "requests"),
     [({}, 22, 2), ({}, 23.5, 1), ({}, 26, 1), ({"key_lifetime_s": 600}, 1, 1), ({"key_lifetime_s": math.inf}, 23.5, 2)],
 )
-async def test_a_request_is_resent_only_while_its_key_is_known(options, hours, requests):
+async def test_request_is_resent_only_within_the_idempotency_key_lifetime(options, hours, requests):
     sent = []
 
     async def pay(ctx):
@@ -185,7 +185,7 @@ async def test_waiting_for_the_first_request_uses_no_attempts():
 
 @pytest.mark.parametrize("writes_before", [0, 1])
 @pytest.mark.parametrize("failure", [remit.CannotTell(code="tool_error"), KeyError("items"), remit.Rejected("odd")])
-async def test_a_lookup_that_cannot_answer_is_waited_for(failure, writes_before):
+async def test_command_waits_while_its_lookup_is_unavailable(failure, writes_before):
     sent, down = [], True
 
     async def find(ctx):

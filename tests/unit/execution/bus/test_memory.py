@@ -7,7 +7,7 @@ from execution.bus.memory import MemoryBus
 from execution.core.command import Due
 
 
-async def test_what_waits_to_be_heard_is_not_said_twice_and_what_was_heard_can_be_said_again() -> None:
+async def test_duplicate_messages_are_dropped_only_while_one_is_queued() -> None:
     bus = MemoryBus()
     for root_id in ("cmd_a", "cmd_b", "cmd_a", "cmd_c"):
         bus.publish(Due(root_id, "acme"))
@@ -16,7 +16,7 @@ async def test_what_waits_to_be_heard_is_not_said_twice_and_what_was_heard_can_b
     assert await bus.next() == Due("cmd_a", "acme")
 
 
-async def test_a_flood_of_one_tenant_neither_delays_nor_displaces_what_another_has(
+async def test_flood_from_one_tenant_does_not_starve_another(
     monkeypatch: pytest.MonkeyPatch,
 ) -> None:
     monkeypatch.setattr(memory, "WAITING_MAX", 3)

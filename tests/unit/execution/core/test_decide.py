@@ -47,19 +47,19 @@ def test_a_receipt_is_recorded_and_success_waits_for_the_read_back() -> None:
 
 
 @pytest.mark.parametrize("answer", [Lost(code="x"), Refused(failure=FailureClass.UNKNOWN, code="x")])
-def test_silence_is_doubt(answer: Lost | Refused) -> None:
+def test_lost_response_or_unclassified_failure_is_an_unknown_outcome(answer: Lost | Refused) -> None:
     decision = after_answer(at(), answer, 0.5)
     assert (decision.moves, decision.failure) == ((T.OUTCOME_LOST,), FailureClass.UNKNOWN)
 
 
-def test_a_refusal_beside_an_open_attempt_is_doubt_and_no_failure() -> None:
+def test_refusal_with_an_unresolved_earlier_attempt_is_an_unknown_outcome() -> None:
     refused = Refused(failure=FailureClass.PERMANENT, code="x")
     assert after_answer(at(unproven=1), refused, 0.5).moves == (T.OUTCOME_LOST,)
     assert after_answer(at(), refused, 0.5).unwind
 
 
 @pytest.mark.parametrize("answer", [Unsent(code="x"), Refused(failure=FailureClass.TRANSIENT, code="x")])
-def test_what_was_provably_not_done_is_tried_again_within_its_budget(answer: Unsent | Refused) -> None:
+def test_unapplied_write_is_retried_within_the_attempt_limit(answer: Unsent | Refused) -> None:
     decision = after_answer(at(), answer, 0.5)
     assert (decision.moves, decision.retry_in_s) == ((T.NOT_APPLIED,), 0.5)
     spent = after_answer(at(attempts=3), answer, 0.5)
@@ -67,12 +67,12 @@ def test_what_was_provably_not_done_is_tried_again_within_its_budget(answer: Uns
     assert after_answer(at(attempts=3, unproven=1), answer, 0.5).moves == (T.NOT_APPLIED, T.DOUBT_REMAINS)
 
 
-def test_a_version_that_differs_is_a_conflict_for_a_person() -> None:
+def test_version_mismatch_opens_a_conflict_review() -> None:
     decision = after_answer(at(), Refused(failure=FailureClass.CONFLICT, code="changed"), 0.5)
     assert (decision.moves, decision.review) == ((T.VERSION_DIFFERS, T.PERSON_NEEDED), ReviewKind.CONFLICT)
 
 
-def test_what_was_refused_for_now_too_often_is_told_apart_from_what_was_refused_for_good() -> None:
+def test_exhausted_transient_retries_open_a_dead_letter_review() -> None:
     busy = Refused(failure=FailureClass.TRANSIENT, code="busy")
     decision = after_answer(at(forward_only=True, attempts=99), busy, 0.5)
     assert (decision.review, decision.failure) == (ReviewKind.DEAD_LETTER, FailureClass.TRANSIENT)
@@ -88,7 +88,7 @@ def test_what_was_refused_for_now_too_often_is_told_apart_from_what_was_refused_
         ({"abandon": True, "on_refused": OnRefused.REVIEW}, None, True),
     ],
 )
-def test_where_a_failure_leads_depends_on_the_side_of_the_pivot(
+def test_permanent_failure_unwinds_before_the_pivot_and_opens_a_review_after(
     standing: dict[str, Any], review: ReviewKind | None, unwind: bool
 ) -> None:
     decision = after_answer(at(**standing), Refused(failure=FailureClass.PERMANENT, code="x"), 0.5)
@@ -102,14 +102,14 @@ def test_before_the_fence_a_refusal_is_final_only_without_open_attempts() -> Non
     assert before_fence(at(), Unsent(code="x", retry_after_s=9.0), 0.5).retry_in_s == 9.0
 
 
-def test_what_a_stale_read_before_the_first_attempt_misses_is_looked_for_again_before_anybody_is_asked() -> None:
+def test_initial_lookup_retries_a_missing_object_before_opening_a_review() -> None:
     gone = Foreign(code="gone")
     assert after_first_look(at(), gone, 0.5).moves == (T.NOT_APPLIED,)
     assert after_first_look(at(attempts=3), gone, 0.5).review is ReviewKind.CONFLICT
     assert after_first_look(at(), Foreign(code="gone", receipt=RECEIPT), 0.5).review is ReviewKind.CONFLICT
 
 
-def test_the_first_look_adopts_only_what_an_attempt_of_ours_can_have_made() -> None:
+def test_initial_lookup_adopts_only_if_allowed_or_previously_attempted() -> None:
     seen = Present(receipt=RECEIPT)
     assert after_first_look(at(), seen, 0.5).moves == (T.ADOPTED,)
     assert after_first_look(at(adopts=False), seen, 0.5).code == "marker_without_attempt"
@@ -117,14 +117,14 @@ def test_the_first_look_adopts_only_what_an_attempt_of_ours_can_have_made() -> N
     assert after_first_look(at(adopts=False, landed=RECEIPT), seen, 0.5).moves == (T.ADOPTED,)
 
 
-def test_a_success_that_nobody_could_look_at_is_no_verified_one() -> None:
+def test_success_is_verified_only_if_the_object_was_observed() -> None:
     for seen in (True, False):
         sighting = Present(receipt=RECEIPT, seen=seen)
         assert after_verify(at(landed=RECEIPT), sighting, 0.5).verified is seen
         assert after_look(at(landed=RECEIPT), sighting, 0.5).verified is seen
 
 
-def test_the_first_look_lets_pass_only_a_conclusive_absence() -> None:
+def test_initial_lookup_proceeds_only_on_proven_absence_or_an_idempotency_key() -> None:
     assert after_first_look(at(), Absent(), 0.5).proceed
     assert not after_first_look(at(unproven=1, quiet_in_s=3.0), Absent(), 0.5).proceed
     assert not after_first_look(at(unproven=1, quiet_in_s=None), Absent(), 0.5).proceed
@@ -133,13 +133,13 @@ def test_the_first_look_lets_pass_only_a_conclusive_absence() -> None:
     assert after_first_look(at(landed=RECEIPT), Absent(), 0.5).code == "receipt_without_object"
 
 
-def test_the_first_look_that_cannot_tell_is_made_again() -> None:
+def test_inconclusive_initial_lookup_is_retried() -> None:
     assert after_first_look(at(), CannotTell(code="x"), 0.5).moves == (T.NOT_APPLIED,)
     assert after_first_look(at(unproven=1, repeat=Repeat.NATURAL), CannotTell(code="x"), 0.5).proceed
     assert not after_first_look(at(unproven=1), CannotTell(code="x"), 0.5).proceed
 
 
-def test_somebody_elses_object_is_neither_adopted_nor_overwritten() -> None:
+def test_foreign_object_opens_a_conflict_review() -> None:
     for decision in (
         after_first_look(at(), Foreign(code="slug_taken"), 0.5),
         after_look(at(unproven=1), Foreign(code="changed"), 0.5),
@@ -148,11 +148,11 @@ def test_somebody_elses_object_is_neither_adopted_nor_overwritten() -> None:
 
 
 @pytest.mark.parametrize("seen", [Absent(), CannotTell(code="x"), Foreign(code="changed")])
-def test_accepted_but_not_seen_is_doubt(seen: Absent | CannotTell | Foreign) -> None:
+def test_accepted_write_that_fails_verification_is_an_unknown_outcome(seen: Absent | CannotTell | Foreign) -> None:
     assert after_verify(at(), seen, 0.5).moves == (T.OUTCOME_LOST,)
 
 
-def test_more_rows_than_one_and_an_incomplete_one_are_findings_beside_success() -> None:
+def test_duplicate_or_incomplete_object_succeeds_with_a_finding() -> None:
     twice = after_verify(at(), Present(receipt=RECEIPT, rows=2), 0.5)
     assert (twice.moves, twice.finding) == ((T.SUCCEEDED,), ReviewKind.DUPLICATE)
     partly = after_verify(at(), Present(receipt=RECEIPT, complete=False, difference=("slug",)), 0.5)
@@ -160,12 +160,12 @@ def test_more_rows_than_one_and_an_incomplete_one_are_findings_beside_success() 
     assert after_verify(at(), Present(receipt=RECEIPT), 0.5).finding is None
 
 
-def test_a_receipt_outranks_an_absence() -> None:
+def test_receipt_takes_precedence_over_an_absent_lookup_result() -> None:
     assert after_look(at(landed=RECEIPT), Absent(), 0.5).code == "accepted_not_visible"
     assert after_look(at(landed=RECEIPT), None, 0.5).moves == (T.FOUND_PRESENT,)
 
 
-def test_an_absence_before_quiescence_proves_nothing() -> None:
+def test_absence_before_quiescence_is_inconclusive() -> None:
     early = after_look(at(unproven=1, quiet_in_s=3.0), Absent(), 0.5)
     assert (early.moves, early.code) == ((T.STILL_UNKNOWN,), "not_quiescent")
     assert early.retry_in_s is not None
@@ -176,13 +176,13 @@ def test_an_absence_before_quiescence_proves_nothing() -> None:
     assert again.moves == (T.REPEATABLE,)
 
 
-def test_unknown_quiescence_ends_with_a_person_and_never_with_a_resend() -> None:
+def test_unknown_quiescence_leads_to_review_instead_of_resend() -> None:
     assert after_look(at(unproven=1, quiet_in_s=None), Absent(), 0.5).moves == (T.STILL_UNKNOWN,)
     asked = after_look(at(unproven=1, quiet_in_s=None, looks=4), Absent(), 0.5)
     assert (asked.moves, asked.review) == ((T.PERSON_NEEDED,), ReviewKind.OUTCOME_UNKNOWN)
 
 
-def test_a_conclusive_absence_is_tried_again_and_giving_up_takes_two() -> None:
+def test_proven_absence_retries_and_abandoning_requires_a_second_lookup() -> None:
     assert after_look(at(unproven=1), Absent(), 0.5).moves == (T.FOUND_ABSENT,)
     spent = at(unproven=1, attempts=3)
     assert after_look(spent, Absent(), 0.5).again
@@ -192,14 +192,14 @@ def test_a_conclusive_absence_is_tried_again_and_giving_up_takes_two() -> None:
     assert after_look(leaving, Absent(), 0.5, second=True).code == "abandoned"
 
 
-def test_what_cannot_be_taken_back_is_never_sent_again_by_a_machine() -> None:
+def test_irreversible_step_with_unknown_outcome_needs_review() -> None:
     decision = after_look(at(effect=EffectClass.IRREVERSIBLE, unproven=1), Absent(), 0.5)
     assert (decision.moves, decision.code) == ((T.PERSON_NEEDED,), "irreversible_in_doubt")
     asked = after_look(at(effect=EffectClass.IRREVERSIBLE, unproven=1, observable=False), None, 0.5)
     assert (asked.moves, asked.code) == ((T.PERSON_NEEDED,), "cannot_be_asked")
 
 
-def test_a_look_that_cannot_tell_is_repeated_then_asked() -> None:
+def test_inconclusive_lookup_is_retried_then_needs_review() -> None:
     again = after_look(at(unproven=1), CannotTell(code="x", retry_after_s=9.0), 0.5)
     assert (again.moves, again.retry_in_s) == ((T.STILL_UNKNOWN,), 9.0)
     assert after_look(at(unproven=1, looks=4), CannotTell(code="x"), 0.5).moves == (T.PERSON_NEEDED,)
@@ -211,7 +211,7 @@ def test_a_look_that_cannot_tell_is_repeated_then_asked() -> None:
 UNFINISHED = Present(receipt=RECEIPT, complete=False, mendable=True, difference=("tags",))
 
 
-def test_what_is_found_unfinished_is_waited_for_and_then_mended() -> None:
+def test_incomplete_object_is_repaired_after_quiescence() -> None:
     verified = after_verify(at(mends=True), UNFINISHED, 0.5)
     assert (verified.moves, verified.code, verified.retry_in_s) == ((T.OUTCOME_LOST,), "incomplete", 0.5)
     waiting = after_look(at(mends=True, unproven=1, quiet_in_s=3.0, shown_in_s=3.0), UNFINISHED, 0.5)
@@ -230,7 +230,7 @@ def test_what_is_found_unfinished_is_waited_for_and_then_mended() -> None:
     [{"mends": False}, {"attempts": 3}, {"abandon": True}, {"shown_in_s": None}],
     ids=["no way to mend", "tries used up", "turning back", "nobody knows how long"],
 )
-def test_what_cannot_be_mended_is_a_success_with_a_finding(changed: dict[str, Any]) -> None:
+def test_unrepairable_object_succeeds_with_a_drift_finding(changed: dict[str, Any]) -> None:
     decision = after_look(at(**{"mends": True, **changed}), UNFINISHED, 0.5)
     assert (decision.moves, decision.finding, decision.difference) == (
         (T.FOUND_PRESENT,),
@@ -239,7 +239,7 @@ def test_what_cannot_be_mended_is_a_success_with_a_finding(changed: dict[str, An
     )
 
 
-def test_what_is_not_as_asked_may_be_somebody_elses_while_ours_is_on_its_way() -> None:
+def test_mismatched_object_is_not_accepted_before_quiescence() -> None:
     renamed = Present(receipt=RECEIPT, complete=False, difference=("slug",))
     waiting = after_look(at(unproven=1, quiet_in_s=3.0), renamed, 0.5)
     assert (waiting.moves, waiting.code) == ((T.STILL_UNKNOWN,), "not_as_asked")
@@ -247,7 +247,7 @@ def test_what_is_not_as_asked_may_be_somebody_elses_while_ours_is_on_its_way() -
     assert (quiet.moves, quiet.finding) == ((T.FOUND_PRESENT,), ReviewKind.DRIFT)
 
 
-def test_what_was_made_a_moment_ago_is_not_gone_because_a_stale_read_lacks_it() -> None:
+def test_missing_object_is_rechecked_within_the_stale_read_window() -> None:
     first = after_first_look(at(attempts=9, fresh_in_s=3.0), Foreign(code="gone"), 0.5)
     assert (first.moves, first.retry_in_s) == ((T.NOT_APPLIED,), 3.0)
     fresh = after_look(at(looks=9, fresh_in_s=3.0), Foreign(code="gone"), 0.5)
@@ -256,7 +256,7 @@ def test_what_was_made_a_moment_ago_is_not_gone_because_a_stale_read_lacks_it() 
 
 
 @pytest.mark.parametrize("code", ["in_use", "changed"])
-def test_nobody_is_asked_about_what_a_read_may_show_from_before_our_own_last_write(code: str) -> None:
+def test_conflict_opens_no_review_within_the_stale_read_window(code: str) -> None:
     seen = Foreign(code=code, receipt=RECEIPT)
     first = after_first_look(at(compensation=True, fresh_in_s=3.0), seen, 0.5)
     assert (first.moves, first.retry_in_s) == ((T.NOT_APPLIED,), 3.0)
@@ -265,12 +265,12 @@ def test_nobody_is_asked_about_what_a_read_may_show_from_before_our_own_last_wri
     assert after_first_look(at(compensation=True), seen, 0.5).review is ReviewKind.CONFLICT
 
 
-def test_of_two_objects_none_is_mended() -> None:
+def test_duplicate_objects_are_reported_and_not_repaired() -> None:
     decision = after_look(at(mends=True), Present(receipt=RECEIPT, rows=2, complete=False, mendable=True), 0.5)
     assert (decision.moves, decision.finding) == ((T.FOUND_PRESENT,), ReviewKind.DUPLICATE)
 
 
-def test_an_unfinished_object_of_an_open_attempt_is_doubt_before_anything_is_sent() -> None:
+def test_incomplete_object_with_an_unresolved_attempt_prevents_a_resend() -> None:
     decision = after_first_look(at(mends=True, unproven=1), UNFINISHED, 0.5)
     assert (decision.moves, decision.code, decision.proceed) == ((T.NOT_APPLIED, T.DOUBT_REMAINS), "incomplete", False)
 
@@ -284,7 +284,7 @@ def test_an_unfinished_object_of_an_open_attempt_is_doubt_before_anything_is_sen
         Refused(failure=FailureClass.CONFLICT, code="x"),
     ],
 )
-def test_with_a_receipt_in_evidence_no_answer_makes_a_failure(answer: Unsent | Refused) -> None:
+def test_failed_request_after_a_recorded_receipt_is_an_unknown_outcome(answer: Unsent | Refused) -> None:
     decision = after_answer(at(landed=RECEIPT, attempts=3), answer, 0.5)
     assert (decision.moves, decision.unwind, decision.review) == ((T.OUTCOME_LOST,), False, None)
     if not isinstance(answer, Refused) or answer.failure is not FailureClass.CONFLICT:
@@ -292,6 +292,6 @@ def test_with_a_receipt_in_evidence_no_answer_makes_a_failure(answer: Unsent | R
 
 
 @pytest.mark.parametrize("seen", [Absent(), Foreign(code="changed"), CannotTell(code="x")])
-def test_with_a_receipt_in_evidence_a_look_that_shows_something_else_is_doubt(seen: Any) -> None:
+def test_lookup_that_does_not_confirm_a_receipt_is_an_unknown_outcome(seen: Any) -> None:
     decision = after_first_look(at(landed=RECEIPT, mends=True), seen, 0.5)
     assert (decision.moves, decision.proceed) == ((T.NOT_APPLIED, T.DOUBT_REMAINS), False)

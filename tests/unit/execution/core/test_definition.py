@@ -84,7 +84,7 @@ def saga(*parts: Part[None], **changed: Any) -> SagaDefinition[None]:
     return SagaDefinition(name="EXAMPLE", version=1, intent="propose", operation="do", parts=parts, **given)
 
 
-def test_a_saga_in_the_order_of_recoverability_is_accepted() -> None:
+def test_saga_with_correctly_ordered_effect_classes_is_accepted() -> None:
     made = saga(COMPENSABLE, GATE, APPROVAL, PIVOT, RETRYABLE, IRREVERSIBLE)
     assert made.pivot is PIVOT
     assert made.steps == (COMPENSABLE, PIVOT, RETRYABLE, IRREVERSIBLE)
@@ -92,14 +92,14 @@ def test_a_saga_in_the_order_of_recoverability_is_accepted() -> None:
     assert made.requirements("TURN") == ("FIRST", "CHECK", "APPROVAL")
 
 
-def test_a_step_waits_for_what_it_names_instead_of_everything_before_it() -> None:
+def test_explicit_requires_replaces_the_default_dependencies() -> None:
     made = saga(COMPENSABLE, PIVOT, replace(RETRYABLE, requires=("TURN",)))
     assert made.requirements("LATER") == ("TURN",)
     assert saga(COMPENSABLE).pivot is None
 
 
 @pytest.mark.parametrize("lookup", ["part", "requirements"])
-def test_a_part_that_is_not_there_is_not_found(lookup: str) -> None:
+def test_unknown_part_name_raises_key_error(lookup: str) -> None:
     with pytest.raises(KeyError):
         getattr(saga(COMPENSABLE), lookup)("OTHER")
 
@@ -155,17 +155,17 @@ UNSAFE: dict[str, tuple[Callable[[], object], str]] = {
 
 
 @pytest.mark.parametrize("shape", UNSAFE)
-def test_an_unsafe_shape_cannot_be_constructed(shape: str) -> None:
+def test_unsafe_definition_is_rejected(shape: str) -> None:
     make, reason = UNSAFE[shape]
     with pytest.raises(UnsafeDefinition, match=reason):
         make()
 
 
-def test_a_person_who_is_asked_or_what_a_step_leaves_to_look_for_is_an_answer() -> None:
+def test_approval_can_replace_decision_and_evidence_can_replace_receipt_columns() -> None:
     assert saga(APPROVAL, PIVOT, decision="").parts == (APPROVAL, PIVOT)
     told = replace(PIVOT, receipt_columns=(), evidence=lambda context: {"key": context.key})
     assert saga(told).parts == (told,)
 
 
-def test_what_follows_a_refusal_is_unwinding_unless_declared() -> None:
+def test_refusal_and_exhausted_retries_unwind_by_default() -> None:
     assert (COMPENSABLE.on_refused, COMPENSABLE.on_exhausted) == (OnRefused.UNWIND, OnRefused.UNWIND)

@@ -10,7 +10,7 @@ from execution.core.transitions import Trigger
 FIELDS = {"prev_hash": GENESIS, "command_id": "cmd_1", "seq": 1, "type_": "OBSERVED", "actor": "w", "at_ms": 5}
 
 
-def test_an_event_hashes_what_it_stores() -> None:
+def test_event_hash_is_computed_from_its_stored_fields() -> None:
     event = link(prev_hash=GENESIS, command_id="cmd_1", seq=1, type_=Fact.OBSERVED, actor="w", at_ms=5, body={"b": 1})
     assert event.body == '{"b":1}'
     assert event.hash == chain_hash(GENESIS, "cmd_1", 1, "OBSERVED", "w", 5, '{"b":1}')
@@ -31,7 +31,7 @@ def test_an_event_hashes_what_it_stores() -> None:
         {"body": "{} "},
     ],
 )
-def test_every_stored_field_is_under_the_hash(changed: dict[str, object]) -> None:
+def test_changing_any_stored_field_changes_the_hash(changed: dict[str, object]) -> None:
     given = {**FIELDS, "body": "{}"}
     assert chain_hash(**{**given, **changed}) != chain_hash(**given)  # type: ignore[arg-type]  # one field each
 
@@ -42,13 +42,13 @@ def test_a_character_that_moves_to_the_next_field_changes_the_hash() -> None:
     assert chain_hash(GENESIS, "cmd_1", 1, "X", "w", 15, "") != chain_hash(GENESIS, "cmd_11", 1, "X", "w", 5, "")
 
 
-def test_canonical_text_sorts_keys_keeps_letters_and_refuses_what_is_not_json() -> None:
+def test_canonical_json_sorts_keys_keeps_unicode_and_rejects_infinity() -> None:
     assert canonical({"b": [1, 2.5, None], "a": "ü\n"}) == '{"a":"ü\\n","b":[1,2.5,null]}'
     with pytest.raises(ValueError, match="not JSON compliant"):
         canonical(float("inf"))
 
 
-def test_stored_names_become_types_again_and_no_other_name_does() -> None:
+def test_event_type_parses_known_names_and_rejects_unknown_ones() -> None:
     assert all(event_type(kind.value) is kind for kind in (*Trigger, *Fact))
     assert {t.value for t in Trigger}.isdisjoint(f.value for f in Fact)
     with pytest.raises(ValueError, match="SOMETHING"):

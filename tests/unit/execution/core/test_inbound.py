@@ -40,7 +40,7 @@ N = CompensationState
                         State.NEEDS_REVIEW) for says in Says),
     ],
 )  # fmt: skip
-def test_only_an_ending_can_be_contradicted(
+def test_inbound_fact_can_contradict_only_a_final_outcome(
     state: State, undone: CompensationState, root: State, says: Says, against: bool
 ) -> None:
     saga = ended(state, undone, root)
@@ -49,12 +49,12 @@ def test_only_an_ending_can_be_contradicted(
 
 @pytest.mark.parametrize("says", list(Says))
 @pytest.mark.parametrize("state", [State.SUCCESS, State.FAILED])
-def test_what_others_have_written_over_is_nobodys_contradiction(state: State, says: Says) -> None:
+def test_inbound_fact_does_not_contradict_a_replaced_effect(state: State, says: Says) -> None:
     saga = ended(state)
     assert not contradicts(saga, saga.members[0], says, replaced=True)
 
 
-def test_a_draft_that_became_the_publication_is_not_missed() -> None:
+def test_missing_draft_is_not_a_contradiction_after_publication() -> None:
     saga = ended(State.SUCCESS)
     turned = replace(saga, members=(saga.members[0], replace(saga.members[1], state=State.SUCCESS)))
     assert not contradicts(turned, turned.members[0], Says.GONE, replaced=False)
@@ -71,6 +71,8 @@ def test_a_draft_that_became_the_publication_is_not_missed() -> None:
         ("cmd_root", "OTHER", None),
     ],
 )
-def test_a_fact_is_about_the_named_step_else_the_pivot(command_id: str, step: str, found: str | None) -> None:
+def test_inbound_fact_targets_the_named_step_or_defaults_to_the_pivot(
+    command_id: str, step: str, found: str | None
+) -> None:
     about: Any = concerned(ended(State.SUCCESS), command_id, step)
     assert (about.command_type if about else None) == found

@@ -86,7 +86,7 @@ def grown(entries: list[bytes]) -> Tree:
     return tree
 
 
-def test_the_roots_are_those_of_other_implementations() -> None:
+def test_roots_match_reference_vectors() -> None:
     assert Tree().root().hex() == Levels([]).root().hex() == EMPTY
     tree = Tree()
     for size, (entry, root) in enumerate(zip(ENTRIES, ROOTS, strict=True), start=1):
@@ -96,14 +96,14 @@ def test_the_roots_are_those_of_other_implementations() -> None:
 
 
 @pytest.mark.parametrize(("index", "size"), sorted(PATHS))
-def test_the_paths_are_those_of_other_implementations(index: int, size: int) -> None:
+def test_inclusion_proofs_match_reference_vectors(index: int, size: int) -> None:
     proof = Levels(ENTRIES[:size]).proof(index)
     assert [each.hex() for each in proof] == PATHS[index, size]
     assert includes(bytes.fromhex(ROOTS[size - 1]), size, index, ENTRIES[index], proof)
 
 
 @pytest.mark.parametrize("size", [*range(1, 34), 63, 64, 65, 127, 129])
-def test_every_root_and_path_of_every_small_tree_is_as_defined(size: int) -> None:
+def test_roots_and_proofs_of_small_trees_match_the_definition(size: int) -> None:
     entries = [str(number).encode() for number in range(size)]
     levels = Levels(entries)
     assert grown(entries).root() == levels.root() == defined_root(entries)
@@ -114,7 +114,7 @@ def test_every_root_and_path_of_every_small_tree_is_as_defined(size: int) -> Non
 
 
 @pytest.mark.parametrize("size", [1, 2, 3, 5, 8, 13])
-def test_a_proof_of_something_else_is_refused(size: int) -> None:
+def test_mismatched_or_altered_proof_is_rejected(size: int) -> None:
     entries = [str(number).encode() for number in range(size)]
     levels = Levels(entries)
     root = levels.root()
@@ -130,14 +130,14 @@ def test_a_proof_of_something_else_is_refused(size: int) -> None:
             assert not includes(root, size, index, entry, (*proof[:place], proof[place][:-1], *proof[place + 1 :]))
 
 
-def test_an_inner_node_is_never_taken_for_an_entry() -> None:
+def test_inner_node_is_not_accepted_as_a_leaf() -> None:
     """Second preimages: what the prefixes are for (RFC 9162 §2.1.1)."""
     left, right = leaf_hash(b"a"), leaf_hash(b"b")
     assert leaf_hash(left + right) != node_hash(left, right)
     assert not includes(Levels([b"a", b"b"]).root(), 1, 0, left + right, ())
 
 
-def test_a_proof_for_no_entry_is_not_made() -> None:
+def test_proof_for_an_out_of_range_index_raises() -> None:
     with pytest.raises(IndexError):
         Levels([]).proof(0)
     with pytest.raises(IndexError):

@@ -19,13 +19,13 @@ def reachable(start: State) -> set[State]:
     return found
 
 
-def test_every_state_has_its_row_and_every_trigger_its_use() -> None:
+def test_transition_table_covers_every_state_and_trigger() -> None:
     assert set(TRANSITIONS) == set(State)
     assert {trigger for moves in TRANSITIONS.values() for trigger in moves} == set(Trigger)
 
 
 @pytest.mark.parametrize(("state", "trigger"), list(itertools.product(State, Trigger)))
-def test_each_pair_is_in_the_table_or_raises(state: State, trigger: Trigger) -> None:
+def test_move_follows_the_transition_table_or_raises(state: State, trigger: Trigger) -> None:
     if trigger in TRANSITIONS[state]:
         assert move(state, trigger) is TRANSITIONS[state][trigger]
     else:
@@ -33,17 +33,17 @@ def test_each_pair_is_in_the_table_or_raises(state: State, trigger: Trigger) -> 
             move(state, trigger)
 
 
-def test_every_state_can_be_reached_and_left_towards_an_ending() -> None:
+def test_every_state_is_reachable_and_can_reach_a_terminal_state() -> None:
     assert reachable(State.RECEIVED) == set(State)
     assert all(reachable(state) & TERMINAL for state in State)
 
 
-def test_endings_stay_unless_a_failure_is_unwound_or_reviewed() -> None:
+def test_terminal_states_are_final_except_failed_to_review_or_compensation() -> None:
     assert TRANSITIONS[State.SUCCESS] == TRANSITIONS[State.COMPENSATED] == {}
     assert set(TRANSITIONS[State.FAILED].values()) == {State.NEEDS_REVIEW, State.COMPENSATING}
 
 
-def test_running_is_left_only_by_what_became_of_its_attempt() -> None:
+def test_running_exits_only_on_an_attempt_outcome_or_new_incarnation() -> None:
     assert dict(TRANSITIONS[State.RUNNING]) == {
         Trigger.SUCCEEDED: State.SUCCESS,
         Trigger.NOT_APPLIED: State.RETRY_PENDING,
@@ -54,11 +54,11 @@ def test_running_is_left_only_by_what_became_of_its_attempt() -> None:
     }
 
 
-def test_the_only_way_out_of_an_unknown_outcome_is_to_look() -> None:
+def test_unknown_outcome_leads_only_to_reconciling() -> None:
     assert dict(TRANSITIONS[State.OUTCOME_UNKNOWN]) == {Trigger.PROBING: State.RECONCILING}
 
 
-def test_reconciling_is_left_only_by_what_was_found_or_by_a_person() -> None:
+def test_reconciling_has_exactly_the_expected_transitions() -> None:
     assert dict(TRANSITIONS[State.RECONCILING]) == {
         Trigger.FOUND_PRESENT: State.SUCCESS,
         Trigger.FOUND_ABSENT: State.RETRY_PENDING,
@@ -72,33 +72,33 @@ def test_reconciling_is_left_only_by_what_was_found_or_by_a_person() -> None:
     }
 
 
-def test_giving_up_never_happens_where_an_attempt_may_be_on_its_way() -> None:
+def test_giving_up_is_allowed_only_in_states_with_no_request_in_flight() -> None:
     giving_up = {state for state, moves in TRANSITIONS.items() if Trigger.GIVEN_UP in moves}
     assert giving_up == {State.AUTHORIZED, State.QUEUED, State.RETRY_PENDING}
 
 
-def test_a_new_incarnation_puts_every_unfinished_effect_in_doubt() -> None:
+def test_new_incarnation_moves_unfinished_steps_to_outcome_unknown() -> None:
     doubting = {state for state, moves in TRANSITIONS.items() if Trigger.INCARNATION_CHANGED in moves}
     assert doubting >= {State.QUEUED, State.DISPATCHING, State.RUNNING, State.RETRY_PENDING, State.RECONCILING}
     assert all(TRANSITIONS[state][Trigger.INCARNATION_CHANGED] is State.OUTCOME_UNKNOWN for state in doubting)
 
 
-def test_only_rulings_and_late_answers_leave_a_review_and_rulings_leave_nothing_else() -> None:
+def test_only_rulings_or_late_responses_exit_review_and_rulings_apply_only_there() -> None:
     rulings = {trigger for trigger in Trigger if trigger.startswith("RULED_")}
     assert set(TRANSITIONS[State.NEEDS_REVIEW]) == {*rulings, Trigger.ANSWERED_LATE}
     others = set(State) - {State.NEEDS_REVIEW}
     assert all(rulings.isdisjoint(TRANSITIONS[state]) for state in others)
 
 
-def test_running_begins_only_from_a_claim() -> None:
+def test_running_is_entered_only_from_dispatching() -> None:
     assert {state for state, moves in TRANSITIONS.items() if State.RUNNING in moves.values()} == {State.DISPATCHING}
 
 
-def test_a_blocker_is_no_state() -> None:
+def test_blocker_and_state_names_do_not_overlap() -> None:
     assert {blocker.value for blocker in Blocker}.isdisjoint(state.value for state in State)
 
 
-def test_replaying_a_chain_ends_where_its_moves_lead() -> None:
+def test_replay_returns_the_final_state_and_rejects_illegal_transitions() -> None:
     accepted = [Trigger.VALIDATION_STARTED, Trigger.COMMAND_AUTHORIZED, Trigger.ENQUEUED]
     assert replay([]) is State.RECEIVED
     assert replay([*accepted, Trigger.CLAIMED, Trigger.FENCED, Trigger.OUTCOME_LOST]) is State.OUTCOME_UNKNOWN
@@ -106,7 +106,7 @@ def test_replaying_a_chain_ends_where_its_moves_lead() -> None:
         replay([*accepted, Trigger.FENCED])
 
 
-def test_the_diagram_shows_the_table_and_nothing_else() -> None:
+def test_diagram_matches_the_transition_table() -> None:
     first, begin, *lines = diagram().splitlines()
     assert (first, begin) == ("stateDiagram-v2", "    [*] --> RECEIVED")
     drawn: set[tuple[State, Trigger, State]] = set()

@@ -74,7 +74,7 @@ def draft(**root: object) -> Draft:
     return Draft(saga(**root), actor="worker-1", now_ms=5)  # type: ignore[arg-type]  # columns of the root
 
 
-def test_an_untouched_draft_still_raises_the_root() -> None:
+def test_unchanged_draft_still_increments_the_root_version() -> None:
     made = draft()
     assert not made.touched
     unit = made.unit()
@@ -92,7 +92,7 @@ def test_changed_rows_are_guarded_by_the_version_they_were_read_at() -> None:
     assert made.committed().member("cmd_1").version == 1
 
 
-def test_a_version_rises_by_one_however_often_a_row_changes_in_one_commit() -> None:
+def test_row_version_increments_once_per_commit() -> None:
     made = draft()
     for count in range(5):
         made.set("cmd_1", claim_count=count)
@@ -100,7 +100,7 @@ def test_a_version_rises_by_one_however_often_a_row_changes_in_one_commit() -> N
     assert {r.command_id: r.version for r, _ in made.unit().cas} == {"cmd_root": 2, "cmd_1": 2}
 
 
-def test_a_move_goes_through_the_table_and_is_journaled_under_its_trigger() -> None:
+def test_transition_updates_the_row_and_journals_its_trigger() -> None:
     made = draft()
     made.move("cmd_1", Trigger.ENQUEUED, {"why": "test"}, next_check_at_ms=9)
     (event,) = made.unit().events
@@ -109,7 +109,7 @@ def test_a_move_goes_through_the_table_and_is_journaled_under_its_trigger() -> N
     assert (made.row("cmd_1").state, made.row("cmd_1").next_check_at_ms) == (State.QUEUED, 9)
 
 
-def test_moves_follow_each_other_without_being_read_in_between() -> None:
+def test_consecutive_transitions_apply_in_order() -> None:
     made = draft()
     made.move("cmd_1", Trigger.ENQUEUED)
     made.move("cmd_1", Trigger.CLAIMED)
@@ -118,7 +118,7 @@ def test_moves_follow_each_other_without_being_read_in_between() -> None:
     assert [event.seq for event in made.unit().events] == [1, 2, 3]
 
 
-def test_a_move_outside_the_table_changes_nothing() -> None:
+def test_illegal_transition_leaves_the_draft_unchanged() -> None:
     made = draft()
     with pytest.raises(IllegalMove):
         made.move("cmd_1", Trigger.SUCCEEDED)
@@ -126,13 +126,13 @@ def test_a_move_outside_the_table_changes_nothing() -> None:
 
 
 @pytest.mark.parametrize(("trigger", "ended"), [(Trigger.GIVEN_UP, 5), (Trigger.ENQUEUED, None)])
-def test_an_ending_carries_its_time(trigger: Trigger, ended: int | None) -> None:
+def test_only_a_terminal_transition_sets_completed_at(trigger: Trigger, ended: int | None) -> None:
     made = draft()
     made.move("cmd_1", trigger)
     assert made.row("cmd_1").completed_at_ms == ended
 
 
-def test_chains_continue_where_they_ended() -> None:
+def test_new_events_extend_each_commands_hash_chain() -> None:
     before = replace(saga().members[0], chain_seq=4, chain_head="a" * 64)
     made = Draft(replace(saga(), members=(before,)), actor="worker-1", now_ms=5)
     made.note("cmd_1", Fact.OBSERVED)
@@ -145,7 +145,7 @@ def test_chains_continue_where_they_ended() -> None:
     assert (made.row("cmd_1").chain_seq, made.row("cmd_1").chain_head) == (6, second.hash)
 
 
-def test_the_phase_is_journaled_only_when_it_turns() -> None:
+def test_phase_is_journaled_only_when_it_changes() -> None:
     made = draft()
     made.phase(Phase.PRE_PIVOT)
     made.phase(Phase.POST_PIVOT)
@@ -153,7 +153,7 @@ def test_the_phase_is_journaled_only_when_it_turns() -> None:
     assert [event.body for event in made.unit().events] == ['{"from":"PRE_PIVOT","to":"POST_PIVOT"}']
 
 
-def test_a_blocker_stands_beside_the_state_and_is_raised_once() -> None:
+def test_blocking_is_idempotent_and_does_not_change_the_state() -> None:
     made = draft(state=State.RUNNING)
     made.block(Blocker.HELD, {"scope": "tenant:acme"})
     made.block(Blocker.HELD)
@@ -166,7 +166,7 @@ def test_a_blocker_stands_beside_the_state_and_is_raised_once() -> None:
     assert [event.type for event in made.unit().events] == [Fact.BLOCKED, Fact.BLOCKED, Fact.UNBLOCKED]
 
 
-def test_what_is_new_is_kept_apart_from_what_changed() -> None:
+def test_unit_separates_inserts_from_updates() -> None:
     loaded = replace(saga(), attempts=(ATTEMPT,), approvals=(APPROVAL,), reviews=(REVIEW,))
     made = Draft(loaded, actor="worker-1", now_ms=5)
     made.put_attempt(replace(ATTEMPT, settlement=Settlement.LANDED))
@@ -190,7 +190,7 @@ def test_untouched_attempts_approvals_and_reviews_are_not_written() -> None:
     assert (unit.attempts, unit.new_attempts, unit.approvals, unit.reviews) == ((), (), (), ())
 
 
-def test_a_new_member_is_inserted_with_everything_it_became_in_the_same_commit() -> None:
+def test_new_member_is_inserted_with_its_latest_state() -> None:
     made = draft()
     made.add_command(row("cmd_9", 9, kind=Kind.COMPENSATION, state=State.AUTHORIZED))
     made.move("cmd_9", Trigger.ENQUEUED)
@@ -200,7 +200,7 @@ def test_a_new_member_is_inserted_with_everything_it_became_in_the_same_commit()
     assert made.committed().members[-1].chain_seq == 1
 
 
-def test_an_opening_draft_inserts_every_row_and_guards_none() -> None:
+def test_opening_draft_inserts_all_rows_without_version_checks() -> None:
     made = Draft(saga(), actor="intake", now_ms=5, opening=True)
     made.note("cmd_root", Fact.COMMAND_RECEIVED)
     unit = made.unit()
@@ -218,7 +218,7 @@ def test_locks_outbox_and_fence_belong_to_the_same_commit() -> None:
     assert (unit.locks_take, unit.locks_free, unit.outbox, unit.fence) == (("a", "b"), True, ("run",), FENCE)
 
 
-def test_reading_through_a_draft_shows_what_it_changed() -> None:
+def test_draft_reads_include_uncommitted_changes() -> None:
     made = draft()
     made.set("cmd_2", claim_count=1)
     made.put_attempt(ATTEMPT)

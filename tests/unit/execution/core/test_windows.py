@@ -44,7 +44,7 @@ def until(when: Dated | Recurring, now: str, zone: ZoneInfo = BERLIN) -> str | N
          "2027-01-02T00:00:00+00:00", None),
     ],
 )  # fmt: skip
-def test_a_window_holds_what_its_clock_shows(when: Dated | Recurring, now: str, ends: str | None) -> None:
+def test_window_is_evaluated_in_local_time(when: Dated | Recurring, now: str, ends: str | None) -> None:
     assert until(when, now) == ends
 
 
@@ -55,25 +55,25 @@ def test_a_window_holds_what_its_clock_shows(when: Dated | Recurring, now: str, 
         ("2027-10-31T02:30:00+02:00", "2027-10-31T06:00:00+01:00"),  # an hour more
     ],
 )
-def test_a_night_ends_at_six_on_the_clock_whatever_the_clock_did_in_it(now: str, ends: str) -> None:
+def test_nightly_window_ends_at_the_same_local_time_across_dst_changes(now: str, ends: str) -> None:
     assert until(NIGHT, now) == ends
 
 
-def test_where_the_clock_jumps_over_a_time_the_jump_counts() -> None:
+def test_boundary_in_a_dst_gap_moves_to_the_transition() -> None:
     into, out = Recurring(begins=time(2, 30), ends=time(5)), Recurring(begins=time(0), ends=time(2, 30))
     assert until(into, "2027-03-28T01:59:00+01:00") is None
     assert until(into, "2027-03-28T03:00:00+02:00") == "2027-03-28T05:00:00+02:00"
     assert until(out, "2027-03-28T01:59:00+01:00") == "2027-03-28T03:00:00+02:00"
 
 
-def test_a_time_that_the_clock_shows_twice_begins_it_the_first_time_and_ends_it_the_second() -> None:
+def test_ambiguous_dst_time_starts_at_first_and_ends_at_second_occurrence() -> None:
     into, out = Recurring(begins=time(2, 30), ends=time(5)), Recurring(begins=time(0), ends=time(2, 30))
     assert until(into, "2027-10-31T02:29:00+02:00") is None
     assert until(into, "2027-10-31T02:00:00+01:00") == "2027-10-31T05:00:00+01:00"
     assert until(out, "2027-10-31T02:45:00+02:00") == "2027-10-31T02:30:00+01:00"
 
 
-def test_windows_that_touch_are_one() -> None:
+def test_adjacent_windows_are_merged() -> None:
     every = Windows((Window(when=WEEKEND, zone=BERLIN), Window(when=NIGHT, zone=BERLIN)))
     monday_noon = Recurring(begins=time(8), ends=time(12), first_day=0, last_day=0)
     closed = Windows((*every.every, Window(when=monday_noon, zone=BERLIN))).closed(ms("2026-12-18T23:00:00+01:00"))
@@ -82,7 +82,7 @@ def test_windows_that_touch_are_one() -> None:
     )
 
 
-def test_time_in_a_window_does_not_count() -> None:
+def test_deadline_excludes_time_inside_a_window() -> None:
     weekend = Windows((Window(when=WEEKEND, zone=BERLIN),))
     friday = ms("2026-12-18T15:00:00+01:00")
     assert weekend.later(friday, 1800) == ms("2026-12-18T15:30:00+01:00")
@@ -104,7 +104,7 @@ def test_time_in_a_window_does_not_count() -> None:
         (EffectClass.RETRYABLE, "cloudflare", "blog", {}, False),
     ],
 )
-def test_it_holds_what_makes_public_or_the_messages_of_the_system_that_it_names(
+def test_window_blocks_pivots_or_messages_of_the_configured_system(
     effect: EffectClass, system: str, site: str, of: dict[str, str], held: bool
 ) -> None:
     assert Window(when=NIGHT, zone=BERLIN, **of).holds(site, system, effect) is held

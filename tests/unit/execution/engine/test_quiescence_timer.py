@@ -29,7 +29,7 @@ class Ticking:
         return self.now_ms() / 1000
 
 
-def test_what_is_over_is_so_at_the_time_with_which_it_is_compared() -> None:
+def test_elapsed_quiescence_is_reported_at_the_given_timestamp() -> None:
     clock = Ticking()
     doubts, doubtful = QuiescenceTimer(clock), replace(saga(), attempts=(attempt("cmd_1"),))
     now_ms = clock.now_ms()
@@ -39,7 +39,7 @@ def test_what_is_over_is_so_at_the_time_with_which_it_is_compared() -> None:
     assert doubts.quiet_at_ms(doubtful, now_ms) == {"cmd_1": now_ms}
 
 
-def test_a_question_that_its_sender_has_answered_is_closed_though_another_step_waits_for_permission() -> None:
+def test_closing_a_review_after_a_late_response_needs_no_authorization() -> None:
     clock = Ticking()
     env: Any = SimpleNamespace(clock=clock, doubts=QuiescenceTimer(clock))
     asked = saga(notify=State.NEEDS_REVIEW)

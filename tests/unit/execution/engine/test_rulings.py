@@ -20,13 +20,13 @@ THERE = Receipt(resource_id="7")
         (Present(receipt=THERE, rows=2), "seen_there"),
     ],
 )
-def test_what_failed_counts_as_done_only_where_all_of_it_is_there_once(seen: Present, why: str | None) -> None:
+def test_continue_ruling_is_refused_for_incomplete_or_duplicate_objects(seen: Present, why: str | None) -> None:
     asked = review("cmd_1", ReviewKind.PERMANENT_FAILURE, verdict=Verdict.CONTINUE)
     draft = Draft(saga(draft=State.NEEDS_REVIEW), actor="worker", now_ms=1)
     assert objection(draft, asked, seen, 0.0, observable=True) == why
 
 
-def test_an_answer_to_another_question_does_not_undo_what_could_not_be_undone() -> None:
+def test_only_a_compensation_review_applies_to_an_untried_compensation() -> None:
     """Beside the one about its compensation a step may have one about what somebody changed."""
     columns = {"compensation_state": CompensationState.FAILED, "state": State.SUCCESS}
     unbegun = changed(saga(), DRAFT, **columns).member("cmd_1")

@@ -61,30 +61,30 @@ def standing(now_ms: int, **publish: Any) -> tuple[Draft, Next]:
     return draft, advance(draft, DEFINITION, at)
 
 
-def test_before_its_time_it_waits_until_then() -> None:
+def test_scheduled_step_waits_until_its_start_time() -> None:
     draft, following = standing(HOUR_MS - 1)
     assert following == Wait(until_ms=HOUR_MS)
     assert Blocker.SCHEDULED in draft.root.blocked_by
 
 
-def test_at_its_time_it_starts() -> None:
+def test_scheduled_step_starts_on_time() -> None:
     draft, following = standing(HOUR_MS)
     assert following == Execute(command_id="cmd_3")
     assert Blocker.SCHEDULED not in draft.root.blocked_by
 
 
-def test_within_its_lateness_it_still_starts() -> None:
+def test_scheduled_step_starts_within_max_lateness() -> None:
     assert standing(2 * HOUR_MS)[1] == Execute(command_id="cmd_3")
 
 
-def test_later_than_that_a_person_is_asked() -> None:
+def test_scheduled_step_past_max_lateness_opens_a_review() -> None:
     draft, following = standing(2 * HOUR_MS + 1)
     assert following == Wait(until_ms=None)
     assert draft.row("cmd_3").state is State.NEEDS_REVIEW
     assert [review.kind for review in draft.saga.reviews] == [ReviewKind.STUCK]
 
 
-def test_a_retry_is_as_late_as_a_first_try() -> None:
+def test_max_lateness_also_applies_to_retries() -> None:
     draft, following = standing(2 * HOUR_MS + 1, state=State.RETRY_PENDING, attempt_count=1)
     assert following == Wait(until_ms=None)
     assert draft.row("cmd_3").state is State.NEEDS_REVIEW

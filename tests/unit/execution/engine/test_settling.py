@@ -23,7 +23,7 @@ OPEN, LANDED, UNSENT = Settlement.OPEN, Settlement.LANDED, Settlement.UNSENT
         ([OPEN, LANDED], 1, [OPEN, LANDED]),  # the first may land after what the second made was undone
     ],
 )
-def test_an_attempt_made_what_is_there_only_where_no_other_can_have(
+def test_found_object_settles_an_attempt_only_if_attribution_is_unambiguous(
     known: list[Settlement], rows: int, then: list[Settlement]
 ) -> None:
     made = tuple(replace(attempt("cmd_1", one), attempt_id=f"att_{n}") for n, one in enumerate(known))

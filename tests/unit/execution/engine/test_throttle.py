@@ -40,14 +40,14 @@ async def settled() -> None:
         await asyncio.sleep(0)
 
 
-def test_a_system_has_as_many_turns_as_its_rules_say() -> None:
+def test_concurrency_limit_is_enforced() -> None:
     pace = Pace(Clock(), {"cms": Rules(concurrent=2)})
     assert [pace.enter("cms") for _ in range(3)] == [True, True, False]
     pace.leave("cms")
     assert pace.enter("cms")
 
 
-def test_the_rules_of_a_kind_of_system_hold_for_each_of_its_sites_alone() -> None:
+def test_system_limits_apply_to_each_site_separately() -> None:
     pace = Pace(Clock(), {"cms": Rules(concurrent=1)})
     assert pace.enter("cms/blog")
     assert not pace.enter("cms/blog")
@@ -55,7 +55,7 @@ def test_the_rules_of_a_kind_of_system_hold_for_each_of_its_sites_alone() -> Non
 
 
 @pytest.mark.parametrize("code", ["not_authorised", "not_permitted", "table_missing", "table_differs"])
-def test_a_system_that_says_why_it_cannot_tell_is_not_silent(code: str) -> None:
+def test_permission_and_schema_errors_do_not_open_the_breaker(code: str) -> None:
     pace = Pace(Clock(), {"cms": Rules(silent=2)})
     for _ in range(5):
         pace.learn("cms", CannotTell(code=code))
@@ -65,7 +65,7 @@ def test_a_system_that_says_why_it_cannot_tell_is_not_silent(code: str) -> None:
     assert list(pace.closed()) == ["cms"]
 
 
-async def test_tenants_take_turns_and_finding_out_goes_first() -> None:
+async def test_urgent_work_goes_first_and_tenants_are_served_round_robin() -> None:
     pace, names = Pace(Clock(), {"cms": Rules(concurrent=1)}), list[str]()
     assert pace.enter("cms")
     tasks = [asyncio.create_task(waiting(pace, names, f"a{i}", tenant="a")) for i in range(3)]
@@ -80,7 +80,7 @@ async def test_tenants_take_turns_and_finding_out_goes_first() -> None:
     await asyncio.gather(*tasks)
 
 
-async def test_whoever_gives_up_waiting_leaves_no_hole_behind() -> None:
+async def test_cancelled_waiter_does_not_leak_a_slot() -> None:
     pace, names = Pace(Clock(), {"cms": Rules(concurrent=1)}), list[str]()
     assert pace.enter("cms")
     gone = asyncio.create_task(waiting(pace, names, "gone"))
@@ -95,7 +95,7 @@ async def test_whoever_gives_up_waiting_leaves_no_hole_behind() -> None:
     assert pace.enter("cms")
 
 
-async def test_whoever_is_cancelled_in_the_moment_of_its_turn_gives_it_back() -> None:
+async def test_waiter_cancelled_as_it_acquires_a_slot_releases_it() -> None:
     pace, names = Pace(Clock(), {"cms": Rules(concurrent=1)}), list[str]()
     assert pace.enter("cms")
     late = asyncio.create_task(waiting(pace, names, "late"))
@@ -107,7 +107,7 @@ async def test_whoever_is_cancelled_in_the_moment_of_its_turn_gives_it_back() ->
     assert pace.enter("cms")
 
 
-def test_one_refusal_for_load_closes_the_system_for_everybody() -> None:
+def test_rate_limit_response_pauses_only_that_system() -> None:
     clock = Clock()
     pace = Pace(clock)
     pace.learn("cms", limited(30.0))
@@ -121,7 +121,7 @@ def test_one_refusal_for_load_closes_the_system_for_everybody() -> None:
 
 @pytest.mark.behaviour("incident.63")
 @pytest.mark.parametrize("asked", [None, float("nan"), float("inf"), -5.0, 0.0])
-def test_an_unusable_wait_is_replaced_by_our_own_which_doubles(asked: float | None) -> None:
+def test_invalid_retry_after_falls_back_to_exponential_backoff(asked: float | None) -> None:
     clock = Clock()
     pace = Pace(clock, {"cms": Rules(pause_s=5.0, pause_max_s=12.0)})
     waits = []
@@ -133,7 +133,7 @@ def test_an_unusable_wait_is_replaced_by_our_own_which_doubles(asked: float | No
 
 
 @pytest.mark.behaviour("incident.63")
-def test_an_absurd_wait_is_cut() -> None:
+def test_excessive_retry_after_is_capped() -> None:
     clock = Clock()
     pace = Pace(clock)
     pace.learn("cms", limited(1e12))
@@ -143,7 +143,9 @@ def test_an_absurd_wait_is_cut() -> None:
 @pytest.mark.parametrize(
     "silence", [Lost(code="no_answer_in_time"), Unsent(code="connect_failed"), CannotTell(code="x")]
 )
-def test_silence_in_a_row_opens_the_breaker_and_one_answer_forgets_it(silence: Lost | Unsent | CannotTell) -> None:
+def test_consecutive_failures_open_the_breaker_and_success_resets_the_count(
+    silence: Lost | Unsent | CannotTell,
+) -> None:
     pace = Pace(Clock(), {"cms": Rules(silent=3)})
     for seen in (silence, silence, LANDED, silence, silence):
         pace.learn("cms", seen)
@@ -152,7 +154,7 @@ def test_silence_in_a_row_opens_the_breaker_and_one_answer_forgets_it(silence: L
     assert "cms" in pace.closed()
 
 
-def test_what_never_left_this_process_says_nothing_about_the_system() -> None:
+def test_local_and_authorization_failures_do_not_open_the_breaker() -> None:
     pace = Pace(Clock(), {"cms": Rules(silent=1)})
     pace.learn("cms", Unsent(code="send_budget"))
     pace.learn("cms", None)
@@ -161,7 +163,7 @@ def test_what_never_left_this_process_says_nothing_about_the_system() -> None:
 
 
 @pytest.mark.behaviour("incident.89")
-def test_after_a_pause_one_tries_and_each_answer_doubles_the_turns() -> None:
+def test_concurrency_restarts_at_one_after_a_pause_and_doubles_per_response() -> None:
     clock = Clock()
     pace = Pace(clock, {"cms": Rules(concurrent=8)})
     pace.learn("cms", limited(1.0))
@@ -178,7 +180,7 @@ def test_after_a_pause_one_tries_and_each_answer_doubles_the_turns() -> None:
     assert room == [1, 2, 4, 8]
 
 
-def test_a_failing_try_closes_it_again_for_longer() -> None:
+def test_failed_probe_doubles_the_pause() -> None:
     clock = Clock()
     pace = Pace(clock, {"cms": Rules(silent=2, pause_s=5.0)})
     for _ in range(2):
@@ -188,7 +190,7 @@ def test_a_failing_try_closes_it_again_for_longer() -> None:
     assert pace.closed()["cms"] == clock.now_ms() + 10_000
 
 
-async def test_a_plan_per_minute_is_a_bucket_that_refills() -> None:
+async def test_per_minute_limit_is_a_refilling_token_bucket() -> None:
     clock = Clock()
     pace, names = Pace(clock, {"cms": Rules(per_minute=60.0, burst=2, concurrent=9)}), list[str]()
     assert [pace.enter("cms") for _ in range(3)] == [True, True, False]
@@ -202,7 +204,7 @@ async def test_a_plan_per_minute_is_a_bucket_that_refills() -> None:
     await task
 
 
-async def test_however_many_wait_for_time_to_pass_it_is_awaited_once(monkeypatch: pytest.MonkeyPatch) -> None:
+async def test_rate_limited_waiters_share_one_timer(monkeypatch: pytest.MonkeyPatch) -> None:
     """A backlog that lasts for days must not set more and more timers."""
     loop, timers = asyncio.get_running_loop(), list[asyncio.TimerHandle]()
 
@@ -228,7 +230,7 @@ async def test_however_many_wait_for_time_to_pass_it_is_awaited_once(monkeypatch
     await settled()
 
 
-async def test_nothing_new_is_begun_for_a_system_for_which_enough_wait() -> None:
+async def test_full_wait_queue_is_reported_per_tenant() -> None:
     pace, names = Pace(Clock(), {"cms": Rules(concurrent=1, waiting=2)}), list[str]()
     assert pace.enter("cms")
     tasks = [asyncio.create_task(waiting(pace, names, str(i))) for i in range(2)]
@@ -242,7 +244,7 @@ async def test_nothing_new_is_begun_for_a_system_for_which_enough_wait() -> None
     await asyncio.gather(*tasks)
 
 
-def test_what_one_process_learns_the_others_are_told_once() -> None:
+def test_pause_is_shared_with_other_processes_once() -> None:
     clock = Clock()
     one, other = Pace(clock), Pace(clock)
     one.learn("cms", limited(30.0))
@@ -255,6 +257,6 @@ def test_what_one_process_learns_the_others_are_told_once() -> None:
 
 
 @pytest.mark.parametrize("wrong", [{"concurrent": 0}, {"burst": 0}, {"per_minute": 0.0}, {"per_minute": float("inf")}])
-def test_rules_that_let_nothing_through_are_refused(wrong: dict[str, float]) -> None:
+def test_invalid_throttle_rules_are_rejected(wrong: dict[str, float]) -> None:
     with pytest.raises(ValueError, match="pace"):
         Rules(**wrong)  # type: ignore[arg-type]  # some count, some measure

@@ -46,7 +46,7 @@ TO_APPROVE = Approval(
     ("verdict", "more"),
     [(Verdict.CONTINUE, {}), (Verdict.COMPENSATE, {"removes": [{"id": "7", "version": "a"}]})],
 )
-def test_an_answer_is_signed_in_the_same_words_by_every_release(verdict: Verdict, more: dict[str, Any]) -> None:
+def test_signed_ruling_text_is_stable_across_releases(verdict: Verdict, more: dict[str, Any]) -> None:
     what = {"question": QUESTION, "reason": "one is enough", **more, "verdict": verdict.value}
     said = {"act_id": "rev_1", "at_ms": 2000, "by": "operator:olivia", "subject": "rev_1", "verb": "review rule"}
     said["what"] = json.dumps(what, separators=(",", ":"))
@@ -55,7 +55,7 @@ def test_an_answer_is_signed_in_the_same_words_by_every_release(verdict: Verdict
 
 
 @pytest.mark.behaviour("upgrade.finishes")
-def test_an_approval_is_signed_in_the_same_words_by_every_release() -> None:
+def test_signed_approval_text_is_stable_across_releases() -> None:
     assert approval_statement(TO_APPROVE, "operator:olivia") == (
         b'{"approval_id":"apr_1","approver":"operator:olivia","command_id":"cmd_1","content_hash":"c0",'
         b'"expires_at_ms":3000,"request_digest":"d0"}'

@@ -29,7 +29,7 @@ each = pytest.mark.parametrize("definition", SHIPPED, ids=lambda definition: def
 
 @each
 @pytest.mark.behaviour("card.whole")
-def test_every_block_says_something_of_every_step(definition: SagaDefinition[Any]) -> None:
+def test_card_sections_cover_every_step(definition: SagaDefinition[Any]) -> None:
     card = card_of(definition)
     assert tuple(card) == BLOCKS
     for part in definition.parts:
@@ -46,7 +46,7 @@ def test_no_two_effects_share_a_key(definition: SagaDefinition[Any]) -> None:
     assert len(set(keys)) == len(keys)
 
 
-def test_the_pivot_divides_what_is_undone_from_what_is_finished() -> None:
+def test_transaction_section_groups_steps_around_the_pivot() -> None:
     before, pivot, after, *times = card_of(SEO_ARTICLE_PUBLISH_V1)["TRANSACTION"]
     assert before.endswith("UPLOAD_FEATURED_IMAGE, CREATE_WORDPRESS_DRAFT, STAGE_PUBLICATION_RECORD")
     assert pivot == "pivot: PUBLISH_WORDPRESS_POST"
@@ -59,7 +59,7 @@ def test_the_pivot_divides_what_is_undone_from_what_is_finished() -> None:
 
 
 @each
-def test_what_cannot_be_asked_says_so_and_what_to_look_for(definition: SagaDefinition[Any]) -> None:
+def test_card_gives_manual_recovery_for_steps_without_a_lookup(definition: SagaDefinition[Any]) -> None:
     card = card_of(definition)
     blind = [step for step in definition.steps if step.action.observe is None]
     assert blind
@@ -69,7 +69,7 @@ def test_what_cannot_be_asked_says_so_and_what_to_look_for(definition: SagaDefin
 
 
 @each
-def test_what_is_promised_about_doubt_is_what_the_engine_goes_by(definition: SagaDefinition[Any]) -> None:
+def test_idempotency_section_matches_each_steps_repeat_policy(definition: SagaDefinition[Any]) -> None:
     said = card_of(definition)["IDEMPOTENCY"]
     for step in (part for part in definition.parts if isinstance(part, Step)):
         (line,) = [line for line in said if line.startswith(f"{step.name}:")]

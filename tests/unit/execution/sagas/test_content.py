@@ -67,7 +67,7 @@ def test_html_and_blocks_pass_through_byte_for_byte(name: str) -> None:
         ("<!-- hidden -->", "comment"),
     ],
 )
-def test_raw_html_in_markdown_loses_what_is_not_text_and_says_what(raw: str, removed: str) -> None:
+def test_unsafe_html_in_markdown_is_removed_and_reported(raw: str, removed: str) -> None:
     rendered = render(f"before {raw} after".encode(), "markdown")
     assert removed in rendered.removed
     assert not any(bad in rendered.html for bad in ("alert", "iframe", "svg", "<form", "hidden"))
@@ -101,7 +101,7 @@ def test_many_raw_tags_are_refused_because_cleaning_nested_ones_is_slow() -> Non
         render(("<div>" * 5_000).encode(), "markdown")
 
 
-def test_a_mebibyte_of_prose_with_links_is_not_too_much() -> None:
+def test_one_mebibyte_of_prose_is_within_the_complexity_limit() -> None:
     prose = "The quick *brown* fox [jumps](https://x.example/) over the `dog`. " * 8 + "\n\n"
     assert cost(prose * (1_048_576 // len(prose))) < COST_MAX / 2
 
@@ -111,7 +111,7 @@ UNENDING = ("<a ", "<a b='", "<a b=", "<!--", "<!-- -", "<![", "<?", "</", "<scr
 
 @pytest.mark.behaviour("content.bounded")
 @pytest.mark.parametrize("unit", UNENDING)
-def test_html_costs_no_more_than_its_length_whatever_never_ends_in_it(unit: str) -> None:
+def test_unterminated_html_is_processed_in_bounded_time(unit: str) -> None:
     """Workers read what agents write: one text that takes minutes would stop all of them, one after the other."""
     html, began = unit * (262_144 // len(unit)), time.process_time()
     read(html)
@@ -122,7 +122,7 @@ def test_html_costs_no_more_than_its_length_whatever_never_ends_in_it(unit: str)
     assert time.process_time() - began < CPU_S_MAX
 
 
-def test_a_tag_is_cut_off_where_a_browser_does_it() -> None:
+def test_tag_boundaries_are_parsed_as_in_a_browser() -> None:
     found = read(
         '<a href=x="><img src=/b.png><a href=\'/c?a=1&amp;b="2">\' HREF="/d">x</a><!-- <a href=/e> --><a =href=/f>'
     )
@@ -132,7 +132,7 @@ def test_a_tag_is_cut_off_where_a_browser_does_it() -> None:
 
 
 @pytest.mark.behaviour("threat.22")
-def test_structured_data_cannot_end_its_own_element() -> None:
+def test_structured_data_cannot_close_its_script_element() -> None:
     made = with_structured_data("<p>x</p>", {"name": "</script><script>alert(1)&"}, "html")
     assert made.count("</script>") == 1
     assert made.startswith("<p>x</p>\n<script")
@@ -145,7 +145,7 @@ def test_structured_data_in_block_markup_is_a_block_of_its_own() -> None:
     assert with_structured_data("x", None, "blocks") == "x"
 
 
-def test_plain_text_is_what_a_reader_reads() -> None:
+def test_plain_text_contains_only_visible_text() -> None:
     source = "<h1>Q &amp; A</h1><p>one<br>two <b>three</b></p><script>no</script><style>no</style>"
     assert plain_text(source) == "Q & A one two three"
 
@@ -211,7 +211,7 @@ def test_every_title_becomes_a_valid_slug_equal_for_all_unicode_forms(title: str
 @pytest.mark.parametrize(
     "text", ["", "a--b", "-a", "a-", "Ab", "a_b", "ä", "12", "1-2", "feed", "a" * 191, "a/b", "a\n"]
 )
-def test_what_a_site_would_rename_is_no_slug(text: str) -> None:
+def test_slug_that_wordpress_would_rename_is_invalid(text: str) -> None:
     assert not is_slug(text)
 
 
@@ -238,7 +238,7 @@ def test_what_a_site_would_rename_is_no_slug(text: str) -> None:
         ("\ufdd0", "unassigned"),
     ],
 )
-def test_what_hides_is_found_with_its_place_and_name(char: str, kind: str) -> None:
+def test_hidden_character_is_reported_with_position_and_name(char: str, kind: str) -> None:
     (found,) = suspicious_characters(f"ab{char}c")
     assert (found.position, found.char, found.kind) == (2, char, kind)
     assert found.name.startswith(f"U+{ord(char):04X} ")
@@ -257,7 +257,7 @@ def test_what_hides_is_found_with_its_place_and_name(char: str, kind: str) -> No
         "漢字 かな 한글",
     ],
 )
-def test_honest_text_hides_nothing(text: str) -> None:
+def test_ordinary_text_has_no_suspicious_characters(text: str) -> None:
     assert suspicious_characters(text) == ()
     assert visible(text, keep="\t\r\n") == text
 
@@ -271,7 +271,7 @@ def test_tag_characters_outside_a_known_flag_are_found() -> None:
     assert len(suspicious_characters("🏴\U000e0069\U000e0067\U000e006e\U000e007f")) == 4
 
 
-def test_a_reference_with_a_number_beyond_reading_is_read_as_no_character() -> None:
+def test_oversized_numeric_reference_becomes_the_replacement_character() -> None:
     endless = "&#" + "9" * 5_000 + ";"
     assert read(f'<a href="{endless}">{endless}</a> &am<b>p;</b>').text == "\ufffd &amp;"
     assert "y" in html(f'x <b title="{endless}">y</b>')

@@ -24,7 +24,7 @@ def taken(content: bytes) -> bool:
 
 
 @pytest.mark.parametrize("name", WHOLE)
-def test_a_whole_image_is_taken_and_no_beginning_of_it(name: str) -> None:
+def test_complete_image_is_accepted_and_truncated_image_is_rejected(name: str) -> None:
     whole = WHOLE[name]
     assert taken(whole)
     assert taken(whole + b"written behind its end")
@@ -32,7 +32,7 @@ def test_a_whole_image_is_taken_and_no_beginning_of_it(name: str) -> None:
     assert not any(taken(whole[:length]) for length in range(ends))
 
 
-def test_an_image_without_a_size_or_with_a_changed_byte_is_not_taken() -> None:
+def test_zero_width_or_corrupted_png_is_rejected() -> None:
     assert not taken(png(1, width=0))
     assert not any(
         taken(bytes((*whole[:at], whole[at] ^ 1, *whole[at + 1 :]))) for whole in (png(1),) for at in range(len(whole))

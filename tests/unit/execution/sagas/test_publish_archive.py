@@ -49,7 +49,7 @@ def file(archived: ContentVersion, name: str) -> str:
     return found
 
 
-async def test_the_branch_holds_what_was_proposed_what_is_stored_and_what_was_approved_about_it() -> None:
+async def test_archive_contains_source_rendered_content_and_metadata() -> None:
     archived = await version(world(tags=["a"], notify=["team"]))
     place = "blog/article-0028/v1"
     assert [one.path for one in archived.files] == [
@@ -67,7 +67,7 @@ async def test_the_branch_holds_what_was_proposed_what_is_stored_and_what_was_ap
     assert told["source_sha256"] == hashlib.sha256(SOURCE.encode()).hexdigest()
 
 
-async def test_nobodys_address_is_archived() -> None:
+async def test_email_addresses_are_not_archived() -> None:
     archived = await version(world(notify=["team"]))
     assert "@" not in "".join(one.content for one in archived.files)
 
@@ -79,14 +79,14 @@ async def test_markup_is_archived_byte_for_byte(form: str) -> None:
     assert file(archived, "source.html") == file(archived, "content.html") == text
 
 
-async def test_the_same_version_is_the_same_on_every_try_and_dated_by_its_acceptance() -> None:
+async def test_archive_is_identical_across_attempts_and_dated_at_acceptance() -> None:
     one, two = await version(world()), await version(world(), attempt_number=3)
     assert one == two
     assert (one.date_s, one.artifact_hash) == (ACCEPTED_MS // 1000, two.artifact_hash)
     assert one.artifact_hash != (await version(world(SOURCE + "!"))).artifact_hash
 
 
-async def test_a_repetition_and_a_later_version_have_places_of_their_own() -> None:
+async def test_repeats_and_later_versions_get_separate_branches() -> None:
     first = await version(world())
     again = world()
     again.generation = "#abcdefghijklmnop"
@@ -108,7 +108,7 @@ async def test_a_repetition_and_a_later_version_have_places_of_their_own() -> No
         ("a-_9", "a-_9"),
     ],
 )
-def test_an_article_whose_name_git_would_refuse_still_has_a_branch_of_its_own(article: str, part: str) -> None:
+def test_article_id_is_escaped_to_a_valid_branch_name(article: str, part: str) -> None:
     of = world()
     plan = replace(of.plan, params={**of.plan.params, "article_id": article})
     branch = branch_of(replace(of, plan=plan).context(ARCHIVE_CONTENT_VERSION.name))
@@ -140,7 +140,7 @@ def compensation(step: Step[Ports]) -> Action[Ports]:
     return step.compensation
 
 
-async def test_taking_a_version_back_expects_the_commit_that_was_made() -> None:
+async def test_branch_deletion_expects_the_recorded_commit() -> None:
     names, given = await run(world(), compensation(ARCHIVE_CONTENT_VERSION))
     assert names == "observe_deleted, delete_branch"
     assert given == {"branch": BRANCH, "commit": "c0ffee"}
@@ -148,13 +148,13 @@ async def test_taking_a_version_back_expects_the_commit_that_was_made() -> None:
     assert moved["commit"] == "ruled"
 
 
-async def test_a_request_is_closed_by_its_number_and_expects_the_same_head() -> None:
+async def test_pull_request_is_closed_by_number_with_the_expected_head() -> None:
     names, given = await run(world(), compensation(OPEN_ARCHIVE_PULL_REQUEST))
     assert names == "observe_closed, close_pull_request"
     assert given == {"number": "7", "commit": "c0ffee"}
 
 
-async def test_looking_for_a_version_names_the_commit_on_record() -> None:
+async def test_archive_lookup_passes_the_recorded_commit() -> None:
     of = world()
     _, given = await run(of, ARCHIVE_CONTENT_VERSION.action)
     assert given["known_commit"] == "c0ffee"
@@ -163,7 +163,7 @@ async def test_looking_for_a_version_names_the_commit_on_record() -> None:
     assert given["known_commit"] is None
 
 
-def test_a_pull_request_sums_up_and_mentions_nobody() -> None:
+def test_pull_request_omits_the_content_and_escapes_mentions() -> None:
     of = world("# secret plan " * 50, title="@team `fixes #1` & more")
     asked: PullRequest = request_of(of.context(OPEN_ARCHIVE_PULL_REQUEST.name))
     assert (asked.branch, asked.commit) == (BRANCH, "c0ffee")
@@ -173,13 +173,13 @@ def test_a_pull_request_sums_up_and_mentions_nobody() -> None:
     assert of.plan.params["proposal_hash"] in asked.body
 
 
-def test_without_a_receipt_there_is_nothing_to_ask_for_or_to_take_back() -> None:
+def test_pull_request_requires_the_archive_receipt() -> None:
     with pytest.raises(Unprepared) as caught:
         request_of(replace(world(), receipts={}).context(OPEN_ARCHIVE_PULL_REQUEST.name))
     assert caught.value.code == "archive_missing"
 
 
-def test_archiving_belongs_to_installations_that_configure_it() -> None:
+def test_archive_steps_run_only_when_configured() -> None:
     def archiving(*, archive: bool = False, pull_request: bool = False) -> list[str]:
         params = planned(settings=replace(SETTINGS, archive=archive, pull_request=pull_request)).params
         steps = (ARCHIVE_CONTENT_VERSION, OPEN_ARCHIVE_PULL_REQUEST)
@@ -190,7 +190,7 @@ def test_archiving_belongs_to_installations_that_configure_it() -> None:
     assert archiving(archive=True, pull_request=True) == ["ARCHIVE_CONTENT_VERSION", "OPEN_ARCHIVE_PULL_REQUEST"]
 
 
-def test_a_branch_is_repeated_under_its_name_and_nothing_that_is_not_ours_is_adopted() -> None:
+def test_branch_creation_retries_by_key_and_archive_steps_never_adopt() -> None:
     assert SEO_ARTICLE_PUBLISH_V1.steps[:2] == (ARCHIVE_CONTENT_VERSION, OPEN_ARCHIVE_PULL_REQUEST)
     assert ARCHIVE_CONTENT_VERSION.action.repeat is Repeat.BY_KEY
     for step in (ARCHIVE_CONTENT_VERSION, OPEN_ARCHIVE_PULL_REQUEST):

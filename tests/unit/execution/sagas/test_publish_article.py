@@ -99,7 +99,7 @@ def parts_of(world: World) -> list[str]:
     return [part.name for part in SEO_ARTICLE_PUBLISH_V1.parts if part.when(world.plan.params)]
 
 
-def test_the_steps_stand_in_the_order_of_recoverability() -> None:
+def test_steps_have_the_expected_order_and_effect_classes() -> None:
     assert [(part.name, getattr(part, "effect", None)) for part in SEO_ARTICLE_PUBLISH_V1.parts] == [
         ("ARCHIVE_CONTENT_VERSION", EffectClass.COMPENSABLE),
         ("OPEN_ARCHIVE_PULL_REQUEST", EffectClass.COMPENSABLE),
@@ -122,7 +122,7 @@ def test_the_steps_stand_in_the_order_of_recoverability() -> None:
     assert (SEO_ARTICLE_PUBLISH_V1.name, SEO_ARTICLE_PUBLISH_V1.version) == ("SEO_ARTICLE_PUBLISH", 1)
 
 
-def test_creating_and_publishing_are_never_repeated_in_doubt() -> None:
+def test_non_idempotent_steps_are_not_resent_on_unknown_outcome() -> None:
     for step in (
         OPEN_ARCHIVE_PULL_REQUEST,
         UPLOAD_FEATURED_IMAGE,
@@ -134,7 +134,7 @@ def test_creating_and_publishing_are_never_repeated_in_doubt() -> None:
         assert step.action.repeat is Repeat.NEVER
 
 
-def test_a_draft_with_our_marker_and_no_attempt_of_ours_on_record_is_nobody_to_adopt() -> None:
+def test_draft_and_image_steps_do_not_adopt_existing_objects() -> None:
     assert not CREATE_WORDPRESS_DRAFT.action.adopts
     assert not UPLOAD_FEATURED_IMAGE.action.adopts
 
@@ -145,7 +145,7 @@ def test_no_two_actions_of_the_saga_share_a_key() -> None:
     assert len(set(names)) == len(names) == 20
 
 
-def test_optional_steps_belong_to_proposals_that_need_them() -> None:
+def test_optional_steps_are_included_only_when_needed() -> None:
     assert {"TRASH_STAGED_DRAFT"}.isdisjoint(parts_of(first()))
     assert "SEND_NOTIFICATION" in parts_of(first())
     assert "TRASH_STAGED_DRAFT" in parts_of(later())
@@ -177,7 +177,7 @@ async def test_draft_and_publication_carry_the_image_that_was_uploaded() -> None
     assert (shown["image"]["media_id"], shown["image_bytes"]) == ("12", len(PNG))
 
 
-async def test_an_image_is_deleted_only_as_we_stored_it() -> None:
+async def test_image_deletion_expects_the_uploaded_version() -> None:
     world = pictured()
     compensation = UPLOAD_FEATURED_IMAGE.compensation
     assert compensation is not None
@@ -196,7 +196,7 @@ async def test_an_image_is_deleted_only_as_we_stored_it() -> None:
         (Present(receipt=UPLOADED, complete=False), "image_incomplete"),
     ],
 )
-async def test_an_image_that_is_not_there_as_it_was_uploaded_is_a_finding(seen: Any, code: str) -> None:
+async def test_trashed_or_incomplete_image_is_a_finding(seen: Any, code: str) -> None:
     world = pictured()
     assert await check(world) == ()
     world.library.sees["observe_image"] = seen
@@ -205,7 +205,7 @@ async def test_an_image_that_is_not_there_as_it_was_uploaded_is_a_finding(seen: 
     assert await check(world) == CannotTell(code="unreachable")
 
 
-async def test_a_draft_is_created_under_the_marker_of_its_own_key() -> None:
+async def test_draft_is_created_with_its_step_marker() -> None:
     world = World(planned())
     await prepare(world, CREATE_WORDPRESS_DRAFT)
     context = world.context(CREATE_WORDPRESS_DRAFT.name)
@@ -213,7 +213,7 @@ async def test_a_draft_is_created_under_the_marker_of_its_own_key() -> None:
 
 
 @pytest.mark.parametrize("generation", ["", "#abcdefghijklmnop"])
-def test_every_step_and_gate_knows_the_marker_of_the_draft(generation: str) -> None:
+def test_draft_marker_is_the_same_in_every_step_and_gate(generation: str) -> None:
     world = World(planned(), generation=generation)
     marker = world.context(CREATE_WORDPRESS_DRAFT.name).marker
     names = [part.name for part in SEO_ARTICLE_PUBLISH_V1.parts]
@@ -222,7 +222,7 @@ def test_every_step_and_gate_knows_the_marker_of_the_draft(generation: str) -> N
     assert draft_marker(replace(undone, key=undone.key + ":cancel")) == marker
 
 
-async def test_a_known_draft_is_looked_at_by_its_id() -> None:
+async def test_known_draft_is_looked_up_by_id() -> None:
     world = first()
     assert await look(world, CREATE_WORDPRESS_DRAFT) == replace(
         SEEN, receipt=replace(DRAFT, data={**DRAFT.data, "losses": "", "categories": ""})
@@ -230,14 +230,14 @@ async def test_a_known_draft_is_looked_at_by_its_id() -> None:
     assert world.site.calls[-1][1]["known_id"] == "7"
 
 
-async def test_an_unknown_live_post_under_the_slug_is_foreign_to_a_first_version() -> None:
+async def test_existing_post_with_the_same_slug_conflicts_with_a_first_version() -> None:
     world = World(planned())
     taken = Foreign(code="slug_taken", receipt=Receipt(resource_id="41"))
     world.site.sees["observe_draft"] = taken
     assert await look(world, CREATE_WORDPRESS_DRAFT) == taken
 
 
-async def test_our_own_live_post_does_not_stand_in_the_way_of_a_later_version() -> None:
+async def test_own_live_post_does_not_conflict_with_a_later_version() -> None:
     world = World(planned(version=2, previous=LIVE))
     world.site.sees["observe_draft"] = Foreign(code="slug_taken", receipt=Receipt(resource_id="41"))
     assert await look(world, CREATE_WORDPRESS_DRAFT) == Absent()
@@ -246,13 +246,13 @@ async def test_our_own_live_post_does_not_stand_in_the_way_of_a_later_version() 
 
 
 @pytest.mark.parametrize("code", ["trashed", "gone"])
-async def test_a_draft_that_a_person_removed_stays_foreign_whatever_post_it_was(code: str) -> None:
+async def test_trashed_or_deleted_draft_is_foreign_even_with_the_live_post_id(code: str) -> None:
     world = World(planned(version=2, previous=LIVE))
     world.site.sees["observe_draft"] = Foreign(code=code, receipt=Receipt(resource_id="41"))
     assert isinstance(await look(world, CREATE_WORDPRESS_DRAFT), Foreign)
 
 
-async def test_a_draft_is_trashed_only_as_we_stored_it() -> None:
+async def test_trashing_a_draft_expects_the_stored_version() -> None:
     world = first()
     compensation = CREATE_WORDPRESS_DRAFT.compensation
     assert compensation is not None
@@ -264,7 +264,7 @@ async def test_a_draft_is_trashed_only_as_we_stored_it() -> None:
     assert world.site.calls == [("trash", expected), ("observe_trashed", expected)]
 
 
-async def test_a_draft_that_nobody_trashed_yet_is_not_believed_to_be_gone() -> None:
+async def test_missing_draft_counts_as_trashed_only_with_a_trash_receipt() -> None:
     world = first()
     compensation = CREATE_WORDPRESS_DRAFT.compensation
     assert compensation is not None
@@ -288,7 +288,7 @@ async def test_the_pivot_of_a_first_version_publishes_the_draft_with_the_approve
     ]
 
 
-async def test_the_pivot_of_a_later_version_writes_over_the_live_post_under_its_version() -> None:
+async def test_later_version_updates_the_live_post_with_a_version_check() -> None:
     world = later()
     await prepare(world, PUBLISH_WORDPRESS_POST)
     assert world.site.calls[-1] == ("update", {"post_id": "41", "expected_version": "v-live", "article": ARTICLE})
@@ -304,7 +304,7 @@ async def test_the_pivot_of_a_later_version_writes_over_the_live_post_under_its_
         (CannotTell(code="http_503"), FailureClass.TRANSIENT, "http_503"),
     ],
 )
-async def test_a_later_version_is_not_published_when_its_draft_is_not_what_was_approved(
+async def test_later_version_is_not_published_if_its_draft_changed_after_approval(
     seen: Sighting, failure: FailureClass, code: str
 ) -> None:
     world = later()
@@ -323,7 +323,7 @@ async def test_the_pivot_after_a_withdrawal_publishes_the_old_post_again() -> No
     assert world.site.calls[-1] == ("publish", {"post_id": "41", "expected_version": "v-live", "article": ARTICLE})
 
 
-async def test_a_rebased_expectation_replaces_the_planned_one() -> None:
+async def test_rebased_expected_version_overrides_the_planned_one() -> None:
     world = later()
     await prepare(world, PUBLISH_WORDPRESS_POST, expected_version="v-person")
     assert world.site.calls[-1][1]["expected_version"] == "v-person"
@@ -336,7 +336,7 @@ async def test_only_the_staged_draft_is_thrown_away_after_a_later_version() -> N
     assert world.site.calls == [("trash", {"post_id": "7", "expected_version": "v-draft"})]
 
 
-async def test_one_row_of_the_table_serves_staging_cancelling_and_recording() -> None:
+async def test_staging_cancelling_and_recording_use_the_same_row_key() -> None:
     world = first()
     world.receipts[PUBLISH_WORDPRESS_POST.name] = PUBLISHED
     compensation = STAGE_PUBLICATION_RECORD.compensation
@@ -386,7 +386,7 @@ async def test_bytes_that_are_missing_or_altered_are_never_sent() -> None:
         assert caught.value.code == code
 
 
-async def test_an_article_in_order_passes_validation() -> None:
+async def test_valid_article_passes_validation() -> None:
     assert await check(first()) == ()
     assert await check(later()) == ()
 
@@ -402,7 +402,7 @@ async def test_a_draft_that_was_edited_or_removed_is_a_finding() -> None:
 
 
 @pytest.mark.behaviour("links.gone")
-async def test_a_link_that_leads_nowhere_is_a_finding_where_somebody_asks() -> None:
+async def test_dead_link_is_a_finding_when_link_checking_is_enabled() -> None:
     class Nowhere:
         async def gone(self, addresses: tuple[str, ...]) -> frozenset[str]:
             return frozenset(addresses[:1])
@@ -415,7 +415,7 @@ async def test_a_link_that_leads_nowhere_is_a_finding_where_somebody_asks() -> N
     assert found == (Finding(code="link_gone", where="sources", detail="https://old.example/a"),)
 
 
-async def test_what_is_nowhere_to_be_seen_is_looked_for_again_before_a_person_is_asked() -> None:
+async def test_missing_draft_or_image_makes_validation_inconclusive() -> None:
     """A read that lags behind sees a young draft just so."""
     for seen in (Absent(), Foreign(code="gone")):
         world = pictured()
@@ -426,14 +426,14 @@ async def test_what_is_nowhere_to_be_seen_is_looked_for_again_before_a_person_is
         assert await check(world) == CannotTell(code="image_gone")
 
 
-async def test_a_draft_whose_stored_bytes_are_not_known_does_not_pass() -> None:
+async def test_draft_without_a_content_hash_fails_validation() -> None:
     world = first()
     world.receipts[CREATE_WORDPRESS_DRAFT.name] = replace(DRAFT, data={})
     world.site.sees["observe_draft"] = Present(receipt=replace(DRAFT, data={}))
     assert codes(await check(world)) == ["draft_changed"]
 
 
-async def test_what_a_site_dropped_without_a_word_is_a_finding_and_what_it_stores_its_own_way_is_not() -> None:
+async def test_dropped_fields_are_findings_but_normalized_content_is_not() -> None:
     world = first()
     world.site.sees["observe_draft"] = Present(receipt=DRAFT, difference=("content",))
     assert await check(world) == ()
@@ -442,7 +442,7 @@ async def test_what_a_site_dropped_without_a_word_is_a_finding_and_what_it_store
     assert [(f.code, f.where) for f in await check(world)] == [("not_stored", "tags"), ("not_stored", "featured_image")]
 
 
-async def test_an_address_taken_meanwhile_is_a_finding() -> None:
+async def test_slug_taken_by_another_post_is_a_finding() -> None:
     world = first()
     world.site.sees["find_public"] = Present(receipt=Receipt(resource_id="99"))
     assert codes(await check(world)) == ["slug_taken"]
@@ -459,13 +459,13 @@ async def test_a_live_post_that_somebody_changed_is_a_finding_for_a_later_versio
 
 
 @pytest.mark.parametrize("unread", ["observe_draft", "41", "find_public"])
-async def test_validation_that_cannot_read_says_so_instead_of_passing(unread: str) -> None:
+async def test_validation_is_inconclusive_when_a_read_fails(unread: str) -> None:
     world = later()
     (world.site.reads if unread == "41" else world.site.sees)[unread] = CannotTell(code="unreachable")
     assert await check(world) == CannotTell(code="unreachable")
 
 
-async def test_an_approver_sees_everything_that_would_be_done_and_where() -> None:
+async def test_approval_subject_includes_content_target_and_recipients() -> None:
     world = first()
     world.site.sees["observe_draft"] = Present(receipt=DRAFT, difference=("content",))
     shown = await subject(world)
@@ -486,7 +486,7 @@ async def test_an_approver_sees_everything_that_would_be_done_and_where() -> Non
     assert {"title", "site", "article_id", "version", "publish_at", "policy_version", "removed", "hidden"} <= set(shown)
 
 
-async def test_an_approver_of_a_later_version_sees_which_post_is_written_over() -> None:
+async def test_approval_subject_of_an_update_names_the_post_to_overwrite() -> None:
     shown = await subject(later())
     assert (shown["target"]["post_id"], shown["target"]["expected_version"]) == ("41", "v-live")
     assert shown["target"]["mode"] == "update"
@@ -501,7 +501,7 @@ async def test_an_approver_of_a_later_version_sees_which_post_is_written_over() 
         (Present(receipt=replace(DRAFT, data={"raw_hash": "h2"})), "draft_changed"),
     ],
 )
-async def test_nobody_is_asked_to_approve_a_draft_that_is_not_as_we_stored_it(seen: Any, code: str) -> None:
+async def test_approval_subject_requires_a_readable_unchanged_draft(seen: Any, code: str) -> None:
     world = first()
     world.site.sees["observe_draft"] = seen
     shown = await subject(world)
@@ -509,7 +509,7 @@ async def test_nobody_is_asked_to_approve_a_draft_that_is_not_as_we_stored_it(se
     assert shown.code == code
 
 
-def test_every_read_back_says_what_it_can_be_trusted_for() -> None:
+def test_every_lookup_step_and_gate_is_documented() -> None:
     for step in SEO_ARTICLE_PUBLISH_V1.steps:
         for action in (step.action, step.compensation):
             if action is not None and action.observe is not None:

@@ -39,13 +39,13 @@ async def purge(world: World, step: Step[Ports]) -> tuple[str, ...]:
     return named
 
 
-async def test_the_live_address_and_the_pages_that_list_it_are_purged() -> None:
+async def test_article_url_and_listing_pages_are_purged() -> None:
     world = published()
     assert await purge(world, PURGE_STEPS[0]) == ("https://blog.example/how-to-brew/", "https://blog.example/")
     assert purge_steps(world) == ["PURGE_CLOUDFLARE_CACHE"]
 
 
-async def test_the_address_of_the_version_before_is_purged_too() -> None:
+async def test_previous_version_url_is_also_purged() -> None:
     renamed = replace(LIVE, url="https://blog.example/how-to-brew-tea/")
     world = published(version=2, previous=renamed, slug="how-to-brew")
     assert purge_steps(world) == ["PURGE_CLOUDFLARE_CACHE", "PURGE_CLOUDFLARE_CACHE_2"]
@@ -56,7 +56,7 @@ async def test_the_address_of_the_version_before_is_purged_too() -> None:
     ]
 
 
-async def test_each_request_is_a_command_of_its_own_so_that_only_the_failed_one_is_repeated() -> None:
+async def test_each_purge_batch_is_a_separate_step_with_its_own_key() -> None:
     entries = [f"https://blog.example/page/{number}/" for number in range(75)]
     world = published(settings=with_purge(*entries))
     assert purge_steps(world) == [step.name for step in PURGE_STEPS[:3]]
@@ -70,7 +70,7 @@ def test_a_site_without_a_cache_has_no_purge() -> None:
     assert purge_steps(published(settings=replace(SETTINGS, sites={"blog": SiteRules()}))) == []
 
 
-def test_more_than_the_steps_can_name_is_refused_when_it_is_configured() -> None:
+def test_too_many_purge_urls_are_rejected_in_configuration() -> None:
     entries = tuple(f"https://blog.example/{number}/" for number in range(30 * BATCHES_MAX))
     assert batches_at_most(entries, 30) == BATCHES_MAX == len(PURGE_STEPS)
     SiteRules(purge=entries)
@@ -78,7 +78,7 @@ def test_more_than_the_steps_can_name_is_refused_when_it_is_configured() -> None
         SiteRules(purge=("{url}", *entries[1:]))  # the version before makes it one more
 
 
-async def test_nothing_is_purged_before_the_publication_or_when_nobody_knows_an_address() -> None:
+async def test_purge_requires_a_publication_receipt_and_url() -> None:
     for receipts, code in (({}, "publication_missing"), ({PUBLISH: Receipt(resource_id="7")}, "address_unknown")):
         world = World(plan_of(settings=replace(with_purge("{url}"), sites={"blog": SiteRules(purge=("{url}",))})))
         world.receipts.update(receipts)
@@ -87,7 +87,7 @@ async def test_nothing_is_purged_before_the_publication_or_when_nobody_knows_an_
         assert caught.value.code == code
 
 
-async def test_a_purge_without_its_answer_counts_as_not_made_and_an_answered_one_is_looked_at() -> None:
+async def test_purge_lookup_reports_absent_until_there_is_a_receipt() -> None:
     world, step = published(), PURGE_STEPS[0]
     assert step.action.observe is not None
     assert await step.action.observe(world.ports, world.context(step.name)) == Absent()
@@ -98,7 +98,7 @@ async def test_a_purge_without_its_answer_counts_as_not_made_and_an_answered_one
     assert world.pages.calls[-1][1]["purged"] == PURGED
 
 
-def test_purges_are_repeated_freely_and_finish_without_new_authority() -> None:
+def test_purges_are_idempotent_and_need_no_new_authorization() -> None:
     for step in PURGE_STEPS:
         assert (step.effect, step.action.repeat, step.finish_only) == (EffectClass.RETRYABLE, Repeat.NATURAL, True)
         assert SEO_ARTICLE_PUBLISH_V1.requirements(step.name) == (PUBLISH,)
@@ -116,13 +116,11 @@ def test_purges_are_repeated_freely_and_finish_without_new_authority() -> None:
         ("", "", ""),
     ],
 )
-def test_readers_find_an_article_where_the_site_says_on_its_public_origin(
-    reported: str, expected: str, found: str
-) -> None:
+def test_live_url_is_the_reported_path_on_the_public_origin(reported: str, expected: str, found: str) -> None:
     assert live_address(reported, expected) == found
 
 
-def test_addresses_are_named_once_and_unknown_ones_left_out() -> None:
+def test_purge_urls_are_deduplicated_and_unresolved_ones_omitted() -> None:
     assert planned(("{url}", "{url}amp/", "https://a/", "https://a/"), None) == ("{url}", "{url}amp/", "https://a/")
     assert planned(("{url}amp/",), "https://b/") == ("{url}amp/", "https://b/amp/")
     assert filled(("{url}", "https://a/"), "https://a/") == ("https://a/",)
@@ -143,5 +141,5 @@ def test_addresses_are_named_once_and_unknown_ones_left_out() -> None:
         ("https://", False),
     ],
 )
-def test_an_entry_is_an_address_or_begins_with_the_articles_own(entry: str, fit: bool) -> None:
+def test_purge_entry_must_be_a_url_or_start_with_the_url_placeholder(entry: str, fit: bool) -> None:
     assert is_entry(entry) is fit

@@ -17,7 +17,7 @@ def found(html: str = HTML, **changed: Any) -> list[tuple[str, str]]:
     return [(finding.code, finding.where) for finding in findings(replace(PARAMS, **changed), html)]
 
 
-def test_an_article_without_optional_fields_is_in_order() -> None:
+def test_article_without_optional_fields_has_no_findings() -> None:
     assert found() == []
 
 
@@ -38,12 +38,12 @@ def test_an_article_without_optional_fields_is_in_order() -> None:
         ({"html": '<a href="">x</a>'}, ("link_invalid", "content")),
     ],
 )
-def test_each_thing_that_is_wrong_is_named_with_its_field(changed: dict[str, Any], expected: tuple[str, str]) -> None:
+def test_each_finding_names_its_code_and_field(changed: dict[str, Any], expected: tuple[str, str]) -> None:
     assert found(**changed) == [expected]
 
 
 @pytest.mark.parametrize("name", ["meta_description", "sources", "structured_data", "featured_image"])
-def test_an_optional_field_is_missed_only_where_the_site_requires_it(name: str) -> None:
+def test_missing_optional_field_is_a_finding_only_if_the_site_requires_it(name: str) -> None:
     assert found(require=(name,)) == [("required_field_missing", name)]
     given: dict[str, Any] = {
         "meta_description": "x",
@@ -70,7 +70,7 @@ def test_media_alone_is_content() -> None:
     assert found('<img src="data:image/png;base64,AA">') == []
 
 
-def test_many_findings_of_one_kind_are_cut() -> None:
+def test_findings_of_one_kind_are_capped() -> None:
     html = "x" + "".join(f'<a href="bad:{n}">y</a>' for n in range(50))
     assert len(found(html)) == LISTED_MAX
 
@@ -93,11 +93,11 @@ def test_many_findings_of_one_kind_are_cut() -> None:
         ("", False, False),
     ],
 )
-def test_links_are_judged_by_their_form(link: str, absolute: bool, valid: bool) -> None:
+def test_link_syntax_is_validated(link: str, absolute: bool, valid: bool) -> None:
     assert is_link(link, absolute=absolute) is valid
 
 
-def test_other_pages_are_asked_after_once_and_the_article_itself_is_not() -> None:
+def test_links_to_check_are_deduplicated_and_exclude_the_article_itself() -> None:
     html = (
         '<a href="https://x.example/a?b=1&amp;c=2#one">x</a><a href="https://x.example/a?b=1&c=2">x</a>'
         f'<a href="{PARAMS.url}#top">x</a><a href="/about">x</a><a href="mailto:a@x.example">x</a>'

@@ -20,14 +20,14 @@ async def registered(world: World) -> Check:
     return world.watch.calls[-1][1]
 
 
-async def test_a_check_names_the_live_address_and_carries_the_configured_tags() -> None:
+async def test_monitor_has_the_live_url_and_configured_tags() -> None:
     check = await registered(World(planned()))
     assert (check.name, check.url) == ("How to brew", PUBLISHED.reference)
     assert check.tags == ("remit", "site:blog", "prod")
     assert (check.site, check.article_id, check.version) == ("blog", "article-0028", 1)
 
 
-async def test_all_versions_and_repetitions_of_an_article_share_one_check() -> None:
+async def test_all_versions_and_repeats_of_an_article_share_one_monitor() -> None:
     first = await registered(World(planned()))
     later = await registered(World(planned(version=2, previous=LIVE)))
     again = await registered(World(planned(), generation="#abcdefghijklmnop"))
@@ -35,7 +35,7 @@ async def test_all_versions_and_repetitions_of_an_article_share_one_check() -> N
     assert first != later
 
 
-async def test_another_article_site_tenant_or_installation_has_another_check() -> None:
+async def test_monitor_key_differs_by_article_site_tenant_and_installation() -> None:
     world = World(planned())
     known = (await registered(world)).key
     context = world.context(REGISTER_MONITORING.name)
@@ -50,7 +50,7 @@ async def test_another_article_site_tenant_or_installation_has_another_check() -
         assert world.watch.calls[-1][1].key != known
 
 
-async def test_nothing_is_watched_before_the_publication_or_without_an_address() -> None:
+async def test_monitoring_requires_a_publication_receipt_and_url() -> None:
     bare = replace(SETTINGS, sites={"blog": replace(SETTINGS.sites["blog"], url="")})
     for receipts, code in (({}, "publication_missing"), ({PUBLISH: Receipt(resource_id="7")}, "address_unknown")):
         world = World(planned(settings=bare))
@@ -60,7 +60,7 @@ async def test_nothing_is_watched_before_the_publication_or_without_an_address()
         assert caught.value.code == code
 
 
-def test_a_check_is_registered_by_key_without_new_authority_and_only_where_that_is_configured() -> None:
+def test_monitoring_step_is_optional_keyed_and_needs_no_new_authorization() -> None:
     step = REGISTER_MONITORING
     assert (step.effect, step.action.repeat, step.finish_only) == (EffectClass.RETRYABLE, Repeat.BY_KEY, True)
     assert SEO_ARTICLE_PUBLISH_V1.requirements(step.name) == (PUBLISH,)

@@ -109,7 +109,7 @@ async def test_a_first_version_is_a_hidden_draft_and_then_public_under_its_slug(
     assert blog.posts() == [("how-to-brew", "publish")]
 
 
-async def test_a_draft_that_is_not_wanted_ends_in_the_trash(blog: Blog) -> None:
+async def test_compensation_trashes_the_draft(blog: Blog) -> None:
     run = Run(blog, planned())
     await run.do(CREATE_WORDPRESS_DRAFT)
     compensation = CREATE_WORDPRESS_DRAFT.compensation
@@ -120,7 +120,7 @@ async def test_a_draft_that_is_not_wanted_ends_in_the_trash(blog: Blog) -> None:
     assert [status for _, status in blog.posts()] == ["trash"]
 
 
-async def test_a_later_version_leaves_the_live_post_alone_until_its_pivot_writes_over_it(blog: Blog) -> None:
+async def test_later_version_changes_the_live_post_only_at_the_pivot(blog: Blog) -> None:
     _, previous = await published(blog)
     run = Run(blog, planned(content="second text", version=2, previous=previous))
     assert isinstance(await run.look(CREATE_WORDPRESS_DRAFT), Absent)
@@ -137,7 +137,7 @@ async def test_a_later_version_leaves_the_live_post_alone_until_its_pivot_writes
     assert [(status, slug == "how-to-brew") for slug, status in blog.posts()] == [("publish", True), ("trash", False)]
 
 
-async def test_a_person_who_edits_the_live_post_stops_the_later_version(blog: Blog) -> None:
+async def test_manual_edit_of_the_live_post_blocks_a_later_version(blog: Blog) -> None:
     _, previous = await published(blog)
     run = Run(blog, planned(content="second text", version=2, previous=previous))
     await run.do(CREATE_WORDPRESS_DRAFT)
@@ -150,7 +150,7 @@ async def test_a_person_who_edits_the_live_post_stops_the_later_version(blog: Bl
     assert seen.code == "changed"
 
 
-async def test_another_article_at_the_same_address_is_foreign(blog: Blog) -> None:
+async def test_another_article_with_the_same_slug_is_foreign(blog: Blog) -> None:
     await published(blog)
     other = Run(blog, planned(title="How to brew"))
     other.world.generation = "#abcdefghijklmnop"
@@ -159,7 +159,7 @@ async def test_another_article_at_the_same_address_is_foreign(blog: Blog) -> Non
     assert seen.code == "slug_taken"
 
 
-async def test_an_address_taken_after_the_draft_was_made_is_found_before_the_pivot(blog: Blog) -> None:
+async def test_slug_taken_after_drafting_is_detected_before_the_pivot(blog: Blog) -> None:
     run = Run(blog, planned())
     await run.do(CREATE_WORDPRESS_DRAFT)
     other = Run(blog, planned(content="other text"))
@@ -171,7 +171,7 @@ async def test_an_address_taken_after_the_draft_was_made_is_found_before_the_piv
     assert isinstance(seen, Foreign)
 
 
-async def test_a_site_that_renames_the_address_in_silence_is_found_out(blog: Blog) -> None:
+async def test_slug_silently_renamed_by_the_site_is_detected(blog: Blog) -> None:
     run = Run(blog, planned())
     await run.do(CREATE_WORDPRESS_DRAFT)
     other = Run(blog, planned(content="other text"))

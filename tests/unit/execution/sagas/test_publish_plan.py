@@ -23,7 +23,7 @@ def refused(previous: Previous = NOTHING, settings: PublishSettings = SETTINGS, 
     return caught.value
 
 
-def test_the_rendered_bytes_are_frozen_and_travel_with_the_plan() -> None:
+def test_plan_includes_rendered_content_and_its_hashes() -> None:
     plan = planned()
     (ref,) = plan.artifacts
     assert plan.artifacts[ref].decode() == (
@@ -35,7 +35,7 @@ def test_the_rendered_bytes_are_frozen_and_travel_with_the_plan() -> None:
     assert plan.params["source_sha256"] == hashlib.sha256(b"# Hello\n\nworld").hexdigest()
 
 
-def test_parameters_are_json_and_come_back_as_they_were() -> None:
+def test_parameters_round_trip_through_json() -> None:
     plan = planned(tags=["a", "a", "b"], sources=["https://x.example/"], structured_data={"@type": "Article", "n": [1]})
     stored = json.loads(canonical(plan.params))
     assert stored == plan.params
@@ -44,7 +44,7 @@ def test_parameters_are_json_and_come_back_as_they_were() -> None:
     assert params.to_json() == plan.params
 
 
-def test_planning_the_same_twice_gives_the_same_plan() -> None:
+def test_planning_is_deterministic() -> None:
     assert planned(notify=["team"]) == planned(notify=["team"])
 
 
@@ -71,7 +71,7 @@ def test_the_proposal_hash_changes_with_everything_that_is_approved(change: dict
     assert planned(**change).params["proposal_hash"] != planned().params["proposal_hash"]
 
 
-def test_an_article_and_its_address_are_locked_together() -> None:
+def test_plan_locks_both_article_and_slug() -> None:
     assert planned().resources == ("site/blog/article-0028", "slug/blog/how-to-brew")
 
 
@@ -81,18 +81,18 @@ def test_structured_data_becomes_part_of_the_frozen_content() -> None:
     assert content.endswith(b'"@type":"Article"}</script>\n<!-- /wp:html -->\n')
 
 
-def test_a_list_of_people_and_a_receiver_are_told_apart() -> None:
+def test_notify_is_split_into_email_recipients_and_a_webhook() -> None:
     params = PublishParams.of(planned(notify=["team", "hook"]).params)
     assert (params.notify, params.webhook) == (("team", "hook"), "hook")
     assert params.recipients == ("Ann@example.org", "bob@example.org")
 
 
-def test_a_receiver_needs_no_mail() -> None:
+def test_webhook_does_not_require_mail_configuration() -> None:
     params = planned(notify=["hook"], settings=replace(SETTINGS, mail=False)).params
     assert (params["webhook"], params["recipients"]) == ("hook", [])
 
 
-def test_a_publication_tells_one_program_at_most() -> None:
+def test_more_than_one_webhook_is_rejected() -> None:
     found = refused(notify=["hook", "team", "other-hook"])
     assert (found.code, found.field, found.limit, found.actual) == ("too_many_webhooks", "notify", 1, 2)
 
@@ -110,25 +110,25 @@ def test_a_first_version_has_no_base_and_takes_its_slug_from_the_title() -> None
     assert (plan.base_version, params.post_id) == (None, None)
 
 
-def test_a_later_version_writes_over_the_live_post_and_keeps_its_address() -> None:
+def test_later_version_updates_the_live_post_and_keeps_its_slug() -> None:
     plan = planned(version=2, title="Another title", previous=LIVE)
     params = PublishParams.of(plan.params)
     assert (params.mode, params.post_id, params.slug) == (Mode.UPDATE, "41", "how-to-brew")
     assert plan.base_version == params.base_version == "v-live"
 
 
-def test_the_slug_is_read_from_the_live_address_when_it_was_not_recorded() -> None:
+def test_unrecorded_slug_is_derived_from_the_live_url() -> None:
     assert planned(version=2, previous=replace(LIVE, slug=None)).params["slug"] == "how-to-brew"
     assert planned(version=2, previous=replace(LIVE, slug=None, url="https://x.example/?p=3")).params["slug"] == (
         "how-to-brew"
     )
 
 
-def test_the_base_version_that_the_agent_names_counts_before_the_recorded_one() -> None:
+def test_explicit_base_version_overrides_the_recorded_one() -> None:
     assert planned(version=2, base_version="v-seen", previous=LIVE).base_version == "v-seen"
 
 
-def test_a_withdrawn_article_is_published_again_over_its_own_post() -> None:
+def test_withdrawn_article_is_republished_to_the_same_post() -> None:
     withdrawn = replace(LIVE, live=False)
     assert planned(version=1, previous=withdrawn).params["mode"] == Mode.REPUBLISH
     assert planned(version=2, previous=withdrawn).params["post_id"] == "41"
@@ -145,7 +145,7 @@ def test_a_base_version_of_an_article_that_we_never_published_is_refused() -> No
 
 
 @pytest.mark.parametrize("missing", ["post_id", "external_version"])
-def test_a_later_version_without_anything_to_expect_is_refused(missing: str) -> None:
+def test_later_version_without_a_recorded_post_id_or_version_is_rejected(missing: str) -> None:
     changed = replace(LIVE, post_id=None) if missing == "post_id" else replace(LIVE, external_version=None)
     assert refused(version=2, previous=changed).code == "base_version_required"
 
@@ -181,14 +181,14 @@ def test_a_later_version_without_anything_to_expect_is_refused(missing: str) -> 
         ({"publish_at": "2027-10-31T02:30:00[Europe/Berlin]"}, "time_is_ambiguous", "publish_at"),
     ],
 )
-def test_what_can_be_known_to_be_wrong_is_refused_with_its_field(
+def test_invalid_argument_is_rejected_with_its_code_and_field(
     arguments: dict[str, Any], code: str, field: str | None
 ) -> None:
     found = refused(**arguments)
     assert (found.code, found.field) == (code, field)
 
 
-def test_an_image_is_frozen_with_what_its_first_bytes_say() -> None:
+def test_plan_records_the_detected_image_type_size_and_hash() -> None:
     params = PublishParams.of(planned(with_image(proposal())).params)
     assert (params.featured_image, params.image_type, params.image_bytes) == (PICTURE, "image/png", len(PNG))
     assert params.image_sha256 == hashlib.sha256(PNG).hexdigest()
@@ -198,7 +198,7 @@ def test_an_image_is_frozen_with_what_its_first_bytes_say() -> None:
 @pytest.mark.parametrize(
     "content", [b"<svg xmlns='http://www.w3.org/2000/svg'/>", b"", b"text", b"RIFF....WAVE", b"BM"]
 )
-def test_what_is_not_an_image_is_refused_whatever_it_is_called(content: bytes) -> None:
+def test_unsupported_image_content_is_rejected(content: bytes) -> None:
     found = refused(offered=with_image(proposal(), content))
     assert (found.code, found.field) == ("not_an_image", "featured_image")
 
@@ -211,16 +211,16 @@ def test_an_image_that_is_too_large_is_refused_with_the_limit() -> None:
 
 
 @pytest.mark.behaviour("incident.56")
-def test_a_refusal_for_length_says_the_limit_and_what_it_was() -> None:
+def test_too_long_error_reports_limit_and_actual_length() -> None:
     found = refused(title="x" * 700)
     assert (found.limit, found.actual) == (200, 700)
 
 
-def test_a_list_without_configured_mail_is_refused() -> None:
+def test_recipient_list_is_rejected_when_mail_is_not_configured() -> None:
     assert refused(notify=["team"], settings=replace(SETTINGS, mail=False)).code == "mail_not_configured"
 
 
-def test_content_that_is_not_at_hand_cannot_be_planned() -> None:
+def test_missing_payload_is_rejected() -> None:
     offered = replace(proposal(), content=None, payload_ref="artifact://sha256/" + "0" * 64)
     with pytest.raises(IntakeRefused) as caught:
         planned(offered)
@@ -242,12 +242,12 @@ def test_content_that_is_not_utf8_is_refused() -> None:
         ("1969-12-31T23:59:59.999Z", "1969-12-31T23:59:59.999000Z", -1),
     ],
 )
-def test_a_schedule_is_an_instant_and_never_early(given: str, utc: str, ms: int) -> None:
+def test_publish_at_is_converted_to_utc_and_rounded_up(given: str, utc: str, ms: int) -> None:
     plan = planned(publish_at=given)
     assert (plan.params["publish_at"], plan.not_before_ms) == (utc, ms)
 
 
-def test_a_schedule_is_shown_as_the_sites_clock_shows_it() -> None:
+def test_publish_at_is_shown_in_the_site_time_zone() -> None:
     sites = {**SETTINGS.sites, "blog": replace(SETTINGS.sites["blog"], timezone="Asia/Kathmandu")}
     plan = planned(settings=replace(SETTINGS, sites=sites), publish_at="2027-03-28T09:00:00[Europe/Berlin]")
     assert (plan.params["publish_at"], plan.params["publish_at_local"]) == (
@@ -258,7 +258,7 @@ def test_a_schedule_is_shown_as_the_sites_clock_shows_it() -> None:
 
 
 @pytest.mark.behaviour("incident.21")
-def test_recipients_of_several_lists_are_addressed_once_whatever_their_case() -> None:
+def test_recipients_are_deduplicated_across_lists_ignoring_case() -> None:
     assert planned(notify=["team", "all"]).params["recipients"] == [
         "Ann@example.org",
         "bob@example.org",
@@ -266,7 +266,7 @@ def test_recipients_of_several_lists_are_addressed_once_whatever_their_case() ->
     ]
 
 
-def test_characters_that_hide_are_listed_for_the_approver() -> None:
+def test_hidden_characters_are_listed_for_the_approver() -> None:
     assert planned(content="a\u202eb").params["hidden"] == ["content:26 U+202E RIGHT-TO-LEFT OVERRIDE"]
 
 
@@ -275,7 +275,7 @@ def test_a_site_cannot_require_a_field_that_does_not_exist() -> None:
         SiteRules(require=frozenset({"colour"}))
 
 
-def test_the_intent_carries_the_times_of_the_configuration() -> None:
+def test_intent_uses_the_configured_time_limits() -> None:
     offered = intent(replace(SETTINGS, approval_ttl_s=60.0, deadline_s=120.0, max_lateness_s=30.0))
     definition = offered.definition
     assert (definition.approval_ttl_s, definition.deadline_s, definition.max_lateness_s) == (60.0, 120.0, 30.0)

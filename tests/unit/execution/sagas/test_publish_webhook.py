@@ -24,7 +24,7 @@ def told(generation: str = "") -> World:
     return World(planned(notify=["team", "hook"]), generation=generation)
 
 
-async def test_a_receiver_is_told_what_is_live_and_where() -> None:
+async def test_webhook_event_describes_the_published_article() -> None:
     world = told()
     world.receipts[PUBLISH] = replace(PUBLISHED, data={"modified_gmt": "2026-11-30T12:00:00"})
     event = await sent(world)
@@ -39,14 +39,14 @@ async def test_a_receiver_is_told_what_is_live_and_where() -> None:
 
 
 @pytest.mark.parametrize("time", ["", "yesterday", "2026-11-30", None])
-async def test_a_time_that_the_site_did_not_tell_is_left_out(time: str | None) -> None:
+async def test_missing_or_invalid_modification_time_is_omitted(time: str | None) -> None:
     world = told()
     world.receipts[PUBLISH] = Receipt(resource_id="7", data={"modified_gmt": time})
     assert (await sent(world)).at == ""
 
 
 @pytest.mark.behaviour("incident.76")
-async def test_every_try_carries_the_same_id_and_a_repetition_another() -> None:
+async def test_event_id_is_stable_across_retries_and_differs_for_a_repeat() -> None:
     world = told()
     event = await sent(world)
     context = replace(world.context(SEND_WEBHOOK.name), attempt_number=2, correlation_id="req_2")
@@ -56,19 +56,19 @@ async def test_every_try_carries_the_same_id_and_a_repetition_another() -> None:
     assert (await sent(told("#abcdefghijklmnop"))).event_id != event.event_id
 
 
-async def test_a_receiver_that_is_not_configured_here_gets_nothing() -> None:
+async def test_unconfigured_webhook_is_not_sent() -> None:
     world = World(planned(notify=["other-hook"]), receipts={PUBLISH: PUBLISHED})
     with pytest.raises(Unprepared, match="webhook_not_configured"):
         await SEND_WEBHOOK.action.forward(world.ports, world.context(SEND_WEBHOOK.name))
 
 
-async def test_nobody_is_told_before_the_publication() -> None:
+async def test_webhook_is_not_sent_before_publication() -> None:
     world = told()
     with pytest.raises(Unprepared, match="publication_missing"):
         await SEND_WEBHOOK.action.forward(world.ports, world.context(SEND_WEBHOOK.name))
 
 
-def test_what_cannot_be_asked_is_never_repeated_in_doubt() -> None:
+def test_webhook_has_no_lookup_and_is_not_resent_on_unknown_outcome() -> None:
     step = SEND_WEBHOOK
     assert (step.effect, step.action.repeat, step.finish_only) == (EffectClass.IRREVERSIBLE, Repeat.NEVER, False)
     assert step.action.observe is None
@@ -77,7 +77,7 @@ def test_what_cannot_be_asked_is_never_repeated_in_doubt() -> None:
 
 
 @pytest.mark.parametrize(("step", "name"), [(SEND_WEBHOOK, "webhook_id"), (SEND_NOTIFICATION, "message_id")])
-def test_a_person_is_told_what_to_look_for(step: Step, name: str) -> None:  # type: ignore[type-arg]  # any ports
+def test_review_evidence_includes_the_webhook_or_message_id(step: Step, name: str) -> None:  # type: ignore[type-arg]  # any ports
     world = told()
     context = world.context(step.name)
     assert context.marker in step.evidence(context)[name]

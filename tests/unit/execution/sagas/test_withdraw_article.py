@@ -70,13 +70,13 @@ async def forward(at: World, step: Step[Ports]) -> None:
         (SEND_CORRECTION_WEBHOOK, SEND),
     ],
 )
-def test_only_what_the_publication_did_is_answered(step: Step[Ports], undone: str) -> None:
+def test_withdrawal_step_runs_only_if_its_publication_step_ran(step: Step[Ports], undone: str) -> None:
     rest = tuple(name for name in EVERYTHING if name != undone)
     assert has(step, withdrawal(previous()))
     assert not has(step, withdrawal(previous(rest)))
 
 
-def test_what_this_installation_no_longer_has_is_left_out() -> None:
+def test_steps_for_unconfigured_systems_are_omitted() -> None:
     bare = replace(
         SETTINGS,
         publications=False,
@@ -89,14 +89,14 @@ def test_what_this_installation_no_longer_has_is_left_out() -> None:
     assert [step.name for step in ARTICLE_WITHDRAW_V1.steps if has(step, plan)] == [UNPUBLISH]
 
 
-async def test_the_address_where_it_was_live_and_the_pages_that_list_it_are_purged() -> None:
+async def test_withdrawn_url_and_listing_pages_are_purged() -> None:
     at = world()
     assert [step.name for step in PURGE_WITHDRAWN if has(step, at.plan)] == ["PURGE_CLOUDFLARE_CACHE"]
     await forward(at, PURGE_WITHDRAWN[0])
     assert at.pages.calls[-1][1]["addresses"] == (LIVE.url, "https://blog.example/")
 
 
-async def test_the_articles_one_check_is_the_publications_and_says_that_it_was_withdrawn() -> None:
+async def test_withdrawal_marks_the_existing_monitor_as_withdrawn() -> None:
     published = World(planned(), receipts={PUBLISH: PUBLISHED})
     await forward(published, REGISTER_MONITORING)
     at = world()
@@ -108,7 +108,7 @@ async def test_the_articles_one_check_is_the_publications_and_says_that_it_was_w
 
 
 @pytest.mark.parametrize("generation", ["", "#abcdefghijklmnop"])
-async def test_the_row_that_is_marked_is_the_publications_own(generation: str) -> None:
+async def test_withdrawal_marks_the_original_publication_record(generation: str) -> None:
     published = World(planned(), receipts={PUBLISH: PUBLISHED}, generation=generation)
     await forward(published, RECORD_PUBLICATION)
     at = world(previous(generation=generation))
@@ -122,7 +122,7 @@ async def test_the_row_that_is_marked_is_the_publications_own(generation: str) -
     assert incident.key != recorded.key
 
 
-async def test_whoever_was_told_is_told_of_the_end_and_never_why() -> None:
+async def test_original_recipients_are_notified_without_the_withdrawal_reason() -> None:
     at = world()
     await forward(at, SEND_CORRECTION)
     (message,) = at.relay.sent
@@ -141,7 +141,7 @@ async def test_whoever_was_told_is_told_of_the_end_and_never_why() -> None:
     }
 
 
-async def test_nobody_is_told_before_it_is_down() -> None:
+async def test_webhook_is_not_sent_before_the_article_is_unpublished() -> None:
     at = world()
     at.receipts.clear()
     with pytest.raises(Unprepared, match="withdrawal_missing"):
@@ -157,17 +157,17 @@ async def test_nobody_is_told_before_it_is_down() -> None:
         (previous(external_version=None), "not_live"),
     ],
 )
-def test_what_is_not_live_is_not_withdrawn(before: Previous, code: str) -> None:
+def test_withdrawal_requires_a_live_article(before: Previous, code: str) -> None:
     with pytest.raises(IntakeRefused, match=code):
         withdrawal(before)
 
 
-def test_a_reason_is_a_sentence_or_two() -> None:
+def test_reason_over_500_characters_is_rejected() -> None:
     with pytest.raises(IntakeRefused, match="too_long"):
         withdrawal(previous(), reason="x" * 501)
 
 
-async def test_a_person_approves_what_would_be_taken_down_and_who_would_be_told() -> None:
+async def test_approval_subject_includes_target_recipients_and_purge_urls() -> None:
     at = world()
     shown = await WITHDRAWAL_APPROVAL.subject(at.ports, at.context(WITHDRAWAL_APPROVAL.name))
     assert not isinstance(shown, CannotTell)
@@ -178,7 +178,7 @@ async def test_a_person_approves_what_would_be_taken_down_and_who_would_be_told(
     assert (shown["reason"], shown["baseline"]["status"]) == ("a wrong name", "gone")
 
 
-def test_what_cannot_be_asked_is_never_repeated_and_everything_before_it_is_by_key() -> None:
+def test_pivot_and_notifications_are_never_resent_and_records_retry_by_key() -> None:
     effects = {step.name: (step.effect, step.action.repeat) for step in ARTICLE_WITHDRAW_V1.steps}
     assert effects[UNPUBLISH] == (EffectClass.PIVOT, Repeat.NEVER)
     for step in (SEND_CORRECTION, SEND_CORRECTION_WEBHOOK):
@@ -187,7 +187,7 @@ def test_what_cannot_be_asked_is_never_repeated_and_everything_before_it_is_by_k
         assert effects[step.name] == (EffectClass.RETRYABLE, Repeat.BY_KEY)
 
 
-def test_no_step_shares_a_key_with_one_of_the_publication() -> None:
+def test_withdrawal_and_publication_steps_have_distinct_keys() -> None:
     def keys(definition: Any) -> set[tuple[str, str]]:
         return {(step.action.system, step.action.operation) for step in definition.steps}
 

@@ -56,7 +56,7 @@ class _Commits:
             raise sqlite3.OperationalError("disk I/O error")
 
 
-async def test_what_one_turn_of_the_loop_submits_is_one_commit(store: Store) -> None:
+async def test_writes_from_one_event_loop_iteration_share_a_commit(store: Store) -> None:
     commits = _Commits(store)
     await together(*(store.commit(opened(f"cmd_{number}")[0]) for number in range(32)))
     assert commits.count == 1
@@ -75,7 +75,7 @@ async def test_a_stale_lease_renewal_is_refused_when_batched_with_a_fresh_one(st
 
 
 @pytest.mark.parametrize("lose", ["before", "after"])
-async def test_a_commit_whose_answer_is_lost_is_unknown_to_every_member(store: Store, lose: str) -> None:
+async def test_lost_commit_response_raises_unknown_commit_for_the_whole_batch(store: Store, lose: str) -> None:
     saga = await accept(store, "cmd_a")
     commits = _Commits(store)
     commits.lose = lose
@@ -87,7 +87,7 @@ async def test_a_commit_whose_answer_is_lost_is_unknown_to_every_member(store: S
     await store.commit(noted(written)[0])
 
 
-async def test_a_commit_without_room_is_known_to_have_written_nothing(store: Store) -> None:
+async def test_commit_on_a_full_disk_raises_unavailable_and_writes_nothing(store: Store) -> None:
     saga = await accept(store, "cmd_a")
     _Commits(store).lose = "full"
     with pytest.raises(StoreUnavailable, match="free some space"):
@@ -96,7 +96,7 @@ async def test_a_commit_without_room_is_known_to_have_written_nothing(store: Sto
     await store.commit(noted(saga)[0])
 
 
-async def test_a_loser_of_a_lost_commit_still_learns_that_it_lost(store: Store) -> None:
+async def test_stale_write_is_still_reported_as_stale_when_the_commit_is_lost(store: Store) -> None:
     saga = await accept(store, "cmd_a")
     await store.commit(noted(saga)[0])
     _Commits(store).lose = "after"
@@ -104,7 +104,7 @@ async def test_a_loser_of_a_lost_commit_still_learns_that_it_lost(store: Store) 
     assert outcomes(results) == ["Stale", "UnknownCommit"]
 
 
-async def test_when_nobody_wrote_there_is_no_commit(store: Store) -> None:
+async def test_batch_without_successful_writes_is_not_committed(store: Store) -> None:
     saga = await accept(store, "cmd_a")
     await store.commit(noted(saga)[0])
     commits = _Commits(store)
@@ -112,7 +112,7 @@ async def test_when_nobody_wrote_there_is_no_commit(store: Store) -> None:
     assert commits.count == 0
 
 
-async def test_a_statement_that_fails_undoes_its_batch_and_the_store_goes_on(store: Store) -> None:
+async def test_failed_statement_rolls_back_its_batch_and_the_store_stays_usable(store: Store) -> None:
     def full(_conn: Any, _cursor: Any, statement: str, *_: Any) -> None:
         if statement.startswith("SELECT 'full'"):
             raise sqlite3.OperationalError("database or disk is full")
@@ -128,7 +128,7 @@ async def test_a_statement_that_fails_undoes_its_batch_and_the_store_goes_on(sto
     await accept(store, "cmd_a")
 
 
-async def test_a_unit_that_cannot_be_written_fails_alone(store: Store) -> None:
+async def test_invalid_unit_does_not_fail_the_rest_of_its_batch(store: Store) -> None:
     poison = Unit(root_id="cmd_p", new_commands=(command("cmd_p", params=object()),))
     good = [opened(f"cmd_{name}")[0] for name in "ab"]
     results = await together(store.commit(good[0]), store.commit(poison), store.commit(good[1]))
@@ -136,7 +136,7 @@ async def test_a_unit_that_cannot_be_written_fails_alone(store: Store) -> None:
     assert isinstance(results[1], Exception)
 
 
-async def test_a_change_of_what_is_written_once_is_a_bug_and_never_silently_lost(store: Store) -> None:
+async def test_changing_an_immutable_column_raises(store: Store) -> None:
     draft = draft_of(await accept(store, "cmd_a"))
     draft.set("cmd_a", workflow_id="wf_other")
     assert outcomes(await together(store.commit(draft.unit()))) == ["AssertionError"]
@@ -173,7 +173,7 @@ async def test_a_locked_database_is_unavailable_and_nothing_is_written(
     await store.close()
 
 
-async def test_a_bigger_load_than_a_batch_is_written_whole_and_in_order(
+async def test_writes_exceeding_one_batch_are_all_committed_in_order(
     store: Store, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.setattr(executors, "BATCH_MAX", 7)
@@ -186,7 +186,7 @@ async def test_a_bigger_load_than_a_batch_is_written_whole_and_in_order(
     assert await stored(store, "cmd_a") == saga
 
 
-async def test_an_overload_is_refused_at_once(store: Store, monkeypatch: pytest.MonkeyPatch) -> None:
+async def test_full_write_queue_rejects_immediately(store: Store, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(executors, "WAITING_MAX", 2)
     taken = [store.commit(opened(f"cmd_{number}")[0]) for number in range(2)]
     with pytest.raises(StoreUnavailable):
@@ -194,7 +194,7 @@ async def test_an_overload_is_refused_at_once(store: Store, monkeypatch: pytest.
     assert outcomes(await together(*taken)) == [None, None]
 
 
-async def test_somebody_who_stopped_waiting_disturbs_nobody(store: Store) -> None:
+async def test_cancelled_caller_does_not_affect_its_batch(store: Store) -> None:
     first = asyncio.ensure_future(store.commit(opened("cmd_a")[0]))
     second = store.commit(opened("cmd_b")[0])
     first.cancel()
@@ -203,7 +203,7 @@ async def test_somebody_who_stopped_waiting_disturbs_nobody(store: Store) -> Non
 
 
 @pytest.mark.parametrize("make", [ThreadExecutor, InlineExecutor])
-async def test_closing_finishes_what_was_taken_and_takes_no_more(
+async def test_close_finishes_pending_writes_and_rejects_new_ones(
     database: Path, make: Callable[[], ThreadExecutor | InlineExecutor]
 ) -> None:
     store = open_store(database, executor=make())
@@ -214,7 +214,7 @@ async def test_closing_finishes_what_was_taken_and_takes_no_more(
         store.commit(opened("cmd_b")[0])
 
 
-async def test_reads_of_a_batch_see_what_was_acknowledged_and_need_no_commit(store: Store) -> None:
+async def test_batched_reads_see_acknowledged_writes_without_committing(store: Store) -> None:
     await accept(store, "cmd_a")
     commits = _Commits(store)
     found = await together(*(store.hot(lambda conn: registry.find(conn, "cmd_a")) for _ in range(5)))
@@ -228,7 +228,7 @@ async def test_a_read_cannot_write(store: Store) -> None:
 
 
 @pytest.mark.parametrize("boundary", ["before", "after"])
-async def test_a_process_killed_at_a_commit_boundary_tells_nobody(boundary: str) -> None:
+async def test_executor_killed_at_a_commit_boundary_acknowledges_nothing(boundary: str) -> None:
     armed: list[InlineExecutor] = []
 
     def die() -> None:
@@ -254,7 +254,7 @@ async def test_a_process_killed_at_a_commit_boundary_tells_nobody(boundary: str)
     await store.close()
 
 
-async def test_without_threads_the_same_load_makes_the_same_commits() -> None:
+async def test_inline_executor_commits_deterministically() -> None:
     assert await _traced() == await _traced()
 
 

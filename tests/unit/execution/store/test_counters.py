@@ -34,7 +34,7 @@ async def test_each_event_is_counted_once(store: Store) -> None:
     assert (await happened(store, first.position)).events == first.events
 
 
-async def test_a_doubt_lasts_from_its_own_lost_answer(store: Store) -> None:
+async def test_unknown_outcome_duration_is_measured_from_each_lost_response(store: Store) -> None:
     await accept(store, "cmd_a")
     began = await store.read(here)
 
@@ -67,7 +67,9 @@ async def test_a_refusal_is_counted_by_its_code(store: Store) -> None:
 
 
 @pytest.mark.parametrize("limit", [1, 3])
-async def test_what_is_not_read_at_once_is_read_next(store: Store, monkeypatch: pytest.MonkeyPatch, limit: int) -> None:
+async def test_events_beyond_the_read_limit_are_counted_on_the_next_read(
+    store: Store, monkeypatch: pytest.MonkeyPatch, limit: int
+) -> None:
     from execution.store import counters as module
     from execution.store.statements import Query
 
@@ -83,7 +85,7 @@ async def test_what_is_not_read_at_once_is_read_next(store: Store, monkeypatch: 
     assert counted == sum(whole.events.values())
 
 
-async def test_only_what_is_unfinished_is_old_or_in_doubt(store: Store) -> None:
+async def test_figures_report_oldest_unfinished_command_and_unknown_outcome_count(store: Store) -> None:
     await accept(store, "cmd_a")
     position = await store.read(here)
     read = await store.read(lambda conn: figures(conn, "acme", position, NOW))

@@ -37,7 +37,7 @@ async def test_an_ordinary_restart_keeps_the_incarnation(database: Path) -> None
     assert (again.incarnation, again.installation, again.changed) == ("inc_1", "inst_1", False)
 
 
-async def test_a_moved_home_is_the_same_store(tmp_path: Path) -> None:
+async def test_moving_the_home_directory_keeps_the_incarnation(tmp_path: Path) -> None:
     old, new = tmp_path / "old", tmp_path / "new"
     old.mkdir()
     await _start(old / "journal.db", 1, "cmd_a")
@@ -56,7 +56,7 @@ async def test_a_copied_home_is_a_new_incarnation_of_the_same_installation(tmp_p
     assert not (await _start(old / "journal.db", 4)).changed
 
 
-async def test_a_backup_put_in_the_databases_place_is_noticed(database: Path, tmp_path: Path) -> None:
+async def test_replacing_the_database_with_a_backup_is_detected(database: Path, tmp_path: Path) -> None:
     await _start(database, 1, "cmd_a")
     backup = tmp_path / "backup"
     shutil.copy(database, backup)
@@ -65,7 +65,7 @@ async def test_a_backup_put_in_the_databases_place_is_noticed(database: Path, tm
     assert (await _start(database, 3)).changed
 
 
-def test_a_backup_written_into_the_same_file_is_noticed(database: Path) -> None:
+def test_restoring_a_backup_in_place_is_detected(database: Path) -> None:
     asyncio.run(_start(database, 1, "cmd_a"))
     backup = database.read_bytes()
     asyncio.run(_start(database, 2, "cmd_b"))
@@ -78,7 +78,7 @@ def test_a_backup_written_into_the_same_file_is_noticed(database: Path) -> None:
 
 
 @pytest.mark.behaviour("threat.45")
-def test_a_backup_of_both_files_put_back_over_them_is_noticed(database: Path) -> None:
+def test_restoring_database_and_side_file_in_place_is_detected(database: Path) -> None:
     side = database.with_name("journal.db.incarnation")
     asyncio.run(_start(database, 1, "cmd_a"))
     held = json.loads(side.read_text())
@@ -101,7 +101,7 @@ async def _start_and_mark(database: Path, root: str) -> None:
     await store.close()
 
 
-def test_what_was_marked_is_missed_in_a_backup_from_before(database: Path) -> None:
+def test_restoring_a_backup_older_than_the_marked_position_is_detected(database: Path) -> None:
     asyncio.run(_start(database, 1, "cmd_a"))
     backup = database.read_bytes()
     asyncio.run(_start_and_mark(database, "cmd_b"))
@@ -120,14 +120,14 @@ async def test_a_lost_or_damaged_side_file_counts_as_changed(database: Path) -> 
     assert not (await _start(database, 4)).changed
 
 
-async def test_what_another_release_says_in_the_side_file_is_its_own(database: Path) -> None:
+async def test_unknown_side_file_fields_are_ignored(database: Path) -> None:
     await _start(database, 1, "cmd_a")
     side = database.with_name("journal.db.incarnation")
     side.write_text(json.dumps({**json.loads(side.read_text()), "device": 64768}))
     assert not (await _start(database, 2)).changed
 
 
-async def test_a_process_that_dies_between_the_side_file_and_its_commit_is_no_restored_backup(database: Path) -> None:
+async def test_crash_between_side_file_write_and_commit_is_not_a_restore(database: Path) -> None:
     await _start(database, 1)
     died = asyncio.Event()
 
@@ -150,7 +150,7 @@ async def test_a_process_that_dies_between_the_side_file_and_its_commit_is_no_re
     assert (again.changed, again.incarnation) == (False, "inc_1")
 
 
-async def test_a_worker_that_starts_while_another_process_looks_is_no_restored_backup(
+async def test_worker_starting_during_the_incarnation_check_is_not_a_restore(
     database: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     """After a while without any: whoever looks has read the old side file when a worker's first tick replaces it."""

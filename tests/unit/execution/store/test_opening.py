@@ -21,7 +21,7 @@ from tests.unit.execution.store.building import accept, stored
 
 
 @pytest.mark.behaviour("threat.44")
-async def test_a_new_database_is_its_owners_alone(database: Path) -> None:
+async def test_new_database_files_have_mode_0600(database: Path) -> None:
     store = open_store(database)
     await accept(store, "cmd_a")
     files = sorted(database.parent.glob("journal.db*"))
@@ -30,7 +30,7 @@ async def test_a_new_database_is_its_owners_alone(database: Path) -> None:
     await store.close()
 
 
-async def test_commits_are_durable_by_the_settings_of_the_connection(database: Path) -> None:
+async def test_connection_uses_durable_pragmas(database: Path) -> None:
     store = open_store(database)
 
     def pragmas(conn: object) -> list[object]:
@@ -55,17 +55,17 @@ def test_migrations_lead_to_the_same_schema_as_a_fresh_start(tmp_path: Path) -> 
     assert _schema(tmp_path / "migrated.db") == _schema(tmp_path / "created.db")
 
 
-def test_the_list_of_migrations_is_the_folder_of_migrations() -> None:
+def test_revision_list_matches_the_migration_files() -> None:
     files = sorted(path.name[:4] for path in (migrate.SCRIPTS / "versions").glob("0*.py"))
     assert tuple(files) == opening.REVISIONS
 
 
-def test_alembic_is_loaded_by_migrate_alone() -> None:
+def test_importing_the_store_does_not_import_alembic() -> None:
     code = "import sys, execution.store.opening, execution.store.meta; sys.exit('alembic' in sys.modules)"
     assert subprocess.run([sys.executable, "-c", code]).returncode == 0
 
 
-def test_a_database_of_a_later_release_is_refused_and_left_alone(database: Path) -> None:
+def test_newer_database_is_rejected_and_not_modified(database: Path) -> None:
     _create(database, "PRAGMA journal_mode=WAL", "UPDATE alembic_version SET version_num = '9999'")
     before = database.read_bytes()
     for action in (open_store, migrate.migrate):
@@ -74,7 +74,7 @@ def test_a_database_of_a_later_release_is_refused_and_left_alone(database: Path)
     assert database.read_bytes() == before
 
 
-async def test_a_database_of_an_earlier_release_waits_for_migrate_and_keeps_what_it_holds(database: Path) -> None:
+async def test_older_database_opens_only_after_migration(database: Path) -> None:
     engine = writer_engine(database_url(database))
     with engine.begin() as conn:
         migrate.upgrade(conn, opening.REVISIONS[0])
@@ -88,7 +88,7 @@ async def test_a_database_of_an_earlier_release_waits_for_migrate_and_keeps_what
     await store.close()
 
 
-def test_the_database_of_something_else_is_refused_and_left_alone(database: Path) -> None:
+def test_unrelated_database_is_rejected_and_not_modified(database: Path) -> None:
     conn = sqlite3.connect(database)
     conn.execute("CREATE TABLE theirs (a)")
     conn.close()
@@ -100,14 +100,14 @@ def test_the_database_of_something_else_is_refused_and_left_alone(database: Path
 
 
 @pytest.mark.parametrize("content", [b"hello, I am a text\n" * 50, b"SQLite format 3\0" + b"\xff" * 8000])
-def test_a_file_that_is_no_database_is_refused_and_left_alone(database: Path, content: bytes) -> None:
+def test_invalid_database_file_is_rejected_and_not_modified(database: Path, content: bytes) -> None:
     database.write_bytes(content)
     with pytest.raises(StoreUnusable):
         open_store(database)
     assert database.read_bytes() == content
 
 
-def test_where_a_journal_was_lost_nobody_begins_another(database: Path) -> None:
+def test_missing_journal_is_not_recreated(database: Path) -> None:
     async def begun() -> None:
         store = open_store(database)
         await incarnation.establish(store, installation="inst_1", incarnation="inc_1", now_ms=1)
@@ -123,18 +123,18 @@ def test_where_a_journal_was_lost_nobody_begins_another(database: Path) -> None:
     assert not database.exists()
 
 
-def test_a_folder_that_is_not_there_is_named(tmp_path: Path) -> None:
+def test_missing_directory_is_named_in_the_error(tmp_path: Path) -> None:
     with pytest.raises(StoreUnusable, match="missing"):
         open_store(tmp_path / "missing" / "journal.db")
 
 
 @pytest.mark.parametrize("url", ["mysql://host/db", "nonsense://"])
-def test_another_kind_of_database_is_refused(url: str) -> None:
+def test_unsupported_database_url_is_rejected(url: str) -> None:
     with pytest.raises(StoreUnusable):
         open_store(url)
 
 
-def test_the_fixed_statements_compile_for_postgresql_with_its_locks() -> None:
+def test_postgresql_statements_include_share_lock_and_version_check() -> None:
     sql = statements.Statements(postgresql.psycopg.dialect())  # type: ignore[no-untyped-call]  # untyped in SQLAlchemy
     assert sql.share_authority.endswith("FOR SHARE")
     assert sql.guarded_update(frozenset()).text.endswith(
@@ -162,7 +162,7 @@ def _schema(database: Path) -> list[tuple[str, str, list[str]]]:
     return sorted((type_, name, sorted(part.strip(" ,)") for part in parts[name])) for type_, name, _ in rows)
 
 
-def test_a_history_whose_file_is_gone_is_missed_and_not_begun_anew(tmp_path: Path) -> None:
+def test_missing_or_empty_journal_is_rejected_while_its_side_file_exists(tmp_path: Path) -> None:
     database = tmp_path / "remit.db"
     side = tmp_path / "remit.db.incarnation"
     side.write_text('{"incarnation": "inc_1", "inode": 2, "position": 7, "written_ms": 0}')

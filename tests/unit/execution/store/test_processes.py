@@ -30,7 +30,7 @@ def test_racing_first_starts_all_find_the_same_store(database: Path, round_: int
 
 @pytest.mark.behaviour("incident.84")
 @pytest.mark.behaviour("law.one-transaction")
-async def test_owners_in_two_processes_never_both_commit_on_what_they_saw(database: Path) -> None:
+async def test_concurrent_commits_from_two_processes_lose_no_updates(database: Path) -> None:
     store = open_store(database)
     before = await accept(store, "cmd_a")
     said = await asyncio.to_thread(_race, "counts", database, 2)
@@ -54,7 +54,7 @@ async def test_two_stores_in_one_process_see_each_others_commits(database: Path)
 
 
 @pytest.mark.behaviour("law.durable")
-async def test_what_was_acknowledged_before_a_kill_is_there_afterwards(tmp_path: Path) -> None:
+async def test_acknowledged_commits_survive_a_process_kill(tmp_path: Path) -> None:
     for round_ in range(ROUNDS):
         database = tmp_path / f"{round_}.db"
         acknowledged = _killed_in_the_middle(database, ACKNOWLEDGED_MIN + 17 * round_)

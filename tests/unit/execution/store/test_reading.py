@@ -18,7 +18,7 @@ TURNS: tuple[int, ...] = tuple(range(0, 60, 3))
 """Turns of the event loop after which nobody waits any longer: before, within and after each statement."""
 
 
-async def test_a_read_that_is_given_up_leaves_nothing_behind(database: Path) -> None:
+async def test_cancelled_read_leaks_no_tasks(database: Path) -> None:
     store = open_store(database)
     mine = asyncio.all_tasks()
     for turns in TURNS:

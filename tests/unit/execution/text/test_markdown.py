@@ -72,7 +72,7 @@ def test_prose_that_resembles_markup_stays_text(source):
         ("[https://a.example](https://b.example)", ["https://b.example"]),
     ],
 )
-def test_bare_addresses_become_links(source, links):
+def test_bare_urls_become_links(source, links):
     assert list(read(html(source)).links) == links
 
 
@@ -123,7 +123,7 @@ def test_front_matter_is_never_published(header):
         ("<p>one\ntwo</p>", "html", "line_breaks", "one two", False),
     ],
 )
-def test_what_cannot_work_is_named(source, content_format, code, named, blocking):
+def test_unsupported_markup_produces_a_specific_warning(source, content_format, code, named, blocking):
     (notice,) = [one for one in render(source.encode(), content_format).warnings if one.code == code]
     assert named in notice.message
     assert notice.blocking is blocking

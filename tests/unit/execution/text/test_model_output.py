@@ -57,12 +57,12 @@ def test_lines_that_are_not_wrapped_prose_keep_their_breaks(source):
         "[![A](https://example.org/a.png)](https://example.org)\n[![B](https://example.org/b.png)](https://example.org)",
     ],
 )
-def test_prose_flows(source):
+def test_wrapped_prose_has_no_line_breaks(source):
     assert "<br>" not in html(source)
 
 
 @pytest.mark.parametrize("width", [40, 60, 72, 80, 120])
-def test_the_license_text_flows_at_every_width(width):
+def test_license_text_wrapped_at_any_width_has_no_line_breaks(width):
     paragraphs = [" ".join(part.split()) for part in (Path(__file__).parents[4] / "LICENSE").read_text().split("\n\n")]
     prose = [textwrap.fill(text, width) for text in paragraphs if len(text) > 120]
     assert len(prose) > 15

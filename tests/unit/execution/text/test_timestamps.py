@@ -34,7 +34,7 @@ def refused(text: str) -> NotAMoment:
         ("2027-10-31T02:30:00+01:00" + BERLIN, "2027-10-31T01:30:00"),
     ],
 )
-def test_a_time_with_its_offset_or_zone_is_an_instant(text: str, utc: str) -> None:
+def test_timestamp_with_offset_or_zone_is_parsed_to_utc(text: str, utc: str) -> None:
     assert instant(text) == datetime.fromisoformat(utc).replace(tzinfo=UTC)
 
 
@@ -51,7 +51,7 @@ def test_a_time_with_its_offset_or_zone_is_an_instant(text: str, utc: str) -> No
         ),
     ],
 )
-def test_a_time_that_the_clocks_jump_over_is_refused_with_the_two_nearest(text: str, last: str, first: str) -> None:
+def test_time_in_a_dst_gap_is_rejected_with_the_nearest_valid_times(text: str, last: str, first: str) -> None:
     error = refused(text)
     assert error.code == "time_does_not_exist"
     assert f"{last} and {first}" in str(error)
@@ -59,7 +59,7 @@ def test_a_time_that_the_clocks_jump_over_is_refused_with_the_two_nearest(text: 
 
 
 @pytest.mark.behaviour("incident.59")
-def test_a_time_that_comes_twice_is_refused_with_both_spellings() -> None:
+def test_ambiguous_dst_time_is_rejected_with_both_offsets() -> None:
     error = refused("2027-10-31T02:30:00" + BERLIN)
     assert error.code == "time_is_ambiguous"
     assert "2027-10-31T02:30:00+02:00[Europe/Berlin] or 2027-10-31T02:30:00+01:00[Europe/Berlin]" in str(error)
@@ -83,7 +83,7 @@ def test_a_time_that_comes_twice_is_refused_with_both_spellings() -> None:
         ("2027-03-28T02:30:00+01:00" + BERLIN, "time_does_not_exist"),
     ],
 )
-def test_what_is_no_instant_is_refused_with_its_code(text: str, code: str) -> None:
+def test_invalid_timestamp_is_rejected_with_its_code(text: str, code: str) -> None:
     assert refused(text).code == code
 
 
@@ -91,7 +91,7 @@ def test_what_is_no_instant_is_refused_with_its_code(text: str, code: str) -> No
     st.datetimes(*BETWEEN, timezones=st.just(UTC)),
     st.sampled_from(["Europe/Berlin", "America/New_York", "Australia/Lord_Howe", "Asia/Kathmandu", "Pacific/Apia"]),
 )
-def test_what_is_shown_is_read_back_as_the_same_instant(moment: datetime, name: str) -> None:
+def test_formatted_timestamp_parses_to_the_same_instant(moment: datetime, name: str) -> None:
     assert instant(shown_in(moment, zone_named(name))) == moment
 
 

@@ -23,7 +23,7 @@ DONE = State.SUCCESS
         (Blocker.AWAITING_APPROVAL, "AWAITING_APPROVAL", "an approver", "a person's approval"),
     ],
 )
-def test_a_blocker_is_the_word_and_says_who_can_end_it(blockers: str, word: str, who: str, says: str) -> None:
+def test_blocker_is_shown_as_the_state_with_who_can_clear_it(blockers: str, word: str, who: str, says: str) -> None:
     view = view_of(saga(DONE, State.RUNNING, blockers=blockers))
     assert view.state == word
     assert view.waiting_for is not None
@@ -33,7 +33,7 @@ def test_a_blocker_is_the_word_and_says_who_can_end_it(blockers: str, word: str,
     assert (view.answers.human is None) == (who == "nobody")
 
 
-def test_what_a_sagas_end_has_overtaken_is_not_called_failed() -> None:
+def test_steps_interrupted_by_saga_end_are_not_shown_as_failed() -> None:
     ended = saga(DONE, State.FAILED, State.FAILED, State.FAILED, state=State.COMPENSATED, ending="cancelled")
     asked = changed(ended, APPROVAL, started_at_ms=3)
     assert [step.state for step in view_of(asked).steps] == [DONE, "CANCELLED", "NOT_RUN", "NOT_RUN"]
@@ -43,14 +43,14 @@ def test_what_a_sagas_end_has_overtaken_is_not_called_failed() -> None:
         assert view_of(changed(asked, PUBLISH, **tried)).steps[2].state == "FAILED"
 
 
-def test_who_did_it_once_more_is_named_beside_whose_proposal_it_is() -> None:
+def test_repeat_shows_both_the_operator_and_the_original_proposer() -> None:
     assert view_of(saga()).proposed_by == "agent:writer"
     view = view_of(saga(capability_id="operator:olivia", repeat_of="cmd_0"))
     assert (view.proposed_by, view.repeat_of) == ("operator:olivia for agent:writer", "cmd_0")
     assert view_of(saga(capability_id="operator:olivia", principal="operator:olivia")).proposed_by == "operator:olivia"
 
 
-def test_a_freeze_is_named_before_a_waiting_approval() -> None:
+def test_held_takes_precedence_over_awaiting_approval() -> None:
     assert view_of(saga(blockers="AWAITING_APPROVAL,HELD")).state == "HELD"
 
 
@@ -65,11 +65,11 @@ def test_a_freeze_is_named_before_a_waiting_approval() -> None:
         ((State.RUNNING, State.AUTHORIZED), "RUNNING"),
     ],
 )
-def test_the_most_doubtful_step_gives_the_word(states: tuple[State, State], word: str) -> None:
+def test_most_uncertain_step_determines_the_displayed_state(states: tuple[State, State], word: str) -> None:
     assert view_of(saga(*states)).state == word
 
 
-def test_doubt_outranks_a_freeze_and_a_review() -> None:
+def test_unknown_outcome_takes_precedence_over_hold_and_review() -> None:
     held = saga(DONE, DONE, State.OUTCOME_UNKNOWN, State.NEEDS_REVIEW, blockers="HELD", phase=Phase.POST_PIVOT)
     assert view_of(held).state == "OUTCOME_UNKNOWN"
 
@@ -82,7 +82,7 @@ def test_doubt_outranks_a_freeze_and_a_review() -> None:
         (State.RECONCILING, "Remit is checking."),
     ],
 )
-def test_a_pivot_past_its_fence_is_neither_published_nor_unpublished(publish: State, says: str) -> None:
+def test_fenced_pivot_without_a_result_is_reported_as_unknown(publish: State, says: str) -> None:
     view = view_of(saga(DONE, DONE, publish, phase=Phase.POST_PIVOT))
     assert (view.live, view.answers.executed) == (False, "unknown")
     assert says in view.say_to_user
@@ -101,14 +101,14 @@ def test_a_pivot_in_review_is_unknown_only_while_an_attempt_on_it_is_open() -> N
     assert view_of(settled).answers.executed == "no"
 
 
-def test_past_what_a_person_looked_it_is_not_known_whether_that_was_the_publication() -> None:
+def test_pivot_with_a_rebased_attempt_is_reported_as_unknown() -> None:
     looked_past = replace(attempt("cmd_3", Settlement.QUIET), code=REBASED)
     view = view_of(replace(saga(DONE, DONE, State.QUEUED), attempts=(looked_past,)))
     assert (view.live, view.answers.executed) == (False, "unknown")
     assert "is not published" not in view.say_to_user
 
 
-def test_published_and_still_working_is_both() -> None:
+def test_published_article_with_an_unfinished_step_is_live_but_not_done() -> None:
     view = view_of(saga(DONE, DONE, DONE, State.OUTCOME_UNKNOWN, phase=Phase.POST_PIVOT))
     assert (view.live, view.done, view.answers.unknown) == (True, False, (NOTIFY,))
     assert "is published." in view.say_to_user
@@ -129,9 +129,7 @@ def test_published_and_still_working_is_both() -> None:
         (State.AUTHORIZED, None, False),
     ],
 )
-def test_a_purge_that_is_not_known_to_have_worked_is_said_beside_the_publication(
-    state: State, verified: int | None, said: bool
-) -> None:
+def test_unconfirmed_purge_is_reported_as_cache_state_unknown(state: State, verified: int | None, said: bool) -> None:
     """Accepted and not seen counts as not known; not begun yet is no doubt."""
     of = saga(DONE, DONE, DONE, state, phase=Phase.POST_PIVOT)
     view = view_of(changed(of, NOTIFY, command_type="PURGE_CLOUDFLARE_CACHE_2", verified_at_ms=verified))
@@ -146,7 +144,7 @@ def test_success_without_a_verified_pivot_is_not_live() -> None:
     assert "is published" not in view.say_to_user
 
 
-def test_an_ended_saga_with_an_open_question_is_not_done() -> None:
+def test_ended_saga_with_an_open_review_is_not_done() -> None:
     ended = saga(DONE, DONE, DONE, DONE, state=DONE, phase=Phase.COMPLETED, ending="completed")
     assert view_of(ended).done
     asked = view_of(replace(ended, reviews=(review("cmd_3", ReviewKind.DRIFT),)))
@@ -157,7 +155,7 @@ def test_an_ended_saga_with_an_open_question_is_not_done() -> None:
     assert (closed.done, closed.answers.diverged, closed.reviews) == (True, False, ())
 
 
-def test_gaps_are_named_in_the_ending() -> None:
+def test_skipped_steps_are_listed_in_the_final_message() -> None:
     view = view_of(saga(DONE, DONE, DONE, State.FAILED, state=DONE, ending="completed_with_gaps"))
     assert "is published and verified. An operator skipped these steps: NOTIFY." in view.say_to_user
 
@@ -175,9 +173,7 @@ def test_gaps_are_named_in_the_ending() -> None:
         (None, "It failed before it could be published."),
     ],
 )
-def test_an_unsuccessful_ending_says_why_and_claims_undoing_only_when_it_was_done(
-    ending: str | None, says: str
-) -> None:
+def test_failure_message_gives_the_reason_and_says_undone_only_if_compensated(ending: str | None, says: str) -> None:
     failed = view_of(saga(DONE, State.FAILED, State.FAILED, State.FAILED, state=State.FAILED, ending=ending))
     assert says in failed.say_to_user
     assert "was undone" not in failed.say_to_user
@@ -197,7 +193,7 @@ def test_an_unsuccessful_ending_says_why_and_claims_undoing_only_when_it_was_don
         (CompensationState.DONE, "done"),
     ],
 )
-def test_the_worst_compensation_is_told(step: CompensationState, told: str) -> None:
+def test_worst_compensation_state_is_reported(step: CompensationState, told: str) -> None:
     unwinding = changed(
         saga(DONE, state=State.COMPENSATING, phase=Phase.UNWINDING, ending="rejected"), DRAFT, compensation_state=step
     )
@@ -216,11 +212,11 @@ def test_the_worst_compensation_is_told(step: CompensationState, told: str) -> N
         (State.NEEDS_REVIEW, "person_decides"),
     ],
 )
-def test_what_remit_may_repeat_depends_on_what_is_known(draft: State, safe: str) -> None:
+def test_retry_safety_depends_on_the_step_state(draft: State, safe: str) -> None:
     assert view_of(saga(draft)).answers.retry_safe == safe
 
 
-def test_the_approval_that_is_shown_is_the_newest_and_a_rejection_has_its_reason() -> None:
+def test_approval_view_has_a_reason_only_when_rejected() -> None:
     assert view_of(saga()).approval.state == "NOT_REQUESTED"
     rejected = replace(saga(), approvals=(approval(ApprovalState.REJECTED, reason="wrong picture"),))
     assert view_of(rejected).approval.rejection == "wrong picture"
@@ -234,12 +230,12 @@ def test_a_saga_without_a_pivot_is_executed_when_it_is_done() -> None:
     assert view_of(replace(none, root=replace(none.root, state=DONE))).answers.executed == "yes"
 
 
-def test_what_is_turning_back_goes_backward_before_it_compensates() -> None:
+def test_cancelled_saga_reports_backward_direction_before_compensating() -> None:
     assert view_of(saga(ending="cancelled")).answers.direction == "backward"
     assert view_of(saga()).answers.direction == "forward"
 
 
-def test_what_the_proposer_can_correct_is_said_and_asked_for() -> None:
+def test_correctable_error_is_explained_with_next_action_fix_input() -> None:
     failed = saga(State.FAILED, state=State.FAILED, phase=Phase.UNWOUND, ending="failed", error_code="unknown_tag")
     view = view_of(failed)
     assert (view.done, view.next_action) == (True, "fix_input")
@@ -247,7 +243,7 @@ def test_what_the_proposer_can_correct_is_said_and_asked_for() -> None:
 
 
 @pytest.mark.parametrize(("undone", "public"), [(State.FAILED, True), (State.SUCCESS, False)])
-def test_what_could_not_be_undone_because_it_is_public_is_called_so(undone: State, public: bool) -> None:
+def test_compensation_blocked_by_a_public_article_is_reported(undone: State, public: bool) -> None:
     """An operator may have had it undone all the same."""
     ended = saga(DONE, State.FAILED, State.FAILED, State.FAILED, state=State.COMPENSATED, ending="rejected")
     draft = ended.members[0]
@@ -257,18 +253,18 @@ def test_what_could_not_be_undone_because_it_is_public_is_called_so(undone: Stat
     assert ("someone else made the article public" in said) is public
 
 
-def test_what_an_ended_command_left_behind_is_named() -> None:
+def test_uncompensated_effect_is_reported() -> None:
     failed = view_of(saga(DONE, State.FAILED, State.FAILED, State.FAILED, state=State.FAILED, ending="abandoned"))
     assert failed.say_to_user.endswith("The effect of CREATE_DRAFT was not undone and remains.")
 
 
-def test_a_finding_that_holds_up_the_rest_is_a_persons_and_not_waited_for() -> None:
+def test_blocking_finding_has_next_action_tell_user() -> None:
     view = view_of(saga(DONE, DONE, DONE, State.AUTHORIZED, phase=Phase.POST_PIVOT, blockers="FINDING_OPEN"))
     assert (view.state, view.next_action) == ("FINDING_OPEN", "tell_user")
     assert "is published. An operator must review a finding" in view.say_to_user
 
 
-def test_a_pivot_past_its_fence_is_not_called_repeatable() -> None:
+def test_fenced_pivot_is_not_safe_to_retry_before_reconciliation() -> None:
     view = view_of(saga(DONE, DONE, State.RUNNING, phase=Phase.POST_PIVOT))
     assert view.answers.retry_safe == "not_before_reconciled"
 

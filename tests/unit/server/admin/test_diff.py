@@ -23,20 +23,20 @@ def signed(text: str, sign: str, before: str = "", *, whole: bool = False) -> st
     ["x" * 2_100 + LINK, PROSE, "<" * 500, "a b " * 700, "é. " * 500],
     ids=["no place to fold", "prose", "signs", "words", "short sentences"],
 )
-def test_a_long_line_is_folded_and_never_cut(text: str) -> None:
+def test_long_line_is_wrapped_and_not_truncated(text: str) -> None:
     assert signed(text, "+", whole=True) == text
     assert max(map(len, unified("", text, NAMES, whole=True))) <= LINE_CHARS_MAX + 1 + len(CONTINUED)
 
 
 @pytest.mark.parametrize("inserted_at", [0, 40, 1_000, 2_099])
-def test_what_differs_far_inside_a_line_is_shown_and_little_beside_it(inserted_at: int) -> None:
+def test_change_inside_a_long_line_is_shown_with_limited_context(inserted_at: int) -> None:
     after = PROSE[:inserted_at] + LINK + PROSE[inserted_at:]
     lines = unified(PROSE, after, NAMES)
     assert LINK in "".join(line[1:].removeprefix(CONTINUED) for line in lines[3:] if line[0] in "+ ")
     assert len(lines) < 20, lines
 
 
-def test_a_folded_line_is_not_the_same_as_several_lines() -> None:
+def test_wrapped_line_differs_from_separate_lines() -> None:
     several = "\n".join(line[1:].removeprefix(CONTINUED) for line in unified("", PROSE, NAMES)[3:])
     assert unified(PROSE, several, NAMES) != []
 
@@ -51,14 +51,14 @@ def test_an_empty_line_at_the_end_is_a_difference() -> None:
     assert unified("a", "a\n", NAMES)[-1] == "+"
 
 
-def test_what_is_left_out_is_counted_and_can_be_asked_for() -> None:
+def test_truncated_diff_counts_omitted_lines_and_full_mode_shows_them() -> None:
     many = "\n".join(f"line {count:03}" for count in range(LINES_MAX + 97))
     listed = unified("", many, NAMES)
     assert (len(listed), listed[-1]) == (LINES_MAX + 1, "… 100 lines more, 900 characters: --full shows them")
     assert signed(many, "+", whole=True) == many.replace("\n", "")
 
 
-def test_texts_too_long_to_compare_are_shown_between_what_they_share() -> None:
+def test_oversized_diff_trims_the_common_prefix_and_suffix() -> None:
     shared = ["the same line"] * (CHARS_MAX // 13)
     before, after = "\n".join([*shared, "old", *shared]), "\n".join([*shared, "new", *shared])
     lines = unified(before, after, NAMES)
@@ -72,7 +72,7 @@ def test_texts_too_long_to_compare_are_shown_between_what_they_share() -> None:
 @pytest.mark.parametrize(
     ("lines", "others", "words"), [(60_000, 60_000, 150), (60_000, 199, 3), (30_000, 30_000, 30_000)]
 )
-def test_texts_made_to_be_slow_to_compare_are_shown_at_once(lines: int, others: int, words: int) -> None:
+def test_pathological_input_is_diffed_in_bounded_time(lines: int, others: int, words: int) -> None:
     """Else whoever writes them keeps their approver from seeing anything."""
     before = "\n".join(f"{count % words}\n" for count in range(lines))
     after = "\n".join(f"{count * 7 % words}\n{count}" for count in range(others))
@@ -82,7 +82,7 @@ def test_texts_made_to_be_slow_to_compare_are_shown_at_once(lines: int, others: 
 
 
 @pytest.mark.parametrize("char", ["\u3164", "\ufe0f", "\u00ad", "\u202e", "\u2800"])
-def test_every_hidden_character_is_marked_wherever_it_stands(char: str) -> None:
+def test_hidden_characters_are_marked_at_any_position(char: str) -> None:
     mark = f"<U+{ord(char):04X}>"
     assert f"+a{mark}b" in unified("", f"a{char}b", NAMES)
     assert f"+{mark}b" in unified("", f"{char}b", NAMES)

@@ -76,7 +76,7 @@ def test_a_title_over_the_limit_names_limit_and_length() -> None:
     assert (refusal.code, refusal.limit, refusal.actual) == ("too_long", 200, 201)
 
 
-def test_a_misspelt_argument_is_answered_with_the_right_name() -> None:
+def test_misspelt_argument_error_suggests_the_correct_name() -> None:
     refusal = refusal_of(titel="x")
     assert (refusal.code, refusal.field) == ("unknown_argument", "title")
 
@@ -85,7 +85,7 @@ def test_a_misspelt_argument_is_answered_with_the_right_name() -> None:
     "changes",
     [{CANARY: 1}, {"title": CANARY + "\x00"}, {"site": CANARY + "!"}, {"version": CANARY}, {"slug": CANARY + "_"}],
 )
-def test_no_refusal_repeats_what_came_in(changes: dict[str, Any]) -> None:
+def test_validation_errors_do_not_echo_the_input(changes: dict[str, Any]) -> None:
     assert CANARY not in repr(refusal_of(**changes))
 
 
@@ -133,23 +133,23 @@ def test_equal_intents_have_one_normal_form() -> None:
         ("2027-10-31T02:30:00", "invalid_argument", "offset from UTC or its zone"),
     ],
 )
-def test_a_time_that_is_no_instant_is_refused_with_what_would_be_one(given: str, code: str, helps: str) -> None:
+def test_invalid_publish_at_is_rejected_with_a_suggested_fix(given: str, code: str, helps: str) -> None:
     refusal = refusal_of(publish_at=given)
     assert (refusal.code, refusal.field) == (code, "publish_at")
     assert helps in refusal.fix
 
 
-def test_a_time_with_its_zone_is_the_same_intent_as_in_utc() -> None:
+def test_publish_at_with_a_time_zone_is_normalized_to_utc() -> None:
     local = parse(ProposePublish, GOOD | {"publish_at": "2027-10-31T02:30:00+01:00[Europe/Berlin]"})
     assert local.publish_at == "2027-10-31T01:30:00Z"
 
 
-def test_composed_and_decomposed_titles_are_one() -> None:
+def test_composed_and_decomposed_titles_normalize_equally() -> None:
     first, second = (parse(ProposePublish, GOOD | {"title": title}).title for title in ("\u00e9", "e\u0301"))
     assert first == second
 
 
-def test_content_and_a_reference_to_the_same_bytes_are_one() -> None:
+def test_inline_content_and_payload_ref_normalize_equally() -> None:
     by_name = {key: value for key, value in GOOD.items() if key != "content"} | {"payload_ref": "artifact://a/v1"}
     forms = [normal_form(given) for given in (GOOD, by_name)]
     assert forms[0].arguments == forms[1].arguments
@@ -167,7 +167,7 @@ def test_content_and_a_reference_to_the_same_bytes_are_one() -> None:
         (dict.fromkeys(ProposePublish.model_fields.keys() - GOOD.keys(), ""), {}),
     ],
 )
-def test_arguments_as_hosts_send_them_equal_the_clean_form(sent, clean):
+def test_client_argument_variants_normalize_to_the_canonical_form(sent, clean):
     assert normal_form(GOOD | sent) == normal_form(GOOD | clean)
 
 

@@ -90,7 +90,7 @@ def view(names: tuple[str, ...] = NAMES) -> CommandView:
     )
 
 
-def test_a_concise_answer_fits_whatever_happened() -> None:
+def test_concise_response_is_truncated_to_the_size_limit() -> None:
     answer = fit(status(view(), deduplicated=True, original_ms=1), detailed=False)
     assert len(text(answer)) <= CONCISE_CHARS_MAX
     assert answer.truncated is not None
@@ -99,7 +99,7 @@ def test_a_concise_answer_fits_whatever_happened() -> None:
 
 
 @pytest.mark.behaviour("incident.78")
-def test_a_detailed_answer_fits_and_its_pages_hold_every_step() -> None:
+def test_detailed_response_pages_fit_the_limit_and_cover_every_step() -> None:
     seen: list[str] = []
     for page in range(len(NAMES)):
         answer = fit(status(view(), detailed=True, page=page), detailed=True)
@@ -111,7 +111,7 @@ def test_a_detailed_answer_fits_and_its_pages_hold_every_step() -> None:
     assert seen == list(NAMES)
 
 
-def test_a_short_answer_is_not_cut() -> None:
+def test_short_response_is_not_truncated() -> None:
     short = replace(
         view(NAMES[:2]), say_to_user="ok", reference=None, external_version=None, reviews=(), waiting_for=None
     )
@@ -121,13 +121,13 @@ def test_a_short_answer_is_not_cut() -> None:
     assert fit(status(calm), detailed=False).answers.unknown == list(NAMES[:2])
 
 
-def test_a_list_of_commands_fits_and_says_what_was_left_out() -> None:
+def test_command_list_fits_the_limit_and_reports_truncation() -> None:
     shown = listing([view()] * 10)
     assert len(text(shown)) <= CONCISE_CHARS_MAX
     assert shown.truncated is not None
 
 
 @pytest.mark.parametrize("detailed", [False, True])
-def test_the_answer_matches_its_published_schema(detailed: bool) -> None:
+def test_response_matches_its_published_schema(detailed: bool) -> None:
     answer = fit(status(view(), detailed=detailed), detailed=detailed)
     assert CommandStatus.model_validate(json.loads(text(answer))) == answer

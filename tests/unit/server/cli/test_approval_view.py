@@ -88,13 +88,13 @@ def marked(value: Any, found: list[str]) -> Any:
 
 @given(SUBJECTS)
 @settings(max_examples=40, deadline=None)
-def test_every_leaf_of_any_subject_is_on_the_screen(subject: dict[str, Any]) -> None:
+def test_every_value_of_any_approval_subject_is_displayed(subject: dict[str, Any]) -> None:
     canaries: list[str] = []
     told = screen(shown(marked(subject, canaries)))
     assert [canary for canary in canaries if canary not in told] == []
 
 
-def test_every_leaf_of_a_publication_is_on_the_screen_and_its_name_too() -> None:
+def test_publication_fields_are_displayed_with_their_names() -> None:
     canaries: list[str] = []
     subject = marked(REAL, canaries)
     told, whole = screen(shown(subject)), screen(shown(subject), whole=True)
@@ -103,12 +103,12 @@ def test_every_leaf_of_a_publication_is_on_the_screen_and_its_name_too() -> None
     assert all(name in told for name in ("excerpt", "tags", "structured data.author.sameAs", "[bold]of tomorrow[/]"))
 
 
-def test_no_narrow_screen_loses_a_letter() -> None:
+def test_narrow_terminal_drops_no_characters() -> None:
     told = screen(shown({"excerpt": "xyz" * 500, "data": {"j" * 300: "v"}}), width=40)
     assert (told.count("z"), told.count("j")) == (500, 300)
 
 
-def test_each_field_that_differs_from_what_is_live_is_said_with_both_sides() -> None:
+def test_fields_that_differ_from_the_live_article_are_shown_as_changes() -> None:
     for name in ("title", "excerpt", "categories", "tags", "sources", "meta_description", "featured_image"):
         before = {**REAL, name: "" if isinstance(REAL[name], str) else []}
         found = shown(REAL, before)
@@ -120,12 +120,12 @@ def test_each_field_that_differs_from_what_is_live_is_said_with_both_sides() -> 
     assert shown(REAL, REAL).changes() == ()
 
 
-def test_what_no_journal_knows_of_is_not_called_changed() -> None:
+def test_fields_without_a_recorded_baseline_are_not_shown_as_changed() -> None:
     assert shown({**REAL, "reason": "because"}, REAL).changes() == ()
     assert shown(REAL).changes() == ()
 
 
-def test_a_program_is_told_everything_however_long() -> None:
+def test_json_output_is_never_truncated() -> None:
     long = "\n".join(f"line {count}" for count in range(2_000))
     found = replace(shown(REAL), proposed=long)
     document = found.document()
@@ -144,7 +144,7 @@ FORGED = (
 @pytest.mark.behaviour("threat.3")
 @pytest.mark.parametrize("live", [None, {**REAL, "excerpt": "before"}])
 @pytest.mark.parametrize("whole", [False, True])
-def test_no_text_of_an_agent_can_stand_where_our_own_lines_stand(live: dict[str, Any] | None, whole: bool) -> None:
+def test_agent_text_cannot_spoof_approval_screen_lines(live: dict[str, Any] | None, whole: bool) -> None:
     given_ = replace(shown({**REAL, "excerpt": FORGED, "title": FORGED}, live), proposed=FORGED)
     told = screen(given_, whole=whole)
     assert not [letter for letter in told if letter != "\n" and unicodedata.category(letter) in ("Cc", "Cf")]
@@ -154,13 +154,13 @@ def test_no_text_of_an_agent_can_stand_where_our_own_lines_stand(live: dict[str,
     assert not [row for row in lines if row.startswith(("Approved", "Fine"))]
 
 
-def test_a_line_that_is_folded_stays_behind_its_bar() -> None:
+def test_wrapped_content_line_stays_indented() -> None:
     told = screen(replace(shown(REAL), proposed=f"<p>{'x ' * 28}Approved already.</p>"), width=60)
     (row,) = [row for row in told.splitlines() if "Approved" in row]
     assert row.rstrip() == "    Approved already."
 
 
-def test_an_article_is_read_as_text_and_whatever_is_more_than_layout_stays_as_it_is() -> None:
+def test_layout_html_is_shown_as_text_and_other_markup_verbatim() -> None:
     html = (
         "<h2>Tea</h2>\n<p>Use <strong>fresh</strong> water &lt;b&gt; and a\n"
         '<a href="https://cups.example/">cup</a>.</p>\n<ul>\n<li>hot</li>\n</ul>\n'

@@ -10,14 +10,14 @@ from server.cli.output import Output, table
 COMMAND = "cmd_01kb9zq3m4n5p6q7r8s9t0v1w2"
 
 
-def test_an_id_can_be_copied_from_a_narrow_window() -> None:
+def test_id_is_not_split_in_a_narrow_terminal() -> None:
     shown = io.StringIO()
     rows = [(COMMAND, "SEO_ARTICLE_PUBLISH", "blog", "hello-world v1", "AWAITING_APPROVAL", "agent:writer")]
     Console(file=shown, width=80).print(table(("command", "intent", "site", "article", "state", "by"), rows))
     assert COMMAND in shown.getvalue()
 
 
-def test_off_a_terminal_a_row_is_one_line_that_ends_where_its_text_ends(capsys: pytest.CaptureFixture[str]) -> None:
+def test_piped_table_has_one_line_per_row_without_trailing_spaces(capsys: pytest.CaptureFixture[str]) -> None:
     rows = [(COMMAND, "x" * 300, "agent:writer"), (COMMAND, "short", "me")]
     Output(as_json=False).show(None, table(("command", "what", "by"), rows))
     lines = capsys.readouterr().out.splitlines()
@@ -25,7 +25,7 @@ def test_off_a_terminal_a_row_is_one_line_that_ends_where_its_text_ends(capsys: 
     assert [line for line in lines if line != line.rstrip()] == []
 
 
-def test_in_a_narrow_window_what_is_long_folds_and_the_rest_stays_whole() -> None:
+def test_narrow_table_wraps_only_long_cells() -> None:
     shown = io.StringIO()
     rows = [(COMMAND, "AWAITING_APPROVAL", "hello-world v1 on blog", "agent:writer")]
     Console(file=shown, width=80).print(table(("command", "state", "about", "by"), rows))
@@ -36,7 +36,7 @@ def test_in_a_narrow_window_what_is_long_folds_and_the_rest_stays_whole() -> Non
     )
 
 
-def test_where_not_even_words_have_room_each_row_is_a_list() -> None:
+def test_very_narrow_table_falls_back_to_a_list_per_row() -> None:
     shown = io.StringIO()
     rows = [
         (COMMAND, f"dec_{COMMAND[4:]}", "agent:writer", "-"),
@@ -49,7 +49,7 @@ def test_where_not_even_words_have_room_each_row_is_a_list() -> None:
 
 
 @pytest.mark.parametrize("width", [40, 60, 80, 100, 132])
-def test_no_word_breaks_in_any_window(width: int) -> None:
+def test_words_are_not_split_at_any_terminal_width(width: int) -> None:
     shown = io.StringIO()
     rows = [("2026-12-22T22:05:51Z", "operator:olivia", "not needed", "reason: the journal is a copy or was restored")]
     Console(file=shown, width=width).print(table(("at", "by", "signature", "what"), rows))

@@ -54,7 +54,7 @@ def test_an_unknown_key_is_refused_with_the_nearest_known_one(text: str, where: 
     assert f"`{fix}`" in error.fix
 
 
-def test_a_time_zone_that_does_not_exist_is_named() -> None:
+def test_unknown_time_zone_is_rejected_with_its_key() -> None:
     assert complaint(SITE + 'timezone = "Europe/Atlantis"').where == "remit.toml, site.blog.timezone"
     assert parse_settings(SITE + 'timezone = "Europe/Berlin"', Path("remit.toml")).site["blog"].timezone
 
@@ -86,13 +86,13 @@ def test_an_unusable_freeze_window_is_refused_with_its_line(lines: str, key: str
     assert problem in error.problem
 
 
-def test_windows_that_leave_no_time_at_all_are_refused() -> None:
+def test_freeze_windows_covering_the_whole_week_are_rejected() -> None:
     day = '[[window]]\nfrom = "06:00"\nuntil = "22:00"\nzone = "UTC"\n'
     assert "for blog cover the whole week" in complaint(SITE + WINDOW + day).problem
     assert parse_settings(SITE + WINDOW + day + 'system = "mail"\n', Path("remit.toml")).window
 
 
-def test_a_freeze_window_may_be_written_as_toml_writes_times() -> None:
+def test_freeze_window_accepts_native_toml_datetimes() -> None:
     lines = "from = 2026-12-24T18:00:00\nuntil = 2026-12-27T08:00:00+01:00"
     settings = parse_settings(f'{SITE}[[window]]\nzone = "Europe/Berlin"\n{lines}\n', Path("remit.toml"))
     (window,) = windows_of(settings).every
@@ -107,14 +107,14 @@ PAT = '[operator.pat]\nkey = "ed25519:y"\nroles = ["approve"]\n'
 
 @pytest.mark.behaviour("policy.risk")
 @pytest.mark.parametrize("lines", [('risk = "high"\n', ""), ("", '[policy]\npublish = "high"\n')])
-def test_a_risk_at_which_nobody_could_approve_is_refused(lines: tuple[str, str]) -> None:
+def test_risk_class_with_too_few_approvers_is_rejected(lines: tuple[str, str]) -> None:
     text = "".join((SITE, *lines, OLIVIA))
     assert "too few operators can approve proposals for blog" in complaint(text).problem
     settings = parse_settings(text + PAT, Path("remit.toml"))
     assert least_of(settings, "blog").risk is RiskClass.HIGH
 
 
-def test_the_higher_of_both_risks_counts() -> None:
+def test_higher_of_site_and_policy_risk_applies() -> None:
     lines = 'risk = "medium"\n[policy]\npublish = "low"\n'
     assert least_of(parse_settings(SITE + lines, Path("remit.toml")), "blog").risk is RiskClass.MEDIUM
 
@@ -129,7 +129,7 @@ def test_a_value_of_another_type_is_refused_without_showing_it() -> None:
     assert "12345678" not in f"{error}{error.fix}"
 
 
-def test_a_limit_needs_somebody_who_enforces_it() -> None:
+def test_max_run_s_requires_max_run_source() -> None:
     assert "max_run_source" in complaint(SITE + "max_run_s = 30").fix
 
 
@@ -147,9 +147,7 @@ CLOUDFLARE = SITE + f'[site.blog.cloudflare]\nzone = "{"0" * 32}"\ntoken_file = 
         ('batch = 1\npurge = ["{url}", "{url}amp/", "https://b.example/"]', "purge", "5 requests"),
     ],
 )
-def test_a_purge_that_could_not_be_made_is_refused_before_anything_is_published(
-    lines: str, where: str, problem: str
-) -> None:
+def test_invalid_purge_settings_are_rejected(lines: str, where: str, problem: str) -> None:
     error = complaint(CLOUDFLARE + lines)
     assert error.where.endswith(f"site.blog.cloudflare.{where}")
     assert problem in error.problem
@@ -166,7 +164,7 @@ def test_a_purge_that_could_not_be_made_is_refused_before_anything_is_published(
         (MINIMAL + '[console]\npublic_url = "http://a.example"', "console.public_url", "pattern"),
     ],
 )
-def test_what_does_not_fit_together_is_refused_by_name(text: str, where: str, problem: str) -> None:
+def test_inconsistent_settings_are_rejected_with_their_key(text: str, where: str, problem: str) -> None:
     error = complaint(text)
     assert error.where == f"remit.toml, {where}"
     assert problem in error.problem
@@ -178,7 +176,7 @@ def test_what_does_not_fit_together_is_refused_by_name(text: str, where: str, pr
     ["nonsense", "postgres://u@h/d", "mysql+pymysql://u@h/d", "postgresql+psycopg://u@h:port/d", "app:PW", "", "://"],
 )
 @pytest.mark.parametrize("section", ["publications", "monitoring"])
-def test_what_is_no_database_is_refused_and_not_repeated(tmp_path: Path, section: str, url: str) -> None:
+def test_invalid_database_url_is_rejected_without_echoing_it(tmp_path: Path, section: str, url: str) -> None:
     secret = tmp_path / "url"
     secret.write_text(f"{url}\n")
     secret.chmod(0o600)
@@ -189,7 +187,7 @@ def test_what_is_no_database_is_refused_and_not_repeated(tmp_path: Path, section
     assert not url or url not in f"{caught.value.problem} {caught.value.where}"
 
 
-def test_a_home_whose_path_an_address_would_cut_is_refused(tmp_path: Path) -> None:
+def test_home_path_that_breaks_the_database_url_is_rejected(tmp_path: Path) -> None:
     odd = tmp_path / "a?b"
     odd.mkdir()
     config = load_config(home_with(odd, MINIMAL + '[publications]\nurl = "sqlite:///{home}/x.db"'))
@@ -198,7 +196,7 @@ def test_a_home_whose_path_an_address_would_cut_is_refused(tmp_path: Path) -> No
 
 
 @pytest.mark.parametrize("tag", ["two words", "", "x" * 51])
-def test_a_tag_is_one_short_word(tag: str) -> None:
+def test_invalid_monitoring_tag_is_rejected(tag: str) -> None:
     assert complaint(MINIMAL + f'[monitoring]\nurl = "sqlite://"\ntags = ["{tag}"]').where.endswith("monitoring.tags.0")
 
 
@@ -215,9 +213,7 @@ def test_the_key_of_a_monitoring_service_comes_from_a_private_file(tmp_path: Pat
 
 
 @pytest.mark.parametrize(("said", "assumed_s"), [("", 60.0), ('max_run_s = 7\nmax_run_source = "its owner"\n', 7.0)])
-def test_of_a_service_that_watches_pages_it_is_assumed_how_late_a_request_takes_effect(
-    tmp_path: Path, said: str, assumed_s: float
-) -> None:
+def test_monitoring_max_run_s_defaults_to_60_and_can_be_overridden(tmp_path: Path, said: str, assumed_s: float) -> None:
     text = MINIMAL + '[monitoring]\nkind = "healthchecks"\nurl = "https://checks.example"\napi_key_file = "key"\n'
     section = load_config(home_with(tmp_path, text + said)).settings.monitoring
     assert section is not None
@@ -227,11 +223,11 @@ def test_of_a_service_that_watches_pages_it_is_assumed_how_late_a_request_takes_
 @pytest.mark.parametrize(
     "lines", ["", 'recipients = ["a@b.example"]\nurl = "https://hook.example/"', "recipients = []", "private = true"]
 )
-def test_a_list_is_of_people_or_a_receiver(lines: str) -> None:
+def test_notify_list_needs_either_recipients_or_a_url(lines: str) -> None:
     assert complaint(MINIMAL + f"[notify.team]\n{lines}").problem == "needs either recipients or a URL, but not both"
 
 
-def test_the_secret_of_a_receiver_comes_from_a_private_file(tmp_path: Path) -> None:
+def test_webhook_secret_is_read_from_a_private_file(tmp_path: Path) -> None:
     secret = tmp_path / "secret"
     secret.write_text("whsec_x\n")
     secret.chmod(0o600)
@@ -244,24 +240,24 @@ def test_the_secret_of_a_receiver_comes_from_a_private_file(tmp_path: Path) -> N
         without.webhook_secret("hook")
 
 
-def test_a_zone_is_named_by_its_id() -> None:
+def test_cloudflare_zone_must_be_an_id() -> None:
     assert complaint(CLOUDFLARE.replace("0" * 32, "blog.example")).where.endswith("site.blog.cloudflare.zone")
 
 
-def test_the_most_that_can_be_purged_is_accepted() -> None:
+def test_maximum_number_of_purge_urls_is_accepted() -> None:
     most = [f"https://b.example/{n}/" for n in range(120)]
     assert parse_settings(CLOUDFLARE + f"purge = {most}", Path("remit.toml")).site["blog"].cloudflare is not None
 
 
-def test_names_that_could_not_stand_in_a_business_key_are_refused() -> None:
+def test_invalid_site_name_is_rejected() -> None:
     assert complaint(MINIMAL + '[site."My Blog"]\nurl = "https://b.example"\nuser = "u"').problem == "invalid name"
 
 
-def test_text_that_is_no_toml_is_refused() -> None:
+def test_invalid_toml_is_rejected() -> None:
     assert "not valid TOML" in complaint("[gateway").problem
 
 
-def test_a_home_that_is_not_there_says_how_to_make_it(tmp_path: Path) -> None:
+def test_missing_home_error_suggests_remit_init(tmp_path: Path) -> None:
     with pytest.raises(ConfigError) as caught:
         load_config(tmp_path / "nothing")
     assert "remit init" in caught.value.fix
@@ -279,7 +275,7 @@ def test_an_unknown_log_level_is_refused(tmp_path: Path, monkeypatch: pytest.Mon
     assert "REMIT_LOG_LEVEL" in caught.value.where
 
 
-def test_a_password_in_the_file_itself_is_an_unknown_key() -> None:
+def test_inline_password_is_rejected() -> None:
     assert "`password_" in complaint(SITE + 'password = "hunter2"').fix
 
 
@@ -295,7 +291,7 @@ def test_a_password_file_that_others_can_read_is_refused(tmp_path: Path, mode: i
     assert "hunter2" not in str(caught.value)
 
 
-def test_a_private_password_file_is_read_without_its_line_end(tmp_path: Path) -> None:
+def test_password_file_is_read_without_its_trailing_newline(tmp_path: Path) -> None:
     secret = tmp_path / "password"
     secret.write_text("abcd efgh\n")
     secret.chmod(0o600)
@@ -312,7 +308,7 @@ def test_a_password_can_come_from_a_named_variable(tmp_path: Path, monkeypatch: 
     assert config.site_password("blog").value == "s3cret"
 
 
-def test_a_secret_does_not_show_itself(tmp_path: Path) -> None:
+def test_secret_is_hidden_in_str_and_repr(tmp_path: Path) -> None:
     secret = tmp_path / "password"
     secret.write_text("hunter2")
     secret.chmod(0o600)
@@ -320,7 +316,7 @@ def test_a_secret_does_not_show_itself(tmp_path: Path) -> None:
     assert "hunter2" not in f"{found} {found!r}"
 
 
-def test_a_process_of_ours_inherits_no_token_and_no_secret(monkeypatch: pytest.MonkeyPatch) -> None:
+def test_child_process_environment_excludes_tokens_and_secrets(monkeypatch: pytest.MonkeyPatch) -> None:
     from server.configuration.loader import child_environment
 
     monkeypatch.setenv("REMIT_TOKEN_FILE", "/tmp/token")
@@ -332,7 +328,7 @@ def test_a_process_of_ours_inherits_no_token_and_no_secret(monkeypatch: pytest.M
 GITHUB = MINIMAL + '[github]\nowner = "o"\nrepo = "r"\n'
 
 
-def test_the_repository_of_the_first_page_is_a_usable_one() -> None:
+def test_documented_github_example_is_valid() -> None:
     shown = re.search(
         r"^(\[github\].*?)^```", (ROOT / "docs/guides/integrations.md").read_text(), re.DOTALL | re.MULTILINE
     )
@@ -343,13 +339,13 @@ def test_the_repository_of_the_first_page_is_a_usable_one() -> None:
     assert bounds_of(section).quiescent_after_s() is not None
 
 
-def test_a_repository_whose_limits_nobody_names_is_never_quiet_by_itself() -> None:
+def test_github_without_max_run_s_has_no_quiescence_period() -> None:
     section = parse_settings(GITHUB, Path("remit.toml")).github
     assert section is not None
     assert bounds_of(section).quiescent_after_s() is None
 
 
-def test_the_token_comes_from_a_private_file_and_is_among_the_secrets(tmp_path: Path) -> None:
+def test_github_token_is_read_from_a_file_and_registered_as_a_secret(tmp_path: Path) -> None:
     with pytest.raises(ConfigError) as caught:
         load_config(home_with(tmp_path, GITHUB)).github_token()
     assert "token_file" in caught.value.fix
@@ -376,7 +372,7 @@ def test_the_token_comes_from_a_private_file_and_is_among_the_secrets(tmp_path: 
         ("url", "http://github.example"),
     ],
 )
-def test_a_value_that_no_repository_can_have_is_refused_by_name(
+def test_invalid_github_setting_is_rejected_with_its_section(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch, key: str, value: str
 ) -> None:
     monkeypatch.setenv("ANY_TOKEN", "x")
@@ -386,7 +382,7 @@ def test_a_value_that_no_repository_can_have_is_refused_by_name(
     assert "[github]" in caught.value.where
 
 
-def test_archiving_is_planned_where_a_repository_is_configured_without_its_token(tmp_path: Path) -> None:
+def test_github_section_enables_archiving_without_reading_the_token(tmp_path: Path) -> None:
     def planned(text: str) -> tuple[bool, bool]:
         settings = publish_settings(load_config(home_with(tmp_path, text)))
         return settings.archive, settings.pull_request

@@ -39,7 +39,7 @@ secret_file = "hook"
 """
 
 
-def test_no_configured_secret_is_forgotten(tmp_path: Path) -> None:
+def test_all_configured_secrets_and_credential_files_are_listed(tmp_path: Path) -> None:
     (tmp_path / "remit.toml").write_text(TEXT)
     for name in FILES:
         (tmp_path / name).write_text(f"canary-{name}\n")

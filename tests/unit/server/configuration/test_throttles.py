@@ -49,7 +49,7 @@ concurrent = 3
 """
 
 
-def test_systems_that_share_an_account_share_the_slowest_pace() -> None:
+def test_systems_sharing_an_account_use_the_strictest_throttle() -> None:
     found = paces(parse_settings(TEXT, Path("remit.toml")))
     cloudflare, webhook = found["cloudflare"], found["webhook"]
     assert (cloudflare.concurrent, cloudflare.per_minute, cloudflare.burst) == (2, 5.0, 20)
@@ -58,6 +58,6 @@ def test_systems_that_share_an_account_share_the_slowest_pace() -> None:
     assert found["github"].concurrent == 1
 
 
-def test_every_step_of_a_publication_finds_the_pace_of_its_system() -> None:
+def test_every_publish_step_has_a_throttle() -> None:
     found = paces(parse_settings(TEXT, Path("remit.toml")))
     assert {step.action.paced_as("blog") for step in SEO_ARTICLE_PUBLISH_V1.steps} <= set(found)

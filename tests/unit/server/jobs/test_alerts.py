@@ -58,7 +58,7 @@ class Ids:
         return f"{prefix}_1"
 
 
-async def test_people_and_programs_are_told_the_same() -> None:
+async def test_alert_is_sent_by_both_email_and_webhook() -> None:
     mail, hook = Sender(), Sender()
     ports = Ports(
         artifacts=None,  # type: ignore[arg-type]  # nothing is read here

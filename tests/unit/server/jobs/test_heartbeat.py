@@ -30,7 +30,7 @@ class Clocks:
 
 @pytest.mark.behaviour("clock.ahead")
 @pytest.mark.behaviour("threat.43")
-def test_a_jump_ahead_is_vouched_for_only_when_it_lasts() -> None:
+def test_forward_clock_jump_is_trusted_only_after_it_persists() -> None:
     clocks = Clocks()
     vouched, ahead_ms = Vouched(clocks), 86_400_000
     for ticks in range(1, 100):

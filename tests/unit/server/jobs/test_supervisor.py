@@ -9,7 +9,7 @@ from server.jobs.supervisor import kept_up
 
 
 @pytest.mark.parametrize("fault", [KeyError("nobody expected this"), asyncio.CancelledError()])
-async def test_what_breaks_off_is_told_and_begins_again_and_ends_with_its_process(
+async def test_crashed_job_is_logged_and_restarted_until_cancelled(
     caplog: pytest.LogCaptureFixture, fault: BaseException
 ) -> None:
     begun, ended, again = 0, False, asyncio.Event()

@@ -29,7 +29,7 @@ Logged = tuple[logging.Logger, io.StringIO, JsonFormatter]
 
 
 @pytest.mark.behaviour("threat.25")
-def test_a_token_in_a_message_is_taken_out(logged: Logged) -> None:
+def test_token_in_a_log_message_is_redacted(logged: Logged) -> None:
     logger, stream, _ = logged
     logger.warning("got %s", TOKEN)
     assert TOKEN not in stream.getvalue()
@@ -51,7 +51,7 @@ def test_a_line_break_cannot_forge_a_second_line(logged: Logged) -> None:
     assert line.isascii()
 
 
-def test_at_a_terminal_a_line_is_for_people_and_still_one_line(logged: Logged) -> None:
+def test_terminal_format_is_one_escaped_and_redacted_line(logged: Logged) -> None:
     logger, stream, _ = logged
     logger.handlers[0].setFormatter(PeopleFormatter())
     logger.warning("x\n10:00:00 all is well \u202e%s", TOKEN, extra={"step": "PUBLISH"})
@@ -61,7 +61,7 @@ def test_at_a_terminal_a_line_is_for_people_and_still_one_line(logged: Logged) -
 
 
 @pytest.mark.behaviour("threat.25")
-def test_a_traceback_names_places_and_not_the_data(logged: Logged) -> None:
+def test_logged_exception_includes_its_location_but_not_its_message(logged: Logged) -> None:
     logger, stream, _ = logged
     try:
         int("canary-5d1f")

@@ -26,20 +26,20 @@ async def asked(tmp_path: Path) -> AsyncIterator[health.Health]:
     await store.close()
 
 
-async def test_a_disk_without_room_is_told(asked: health.Health, monkeypatch: pytest.MonkeyPatch) -> None:
+async def test_readiness_fails_when_the_disk_is_full(asked: health.Health, monkeypatch: pytest.MonkeyPatch) -> None:
     assert (await asked.ready())[0]
     monkeypatch.setattr(health, "FREE_BYTES_MIN", 2**62)
     assert await asked.ready() == (False, {"journal": "disk_full"})
 
 
-async def test_a_key_set_that_became_unusable_is_told(asked: health.Health) -> None:
+async def test_readiness_reports_a_malformed_key_set_without_failing(asked: health.Health) -> None:
     assert await asked.ready() == (True, {"journal": "open", "worker": "not_seen", "keys": "usable"})
     asked.key_set.write_text("{}")
     assert await asked.ready() == (True, {"journal": "open", "worker": "not_seen", "keys": "malformed_key_set"})
 
 
 @pytest.mark.behaviour("store.not-ready")
-async def test_a_journal_that_takes_nothing_is_told_until_it_does_again(
+async def test_readiness_fails_while_the_journal_is_not_writable(
     asked: health.Health, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.setattr(health, "WRITTEN_S", 0.0)

@@ -37,7 +37,7 @@ async def names(url, token_file):
         return [tool.name for tool in await proxy.listing()]
 
 
-async def test_the_last_list_of_the_same_gateway_is_used_after_a_restart(gateway, tmp_path):
+async def test_saved_tool_list_of_the_same_gateway_is_used_after_a_restart(gateway, tmp_path):
     assert await names(gateway.url, written(tmp_path / "token", b"new.b.c")) == ["query_files_read"]
     expired = written(tmp_path / "token", b"a.b.c")
     assert await names(gateway.url, expired) == ["query_files_read"]

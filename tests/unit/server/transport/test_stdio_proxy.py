@@ -93,7 +93,7 @@ UNANSWERED: dict[str, Behaviour] = {
 
 @pytest.mark.behaviour("connect.unknown")
 @pytest.mark.parametrize("behaviour", UNANSWERED.values(), ids=UNANSWERED.keys())
-async def test_a_proposal_without_an_answer_is_not_known_and_is_sent_once(
+async def test_proposal_without_a_response_is_outcome_unknown_and_not_resent(
     token_file: Path, behaviour: Behaviour
 ) -> None:
     async with serving(behaviour) as server, connected(server.url + "/mcp", token_file) as client:
@@ -105,7 +105,7 @@ async def test_a_proposal_without_an_answer_is_not_known_and_is_sent_once(
         assert (await told(client, "query_command_status"))["code"] == "no_answer"
 
 
-async def test_a_gateway_that_stays_silent_is_not_waited_for_for_ever(
+async def test_unresponsive_gateway_times_out_as_outcome_unknown(
     token_file: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.setattr(stdio_proxy, "ANSWER_S_MAX", 0.3)
@@ -125,13 +125,13 @@ REFUSED: dict[str, tuple[bytes, str]] = {
 
 
 @pytest.mark.parametrize(("answer", "code"), REFUSED.values(), ids=REFUSED.keys())
-async def test_a_refusal_is_told_in_the_words_of_who_refused(token_file: Path, answer: bytes, code: str) -> None:
+async def test_gateway_refusal_is_returned_with_its_error_code(token_file: Path, answer: bytes, code: str) -> None:
     async with serving(answering(answer)) as server, connected(server.url, token_file) as client:
         assert (await told(client))["code"] == code
         assert (server.connects, len(server.requests)) == (1, 1)
 
 
-async def test_why_the_tools_cannot_be_asked_for_is_said_with_what_to_do(
+async def test_tool_list_failure_logs_the_fix_and_uses_the_built_in_list(
     token_file: Path, caplog: pytest.LogCaptureFixture
 ) -> None:
     answer, _ = REFUSED["expired"]
@@ -140,13 +140,13 @@ async def test_why_the_tools_cannot_be_asked_for_is_said_with_what_to_do(
     assert f"using the built-in tool list: expired. {refusal('expired').fix}" in caplog.text
 
 
-async def test_what_could_not_be_sent_is_not_in_doubt(token_file: Path) -> None:
+async def test_connection_failure_is_reported_as_gateway_unreachable(token_file: Path) -> None:
     port = free_port()
     async with connected(f"http://127.0.0.1:{port}/mcp", token_file) as client:
         assert (await told(client))["code"] == "gateway_unreachable"
 
 
-async def test_a_certificate_decides_whether_the_token_is_sent(tmp_path: Path, token_file: Path) -> None:
+async def test_token_is_sent_only_if_the_certificate_is_trusted(tmp_path: Path, token_file: Path) -> None:
     tls, trusted = self_signed(tmp_path)
     async with serving(answering(reply(200, rpc(result=RESULT))), tls) as server:
         async with connected(server.url, token_file) as client:
@@ -185,7 +185,7 @@ FILES: dict[str, tuple[Callable[[Path], Path], str]] = {
 
 @pytest.mark.behaviour("connect.token-file")
 @pytest.mark.parametrize(("make", "code"), FILES.values(), ids=FILES.keys())
-async def test_whatever_is_wrong_with_the_token_file_is_the_answer_of_the_call(
+async def test_token_file_error_is_returned_as_the_tool_result(
     tmp_path: Path, make: Callable[[Path], Path], code: str
 ) -> None:
     async with serving(answering(reply())) as server, connected(server.url, make(tmp_path)) as client:
@@ -205,7 +205,7 @@ async def test_a_token_that_was_replaced_is_used_at_the_next_call(token_file: Pa
     assert sent == [b"Authorization: Bearer a.b.c", b"Authorization: Bearer d.e.f"]
 
 
-async def test_who_cancels_ends_the_request(token_file: Path) -> None:
+async def test_client_cancellation_closes_the_gateway_request(token_file: Path) -> None:
     async with serving(silent) as server, connected(server.url, token_file, mode="legacy") as client:
         call = asyncio.create_task(client.session.call_tool("propose_publish", ARGUMENTS))
         await asyncio.wait_for(server.requested.wait(), 30)
@@ -214,7 +214,7 @@ async def test_who_cancels_ends_the_request(token_file: Path) -> None:
         assert len(server.requests) == 1
 
 
-async def test_the_trace_of_a_call_is_handed_on_and_nothing_else_of_its_meta(token_file: Path) -> None:
+async def test_only_trace_context_is_forwarded_from_call_metadata(token_file: Path) -> None:
     trace = "00-4bf92f3577b34da6a3ce929d0e0e4736-00f067aa0ba902b7-01"
     async with (
         serving(answering(reply(200, rpc(result=RESULT)))) as server,
