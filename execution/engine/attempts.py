@@ -129,6 +129,8 @@ async def execute(drive: LeasedSaga, command_id: str) -> Next:
     if _to_send(drive, command_id) is None:
         return await _record_decision(drive, command_id, _reconcile_again("receipt_on_record"), None)
     async with drive.turn(command_id, urgent=False):
+        if send_permit(drive.env.store) is None:  # a write that the journal lost would look like a person's revision
+            await drive.with_heartbeat(wait_for_permit(drive.env.store))
         return await void_if_revised(drive, command_id) or await _prepare_and_send(drive, command_id)
 
 
