@@ -9,7 +9,7 @@ from typing import Final
 from execution.admission.history import Standing, _is_saved
 from execution.core import nested
 from execution.core.apply import REBASED, is_refusal_unconfirmed, landed_receipt
-from execution.core.command import Command, Saga
+from execution.core.command import Command, Saga, receipt_of
 from execution.core.definition import CheckGate, SagaDefinition
 from execution.core.stale_gates import is_overtaken
 from execution.core.states import IN_DOUBT, ApprovalState, Blocker, EffectClass, Kind, ReviewKind, State
@@ -73,7 +73,7 @@ def fold(saga: Saga, definition: SagaDefinition[Ports] | None, standing: Standin
         done=saga.root.is_terminal and not open_reviews and not saga.removing,
         unknown=_names(own, lambda row: row.state in IN_DOUBT and not row.is_pending),
         review=_names(own, lambda row: _in_review(saga, row)),
-        succeeded=_names(forward, lambda row: row.state is State.SUCCESS and row.command_type not in checks),
+        succeeded=_names(forward, lambda row: _has_run(row) and row.command_type not in checks),
         remaining=() if saga.root.is_terminal else _names(unfinished, lambda row: True),
         given_up=_names(forward, lambda row: nested.blocks_pivot(saga, row) and not is_overtaken(saga.root, row)),
         overtaken=_names(forward, lambda row: is_overtaken(saga.root, row)),
@@ -81,6 +81,13 @@ def fold(saga: Saga, definition: SagaDefinition[Ports] | None, standing: Standin
         unproven=pivot is not None and _unproven(saga, pivot),
         ruled=(bool(open_reviews) or saga.removing) and all(review.verdict is not None for review in open_reviews),
     )
+
+
+def _has_run(row: Command) -> bool:
+    """Whether the step succeeded, as opposed to being unnecessary like the upload of an image that the site has."""
+    if row.state is not State.SUCCESS:
+        return False
+    return bool(row.attempt_count) or not row.receipt or receipt_of(row.receipt).data != {"status": "not_needed"}
 
 
 def _saved_only(saga: Saga) -> bool:
