@@ -286,7 +286,9 @@ async def _permalink(ports: Ports, context: Context, draft: Rendering) -> dict[s
         return {"url": live_address(params.edit["url"], params.url)}
     fields = site_fields(context)
     moves = "parent" in fields or (draft.dated and "date_gmt" in fields)
-    has_id = re.search(rf"(?<![\d.:]){draft_of(context).resource_id}(?!\d)", draft.permalink)
+    # A page's path consists of slugs, so a number in it is not the page's ID.
+    searched = draft.permalink.partition("?")[2] if params.post_type == "page" else draft.permalink
+    has_id = re.search(rf"(?<![\d.:]){draft_of(context).resource_id}(?!\d)", searched)
     keeps_path = draft.dated or (params.edit and "categories" not in params.named) or params.post_type != "post"
     if params.post_id is not None and (has_id or (keeps_path and not moves)):
         existing = await site_of(ports, context).rendering(post_id=params.post_id)
