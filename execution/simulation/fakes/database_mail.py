@@ -178,8 +178,8 @@ def _receipt(key: str, row: Row) -> Receipt:
     return Receipt(resource_id=key, version=str(row.revision), data={"status": row.status})
 
 
-def note(wire: Wire, request: Request, was: str, now: str) -> None:
-    """Record that the request took effect now."""
+def note(wire: Wire, request: Request, was: str, now: str, *, half: bool = False) -> None:
+    """Record that the request took effect now. `half` means that the system crashed in the middle of the write."""
     effect = Effect(
         at_s=wire.loop.time(),
         system=wire.system,
@@ -189,6 +189,7 @@ def note(wire: Wire, request: Request, was: str, now: str) -> None:
         request=request.number,
         was=was,
         now=now,
+        half=half,
     )
     wire.log.effects.append(effect)
 

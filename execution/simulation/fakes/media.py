@@ -147,7 +147,7 @@ class Library:
         made = Medium(media_id=str(FIRST_ID + self._made), slug=slug, media_type=image.media_type, whole=not sent.half)
         self._made += 1
         self._past.becomes({**self.media, made.media_id: made})
-        note(self._wire, sent, "", made.media_id)
+        note(self._wire, sent, "", made.media_id, half=sent.half)
         return Landed(receipt=made.receipt())
 
     def _complete(self, sent: Request, media_id: str) -> Answer:
@@ -156,7 +156,7 @@ class Library:
             return Refused(failure=FailureClass.CONFLICT, code="gone")
         made = replace(found, whole=not sent.half, revision=found.revision + 1)
         self._past.becomes({**self.media, media_id: made})
-        note(self._wire, sent, found.receipt().version, made.receipt().version)
+        note(self._wire, sent, found.receipt().version, made.receipt().version, half=sent.half)
         return Landed(receipt=made.receipt())
 
     def _delete(self, sent: Request, media_id: str) -> Answer:
