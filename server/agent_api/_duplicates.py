@@ -36,4 +36,6 @@ def as_duplicate(answer: CommandStatus, view: CommandView, accepted: Accepted, n
             "live": False,
             "verified": None if answer.verified else answer.verified,
         }
+    elif view.done and view.live:  # "nothing was done" could be taken to deny the effect that the status confirms
+        changes["say_to_user"] = f"This call changed nothing: it repeats an earlier request. {answer.say_to_user}"
     return answer.model_copy(update=changes)
