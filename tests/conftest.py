@@ -123,6 +123,14 @@ def journal_database(request):
         yield
 
 
+@pytest.fixture(autouse=True)
+def ordinary_umask():
+    """Commands that run in this process can tighten the umask, and servers under other users must read test files."""
+    os.umask(0o022)
+    yield
+    os.umask(0o022)
+
+
 @pytest.fixture
 async def steady_timeouts():
     """Keep a busy machine from using up the event loop's timeouts."""

@@ -56,7 +56,6 @@ async def test_agent_proposal_provisions_a_service(home: Home) -> None:
         async with http_agent(at.mcp, token) as agent:
             listed = await agent.client.list_tools()
             assert [tool.name for tool in listed.tools] == [
-                "propose_publish",
                 "propose_provisioning",
                 "query_command_status",
             ]
