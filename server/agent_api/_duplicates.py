@@ -34,8 +34,9 @@ def as_duplicate(answer: CommandStatus, view: CommandView, accepted: Accepted, n
         changes |= {
             "say_to_user": f"{opening} It ran then. {caveat}",
             "live": False,
+            "url": answer.url if is_custom_effect else None,
             "verified": None if answer.verified else answer.verified,
         }
     elif view.done and view.live:  # "nothing was done" could be taken to deny the effect that the status confirms
-        changes["say_to_user"] = f"This call changed nothing: it repeats an earlier request. {answer.say_to_user}"
+        changes["say_to_user"] = f"Nothing changed now. {answer.say_to_user}"
     return answer.model_copy(update=changes)

@@ -65,6 +65,8 @@ __all__ = ["INSTRUCTIONS", "PROPOSE", "PROVISION", "QUERY", "SERVICES_TOO", "Ans
 
 ACCEPTING_MAX: Final = 64
 """Concurrent admissions per agent. Each holds its content in memory and continues if the caller disconnects."""
+_QUOTED_REASON_CHARS_MAX: Final = 200
+"""A longer reason for a final rejection would bury the outcome, and appears only in `approval.rejection`."""
 POLL_FIRST_S: Final = 0.05
 POLL_MAX_S: Final = 0.5
 IDS: Final = ("command_id", "idempotency_key", "article_id", "object_id")
@@ -272,9 +274,10 @@ class Tools:
         return await self._sites.with_post(answer, view, capability) if self._sites and arguments.for_edit else answer
 
     async def _finish(self, answer: CommandStatus, view: CommandView, call: Call, *, detailed: bool) -> CommandStatus:
-        """Add advice about the token and limit the size. The approver's comment and the link are never cut."""
+        """Add advice about the token and limit the size. Requested changes and the link are never cut."""
         answer = fit(await self._with_token_advice(answer, view, call), detailed=detailed)
-        if comment := view.approval.rejection:
+        comment = view.approval.rejection
+        if comment and (view.revision_advice or len(comment) <= _QUOTED_REASON_CHARS_MAX):
             answer = answer.model_copy(update={"say_to_user": f'{answer.say_to_user} Reason given: "{comment}"'})
         if (url := self._discovery.console_url(view)) is None:
             return answer
