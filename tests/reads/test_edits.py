@@ -159,7 +159,9 @@ async def test_manual_change_to_the_same_field_fails_the_edit_and_survives_a_ret
     content = (await site.stored(number))["content"]
     assert content.strip() == f"{FIXED}{added}\n\n{PARAGRAPH.format('The <strong>end</strong>.')}"
     await site.write(f"posts/{number}", content="People keep working.")
-    assert (await site.room.remit("audit"))["findings"] == []
+    findings = (await site.room.desk.asks("audit")).document["findings"]
+    # Posts with lower IDs were left on the shared site by other tests.
+    assert [each for each in findings if each["kind"] != "ORPHAN" or int(each["facts"]["id"]) >= number] == []
 
 
 async def test_edit_sets_tags_and_slug_and_appends_a_paragraph_to_a_classic_post(site, wordpress):
