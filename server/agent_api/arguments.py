@@ -95,6 +95,12 @@ def _id_as_text(value: Any) -> Any:
     return str(value) if type(value) is int else value
 
 
+def _stored_image(source: str) -> str:
+    if source.startswith("artifact://") and not re.fullmatch(r"artifact://sha256/[0-9a-f]{64}", source):
+        raise PydanticCustomError("invalid_reference", "Write a stored image as artifact://sha256/<64 hex digits>")
+    return source
+
+
 def _no_nul(text: str) -> str:
     if "\x00" in text:
         raise PydanticCustomError("hidden_character", "Remove the NUL character")
@@ -227,7 +233,7 @@ class ProposePublish(Arguments):
     tags: Terms | None = Field(
         default=None, description='Tag names, e.g. ["coffee"]. Missing tags are created if the site allows it.'
     )
-    featured_image: Annotated[str, BeforeValidator(_image_source)] | None = Field(
+    featured_image: Annotated[str, BeforeValidator(_image_source), AfterValidator(_stored_image)] | None = Field(
         default=None, description="Media library ID, URL, data: URL or artifact:// reference (console upload)."
     )
     featured_image_alt: Line | None = Field(default=None, max_length=200, description="Alt text, if uploaded.")

@@ -61,9 +61,10 @@ async def test_an_unknown_id_is_named_before_anything_is_written(world):
 
 
 async def test_a_file_path_and_a_truncated_file_are_refused_but_code_stays_text(world):
-    for arguments in ({"featured_image": "/home/me/beds.png"}, {"content": f"![Beds]({data_url(png(1)[:-9])})"}):
-        with pytest.raises(IntakeRefused, match="not_an_image"):
-            await world.propose(proposal(**arguments))
+    with pytest.raises(IntakeRefused, match="invalid_argument"):
+        await world.propose(proposal(featured_image="/home/me/beds.png"))
+    with pytest.raises(IntakeRefused, match="not_an_image"):
+        await world.propose(proposal(content=f"![Beds]({data_url(png(1)[:-9])})"))
     await world.published(proposal(content=f"`![Beds]({data_url(png(1))})`"))
     assert (data_url(png(1)) in world.reality().live[0]["content"], media(world)) == (True, [])
 

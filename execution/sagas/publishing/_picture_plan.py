@@ -62,7 +62,7 @@ class PicturePlanner:
                 "`featured_image` must be a media library ID, a URL, a data: URL or an artifact:// reference. "
                 f"Remit cannot read files on the user's computer: send a data: URL, or {_UPLOAD}."
             )
-            raise IntakeRefused("not_an_image", field="featured_image", detail=detail)
+            raise IntakeRefused("invalid_argument", field="featured_image", detail=detail)
         return replace(picture, slot=FEATURED, alt_required=bool(given), rewrites=bool(inline and inline.rewrites))
 
     def _inline(self, source: str, alt: str, *, verbatim: bool) -> Picture | None:
