@@ -96,7 +96,7 @@ def _id_as_text(value: Any) -> Any:
 
 
 def _stored_image(source: str) -> str:
-    if source.startswith("artifact://") and not re.fullmatch(r"artifact://sha256/[0-9a-f]{64}", source):
+    if source.startswith("artifact://sha256/") and not re.fullmatch(r"artifact://sha256/[0-9a-f]{64}", source):
         raise PydanticCustomError("invalid_reference", "Write a stored image as artifact://sha256/<64 hex digits>")
     return source
 

@@ -139,7 +139,9 @@ async def test_missing_or_invalid_featured_image_is_refused_without_a_command(ho
         assert (missing["code"], missing["field"]) == ("payload_missing", "featured_image")
         refused = await writer.refused("propose_publish", **ARTICLE, featured_image=svg)
         assert (refused["code"], refused["field"]) == ("not_an_image", "featured_image")
-        for wrong in ("/home/me/a.png", "artifact://pictures/a", "artifact://sha256/0"):
+        unknown_upload = await writer.refused("propose_publish", **ARTICLE, featured_image="artifact://pictures/a")
+        assert (unknown_upload["code"], unknown_upload["field"]) == ("payload_missing", "featured_image")
+        for wrong in ("/home/me/a.png", "artifact://sha256/0"):
             refused = await writer.refused("propose_publish", **ARTICLE, featured_image=wrong)
             assert (refused["code"], refused["field"]) == ("invalid_argument", "featured_image")
         assert home.remit("ls").document["commands"] == []
