@@ -24,6 +24,7 @@ from execution.core._readings import (
     is_same_state,
     to_document,
 )
+from execution.core._root_context import root_context
 from execution.core._undo import CHANGED_SINCE, UNDOES
 from execution.core.command import SagaState, StepContext, parse_receipt
 from execution.core.definition import Action, CheckFinding
@@ -214,20 +215,7 @@ def _load_original(root_id: str, conn: Connection) -> tuple[SagaState, SavedValu
 
 
 def _context_of_original(saga: SagaState, own: StepContext) -> StepContext:
-    root = saga.root
     receipts = {row.command_type: full_receipt(saga, parse_receipt(row.receipt)) for row in saga.members if row.receipt}
-    return StepContext(
-        installation=own.installation,
-        tenant=own.tenant,
-        site=own.site,
-        key=own.key,
-        marker=own.marker,
-        command_id=own.command_id,
-        root_id=root.command_id,
-        correlation_id=own.correlation_id,
-        params=unsealed_plan(saga),
-        generation=root.generation,
-        accepted_at_ms=root.created_at_ms,
-        receipts=receipts,
-        failed_sagas=failed_names(saga),
-    )
+    original = root_context(saga.root, own.installation, unsealed_plan(saga), receipts)
+    step: dict[str, Any] = {name: getattr(own, name) for name in ("key", "marker", "command_id", "correlation_id")}
+    return replace(original, **step, failed_sagas=failed_names(saga))

@@ -15,6 +15,7 @@ from execution.catalog import CatalogEntry, UndoOutlook
 from execution.core._attachments import SALT, unsealed_plan
 from execution.core._groups import Reversibility, listed_calls
 from execution.core._projection import projecting, same_finding
+from execution.core._root_context import root_context
 from execution.core.command import StepContext, receipt_from_json, receipt_json
 from execution.core.definition import CheckFinding, CheckGate
 from execution.core.events import canonical
@@ -177,18 +178,5 @@ async def _described_call(
 
 
 def _context(drive: LeasedSaga, call: StoredCall, receipts: Mapping[str, Receipt]) -> StepContext:
-    root = drive.saga.root
-    return StepContext(
-        installation=drive.env.installation,
-        tenant=root.tenant,
-        site=call.proposal.site,
-        key=root.idempotency_key,
-        marker="",
-        command_id=root.command_id,
-        root_id=root.command_id,
-        correlation_id=root.correlation_id,
-        params=call.params,
-        accepted_at_ms=root.created_at_ms,
-        receipts=dict(receipts),
-        generation=call.generation,
-    )
+    of_group = root_context(drive.saga.root, drive.env.installation, call.params, receipts)
+    return replace(of_group, site=call.proposal.site, generation=call.generation)

@@ -13,9 +13,10 @@ from dataclasses import dataclass, replace
 from functools import partial
 from typing import Any, Final, assert_never
 
+from execution.admission._call_intake import CallIntake
 from execution.admission._groups import StoredCall, argument_pointer
+from execution.admission._insertion import locks_to_admit
 from execution.admission._undo import undo_proposer
-from execution.admission.intake import Intake, _locks_to_admit
 from execution.catalog import Catalog
 from execution.core import _groups
 from execution.core._attachments import document_digest
@@ -227,7 +228,7 @@ async def _cancel_call(drive: LeasedSaga, call: SagaState | None) -> None:
 
 async def _admit(drive: LeasedSaga, now: _Situation, link: GroupLink) -> Next:
     env = drive.env
-    intake = Intake(env.store, env.catalog, env.clock, env.ids, env.settings)
+    intake = CallIntake(env.store, env.catalog, env.clock, env.ids, env.settings)
     try:
         call, proposal = await env.store.hot(partial(_next_proposal, env.catalog, now, link))
         proposer = undo_proposer(call.proposer, proposal) if link.rollback else call.proposer
@@ -235,7 +236,7 @@ async def _admit(drive: LeasedSaga, now: _Situation, link: GroupLink) -> Next:
         following = await drive.commit(
             partial(_list_command, drive, now, link, incoming.command_id),
             guard=lambda conn, unit: intake.admit_call(conn, incoming),
-            locks=_locks_to_admit(incoming),
+            locks=locks_to_admit(incoming),
         )
     except _Overtaken:
         return await drive.commit(lambda draft: None)

@@ -10,7 +10,7 @@ from typing import Any, Final
 import pytest
 
 from execution.admin import operations
-from execution.admission import intake
+from execution.admission import _insertion, intake
 from execution.core import apply as core_apply
 from execution.core import command, compensation, decide, progress, quiescence, recheck
 from execution.core import unit_of_work as drafts
@@ -387,7 +387,7 @@ def supersedes_nothing(patch: Patch) -> None:
     shows; without both, expected versions keep anything from being written over, and the sagas are in each other's
     way."""
     patch.setattr(UnitOfWork, "take_locks", lambda self, resources: None)
-    patch.setattr(intake.Intake, "_supersede", lambda self, conn, pending, incoming: None)
+    patch.setattr(_insertion, "_supersede", lambda conn, pending, incoming, now: None)
 
 
 def believes_every_receipt(patch: Patch) -> None:

@@ -1,0 +1,89 @@
+"""Writes a proposal that has passed its checks to the journal, inside the caller's transaction."""
+
+from __future__ import annotations
+
+from dataclasses import replace
+from typing import Final
+
+from execution.admission.new_saga import (
+    PlannedProposal,
+    admission_unit,
+    build_grant,
+    new_saga,
+    sealed_saga,
+)
+from execution.core.command import Command
+from execution.core.events import FactType
+from execution.core.identity import workflow_id
+from execution.core.unit_of_work import UnitOfWork
+from execution.policy import risk
+from execution.ports import Clock, IdGenerator
+from execution.proposal import AcceptedProposal, IntakeRefused
+from execution.store import artifacts, authority, registry
+from execution.store.connection import Connection
+from execution.store.errors import LocksHeld
+from execution.store.locking import admission_locks
+from execution.store.units import apply_unit
+
+CONTENT_BYTES_MAX: Final = 8 * 1024 * 1024
+
+
+def insert_command(conn: Connection, checked: PlannedProposal, clock: Clock, ids: IdGenerator) -> AcceptedProposal:
+    """Store the content, cancel the commands that this one supersedes, and insert its saga and grant."""
+    least = checked.intent.least(checked.plan.params)
+    checked = replace(checked, proposer=risk.apply_four_eyes_rule(conn, checked.proposer, checked.decision, least))
+    _store_content(conn, checked, clock.now_ms())
+    for root in checked.superseded:
+        _supersede(conn, root, checked, clock.now_ms())
+    return _insert_new_saga(conn, checked, clock.now_ms(), ids)
+
+
+def locks_to_admit(incoming: PlannedProposal) -> tuple[str, ...]:
+    """Return the locks that the transaction must hold."""
+    proposal, tenant = incoming.proposal, incoming.proposer.tenant
+    object_ids = filter(None, (proposal.object_id, proposal.other_id))
+    workflows = [workflow_id(tenant, incoming.intent.object_kind, proposal.site, each) for each in object_ids]
+    return admission_locks(workflows, incoming.plan.resources)
+
+
+def _store_content(conn: Connection, incoming: PlannedProposal, now: int) -> None:
+    proposal = incoming.proposal
+    assert proposal.content is not None
+    media = proposal.content_media_type
+    if not incoming.plan.erasable:
+        artifacts.put(conn, proposal.content, media_type=media, now_ms=now, bytes_max=CONTENT_BYTES_MAX)
+    for ref, content in incoming.plan.artifacts.items():
+        media = incoming.plan.media_types.get(ref, "text/html")
+        artifacts.put(conn, content, media_type=media, now_ms=now, bytes_max=CONTENT_BYTES_MAX)
+    for name, stored in proposal.stored.items():
+        if not artifacts.refresh_timestamp(conn, stored.sha256, now):
+            raise IntakeRefused("payload_missing", field=name)
+
+
+def _supersede(conn: Connection, root: Command, incoming: PlannedProposal, now: int) -> None:
+    """Cancel an earlier command. It compensates its steps before the new saga gets its locks."""
+    draft = UnitOfWork(registry.load_saga(conn, root.command_id), actor=incoming.proposer.actor, now_ms=now)
+    ending = "withdrawn" if incoming.intent.definition.takes_down else "superseded"
+    body = {"code": ending, "by_version": incoming.proposal.version}
+    draft.note(root.command_id, FactType.CANCEL_REQUESTED, body)
+    draft.set(root.command_id, ending=ending, next_check_at_ms=now)
+    draft.add_wakeup()
+    apply_unit(conn, draft.unit())
+
+
+def _insert_new_saga(conn: Connection, incoming: PlannedProposal, now: int, ids: IdGenerator) -> AcceptedProposal:
+    policy = incoming.intent.policy(incoming.plan.params)
+    saga = new_saga(incoming, incoming.key, policy, now, ids)
+    if incoming.plan.erasable:
+        saga = sealed_saga(saga, ids.new("salt"))
+    try:
+        apply_unit(conn, admission_unit(saga, incoming, now))
+    except LocksHeld as held:
+        apply_unit(conn, admission_unit(saga, incoming, now, held))
+    authority.put_grant(conn, build_grant(saga.root, incoming, policy, now))
+    return AcceptedProposal(
+        command_id=saga.root.command_id,
+        idempotency_key=saga.root.idempotency_key,
+        deduplicated=False,
+        original_at_ms=now,
+    )

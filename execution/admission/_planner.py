@@ -1,0 +1,149 @@
+"""The part of admission that precedes the transaction: finding a proposal's intent, key, content and frozen plan."""
+
+from __future__ import annotations
+
+import asyncio
+import hashlib
+from collections.abc import AsyncIterator, Awaitable, Callable
+from contextlib import asynccontextmanager
+from dataclasses import replace
+from functools import partial
+from typing import Final
+from weakref import WeakValueDictionary
+
+from execution.admission._reads import with_base_version
+from execution.admission._repeat_advice import ADVISED_CODES, add_repeat_advice
+from execution.admission._stored_files import with_stored_files
+from execution.admission.history import ObjectHistory, load_object_history, load_object_state
+from execution.admission.new_saga import (
+    ARTIFACT,
+)
+from execution.admission.precedence import next_version
+from execution.catalog import Catalog, CatalogEntry, Plan, PreviousVersion
+from execution.core.identity import BusinessKey, workflow_id
+from execution.ports import Clock
+from execution.proposal import IntakeRefused, Proposal, Proposer
+from execution.store import _object_history, artifacts
+from execution.store._jobs import PrefetchingWork
+from execution.store.connection import Connection
+from execution.store.writer import Store
+
+_VERSION_CONFLICTS: Final = frozenset({"idempotency_conflict", "already_proposed", "stale_version"})
+
+
+class Planner:
+    """Prepares single proposals and the calls of groups alike. `offload` runs an intent's planner in a thread."""
+
+    def __init__(
+        self,
+        store: Store,
+        catalog: Catalog,
+        clock: Clock,
+        offload: Callable[[Callable[[], Plan]], Awaitable[Plan]] | None = None,
+    ) -> None:
+        self._store = store
+        self._catalog = catalog
+        self._clock = clock
+        self._offload = offload
+        self._planner_locks = WeakValueDictionary[str, asyncio.Lock]()
+
+    async def identify(self, proposal: Proposal, tenant: str) -> tuple[CatalogEntry, Proposal]:
+        """Return the intent, and the proposal under the ID that the journal knows. Raises IntakeRefused.
+
+        An existing object keeps its ID after `erasable` was changed, so that a retry still finds its command.
+        """
+        intent = self._catalog.intents.get(proposal.intent)
+        if intent is None:
+            raise IntakeRefused("unknown_intent", field="intent")
+        if proposal.other_id and await self._store.hot(
+            PrefetchingWork(partial(has_other_id, intent, proposal, tenant))
+        ):
+            proposal = replace(proposal, object_id=proposal.other_id, other_id="")
+        return intent, proposal
+
+    @asynccontextmanager
+    async def advise_on_conflict(
+        self, intent: CatalogEntry, proposal: Proposal, proposer: Proposer
+    ) -> AsyncIterator[None]:
+        """Add to a conflict the next free version, or the arguments of a deliberate repeat."""
+        tenant = proposer.tenant
+        try:
+            yield
+        except IntakeRefused as error:
+            if error.code in _VERSION_CONFLICTS and intent.revised_by:
+                workflow = workflow_id(tenant, intent.object_kind, proposal.site, proposal.object_id)
+                await self._store.hot(partial(_suggest_version, error, intent.revised_by, tenant, workflow))
+            if error.code in ADVISED_CODES and intent.tool is not None and not proposer.operator:
+                await self._store.hot(partial(add_repeat_advice, error, intent, proposal, proposer))
+            raise
+
+    async def with_content(self, proposal: Proposal) -> tuple[Proposal, str]:
+        """Load `payload_ref` if needed, and return the proposal with its content and the content's hash."""
+        if proposal.content is not None:
+            return proposal, hashlib.sha256(proposal.content).hexdigest()
+        ref = proposal.payload_ref or ""
+        sha256 = ref.removeprefix(ARTIFACT)
+        if not ref.startswith(ARTIFACT):
+            name = ref.removeprefix("artifact://")
+            bound = await self._store.hot(lambda conn: artifacts.resolve_name(conn, name))
+            sha256 = bound or ""
+        found = await self._store.hot(lambda conn: artifacts.get(conn, sha256))
+        if found is None:
+            raise IntakeRefused("payload_missing", field="payload_ref")
+        return replace(proposal, content=found.content), sha256
+
+    async def freeze(
+        self, intent: CatalogEntry, proposal: Proposal, proposer: Proposer, sha256: str, previous: PreviousVersion
+    ) -> tuple[Proposal, Plan]:
+        """Load the files and the base version that the proposal names, and freeze its parameters."""
+        proposal = await with_stored_files(self._store, proposal, intent.stored)
+        proposal = await with_base_version(self._store, proposal, proposer, self._clock.now_ms())
+        return proposal, await self._run_planner(intent, proposal, sha256, previous, proposer.principal)
+
+    async def _run_planner(
+        self, intent: CatalogEntry, proposal: Proposal, sha256: str, previous: PreviousVersion, principal: str
+    ) -> Plan:
+        """Run one planner at a time per agent, so that slow rendering delays only its author."""
+        if self._offload is None:
+            return intent.plan(proposal, sha256, previous)
+        async with self._planner_locks.setdefault(principal, asyncio.Lock()):
+            return await self._offload(lambda: intent.plan(proposal, sha256, previous))
+
+
+def business_key(intent: CatalogEntry, proposal: Proposal, proposer: Proposer) -> BusinessKey:
+    """Return the proposal's key, without the suffix of a repeat."""
+    return BusinessKey(
+        tenant=proposer.tenant,
+        system="remit",
+        operation=intent.operation,
+        site=proposal.site,
+        object_id=proposal.object_id,
+        version=proposal.version,
+        generation=proposal.generation,
+    )
+
+
+def load_history(
+    conn: Connection, intent: CatalogEntry, tenant: str, proposal: Proposal, *, lock: bool = False
+) -> ObjectHistory:
+    """Return the earlier commands on the proposal's object."""
+    whole = intent.definition.takes_down
+    workflow = workflow_id(tenant, intent.object_kind, proposal.site, proposal.object_id)
+    return load_object_history(conn, tenant, workflow, whole=whole, lock=lock)
+
+
+def has_other_id(intent: CatalogEntry, proposal: Proposal, tenant: str, conn: Connection) -> bool:
+    """Whether the journal knows the object by the ID that it has under the other `erasable` setting."""
+    workflow = workflow_id(tenant, intent.object_kind, proposal.site, proposal.other_id)
+    return proposal.other_id != proposal.object_id and bool(_object_history.highest_version(conn, tenant, workflow))
+
+
+def _suggest_version(error: IntakeRefused, argument: str, tenant: str, workflow: str, conn: Connection) -> None:
+    """A version can follow a successful one. A revision only corrects a proposal that has not succeeded."""
+    if argument != "version":
+        error.field = argument
+        if load_object_state(conn, tenant, workflow) is not None:
+            error.detail = "A proposal with this key has already succeeded and cannot be changed. Tell the user."
+            return
+        error.detail = f"This key was already proposed. A higher `{argument}` replaces that proposal."
+    error.next_version = next_version(conn, tenant, workflow)
