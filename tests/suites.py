@@ -58,6 +58,7 @@ REPRESENTATIVE = (
     "tests/e2e/test_readme.py",
 )
 ALSO_ON_POSTGRESQL = (
+    "tests/integration/plans/test_real_servers.py::test_a_failure",
     "tests/integration/plans/test_real_servers.py::test_a_lost_response",
     "tests/integration/plans/test_real_servers.py::test_killing_the_worker",
     "tests/integration/declared/test_openapi.py::test_no_rule_approves",

@@ -217,15 +217,20 @@ class GatewayTools:
     @property
     def instructions(self) -> str:
         """The server instructions sent to the model."""
-        general = instructions_for(self._offers) if self._offers else GENERAL_INSTRUCTIONS
-        general += "".join(offer.instructions for offer in self._offers if isinstance(offer, PlanTool))
-        wraps = self._queries or any(isinstance(offer, WrappedProposeTool) for offer in self._offers)
-        return general + WRAPPED_TOO if wraps else general
+        return self._instructions_about({offer.text.name for offer in self._offers})
 
     def instructions_for(self, caller: Caller) -> str:
-        """The same, followed by those of the wrapped servers whose tools the caller gets."""
+        """The instructions about the tools that the caller gets, followed by those of their wrapped servers."""
         names = {text.name for text in self.texts_for(caller)}
-        return self.instructions + (server_instructions(self.reads.catalog, names) if self.reads else "")
+        return self._instructions_about(names) + (server_instructions(self.reads.catalog, names) if self.reads else "")
+
+    def _instructions_about(self, names: set[str]) -> str:
+        general = instructions_for(self._offers) if self._offers else GENERAL_INSTRUCTIONS
+        general += "".join(
+            each.instructions for each in self._offers if isinstance(each, PlanTool) and each.text.name in names
+        )
+        wraps = self._queries or any(isinstance(offer, WrappedProposeTool) for offer in self._offers)
+        return general + WRAPPED_TOO if wraps else general
 
     async def call(self, call: IncomingToolCall) -> ToolResponse:
         """Run a tool. Refusals are returned, not raised."""

@@ -89,3 +89,4 @@ async def test_the_tool_list_has_only_what_the_token_allows(home, intent):
         general = [] if intent == "publish" else ["propose_plan", "propose_undo"]
         assert names == [f"propose_{intent}", *general, "query_command_status"]
         assert "payroll" not in client.client.instructions
+        assert ("propose_plan" in client.client.instructions) == bool(general)
