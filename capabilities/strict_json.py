@@ -25,7 +25,7 @@ _BIG_INTEGER_CHARS_MAX: Final = 80
 _FLOAT_CHARS_MAX: Final = 64
 
 # Consumes whole strings (closed or not) so that nothing inside them is counted; possessive, hence linear.
-_STRING_OR_MARK: Final = re.compile(rb'"[^"\\]*+(?:\\.[^"\\]*+)*+"?|[\[\]{},]', re.DOTALL)
+_STRING_OR_MARK: Final = re.compile(rb'"[^"\\]*+(?>\\.[^"\\]*+)*+"?|[\[\]{},]', re.DOTALL)
 _SURROGATE_ESCAPE: Final = re.compile(rb"\\u[dD][89a-fA-F]")
 
 

@@ -35,7 +35,7 @@ BLANK_RUN_MIN: Final = 80
 BLANK_LINES_MIN: Final = 20
 """A run of this many whitespace characters, or of this many line breaks, could push text out of view."""
 _BLANK: Final = re.compile(r"\s|&(?:nbsp|e[mn]sp|#160|#xa0);|<br ?/?>", re.IGNORECASE)
-_BLANK_RUN: Final = re.compile(rf"(?:{_BLANK.pattern}){{{BLANK_LINES_MIN},}}+", re.IGNORECASE)
+_BLANK_RUN: Final = re.compile(rf"(?>{_BLANK.pattern}){{{BLANK_LINES_MIN},}}+", re.IGNORECASE)
 
 
 def collapse_whitespace(text: str) -> str:

@@ -21,7 +21,7 @@ BREAK: Final = "\0"
 """Separates passages in folded text. No proposed text contains it."""
 NESTING_MAX: Final = 50
 """The settings of deeper blocks are not read, because each level goes through the text inside it again."""
-SPACE: Final = r"(?:\s|&nbsp;|&#160;|&#x[aA]0;)++"
+SPACE: Final = r"(?>\s|&nbsp;|&#160;|&#x[aA]0;)++"
 DELIMITER: Final = re.compile(
     r"<!--\s++(?P<ends>/)?wp:(?P<name>[a-z][a-z0-9_/-]*+)\s++(?:(?P<settings>\{.*\})\s++)?(?P<void>/)?-->", re.DOTALL
 )
@@ -39,11 +39,11 @@ _ENDS_PASSAGE: Final = BLOCK_LEVEL | (VOID - {"wbr"}) | _NOT_SHOWN | {"button", 
 _MACHINE_TEXT: Final = re.compile(
     r"\[/?[a-zA-Z][\w-]*+(?: ?/?\]| [^\[\]=\0]*+=[^\[\]\0]*+\])"
     r"|\b(?:https?://|www\.)[^\s\0\[\]<>\"]*[^\s\0\[\]<>\".,;:!?)']"
-    r"|(?<![\w.+-])[\w.+-]++@[\w-]++(?:\.[\w-]++)++"
+    r"|(?<![\w.+-])[\w.+-]++@[\w-]++(?>\.[\w-]++)++"
 )
 _ATTRIBUTE: Final = re.compile(r"""([^\s=/"']++)\s*+=\s*+(?:"([^"]*+)"|'([^']*+)')|[^\s=/"']++""")
 _TEXT_ATTRIBUTES: Final = frozenset({"alt", "title", "aria-label", "placeholder"})
-_JSON_TOKEN: Final = re.compile(r'"((?:[^"\\]|\\.)*+)"(\s*+:)?|[{}\[\]]')
+_JSON_TOKEN: Final = re.compile(r'"((?>[^"\\]|\\.)*+)"(\s*+:)?|[{}\[\]]')
 _JSON_ESCAPE: Final = re.compile(r"\\u[dD][89abAB]\w\w\\u\w{4}|\\u\w{4}|\\.")
 _LAST_WORD: Final = re.compile(r"(?:[A-Z]?[a-z]++|[A-Z]++)(?=[\d_]*+\Z)")
 _DESIGN_GROUPS: Final = frozenset({"style", "layout", "metadata", "lock", "query", "className"})

@@ -16,12 +16,12 @@ from typing import Final
 _SPACE: Final = r"[\t\n\f\r ]"
 _VALUE: Final = r""""[^"]*+(?:"|\Z)|'[^']*+(?:'|\Z)|[^\t\n\f\r >"'][^\t\n\f\r >]*+"""
 _NAMED: Final = r"[^\t\n\f\r />][^\t\n\f\r />=]*+"
-_ATTRIBUTE: Final = re.compile(rf"(?P<name>{_NAMED})(?:{_SPACE}*+={_SPACE}*+(?P<value>{_VALUE})?+)?+")
+_ATTRIBUTE: Final = re.compile(rf"(?P<name>{_NAMED})(?>{_SPACE}*+={_SPACE}*+(?>(?P<value>{_VALUE}))?+)?+")
 _PIECE: Final = re.compile(
-    r"(?P<text>(?:[^<]++|<(?![a-zA-Z/!?]))++)"
+    r"(?P<text>(?>[^<]++|<(?![a-zA-Z/!?]))++)"
     r"|(?P<comment><!--(?:-?>|(?s:.*?)(?:--!?>|\Z))|<(?:[!?]|/(?![a-zA-Z]))[^>]*+>?)"
     r"|<(?P<end>/?)(?P<name>[a-zA-Z][^\t\n\f\r />]*+)"
-    rf"(?P<more>(?:[\t\n\f\r /]++|{_NAMED}(?:{_SPACE}*+={_SPACE}*+(?:{_VALUE})?+)?+)*+)>?"
+    rf"(?P<more>(?>[\t\n\f\r /]++|{_NAMED}(?>{_SPACE}*+={_SPACE}*+(?>{_VALUE})?+)?+)*+)>?"
 )
 _TEXT_ALONE: Final = frozenset({"iframe", "noembed", "noframes", "script", "style", "textarea", "title", "xmp"})
 """Elements whose content is text up to their end tag."""

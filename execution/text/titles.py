@@ -15,7 +15,7 @@ from execution.text.html_tokens import HtmlTag, tokenize_html
 from execution.text.notices import ContentNotice, notice_listing
 
 _FIRST_HEADING: Final = re.compile(
-    r"(?P<before>(?:[\s\ufeff]|<!--[^>]*+>|</?(?:p|figure|img|article|header)\b[^>]*+>)*+)"
+    r"(?P<before>(?>[\s\ufeff]|<!--[^>]*+>|</?(?:p|figure|img|article|header)\b[^>]*+>)*+)"
     r"(?P<heading><(?P<name>h[1-6])\b[^>]*+>.*?</(?P=name)>)",
     re.DOTALL | re.IGNORECASE,
 )

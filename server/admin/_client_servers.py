@@ -239,7 +239,7 @@ def _members(text: str, table: Table) -> tuple[int, list[tuple[str, int, int]]]:
 
 
 def _comma_after(text: str, position: int) -> int | None:
-    found = re.compile(r"(?:\s|//[^\r\n]*+|/\*.*?\*/)*+,", re.DOTALL).match(text, position)
+    found = re.compile(r"(?>\s|//[^\r\n]*+|/\*.*?\*/)*+,", re.DOTALL).match(text, position)
     return found.end() - 1 if found else None
 
 

@@ -29,7 +29,7 @@ from server.exits import CommandFailed, ExitCode
 
 BYTES_MAX: Final = 256 * 1024 * 1024
 _BOM: Final = "\ufeff"
-_STRING: Final = r'"(?:[^"\\]++|\\.)*+"'
+_STRING: Final = r'"(?>[^"\\]++|\\.)*+"'
 _CONNECTION_KEYS: Final = frozenset(
     {"type", "command", "args", "url", "httpUrl", "headers", "headersHelper"}
     | {"bearer_token_env_var", "http_headers", "env_http_headers"}  # Codex

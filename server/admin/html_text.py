@@ -30,13 +30,13 @@ _LAYOUT: Final = {
 """The text that replaces each start tag and end tag."""
 _INDENT_LEVELS_MAX: Final = 8
 _CLASS: Final = r"(?:wp-block-|has-text-align-|has-alpha-|language-|footnote)[\w+#.-]*+"
-_ATTRIBUTES: Final = rf'(?: (?:id="[\w-]*+"|data-align="\w++"|class="(?:{_CLASS} ?)++"))*+'
+_ATTRIBUTES: Final = rf'(?> (?:id="[\w-]*+"|data-align="\w++"|class="(?>{_CLASS} ?)++"))*+'
 _STATIC_BLOCK: Final = "paragraph|heading|list|list-item|quote|code|table|image|separator|more|html"
 _SETTING: Final = rf'"(?:level|ordered|start|hasFixedLayout)":\w++|"className":"{_CLASS}"'
 _TOKEN: Final = re.compile(
     "|".join(
         (
-            rf"(?P<delimiter><!-- /?wp:(?:{_STATIC_BLOCK}) (?:\{{(?:(?:{_SETTING}),?)++\}} )?-->)",
+            rf"(?P<delimiter><!-- /?wp:(?:{_STATIC_BLOCK}) (?:\{{(?>(?:{_SETTING}),?)++\}} )?-->)",
             r'<!-- wp:embed \{"url":"(?P<embed>[^"<>]++)"\} -->\n<figure class="wp-block-embed">'
             r'<div class="wp-block-embed__wrapper">\n(?P=embed)\n</div></figure>\n<!-- /wp:embed -->',
             rf"<pre{_ATTRIBUTES}><code{_ATTRIBUTES}>(?P<listing>[^<]*+)</code></pre>",

@@ -16,7 +16,7 @@ from execution.text.notices import ContentRefused
 
 RESTORED_CHARS_MAX: Final = 4 * 1_048_576
 _DATA_URL: Final = re.compile(
-    r"data:image/(?:png|jpe?g|gif|webp);base64,[A-Za-z0-9+/]++(?:(?:\r?\n[A-Za-z0-9+/]*+)++(?=[=)\"']))?={0,2}"
+    r"data:image/(?:png|jpe?g|gif|webp);base64,[A-Za-z0-9+/]++(?:(?>\r?\n[A-Za-z0-9+/]*+)++(?=[=)\"']))?={0,2}"
 )
 
 
