@@ -41,11 +41,10 @@ from execution.core.outcomes import (
     Unprepared,
     require_value,
 )
-from execution.core.states import State
 from execution.ports import Ports
 from execution.store import registry
 from execution.store._saved_values import SavedValues, load_saved_values
-from execution.store._undone import same_target, undone_by
+from execution.store._undone import later_successes, undone_by
 from execution.store.connection import Connection
 
 CALLS: Final = "undo_calls"
@@ -201,12 +200,7 @@ class UndoBinding(BoundIntent):
 
 def _was_replaced(root_id: str, conn: Connection) -> bool:
     """Whether a later command on the same target, or a later version of the object, still stands."""
-    saga = registry.load_saga(conn, root_id)
-    root, own_ms = saga.root, saga.root.completed_at_ms or 0
-    others = same_target(conn, root, since_ms=own_ms)
-    versions = registry.workflow_roots(conn, root.tenant, root.workflow_id)
-    others += (each for each in versions if each.object_version > root.object_version)
-    later = (each for each in others if each.state is State.SUCCESS and (each.completed_at_ms or 0) > own_ms)
+    later = later_successes(conn, registry.load_saga(conn, root_id).root)
     return any(undone_by(conn, each) is None for each in later)
 
 

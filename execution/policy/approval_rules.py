@@ -211,9 +211,15 @@ class ApprovalRule:
             reserved=sum((amount for amount, unsettled in amounts if unsettled), Decimal()),
         )
 
+    def _usage_from_totals(self, conn: Connection, now_ms: int) -> tuple[RuleUsage, bool]:
+        """Like `usage`, but from the running totals. Also return whether `is_within_budget` should update them."""
+        amount_of = None if self.terms.amount is None else self.counted_amount
+        read = _rule_totals.read_usage(conn, self.act.act_id, now_ms - self.terms.period_s * 1000, amount_of)
+        return RuleUsage(count=read.commands, amount=read.amount, reserved=read.reserved), read.is_far_behind
+
     def is_within_budget(self, conn: Connection, now_ms: int) -> bool:
         """Like `allows(usage())` but from the running totals, which it may update. Only for a signed rule."""
-        amount_of = None if self.terms.total is None else self.counted_amount
+        amount_of = None if self.terms.amount is None else self.counted_amount
         count, amount = _rule_totals.budget_used(conn, self.act.act_id, now_ms - self.terms.period_s * 1000, amount_of)
         return self.allows(RuleUsage(count=count, amount=amount, reserved=Decimal()))
 
@@ -222,7 +228,7 @@ class ApprovalRule:
         rule_id, since_ms = self.act.act_id, now_ms - self.terms.period_s * 1000
         return [
             rule_usage.rule_lifetime_query(conn, rule_id, REVOKE),
-            _rule_totals.budget_used_query(conn, rule_id, since_ms, with_amounts=self.terms.total is not None),
+            _rule_totals.budget_used_query(conn, rule_id, since_ms, with_amounts=self.terms.amount is not None),
         ]
 
     def allows(self, usage: RuleUsage) -> bool:

@@ -6,6 +6,7 @@ Conditions of partial indexes are written as constants, because a planner cannot
 from __future__ import annotations
 
 from collections.abc import Iterator
+from heapq import nlargest
 from typing import Any, Final
 
 from sqlalchemy import (
@@ -28,7 +29,7 @@ from execution.store import schema
 from execution.store.columns import text_constant
 from execution.store.registry import ROOTS, C
 from execution.store.rows import COMMAND
-from execution.store.statements import CompiledQuery
+from execution.store.statements import CompiledQuery, fetch_each
 
 _NAMES: Final = ("tenant_", "workflow_")
 _OF_OBJECT: Final = (C.tenant == bindparam("tenant_"), C.workflow_id == bindparam("workflow_"))
@@ -68,9 +69,10 @@ _NEWEST_IN_STATE: Final = CompiledQuery(
     select(schema.COMMANDS)
     .where(*_OF_OBJECT, ROOTS, C.state == bindparam("state_"))
     .order_by(C.created_at_ms.desc(), C.object_version.desc(), C.command_id.desc())
-    .limit(literal_column("1")),
+    .limit(bindparam("limit_")),
     *_NAMES,
     "state_",
+    "limit_",
 )
 _LAST_SUCCESS: Final = CompiledQuery(
     select(func.max(C.created_at_ms)).where(*_OF_OBJECT, ROOTS, C.state == text_constant(State.SUCCESS)), *_NAMES
@@ -157,9 +159,15 @@ def landed_pivots(conn: Connection, tenant: str, workflow: str) -> Iterator[Comm
 
 def newest_root(conn: Connection, tenant: str, workflow: str) -> Command | None:
     """Return the root that was proposed last, which need not have the highest version."""
-    ended = (_NEWEST_IN_STATE.first(conn, tenant, workflow, state.value) for state in sorted(TERMINAL))
-    roots = [*unfinished_roots(conn, tenant, workflow), *(COMMAND.load(row) for row in ended if row is not None)]
-    return max(roots, key=lambda root: (root.created_at_ms, root.object_version, root.command_id), default=None)
+    return next(iter(newest_roots(conn, tenant, workflow, 1)), None)
+
+
+def newest_roots(conn: Connection, tenant: str, workflow: str, limit: int) -> list[Command]:
+    """Return the roots that were proposed last, newest first."""
+    ended = (_NEWEST_IN_STATE.bound(conn, tenant, workflow, state.value, limit) for state in sorted(TERMINAL))
+    found = fetch_each(conn, [_READ_UNFINISHED.bound(conn, tenant, workflow), *ended])
+    roots = (COMMAND.load(row) for rows in found for row in rows)
+    return nlargest(limit, roots, key=lambda root: (root.created_at_ms, root.object_version, root.command_id))
 
 
 def highest_version(conn: Connection, tenant: str, workflow: str) -> tuple[int, int] | None:

@@ -42,10 +42,18 @@ CORRECTIONS_MAX: Final = 16
 """Storing corrections takes four statements, so it is done only when there are this many."""
 STORED_APPROVALS_MAX: Final = 500
 """Keeps the transaction short when there is a backlog, as after a migration."""
+FAR_BEHIND: Final = 4 * CORRECTIONS_MAX
+"""Only checks store corrections, so those of a rule that is no longer used add up as its approvals leave the period."""
 _CHANGE: Final = RULE_CHANGES.c
 _ENTRY: Final = RULE_ENTRIES.c
 _TOTAL: Final = RULE_TOTALS.c
 _SUM, _CROSSED, _CHANGED = range(3)
+_UNSETTLED_ENTRIES: Final = CompiledQuery(
+    select(_ENTRY.approval_id, _ENTRY.amount).where(
+        _ENTRY.rule_id == bindparam("rule_"), _ENTRY.ended_ms == literal_column(str(rule_usage._UNSETTLED_MS))
+    ),
+    "rule_",
+)
 
 
 @dataclass(frozen=True, slots=True)
@@ -81,6 +89,16 @@ class _EntryChange:
     change_ids: list[int] = field(default_factory=list)
 
 
+@dataclass(frozen=True, slots=True)
+class ReadUsage:
+    """A rule's usage. `reserved` is the part of the amount that is not settled."""
+
+    commands: int
+    amount: Decimal
+    reserved: Decimal
+    is_far_behind: bool
+
+
 def budget_used(
     conn: Connection, rule_id: str, since_ms: int, amount_of: Callable[[str], Decimal] | None
 ) -> tuple[int, Decimal]:
@@ -89,6 +107,33 @@ def budget_used(
     `conn` must be able to write. `amount_of` reads an approval's subject, and must not vary between calls for a rule.
     """
     rows = fetch(conn, *budget_used_query(conn, rule_id, since_ms, with_amounts=amount_of is not None))
+    total, revision, changes = _parse_rows(rows, since_ms, amount_of)
+    pending = list(changes.items())
+    for _, change in pending[:STORED_APPROVALS_MAX]:
+        total.replace(change.old, change.new)
+    if len(rows) > CORRECTIONS_MAX and _store_sum(conn, rule_id, total, revision):
+        _store_entries(conn, rule_id, pending[:STORED_APPROVALS_MAX])
+    for _, change in pending[STORED_APPROVALS_MAX:]:
+        total.replace(change.old, change.new)
+    return total.commands, total.amount
+
+
+def read_usage(conn: Connection, rule_id: str, since_ms: int, amount_of: Callable[[str], Decimal] | None) -> ReadUsage:
+    """Like `budget_used`, but it stores nothing."""
+    rows = fetch(conn, *budget_used_query(conn, rule_id, since_ms, with_amounts=amount_of is not None))
+    total, _, changes = _parse_rows(rows, since_ms, amount_of)
+    unsettled = {approval_id: Decimal(amount) for approval_id, amount in _UNSETTLED_ENTRIES.rows(conn, rule_id)}
+    for approval_id, change in changes.items():
+        total.replace(change.old, change.new)
+        unsettled[approval_id] = change.new.amount if change.new.ended_ms == rule_usage._UNSETTLED_MS else Decimal()
+    reserved = sum(filter(None, unsettled.values()), Decimal())
+    return ReadUsage(total.commands, total.amount or Decimal(), reserved, len(rows) > FAR_BEHIND)
+
+
+def _parse_rows(
+    rows: Sequence[Any], since_ms: int, amount_of: Callable[[str], Decimal] | None
+) -> tuple[_BudgetTotal, int | None, dict[str, _EntryChange]]:
+    """Return the stored sum moved to the new period, its revision, and the changes that it lacks, by approval."""
     total, revision, changes = _BudgetTotal(since_ms), None, dict[str, _EntryChange]()
     for kind, amount, at_ms, number, approval_id, ended_ms, subject in rows:
         entry = _BudgetEntry(Decimal(amount or 0), at_ms)
@@ -101,14 +146,7 @@ def budget_used(
                 counted = amount_of(subject) if amount_of is not None and ended_ms is not None else Decimal()
                 changes[approval_id] = _EntryChange(entry, _BudgetEntry(counted, ended_ms))
             changes[approval_id].change_ids.append(number)
-    pending = list(changes.items())
-    for _, change in pending[:STORED_APPROVALS_MAX]:
-        total.replace(change.old, change.new)
-    if len(rows) > CORRECTIONS_MAX and _store_sum(conn, rule_id, total, revision):
-        _store_entries(conn, rule_id, pending[:STORED_APPROVALS_MAX])
-    for _, change in pending[STORED_APPROVALS_MAX:]:
-        total.replace(change.old, change.new)
-    return total.commands, total.amount
+    return total, revision, changes
 
 
 def budget_used_query(conn: Connection, rule_id: str, since_ms: int, *, with_amounts: bool) -> Statement:

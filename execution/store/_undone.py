@@ -2,19 +2,21 @@
 
 from __future__ import annotations
 
-from typing import Final
+from collections.abc import Iterator
+from typing import Any, Final
 
-from sqlalchemy import Connection, bindparam, select
+from sqlalchemy import Connection, Select, bindparam, select
 
 from execution.core._undo import undo_object_id, undoes
 from execution.core.command import Command
 from execution.core.identity import ARTICLE, workflow_id
 from execution.core.states import State
-from execution.store import registry, schema
+from execution.store import schema
 from execution.store.registry import ROOTS, C
 from execution.store.rows import COMMAND
 from execution.store.statements import CompiledQuery
 
+_FIRST_PAGE: Final = 4
 _UNDOS: Final = CompiledQuery(
     select(schema.COMMANDS)
     .where(ROOTS, C.tenant == bindparam("tenant_"), C.workflow_id == bindparam("workflow_"))
@@ -40,10 +42,26 @@ def undone_by(conn: Connection, root: Command) -> str | None:
     return next((each.command_id for each in undos_of(conn, root) if each.state is State.SUCCESS), None)
 
 
-def same_target(conn: Connection, root: Command, *, since_ms: int) -> list[Command]:
-    """Return the commands with other keys that changed the root's target and ended after that time."""
-    if root.external_resource_id is None:
-        return []
-    same = (C.tenant == root.tenant, C.external_resource_id == root.external_resource_id, C.completed_at_ms > since_ms)
-    found = (registry.find(conn, each) for each in conn.scalars(select(C.command_id).where(ROOTS, *same)).all())
-    return [each for each in found if each is not None]
+def later_successes(conn: Connection, root: Command) -> Iterator[Command]:
+    """Yield the commands that succeeded after this one, on its target or as later versions. Rows are read as needed."""
+    own_ms = root.completed_at_ms or 0
+    roots = select(schema.COMMANDS).where(ROOTS, C.tenant == root.tenant)
+    versions = roots.where(C.workflow_id == root.workflow_id, C.object_version > root.object_version)
+    queries = [versions.order_by(C.object_version.desc(), C.created_at_ms.desc(), C.command_id.desc())]
+    if root.external_resource_id is not None:
+        same_target = roots.where(C.external_resource_id == root.external_resource_id, C.completed_at_ms > own_ms)
+        queries.append(same_target.order_by(C.completed_at_ms.desc(), C.command_id.desc()))
+    for query in queries:
+        for each in _in_growing_pages(conn, query):
+            if each.state is State.SUCCESS and (each.completed_at_ms or 0) > own_ms:
+                yield each
+
+
+def _in_growing_pages(conn: Connection, query: Select[Any]) -> Iterator[Command]:
+    read, size = 0, _FIRST_PAGE
+    while True:
+        rows = conn.execute(query.offset(read).limit(size)).all()
+        yield from map(COMMAND.load, rows)
+        if len(rows) < size:
+            return
+        read, size = read + size, size * 4

@@ -19,6 +19,7 @@ from sqlalchemy import (
     literal_column,
     or_,
     select,
+    text,
     true,
 )
 
@@ -27,7 +28,7 @@ from execution.core.command import Approval, Command, DueSaga, Review, SagaState
 from execution.core.identity import generation_suffix
 from execution.core.next_action import UNSTARTED
 from execution.core.outcomes import PENDING
-from execution.core.states import IN_DOUBT, TERMINAL, ApprovalState, Blocker, EffectClass, State
+from execution.core.states import IN_DOUBT, TERMINAL, ApprovalState, Blocker, State
 from execution.store import _attachments, schema, statements
 from execution.store.errors import CommandNotFound
 from execution.store.rows import APPROVAL, ATTEMPT, COMMAND, REVIEW, RowMapping
@@ -307,11 +308,13 @@ def recent_roots(
 
 
 def counts_by_state(conn: Connection, tenant: str | None = None) -> Mapping[State, int]:
-    """Count roots by state."""
-    statement = select(C.state, func.count()).where(ROOTS).group_by(C.state)
+    """Count roots by state. With a tenant, the cost does not grow with the number that have ended."""
+    ended = schema.ENDED_COUNTS.c
+    counted = select(C.state, func.count()).where(ROOTS, UNFINISHED).group_by(C.state)
+    summed = select(ended.state, func.sum(ended.commands)).group_by(ended.state)
     if tenant is not None:
-        statement = statement.where(C.tenant == tenant)
-    return {State(state): count for state, count in conn.execute(statement)}
+        counted, summed = counted.where(C.tenant == tenant), summed.where(ended.tenant == tenant)
+    return {State(state): int(count) for state, count in conn.execute(counted.union_all(summed)) if count}
 
 
 def pending_approvals(conn: Connection, limit: int = PAGE_MAX) -> tuple[Approval, ...]:
@@ -336,17 +339,34 @@ def find_review(conn: Connection, review_id: str) -> Review | None:
 
 
 def workflows_with_slug(conn: Connection, tenant: str, site: str, slug: str) -> tuple[str, ...]:
-    """Return the workflows whose pivot ever recorded this slug on the site."""
-    landed = (C.effect_class == EffectClass.PIVOT.value, C.receipt.contains(f'"slug":"{slug}"', autoescape=True))
-    wanted = select(C.workflow_id).where(C.tenant == tenant, C.site == site, *landed).distinct()
-    return tuple(conn.execute(wanted).scalars())
+    """Return the workflows of the articles whose pivot ever recorded this slug on the site."""
+    return _articles_with(conn, tenant, site, schema._SLUG[conn.dialect.name], slug)
 
 
 def workflows_with_post(conn: Connection, tenant: str, site: str, post_id: str) -> tuple[str, ...]:
-    """Return the workflows whose pivot ever wrote to the external object with this ID on the site."""
-    landed = (C.effect_class == EffectClass.PIVOT.value, C.external_resource_id == post_id)
-    wanted = select(C.workflow_id).where(C.tenant == tenant, C.site == site, *landed).distinct()
-    return tuple(conn.execute(wanted).scalars())
+    """Return the workflows of the articles whose pivot ever wrote to the post with this ID on the site."""
+    return _articles_with(conn, tenant, site, schema._POST_ID, post_id)
+
+
+def _articles_with(conn: Connection, tenant: str, site: str, expression: str, value: str) -> tuple[str, ...]:
+    """Step through an index from one workflow to the next. DISTINCT would read every version of each."""
+    following, found = _next_article_query(expression), [""]
+    while row := following.first(conn, tenant, site, value[: schema._INDEXED_CHARS_MAX], found[-1]):
+        found.append(row[0])
+    return tuple(found[1:])
+
+
+@lru_cache
+def _next_article_query(expression: str) -> CompiledQuery:
+    wanted = select(C.workflow_id).where(
+        text(schema._ARTICLE_PIVOT),
+        C.tenant == bindparam("tenant_"),
+        C.site == bindparam("site_"),
+        literal_column(expression) == bindparam("value_"),
+        C.workflow_id > bindparam("after_"),
+    )
+    first = wanted.order_by(C.workflow_id).limit(literal_column("1"))
+    return CompiledQuery(first, "tenant_", "site_", "value_", "after_")
 
 
 def roots_using_content(conn: Connection, sha256: str, limit: int = PAGE_MAX) -> tuple[Command, ...]:

@@ -66,8 +66,10 @@ _EFFECT_REMAINS: Final = _has_any_row(
 )
 _REVIEWED: Final = _has_any_row(schema.REVIEWS.c.root_id == _ROOT.command_id)
 """A ruling is not proof that nothing happened, so a reviewed command counts like a successful one."""
+_UNSETTLED_MS: Final = 2**62
 ENDED_MS: Final = case(
-    (_UNSETTLED, literal_column(str(2**62))), (or_(_SUCCEEDED, _REVIEWED, _EFFECT_REMAINS), _ROOT.completed_at_ms)
+    (_UNSETTLED, literal_column(str(_UNSETTLED_MS))),
+    (or_(_SUCCEEDED, _REVIEWED, _EFFECT_REMAINS), _ROOT.completed_at_ms),
 )
 """A root's approval counts in every period that began before this time, and in none if it is NULL."""
 _COUNTED: Final = (

@@ -29,9 +29,10 @@ from sqlalchemy import (
     Text,
     UniqueConstraint,
     event,
+    text,
 )
 
-from execution.store import _rule_triggers
+from execution.store import _ended_counts, _rule_triggers
 from execution.store.columns import COUNTER
 from execution.store.columns import optional_integer as _ms
 from execution.store.columns import optional_text as _maybe
@@ -50,6 +51,16 @@ METADATA: Final = MetaData(
 )
 _OBJECT: Final = ("tenant", "workflow_id")
 _OBJECT_ORDER: Final = (*_OBJECT, "object_version", "created_at_ms", "command_id")
+_INDEXED_CHARS_MAX: Final = 200
+"""WordPress's limit for a slug. PostgreSQL would reject a row whose index entry is too long."""
+_ARTICLE_PIVOT: Final = "effect_class = 'PIVOT' AND object_kind = 'article' AND receipt IS NOT NULL"
+_POST_ID: Final = f"substr(external_resource_id, 1, {_INDEXED_CHARS_MAX})"
+_AFTER_SLUG: Final = f"""substr(receipt, instr(receipt || '"slug":"', '"slug":"') + 8, {_INDEXED_CHARS_MAX})"""
+_SLUG: Final = {
+    "sqlite": f"""substr({_AFTER_SLUG}, 1, instr({_AFTER_SLUG} || '"', '"') - 1)""",
+    "postgresql": f"""substr(split_part(split_part(receipt, '"slug":"', 2), '"', 1), 1, {_INDEXED_CHARS_MAX})""",
+}
+"""The slug in a receipt. JSON functions reject some text, which would keep that receipt from being stored."""
 
 COMMANDS: Final = Table(
     "commands",
@@ -115,8 +126,14 @@ COMMANDS: Final = Table(
         "ix_commands_target",
         "tenant",
         "external_resource_id",
-        "created_at_ms",
+        "completed_at_ms",
+        "command_id",
         **_where("parent_id IS NULL AND external_resource_id IS NOT NULL"),
+    ),
+    Index("ix_commands_post", "tenant", "site", text(_POST_ID), "workflow_id", **_where(_ARTICLE_PIVOT)),
+    *(
+        Index("ix_commands_slug", "tenant", "site", text(slug), "workflow_id", **_where(_ARTICLE_PIVOT)).ddl_if(dialect)
+        for dialect, slug in _SLUG.items()
     ),
     Index(
         "ix_commands_message",
@@ -125,6 +142,18 @@ COMMANDS: Final = Table(
         **_where("effect_class = 'IRREVERSIBLE' AND external_resource_id IS NOT NULL"),
     ),
 )
+
+ENDED_COUNTS: Final = Table(
+    "ended_counts",
+    METADATA,
+    Column("count_id", COUNTER, primary_key=True, autoincrement=True),
+    *map(_text, ("tenant", "state")),
+    _int("commands"),
+    Index("ix_ended_counts_state", "tenant", "state"),
+)
+"""How many roots have ended in each state (`execution.store._ended_counts`)."""
+ENDED_COUNTS.add_is_dependent_on(COMMANDS)
+event.listen(ENDED_COUNTS, "after_create", _ended_counts.create_triggers)
 
 EVENTS: Final = Table(
     "events",

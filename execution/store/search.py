@@ -9,7 +9,7 @@ from sqlalchemy import ColumnElement, Connection, exists, or_, select
 
 from execution.core.command import Command
 from execution.core.states import TERMINAL, Blocker, State
-from execution.store import schema
+from execution.store import _object_history, schema
 from execution.store.registry import ROOTS, C, PageCursor
 from execution.store.rows import COMMAND
 
@@ -79,12 +79,11 @@ def exact_matches(
     conn: Connection, tenant: str, text: str, workflows: Collection[str], limit: int
 ) -> list[SearchCandidate]:
     """Return the newest roots of these workflows, and those whose ID or idempotency key is `text`."""
-    lookups = (
-        (C.command_id == text,),
-        (C.tenant == tenant, C.idempotency_key == text),
-        *((C.tenant == tenant, C.workflow_id == workflow) for workflow in workflows),
-    )
+    lookups = ((C.command_id == text,), (C.tenant == tenant, C.idempotency_key == text))
     found = {SearchCandidate(*row) for where in lookups for row in conn.execute(_CANDIDATES.where(*where))}
+    for workflow in workflows:
+        for root in _object_history.newest_roots(conn, tenant, workflow, limit):
+            found.add(SearchCandidate(*(getattr(root, name) for name in SearchCandidate._fields)))
     return sorted(found, key=lambda row: (row.created_at_ms, row.command_id), reverse=True)[:limit]
 
 

@@ -24,6 +24,7 @@ from sqlalchemy import Connection, Table, func, inspect, select, update
 from sqlalchemy.exc import DBAPIError
 
 from execution.store import _own_schema, history, periodic_jobs, schema
+from execution.store._ended_counts import not_counting_inserts
 from execution.store._exclusive import lock_out_others
 from execution.store.driver_errors import from_driver_error, to_store_error
 from execution.store.engine import OURS, database_url, display_name, writer_engine
@@ -64,10 +65,11 @@ class JournalTransfer:
             prepare_schema(self.target)
             without_timeouts(self.target)
             done, total = 0, 2 * sum(_count_rows(self.source, table) for table in TABLES)
-            for table in TABLES:
-                for rows in self._copy_table(table):
-                    done += rows
-                    report(done, total)
+            with not_counting_inserts(self.target):
+                for table in TABLES:
+                    for rows in self._copy_table(table):
+                        done += rows
+                        report(done, total)
             history.accept_server(self.target)
             self.target.execute(update(VERSION_TABLE).values(version_num=STAGED))
 

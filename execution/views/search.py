@@ -18,6 +18,8 @@ from execution.views.summary import summarize_saga
 SCANNED_MAX: Final = 10_000
 LOADED_MAX: Final = 500
 """A page ends after scanning or loading this many commands, even if it is not full."""
+SCANNED_AFTER_EXACT_MAX: Final = 100
+"""A first page that has exact matches looks for others only among the most recent commands."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -48,8 +50,9 @@ def search(
     named = exact_matches(conn, wanted.tenant, wanted.text, wanted.workflows, limit)
     first = [row.command_id for row in named if _matches_columns(row, wanted) and _matches_status(conn, row, wanted)]
     found, words, loaded = [] if after else list(first), search_words(wanted.text), 0
+    scanned_max = min(SCANNED_AFTER_EXACT_MAX, SCANNED_MAX) if found else SCANNED_MAX
     for scanned, row in enumerate(candidates(conn, wanted.tenant, wanted.state, wanted.principal, after)):
-        if scanned and (len(found) >= limit or scanned >= SCANNED_MAX or loaded >= max(limit, LOADED_MAX)):
+        if scanned and (len(found) >= limit or scanned >= scanned_max or loaded >= max(limit, LOADED_MAX)):
             return found, after
         if row.command_id not in first and _matches_columns(row, wanted) and _matches_words(conn, row, words):
             loaded += 1

@@ -4,7 +4,9 @@ from __future__ import annotations
 
 import re
 from collections.abc import Sequence
+from contextlib import suppress
 from dataclasses import dataclass
+from functools import partial
 from typing import Any, Final
 
 from capabilities.identifiers import is_segment
@@ -21,6 +23,7 @@ from execution.policy.approval_rules import (
 )
 from execution.store import acts
 from execution.store.connection import Connection
+from execution.store.errors import StoreError
 from server.admin._rule_fields import _usage_error, currency_warnings
 from server.admin._rule_scope import combined_terms, fitted_terms, intents_by_name, named_intents, star_warnings
 from server.admin.signing import OPERATOR, ActingOperator
@@ -109,7 +112,15 @@ class RuleView:
 
 async def list_rules(at: Installation, *, ended: bool = False) -> list[RuleView]:
     """Return the rules, oldest first. `ended` includes revoked and expired ones."""
-    return await at.store.read(lambda conn: [_rule_view(conn, at, rule) for rule in _load_rules(conn, at, ended=ended)])
+    behind: list[ApprovalRule] = []
+    views = await at.store.read(
+        lambda conn: [_rule_view(conn, at, rule, behind) for rule in _load_rules(conn, at, ended=ended)]
+    )
+    for rule in behind:
+        if rule.is_signed(approvers_of(at.config.settings), at.identity.installation):
+            with suppress(StoreError):  # this only makes the next list faster
+                await at.store.transact(partial(rule.is_within_budget, now_ms=at.clock.now_ms()), locks=())
+    return views
 
 
 def _load_rules(conn: Connection, at: Installation, *, ended: bool) -> list[ApprovalRule]:
@@ -119,7 +130,10 @@ def _load_rules(conn: Connection, at: Installation, *, ended: bool) -> list[Appr
     return [r for r in stored if r.terms.tenant == at.tenant and r.state(conn, now_ms) not in hidden]
 
 
-def _rule_view(conn: Connection, at: Installation, rule: ApprovalRule) -> RuleView:
+def _rule_view(
+    conn: Connection, at: Installation, rule: ApprovalRule, behind: list[ApprovalRule] | None = None
+) -> RuleView:
+    """The rule is added to `behind` if its running totals need an update."""
     state, intents = rule.state(conn, at.clock.now_ms()), intents_by_name(at)
     covered = rule.terms.by_intent(rule.act.subject)
     current = {name: terms for name, terms in covered.items() if _is_current(intents.get(name), terms)}
@@ -136,7 +150,10 @@ def _rule_view(conn: Connection, at: Installation, rule: ApprovalRule) -> RuleVi
     if changed := [name for name in covered if name not in current]:
         warnings.append(f"It no longer covers {', '.join(changed)}, because of a change after it was signed.")
     shown = tuple(dict.fromkeys(warnings)) if state is RuleState.ACTIVE else ()
-    return RuleView(rule, state, rule.usage(conn, at.clock.now_ms()), shown)
+    usage, is_behind = rule._usage_from_totals(conn, at.clock.now_ms())
+    if is_behind and behind is not None:
+        behind.append(rule)
+    return RuleView(rule, state, usage, shown)
 
 
 def _is_current(intent: CatalogEntry | None, terms: RuleTerms) -> bool:

@@ -12,7 +12,7 @@ from execution.admission.history import load_object_history
 from execution.api.planning import object_ids
 from execution.core.command import Command
 from execution.core.identity import workflow_id
-from execution.store import names, registry
+from execution.store import _object_history, names, registry
 from execution.store.connection import Connection
 from server.agent_api.request import target_of
 from server.exits import CommandFailed, ExitCode
@@ -62,11 +62,10 @@ def _commands_of_workflows(
 ) -> list[Command]:
     found: list[Command] = []
     for workflow in workflows:
-        roots = registry.workflow_roots(conn, tenant, workflow)
         landed = load_object_history(conn, tenant, workflow).previous.command_id if took_effect else None
-        found += (
-            [root for root in roots if root.command_id == landed]
-            or [root for root in roots if not root.is_terminal]
-            or sorted(roots, key=lambda root: (root.created_at_ms, root.command_id))[-1:]
-        )
+        if landed and (root := registry.find(conn, landed)):
+            found.append(root)
+        else:
+            unfinished = _object_history.unfinished_roots(conn, tenant, workflow)
+            found += unfinished or _object_history.newest_roots(conn, tenant, workflow, 1)
     return found

@@ -21,6 +21,7 @@ from capabilities.scope import find_detail
 from capabilities.token import Capability
 from execution.admission.history import load_object_history, load_object_state
 from execution.admission.precedence import next_version
+from execution.core.command import Command
 from execution.core.identity import ARTICLE, workflow_id
 from execution.core.states import State
 from execution.ports._post_fields import parse_footnotes
@@ -292,13 +293,9 @@ def _own_draft_id(tenant: str, agent: str, site: str, reference: str, conn: Conn
     """Return the ID of the agent's only draft with the slug that a slug, URL or title stands for."""
     last_segment = unquote(reference).strip("/ ").rpartition("/")[2].lower()
     slug = slugify(reference) if " " in last_segment else quote(last_segment).lower()
-    known = (
-        load_object_history(conn, tenant, each).previous
-        for each in registry.workflows_with_slug(conn, tenant, site, slug)
-    )
-    articles = [
-        _load_article(conn, tenant, site, each.plan["article_id"]) for each in known if slug and each.slug == slug
-    ]
+    workflows = registry.workflows_with_slug(conn, tenant, site, slug) if slug else ()
+    known = (load_object_history(conn, tenant, each).previous for each in workflows)
+    articles = [_load_article(conn, tenant, site, each.plan["article_id"]) for each in known if each.slug == slug]
     own = [each.post_id for each in articles if each.draft_of == agent]
     return own[0] if len(own) == 1 else None
 
@@ -318,35 +315,46 @@ def _owning_article(tenant: str, site: str, post_id: str, conn: Connection) -> _
 
 def _load_article(conn: Connection, tenant: str, site: str, article_id: str) -> _KnownArticle:
     workflow = workflow_id(tenant, ARTICLE, site, article_id)
-    previous, roots = (
-        load_object_history(conn, tenant, workflow).previous,
-        registry.workflow_roots(conn, tenant, workflow),
-    )
-    plans = {root.command_id: json.loads(root.params)["plan"] for root in roots}
-    standing = load_object_state(conn, tenant, workflow)
-    last = next((root for root in roots if standing and root.command_id == standing.root_id), None)
-    waiting = [root for root in roots if not (root.is_terminal or root.ending) and root is not last]
+    history, standing = load_object_history(conn, tenant, workflow), load_object_state(conn, tenant, workflow)
+    previous, last = history.previous, registry.find(conn, standing.root_id) if standing else None
+    waiting = [
+        root for root in history.unfinished if not (root.ending or (last and root.command_id == last.command_id))
+    ]
     current = waiting[-1] if waiting else last
     revised = current is not None and _was_revised(conn, current.command_id)
-    plan = plans[current.command_id] if current else {}
+    plan = _plan_of(current) if current else {}
     whole = "content_sha256" in plan and not plan.get("edit") and (bool(waiting) or not revised)
-    drafters = {
-        root.principal for root in roots if root.state is State.SUCCESS and _makes_draft(plans[root.command_id])
-    }
+    post_id = previous.post_id
+    if not post_id:
+        named = (_plan_of(root).get("post_id") for root in registry.workflow_roots(conn, tenant, workflow))
+        post_id = next(filter(None, named), None)
     return _KnownArticle(
         article_id=article_id,
         next_version=next_version(conn, tenant, workflow),
-        post_id=previous.post_id or next(filter(None, (each.get("post_id") for each in plans.values())), None),
+        post_id=post_id,
         written_version=previous.external_version if whole else None,
         pending=bool(waiting),
         draft_revised=bool(waiting) and revised,
-        draft_of=last.principal if last and not previous.live and last.principal in drafters else None,
+        draft_of=last.principal if last and not previous.live and _is_by_drafter(conn, last) else None,
     )
 
 
 def _was_revised(conn: Connection, command_id: str) -> bool:
     """Whether the command's latest approval request includes an editor's changes to its draft."""
     return any("revision" in json.loads(each.subject) for each in registry.load_saga(conn, command_id).approvals[-1:])
+
+
+def _plan_of(root: Command) -> dict[str, Any]:
+    return dict(json.loads(root.params)["plan"])
+
+
+def _is_by_drafter(conn: Connection, last: Command) -> bool:
+    """Whether the command's agent has made a draft of the article, with this command or another."""
+
+    def made_draft(root: Command) -> bool:
+        return root.principal == last.principal and root.state is State.SUCCESS and _makes_draft(_plan_of(root))
+
+    return made_draft(last) or any(map(made_draft, registry.workflow_roots(conn, last.tenant, last.workflow_id)))
 
 
 def _makes_draft(plan: Mapping[str, Any]) -> bool:

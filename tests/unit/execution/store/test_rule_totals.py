@@ -65,6 +65,9 @@ def change(conn, saga, chance):
 def assert_exact(conn, rule, since_ms):
     found = rule_usage.reservations(conn, rule, since_ms)
     recount = len(found), sum(Decimal(each.subject) for each in found)
+    reserved = sum(Decimal(each.subject) for each in found if each.unsettled)
+    read = _rule_totals.read_usage(conn, rule, since_ms, Decimal)
+    assert (read.commands, read.amount, read.reserved) == (*recount, reserved)
     assert _rule_totals.budget_used(conn, rule, since_ms, Decimal) == recount
     return recount
 
@@ -120,6 +123,20 @@ async def test_a_migration_keeps_what_was_spent(engine, target, monkeypatch, ver
     await store.commit(draft.unit())
     assert await store.transact(check) == spent
     await store.close()
+
+
+def test_a_migration_adds_the_amounts_that_a_rule_without_a_total_did_not_keep(engine, target, monkeypatch):
+    monkeypatch.setattr(_rule_totals, "CORRECTIONS_MAX", 0)
+    with engine.begin() as conn:
+        migrate.upgrade(conn, "0015")
+        fill(conn, 10)
+        what = '{"amount":"amount","count":99,"total":null}'
+        act = {"verb": "rule add", "subject": "s", "by": "operator:o", "signature": "", "at_ms": 1}
+        conn.execute(schema.ACTS.insert().values(act_id=RULES[0], what=what, **act))
+        assert _rule_totals.budget_used(conn, RULES[0], NOW, None)[1] == 0
+    migrate.migrate(target)
+    with engine.begin() as conn:
+        assert assert_exact(conn, RULES[0], NOW)[1] > 0
 
 
 def test_overlapping_checks_neither_wait_nor_lose_a_change(postgres_url, monkeypatch):
