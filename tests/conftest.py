@@ -9,9 +9,11 @@ from contextlib import nullcontext
 import pytest
 from hypothesis import HealthCheck, settings
 
+from server.cli.main import GC_THRESHOLDS
 from tests import loop_clock, ports, result_schemas
 from tests.services import Mailbox, WordPress, missing_services, smtp_server, wordpress_for_run
-from tests.suites import ALSO_ON_POSTGRESQL, is_slow
+from tests.stage import starter
+from tests.suites import ALSO_ON_POSTGRESQL, COLD, is_slow
 from tests.testbeds.fault_proxy import FaultProxy, fault_proxy_before
 from tests.testbeds.github.emulator import Emulator, emulator, missing_emulator
 from tests.testbeds.pgbouncer import pgbouncer
@@ -26,6 +28,8 @@ for variable in ("REMIT_DATABASE_URL", "REMIT_DATABASE_URL_FILE", "WSL_DISTRO_NA
 os.environ["XDG_STATE_HOME"] = os.devnull
 ports.use_for_new_homes()
 result_schemas.validate_everywhere()
+starter.install(prepare="PYTEST_XDIST_WORKER" in os.environ)
+gc.set_threshold(*GC_THRESHOLDS)
 SHARED_SERVICES = ("wordpress", "github_emulator")
 
 
@@ -47,6 +51,12 @@ def pytest_generate_tests(metafunc):
     elif metafunc.definition.nodeid.startswith(ALSO_ON_POSTGRESQL):
         on_sqlite = pytest.param("sqlite", id=pytest.HIDDEN_PARAM)
         metafunc.parametrize("journal_database", [on_sqlite, on_postgresql], indirect=True)
+
+
+@pytest.hookimpl(wrapper=True)
+def pytest_runtest_protocol(item):
+    with starter.cold() if item.nodeid.startswith(COLD) else nullcontext():
+        return (yield)
 
 
 @pytest.hookimpl(tryfirst=True)

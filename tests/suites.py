@@ -57,6 +57,15 @@ REPRESENTATIVE = (
     "tests/crash/test_killed_between_send_and_answer.py",
     "tests/e2e/test_readme.py",
 )
+COLD = (
+    "tests/e2e/test_demo.py::test_demo_creates_one_post",
+    "tests/e2e/test_isolated_service.py",
+    "tests/e2e/test_platforms.py",
+    "tests/e2e/test_readme.py",
+    "tests/integration/test_benchmarks.py",
+    "tests/integration/test_processes.py::test_two_gateway_processes",  # each needs its own hash seed
+)
+"""Tests whose processes start normally. Elsewhere `tests.stage.starter` forks them with Remit already imported."""
 ALSO_ON_POSTGRESQL = (
     "tests/integration/plans/test_real_servers.py::test_a_failure",
     "tests/integration/plans/test_real_servers.py::test_a_lost_response",

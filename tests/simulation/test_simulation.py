@@ -270,7 +270,7 @@ def test_violation_report_has_a_replay_command_and_a_minimal_scenario(
     monkeypatch: pytest.MonkeyPatch,
 ) -> None:
     MUTANTS["M2"].breaks(monkeypatch)
-    found = next(found for found in run_seeds(0, 100, WorldKind.FOCUS).failed)
+    found = next(found for seed in range(100) for found in run_seeds(seed, 1, WorldKind.FOCUS).failed)
     said = "\n".join(report_lines(run_all_schedules(1, found.seed, world=WorldKind.FOCUS), found.seed))
     assert f"remit simulate --seeds 1 --first-seed {found.seed} --world focus" in said
     least, whole = shrink_failure(found), scenario_for_seed(found.seed, found.kind)

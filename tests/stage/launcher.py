@@ -1,28 +1,29 @@
-"""Stands for a program that is forked from a warm process: same words, same pipes, same signals, same exit code.
+"""Hands the state that a new process inherits to a starter, which forks the real program from it.
 
-`python -I -S launcher.py SOCKET ARGUMENT...`: hands its own standard streams over to `tests.stage.starter` and waits.
-Imports next to nothing, so that starting it costs a hundredth of starting the program.
+Usage: `python -I -S launcher.py SOCKET`, where SOCKET is an open descriptor. It imports as little as it can.
 """
 
+import _signal
+import _socket
 import marshal
 import os
-import signal
-import socket
 import sys
 
 
-def main() -> int:
-    path, *arguments = sys.argv[1:]
-    with socket.socket(socket.AF_UNIX) as starter:
-        starter.connect(path)
-        wanted = marshal.dumps((arguments, dict(os.environ), os.getcwd()))
-        socket.send_fds(starter, [len(wanted).to_bytes(4, "big")], [0, 1, 2])
-        starter.sendall(wanted)
-        for number in (signal.SIGTERM, signal.SIGINT, signal.SIGHUP):
-            signal.signal(number, lambda number, frame: starter.sendall(bytes([number])))
-        ended = starter.recv(1)
-    return ended[0] if ended else 255
+def main():
+    starter = _socket.socket(fileno=int(sys.argv[1]))
+    inherited = {
+        "environment": dict(os.environ),
+        "folder": os.getcwd(),
+        "umask": os.umask(0),
+        "new_session": os.getsid(0) == os.getpid(),
+        "group": 0 if os.getpgrp() == os.getpid() else os.getpgrp(),
+        "ignored": [number for number in _signal.valid_signals() if _signal.getsignal(number) == _signal.SIG_IGN],
+        "encodings": [(stream.encoding, stream.errors) for stream in (sys.stdin, sys.stdout, sys.stderr)],
+    }
+    streams = b"".join(number.to_bytes(4, sys.byteorder) for number in range(3))
+    starter.sendmsg([marshal.dumps(inherited)], [(_socket.SOL_SOCKET, _socket.SCM_RIGHTS, streams)])
 
 
 if __name__ == "__main__":
-    sys.exit(main())
+    main()
