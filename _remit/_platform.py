@@ -141,6 +141,13 @@ def on_termination(callback: Callable[[], None]) -> None:
             signal.signal(number, lambda *_: loop.call_soon_threadsafe(callback))
 
 
+def has_hung_up(descriptor: int) -> bool:
+    """Return whether the other end of a pipe or socket was closed, without reading from it."""
+    closed, poller = select.POLLHUP | getattr(select, "POLLRDHUP", 0), select.poll()
+    poller.register(descriptor, closed)
+    return any(events & closed for _, events in poller.poll(0))
+
+
 def terminate_with_parent() -> None:
     """Ask for SIGTERM when the parent process dies. Only Linux supports this; elsewhere it does nothing."""
     if (prctl := _libc_function("prctl")) is not None:

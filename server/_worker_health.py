@@ -22,6 +22,14 @@ SILENT_MAX_S: Final = 30.0
 """Three heartbeats on SQLite, and the time after which the worker's leases have expired."""
 
 
+def reset_watchdog() -> None:
+    """Tell systemd, if it watches this process, not to restart it."""
+    if (address := _watchdog_address()) is not None:
+        with suppress(OSError), socket.socket(socket.AF_UNIX, socket.SOCK_DGRAM) as systemd:
+            systemd.setblocking(False)
+            systemd.sendto(b"WATCHDOG=1", address)
+
+
 class WorkerHealth:
     """When this worker last wrote to the journal. It is created just after the journal was opened."""
 
@@ -32,10 +40,7 @@ class WorkerHealth:
     def reached_journal(self) -> None:
         """Record a committed heartbeat."""
         self._reached_s = self._clock.awake_s()
-        if (address := _watchdog_address()) is not None:
-            with suppress(OSError), socket.socket(socket.AF_UNIX, socket.SOCK_DGRAM) as systemd:
-                systemd.setblocking(False)
-                systemd.sendto(b"WATCHDOG=1", address)
+        reset_watchdog()
 
     @asynccontextmanager
     async def serving(self, listener: socket.socket | None) -> AsyncIterator[None]:

@@ -10,7 +10,7 @@ import asyncio
 import logging
 import socket
 from collections.abc import AsyncIterator, Callable, Coroutine
-from contextlib import asynccontextmanager
+from contextlib import asynccontextmanager, suppress
 from dataclasses import replace
 from functools import partial
 from pathlib import Path
@@ -21,8 +21,8 @@ from adapters.transport.network import Proxy
 from execution.bus.network import NetworkBus
 from execution.bus.protocol import Bus
 from execution.ports import Severity
+from server._journal_wait import JournalWait, StartAbandoned
 from server._worker_health import WorkerHealth
-from server.app import open_installation
 from server.bus import open_bus
 from server.configuration.loader import TOKEN_FILE_VARIABLE, Config
 from server.installation import Installation
@@ -104,16 +104,33 @@ async def _build_metrics_app(at: Installation, tools: GatewayTools) -> ASGIApp:
 
 
 async def run_gateway(
-    config: Config, front: Front, formatter: JsonFormatter, *, with_worker: bool, grace_s: float = GRACE_EMBEDDED_S
+    config: Config,
+    front: Front,
+    formatter: JsonFormatter,
+    *,
+    with_worker: bool,
+    grace_s: float = GRACE_EMBEDDED_S,
+    endpoint: socket.socket | ProtocolStreams | None = None,
 ) -> None:
-    """Serve agents until a signal, or until the transport ends. The worker then drains for up to `grace_s`."""
+    """Serve agents until a signal, or until the transport ends. The worker then drains for up to `grace_s`.
+
+    `endpoint` is what `front` serves. It is attended to while the gateway waits for the journal.
+    """
     stop = stop_on_signals()
-    async with _start_process(config) as at, _bus_with_signals(at, consume=with_worker) as bus:
-        tools = at.tools(wake=bus.offer if isinstance(bus, NetworkBus) else bus.publish, stop=stop)
-        tasks = [asyncio.create_task(front(at, tools, stop), name="gateway")]
-        if with_worker:
-            tasks.append(asyncio.create_task(_run_worker_and_jobs(at, stop, formatter, bus, grace_s), name="worker"))
-        await _until_one_ends(tasks, stop)
+    wait = JournalWait(config=config, stop=stop, alerts=with_worker, is_live=True)
+    if isinstance(endpoint, socket.socket):
+        wait.listener = endpoint
+    elif endpoint is not None:
+        wait.client = endpoint.reads
+    with suppress(StartAbandoned):
+        async with _start_process(wait) as at, _bus_with_signals(at, consume=with_worker) as bus:
+            tools = at.tools(wake=bus.offer if isinstance(bus, NetworkBus) else bus.publish, stop=stop)
+            tasks = [asyncio.create_task(front(at, tools, stop), name="gateway")]
+            if with_worker:
+                tasks.append(
+                    asyncio.create_task(_run_worker_and_jobs(at, stop, formatter, bus, grace_s), name="worker")
+                )
+            await _until_one_ends(tasks, stop)
 
 
 async def run_connect(
@@ -142,9 +159,11 @@ async def run_issuer(config: Config, listener: socket.socket) -> None:
     from server.transport.token_endpoint import issuer_app
 
     stop = stop_on_signals()
-    async with _start_process(config) as at:
-        app = issuer_app(at, RequestGuard(allowed_hosts_and_origins(config.settings.token_endpoint)))
-        await serve(app, listener, stop)
+    wait = JournalWait(config=config, stop=stop, listener=listener)
+    with suppress(StartAbandoned):
+        async with _start_process(wait) as at:
+            app = issuer_app(at, RequestGuard(allowed_hosts_and_origins(config.settings.token_endpoint)))
+            await serve(app, listener, stop)
 
 
 async def run_console(config: Config, listener: socket.socket) -> None:
@@ -153,24 +172,29 @@ async def run_console(config: Config, listener: socket.socket) -> None:
     from server.transport.http_server import serve
 
     stop = stop_on_signals()
-    async with _start_process(config) as at:
-        await serve(console_app(at), listener, stop)
+    wait = JournalWait(config=config, stop=stop, listener=listener)
+    with suppress(StartAbandoned):
+        async with _start_process(wait) as at:
+            await serve(console_app(at), listener, stop)
 
 
 async def run_worker(config: Config, formatter: JsonFormatter, *, health_listener: socket.socket | None = None) -> None:
     """Work until a signal, and serve a health check on `health_listener`."""
     stop = stop_on_signals()
-    async with _start_process(config) as at, _bus_with_signals(at, consume=True) as bus:
-        await _run_worker_and_jobs(at, stop, formatter, bus, config.settings.engine.drain_s, health_listener)
+    wait = JournalWait(config=config, stop=stop, alerts=True, listener=health_listener)
+    with suppress(StartAbandoned):
+        async with _start_process(wait) as at, _bus_with_signals(at, consume=True) as bus:
+            await _run_worker_and_jobs(at, stop, formatter, bus, config.settings.engine.drain_s, health_listener)
 
 
 @asynccontextmanager
-async def _start_process(config: Config) -> AsyncIterator[Installation]:
+async def _start_process(wait: JournalWait) -> AsyncIterator[Installation]:
     from server.doctor.files import refuse_if_writable_by_others
 
+    config = wait.config
     refuse_if_writable_by_others(config)
     with tracing(config.settings.traces.endpoint):
-        async with open_installation(config) as at:
+        async with wait.installation() as at:
             warn_at_start(config)
             yield at
 

@@ -20,6 +20,7 @@ from server.exits import CommandFailed, ExitCode
 
 if TYPE_CHECKING:
     from server.configuration.loader import Config
+    from server.transport.mcp_stdio import ProtocolStreams
 
 TokenFile = Annotated[
     Path | None,
@@ -69,10 +70,11 @@ def serve(
     if http and token_file is not None:
         fix = "Remove --token-file. Over HTTP, each request carries its own token."
         raise CommandFailed("usage", "--token-file requires the stdio transport.", fix, ExitCode.USAGE)
+    endpoint: socket.socket | ProtocolStreams
     if http:
         figures = config.settings.metrics
         metrics = bind_listener(figures.host, figures.port, "[metrics] port in remit.toml") if figures.enabled else None
-        listener = bind_listener(section.host, section.port, "--port")
+        endpoint = listener = bind_listener(section.host, section.port, "--port")
         front = http_transport(listener, installed_version(), with_worker=not no_worker, metrics=metrics)
         if sys.stdout.isatty() and not as_json:
             _print_next_steps(config, listener.getsockname()[1])
@@ -81,10 +83,11 @@ def serve(
 
         if sys.stdin.isatty():
             Output(as_json).note("Waiting for MCP messages on stdin. To serve over HTTP, run `remit serve --http`.")
-        front = stdio_transport(take_protocol_streams(), installed_version())
+        endpoint = take_protocol_streams()
+        front = stdio_transport(endpoint, installed_version())
     formatter = start_logging(config.log_level)
     grace_s = config.settings.engine.drain_s if http else GRACE_EMBEDDED_S  # MCP hosts kill a slow stdio server
-    asyncio.run(run_gateway(config, front, formatter, with_worker=not no_worker, grace_s=grace_s))
+    asyncio.run(run_gateway(config, front, formatter, with_worker=not no_worker, grace_s=grace_s, endpoint=endpoint))
 
 
 def _print_next_steps(config: Config, port: int) -> None:

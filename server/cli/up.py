@@ -130,7 +130,7 @@ def up(
                 return await session.run(verbose)
 
     _migrate_journal_if_needed(home, Output(as_json))
-    while with_installation(home, run_up):
+    while _wait_for_journal(home) and with_installation(home, run_up):
         decision, new_decision = None, False
 
 
@@ -140,6 +140,35 @@ def _migrate_journal_if_needed(home: Path | None, output: Output) -> None:
 
     if backup := migrate_if_needed(load_config(home)):
         output.note(f"Migrated the journal to this release. Delete the backup {backup} once you no longer need it.")
+
+
+def _wait_for_journal(home: Path | None) -> bool:
+    """Wait for the end of an outage, unless another `remit up` is running. Return False after Ctrl-C or SIGTERM."""
+    from server.configuration.loader import load_config
+    from server.observability.logs import start_logging
+
+    config = load_config(home)
+    if not config.uses_postgresql or _is_running(config):
+        return True
+    from server._journal_wait import JournalWait
+    from server.doctor.files import refuse_if_writable_by_others
+    from server.processes import stop_on_signals
+
+    async def wait() -> bool:
+        return await JournalWait(config=config, stop=stop_on_signals(), alerts=True).without_opening()
+
+    refuse_if_writable_by_others(config)
+    start_logging("warning" if config.log_level == "info" else config.log_level)
+    return asyncio.run(wait())
+
+
+def _is_running(config: Config) -> bool:
+    with suppress(FileNotFoundError), (config.home / LOCK_NAME).open("r+", encoding="utf-8") as lock:
+        try:
+            _platform.lock_file(lock.fileno(), wait=False)
+        except BlockingIOError:
+            return True
+    return False
 
 
 def _check_ports(config: Config) -> None:

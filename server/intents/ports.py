@@ -9,7 +9,7 @@ from collections.abc import Callable
 from dataclasses import dataclass
 from functools import partial
 from types import MappingProxyType
-from typing import Final, Protocol, TypeVar
+from typing import Final, Protocol, TypeVar, cast
 
 from adapters.cloudflare import CloudflareCache
 from adapters.github import ArchiveSettings, GitHubRepository
@@ -27,7 +27,7 @@ from adapters.webhook import WebhookEndpoint
 from adapters.wordpress import WordPressSite
 from execution.core.outcomes import FailureClass, Unprepared
 from execution.core.quiescence import Bounds
-from execution.ports import Ports
+from execution.ports import Artifacts, Clock, Ports
 from execution.sagas.publishing.images import IMAGE_BYTES_MAX
 from execution.sagas.publishing.purge_urls import LIVE, is_purge_entry
 from execution.store import artifacts
@@ -111,7 +111,9 @@ def build_adapters(at: Installation) -> ExternalSystems:
     }
     webhooks = {
         name: with_secret_rotation(
-            partial(_webhook_adapter, at, name), partial(config.webhook_url, name), partial(config.webhook_secret, name)
+            partial(_webhook_adapter, config, at.clock, name),
+            partial(config.webhook_url, name),
+            partial(config.webhook_secret, name),
         )
         for name in notify
         if notify[name].is_webhook
@@ -140,7 +142,7 @@ def build_adapters(at: Installation) -> ExternalSystems:
         repository=repository,
         publications=publications,
         monitoring=monitoring,
-        mail=with_secret_rotation(partial(_mail_adapter, at, settings.mail), config.mail_password)
+        mail=with_secret_rotation(partial(_mail_adapter, config, at.clock, settings.mail), config.mail_password)
         if settings.mail
         else None,
         recipients=MappingProxyType({name: found.recipients for name, found in notify.items() if found.recipients}),
@@ -153,6 +155,21 @@ def build_adapters(at: Installation) -> ExternalSystems:
     )
     single = [system for system in (repository, publications, monitoring, *intents.values()) if system is not None]
     return ExternalSystems(ports, (*sites.values(), *caches.values(), *webhooks.values(), *services.values(), *single))
+
+
+def _alert_systems(config: Config, clock: Clock) -> ExternalSystems:
+    """Build only the adapters that deliver alerts, which need no journal. Raises ConfigError."""
+    settings = config.settings
+    lists = {name: settings.notify[name] for name in settings.alerts.notify}
+    webhooks = {name: _webhook_adapter(config, clock, name) for name, found in lists.items() if found.is_webhook}
+    recipients = {name: found.recipients for name, found in lists.items() if found.recipients}
+    ports = Ports(
+        artifacts=cast(Artifacts, None),  # an alert has no stored content
+        mail=_mail_adapter(config, clock, settings.mail) if settings.mail and recipients else None,
+        recipients=recipients,
+        webhooks=webhooks,
+    )
+    return ExternalSystems(ports, tuple(webhooks.values()))
 
 
 def build_page_checker(config: Config) -> PageStatusChecker:
@@ -326,8 +343,8 @@ def _monitoring_adapter(config: Config) -> SqlMonitoring | Healthchecks | None:
         raise ConfigError(f"{config.home / CONFIG_NAME}, [monitoring]", str(error), "Correct the URL.") from None
 
 
-def _webhook_adapter(at: Installation, name: str) -> WebhookEndpoint:
-    config, section = at.config, at.config.settings.notify[name]
+def _webhook_adapter(config: Config, clock: Clock, name: str) -> WebhookEndpoint:
+    section = config.settings.notify[name]
     bounds, secret = (
         configured_bounds(section, time_scale_of(config.settings, section)),
         config.webhook_secret(name).value,
@@ -337,7 +354,7 @@ def _webhook_adapter(at: Installation, name: str) -> WebhookEndpoint:
             config.webhook_url(name).value,
             secret,
             bounds,
-            lambda: at.clock.now_ms() / 1000,
+            lambda: clock.now_ms() / 1000,
             private=section.private,
             body_format=section.format,
             health_path=section.health_path,
@@ -347,8 +364,8 @@ def _webhook_adapter(at: Installation, name: str) -> WebhookEndpoint:
         raise ConfigError(f"{config.home / CONFIG_NAME}, [notify.{name}]", str(error), "Correct the value.") from None
 
 
-def _mail_adapter(at: Installation, section: MailSection) -> SmtpMail:
-    config, where = at.config, f"{at.config.home / CONFIG_NAME}, [mail]"
+def _mail_adapter(config: Config, clock: Clock, section: MailSection) -> SmtpMail:
+    where = f"{config.home / CONFIG_NAME}, [mail]"
     ca_file = str(config.path(section.ca_file)) if section.ca_file else None
     try:
         return SmtpMail(
@@ -357,7 +374,7 @@ def _mail_adapter(at: Installation, section: MailSection) -> SmtpMail:
             section.sender,
             bounds=configured_bounds(section, time_scale_of(config.settings, section)),
             security=SmtpSecurity(section.tls),
-            login=_mail_login(at, section),
+            login=_mail_login(config, clock, section),
             client_name=section.client_name or "",
             ca_file=ca_file,
         )
@@ -367,12 +384,12 @@ def _mail_adapter(at: Installation, section: MailSection) -> SmtpMail:
         raise ConfigError(where, str(error), "Correct the value.") from None
 
 
-def _mail_login(at: Installation, section: MailSection) -> SmtpLogin | None:
-    password, tokens = at.config.mail_password(), None
+def _mail_login(config: Config, clock: Clock, section: MailSection) -> SmtpLogin | None:
+    password, tokens = config.mail_password(), None
     if not section.user or password is None:
         return None
     if oauth := section.oauth:
         tokens = AccessTokens(
-            oauth.token_url, oauth.client_id, password.value, oauth.scope, at.clock.boot_s, network=at.config.network()
+            oauth.token_url, oauth.client_id, password.value, oauth.scope, clock.boot_s, network=config.network()
         )
     return SmtpLogin(username=section.user, password=password.value, xoauth2=section.auth == "xoauth2", tokens=tokens)

@@ -37,6 +37,7 @@ WRITTEN_WITHIN_MS: Final = 10_000
 CAUGHT_UP_MS: Final = 60_000
 JOURNAL_DOWN_S: Final = 60.0
 """Shorter outages of the journal, such as a restart, raise no alert."""
+_JOURNAL_BACK_ALERT: Final = Alert(kind="journal.available", summary="the journal is available again")
 PAGES_MAX: Final = 5
 """Teams shows six buttons, and one of them opens the overview."""
 TOKENS_MAX: Final = 50
@@ -56,7 +57,7 @@ async def send_digests_periodically(at: Installation, notifier: Notifier) -> Non
         try:
             alerts = await claim_due_alerts(at, at.clock.now_ms())
             if has_alerted:
-                alerts = (Alert(kind="journal.available", summary="the journal is available again"), *alerts)
+                alerts = (_JOURNAL_BACK_ALERT, *alerts)
             down_since_s, has_alerted = None, False
         except StoreError as error:
             log.warning("could not check for new alerts: %s", error)

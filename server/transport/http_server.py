@@ -99,6 +99,18 @@ async def serve(
     linger_s: float = 0.0,
 ) -> None:
     """Serve until `linger_s` after `stop`, then finish in-flight requests for at most GRACE_S."""
+    log.info("listening at %s", url_of(listener))
+    await _serve_quietly(app, listener, stop, lifespan, linger_s)
+
+
+async def _serve_quietly(
+    app: ASGIApp,
+    listener: socket.socket,
+    stop: asyncio.Event,
+    lifespan: Literal["on", "off"] = "off",
+    linger_s: float = 0.0,
+) -> None:
+    """Serve without the log line from which `remit up` concludes that the process is ready."""
     config = uvicorn.Config(
         app,
         http=HeaderDeadlineProtocol,
@@ -114,7 +126,6 @@ async def serve(
         h11_max_incomplete_event_size=HEAD_BYTES_MAX,
     )
     server = _ServerWithoutSignals(config)
-    log.info("listening at %s", url_of(listener))
     serving = asyncio.create_task(server.serve(sockets=[listener]), name="http")
     stopped = asyncio.create_task(stop.wait(), name="stop")
     try:
