@@ -13,9 +13,10 @@ from typing import Final, TypeVar
 from sqlalchemy import URL, Connection, Engine
 from sqlalchemy.exc import DBAPIError
 
+from execution.store._sqlite_readers import SqliteReaders
 from execution.store.batch import BatchWriter, StoreJob
 from execution.store.driver_errors import corruption_error, to_store_error
-from execution.store.engine import READERS_MAX, read_snapshot, reader_engine, snapshot_engine
+from execution.store.engine import READERS_MAX, snapshot_engine
 from execution.store.errors import StoreClosed, StoreUnavailable
 
 T = TypeVar("T")
@@ -26,7 +27,7 @@ class ReaderPool:
     """A bounded set of read connections, created on demand. On PostgreSQL they can share the pool of `engine`."""
 
     def __init__(self, url: URL, engine: Engine | None = None) -> None:
-        self._pool = _AsyncPool(url) if url.get_backend_name() == "sqlite" else _ThreadPool(url, engine)
+        self._pool = SqliteReaders(url) if url.get_backend_name() == "sqlite" else _ThreadPool(url, engine)
         self.engine = self._pool.engine
         self._slots = asyncio.Semaphore(READERS_MAX)
         self._running: set[asyncio.Task[object]] = set()
@@ -69,18 +70,6 @@ class ReaderPool:
         self._running.discard(task)
         if not task.cancelled():
             task.exception()  # a caller that was cancelled does not retrieve it
-
-
-class _AsyncPool:
-    def __init__(self, url: URL) -> None:
-        self._engine = reader_engine(url)
-        self.engine = self._engine.sync_engine
-
-    async def read(self, work: Callable[[Connection], T]) -> T:
-        return await read_snapshot(self._engine, work)
-
-    async def close(self) -> None:
-        await self._engine.dispose()
 
 
 class _ThreadPool:

@@ -45,6 +45,15 @@ async def test_a_commit_between_two_queries_of_one_read_is_invisible(store, data
     assert await read(around_a_commit) == (1, 1), "the next read takes a new snapshot"
 
 
+async def test_idle_readers_hold_no_snapshot(store, database):
+    await asyncio.gather(*(store.read(incarnation.stored_identity) for _ in range(2 * readers.READERS_MAX)))
+    with closing(sqlite3.connect(database, timeout=60, isolation_level=None)) as other:
+        other.execute("UPDATE authority SET revision = 7")
+        assert other.execute("PRAGMA wal_checkpoint(TRUNCATE)").fetchone() == (0, 0, 0)
+    reads = (store.read(lambda conn: statements.fetch(conn, "SELECT revision FROM authority")) for _ in range(8))
+    assert await asyncio.gather(*reads) == [[(7,)]] * 8
+
+
 async def test_a_read_that_waited_too_long_for_a_connection_is_a_temporary_failure(database, monkeypatch):
     store = open_store(database)
     monkeypatch.setattr(readers, "QUEUED_MAX_S", -1.0)
