@@ -11,6 +11,7 @@ from __future__ import annotations
 
 from collections.abc import Collection
 from dataclasses import dataclass
+from functools import lru_cache
 from typing import Final, NoReturn
 
 from capabilities import strict_json
@@ -127,11 +128,19 @@ class TokenVerifier:
         """Verify `raw`. Any invalid input raises CredentialError with a stable code, never another exception."""
         keys = self.keys.current()
         signed = authenticate(raw, keys)
-        claims = parse_claims(
-            signed.payload, issuer=self.issuer, audience=self.audience, tenant=self.tenant, custom=self.custom
+        claims = _claims_of_signed_payload(
+            signed.payload, self.issuer, self.audience, self.tenant, frozenset(self.custom)
         )
         check_times(claims, now_s)
         return Capability(claims=claims, kid=signed.kid, key_set=keys.digest)
+
+
+@lru_cache(maxsize=64)
+def _claims_of_signed_payload(
+    payload: bytes, issuer: str, audience: str, tenant: str, custom: frozenset[str]
+) -> Claims:
+    """An agent sends the same token with every call. Its signature and its times are still checked each time."""
+    return parse_claims(payload, issuer=issuer, audience=audience, tenant=tenant, custom=custom)
 
 
 def parse_claims(payload: bytes, *, issuer: str, audience: str, tenant: str, custom: Collection[str] = ()) -> Claims:

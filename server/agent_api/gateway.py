@@ -52,6 +52,8 @@ STRANGERS_FILED_MAX: Final = 600
 AGENT_FILED_MAX: Final = 200
 """The same limit for each agent, across its tokens. Further calls are refused without being recorded."""
 
+_SAME_CHECK_S: Final = 0.05
+"""A request whose body came this soon after its headers is not checked for revocation a second time."""
 TASK_POLLS_MAX: Final = 15_000
 """Polls of tasks per rate window for each agent: about 30 tasks at the suggested interval."""
 
@@ -148,6 +150,7 @@ class Gateway:
         self._rates = RateLimiter(clock, rates)
         self._anonymous = RateLimiter(clock)
         self._refused = RateLimiter(clock)
+        self._just_checked: tuple[Capability | None, float] = (None, 0.0)
 
     async def authenticate(self, raw: str) -> Capability:
         """Verify the token of an HTTP request before its body is read. Raises GatewayRefused."""
@@ -156,7 +159,9 @@ class Gateway:
         except CredentialError as error:
             raise await self.refuse_anonymous(credential_refusal(error)) from None
         try:
+            began_s = self._clock.awake_s()
             await self._check_revocation(capability, "http", "")
+            self._just_checked = (capability, began_s)
         except StoreError:
             log.debug("could not check for revocation; the tool call will check again")
         return capability
@@ -316,8 +321,17 @@ class Gateway:
             raise await self.refuse(credential_refusal(error), None, intent, target) from None
         except KeyFileError as error:
             raise await self.refuse(token_file_refusal(error), None, intent, target) from None
-        await self._check_revocation(capability, intent, target)
+        if not self._use_check_of_request(capability):
+            await self._check_revocation(capability, intent, target)
         return capability
+
+    def _use_check_of_request(self, capability: Capability) -> bool:
+        """Whether `authenticate` has just checked this very request. That serves one call of `identify_caller`."""
+        checked, at_s = self._just_checked
+        if checked is not capability:
+            return False
+        self._just_checked = (None, 0.0)
+        return self._clock.awake_s() - at_s < _SAME_CHECK_S
 
     async def _check_revocation(self, capability: Capability, intent: str, target: str) -> None:
         """Refuse a correctly signed token that is no longer valid."""

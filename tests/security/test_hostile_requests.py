@@ -16,6 +16,7 @@ from typing import Any, Final
 
 import pytest
 
+from server.agent_api.gateway import _SAME_CHECK_S
 from server.transport.mcp_http import CALLS_MAX
 from tests.e2e.http_world import Reachable, calling, reachable, receive, token_of, tool_call
 from tests.e2e.world import ARTICLE, Home
@@ -102,6 +103,19 @@ def test_http_status_is_401_for_a_revoked_token_and_403_for_an_ungranted_intent(
     assert home.remit("token", "revoke", claims["jti"]).code == 0
     for message in (proposal, tool_call(), {"jsonrpc": "2.0", "id": 1, "method": "tools/list"}):
         assert told(reader, message) == (401, "revoked", asked.format("invalid_token", "revoked"))
+
+
+def test_token_revoked_while_its_request_body_is_withheld_is_refused(home: Home, gateway: Reachable) -> None:
+    token = token_of(home, agent="late")
+    head, gap, body = calling(gateway.port, token, tool_call(), Expect="100-continue").raw().partition(b"\r\n\r\n")
+    with socket.create_connection(("127.0.0.1", gateway.port), timeout=ANSWER_MAX_S) as conn:
+        conn.sendall(head + gap)
+        assert conn.recv(100).startswith(b"HTTP/1.1 100")  # the token has been accepted
+        claims = json.loads(base64.urlsafe_b64decode(token.split(".")[1] + "=="))
+        assert home.remit("token", "revoke", claims["jti"]).code == 0
+        time.sleep(_SAME_CHECK_S)
+        conn.sendall(body)
+        assert receive(conn).code == "revoked"
 
 
 def test_token_error_is_reported_in_the_www_authenticate_header(gateway: Reachable, token: str) -> None:
