@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import asyncio
 from collections.abc import Iterable
-from dataclasses import dataclass, replace
+from dataclasses import dataclass, field, replace
 from typing import Final
 
 from mcp import ClientSession
@@ -20,6 +20,8 @@ LISTING_S: Final = 30.0
 """How long the reads of agents rely on a list of tools."""
 FRESH_S: Final = 5.0
 """How long the list from a write's check also serves that write."""
+_SAME_RUN_S: Final = 0.25
+"""How long it also serves the command's next check, which follows at once if no person has to approve."""
 
 
 @dataclass(frozen=True)
@@ -27,6 +29,12 @@ class _Listing:
     at_s: float
     session: ClientSession
     tools: list[Tool]
+    _digests: dict[str, str] = field(default_factory=dict)
+
+    def digest(self, tool: Tool) -> str:
+        if tool.name not in self._digests:
+            self._digests[tool.name] = schema_digest(tool)
+        return self._digests[tool.name]
 
 
 class McpUpstream:
@@ -36,6 +44,7 @@ class McpUpstream:
         self.connection = connection
         self._listed: _Listing | None = None
         self._checked: _Listing | None = None
+        self._checked_by: asyncio.Task[object] | None = None
 
     async def read(self, call: ToolRequest) -> CallResponse:
         result = await self._read_once(call)
@@ -56,6 +65,7 @@ class McpUpstream:
         return replace(self._tool_call(call, await self._listing(checked)), judge=classify, patient=call.patient)
 
     async def is_up(self, call: ToolRequest) -> bool:
+        self._checked = None
         await self.check_tools([])
         return True
 
@@ -68,9 +78,12 @@ class McpUpstream:
 
     async def check_tools(self, calls: Iterable[ToolRequest]) -> None:
         """Compare the calls with a new list of tools, which the next write then uses too."""
-        self._checked = listing = await self._listing(None)
+        # A command that has waited for a person continues in another task, so it always gets a new list.
+        task = asyncio.current_task()
+        listing = await self._listing(self._checked if task is self._checked_by else None, _SAME_RUN_S)
+        self._checked, self._checked_by = listing, task
         for call in calls:
-            self._unchanged_tool(call, listing.tools)
+            self._unchanged_tool(call, listing)
 
     async def _read_once(self, call: ToolRequest) -> CallResponse | Lost:
         listing = await (self._listing(self._listed, LISTING_S) if call.for_agent else self._listing(self._checked))
@@ -86,7 +99,7 @@ class McpUpstream:
         return self._listed
 
     def _tool_call(self, call: ToolRequest, listing: _Listing) -> ToolCall:
-        tool = self._unchanged_tool(call, listing.tools)
+        tool = self._unchanged_tool(call, listing)
         if call.read_only and not (tool.annotations and tool.annotations.read_only_hint):
             raise ToolMismatch(SCHEMA_CHANGED, f'tool "{tool.name}" is no longer marked as read-only')
         missing = sorted(set(tool.input_schema.get("required") or ()) - set(call.arguments))
@@ -94,10 +107,10 @@ class McpUpstream:
             raise ToolMismatch("tool_argument_missing", f'tool "{tool.name}" requires {", ".join(missing)}')
         return ToolCall(self.connection, listing.session, tool.name, call.arguments)
 
-    def _unchanged_tool(self, call: ToolRequest, tools: list[Tool]) -> Tool:
-        tool = next((tool for tool in tools if tool.name == call.tool), None)
+    def _unchanged_tool(self, call: ToolRequest, listing: _Listing) -> Tool:
+        tool = next((tool for tool in listing.tools if tool.name == call.tool), None)
         if tool is None:
             raise ToolMismatch("tool_not_found", f'MCP server "{self.connection.name}" has no tool "{call.tool}"')
-        if (current := schema_digest(tool)) != call.expected_digest(current) and not call.fits(tool.input_schema):
+        if (current := listing.digest(tool)) != call.expected_digest(current) and not call.fits(tool.input_schema):
             raise ToolMismatch(SCHEMA_CHANGED, f'the schema of tool "{tool.name}" has changed', current)
         return tool

@@ -6,6 +6,7 @@ import json
 import pytest
 import tomlkit
 
+from adapters.upstream import mcp_upstream
 from tests.integration.declared.conftest import api as api
 from tests.integration.declared.test_mcp_failures import serve_tools
 from tests.integration.declared.test_mcp_sessions import until
@@ -47,10 +48,14 @@ async def open_review(desk):
     return (await desk.asks("review", "show", review["review_id"])).document
 
 
-async def test_a_write_lists_the_tools_before_its_approval_and_once_after(desk, server):
-    async with desk.serving() as agent:
-        assert (await agent.run("notes_save", {"a": 1}))["state"] == "SUCCESS"
-    assert server.logged(("list", "call")) == ["list", "list", "call"]
+async def test_a_write_lists_the_tools_before_its_approval_and_again_if_a_person_approves(desk, server, monkeypatch):
+    monkeypatch.setattr(mcp_upstream, "_SAME_RUN_S", 600)
+    assert (await desk.asks("rule", "add", "two", "--count", "2", "--intent", "notes.save")).code == 0
+    async with desk.serving("--allow-rules") as agent:
+        for number in (1, 2):
+            assert (await agent.propose("notes_save", {"a": number}))["state"] == "SUCCESS"
+        assert (await agent.run("notes_save", {"a": 3}))["state"] == "SUCCESS"
+    assert server.logged(("list", "call")) == [*["list", "call"] * 2, "list", "list", "call"]
 
 
 async def test_progress_extends_the_wait_and_a_late_response_settles_the_review(steady_timeouts, desk, server):
