@@ -9,7 +9,7 @@ from __future__ import annotations
 import asyncio
 from collections.abc import Awaitable, Callable, Sequence
 from contextlib import suppress
-from dataclasses import dataclass, replace
+from dataclasses import dataclass, field, replace
 from functools import partial
 from typing import Final
 
@@ -40,6 +40,7 @@ from execution.store._saved_values import SavedValues, load_saved_values, writes
 
 READ_BACK_S: Final = 10.0
 _MARGIN_S: Final = 0.5
+_SEEN_MAX: Final = 1_024
 
 
 class _ReadBackRequest(WrappedRequest):
@@ -70,6 +71,8 @@ class WatchedBinding(BoundIntent):
     """An intent whose steps are surrounded by reads."""
 
     watch: Watch
+    _seen: set[str] = field(default_factory=set, init=False, compare=False, repr=False)
+    """The steps whose second reading showed their write, until they are verified. It only saves a third reading."""
 
     def adapt(self, action: Action[Ports], name: str, operation: Step | Compensation) -> Action[Ports]:
         if not (self.watch.recovers and isinstance(operation, Step)):
@@ -89,11 +92,12 @@ class WatchedBinding(BoundIntent):
         if not isinstance(operation, Step):
             return await super()._prepare_request(operation, ctx, context, ports)
         before = None
+        self._seen.discard(context.command_id)
         if ctx.step == context.params["steps"][0] and not context.unproven:  # a lost write may have changed the object
             before = await self.watch.read(ctx)
             await self._require_approved_state(before, ctx, ports)
         inner = await super()._prepare_request(operation, ctx, context, ports)
-        request = _ReadBackRequest(inner, partial(self._with_state, ctx))
+        request = _ReadBackRequest(inner, partial(self._read_back, ctx, context.command_id, before))
         if before is not None:
             secrets = secrets_of(ctx.settings)
             request.before = to_document({name: for_journal(each, secrets) for name, each in before.items()})
@@ -111,9 +115,17 @@ class WatchedBinding(BoundIntent):
         if expected != found.digest:
             raise Unprepared(FailureClass.BUSINESS, guard)
 
-    async def _with_state(self, ctx: AnyContext, receipt: Receipt) -> Receipt:
-        after = await self.watch.read(replace(ctx, results={**ctx.results, ctx.step: Result.of(receipt)}))
+    async def _read_back(self, ctx: AnyContext, step_id: str, before: Readings | None, receipt: Receipt) -> Receipt:
+        ctx = _with_result(ctx, receipt)
+        after = await self.watch.read(ctx)
+        if before is not None and self.watch.recovers and self.watch.shows_write(ctx, before, after):
+            if len(self._seen) >= _SEEN_MAX:
+                self._seen.clear()
+            self._seen.add(step_id)
         return _with_readings(receipt, after)
+
+    async def _with_state(self, ctx: AnyContext, receipt: Receipt) -> Receipt:
+        return _with_readings(receipt, await self.watch.read(_with_result(ctx, receipt)))
 
     async def _run_lookup(
         self, name: str, operation: Step | Compensation, ports: Ports, context: StepContext
@@ -153,6 +165,9 @@ class WatchedBinding(BoundIntent):
         unverified = Present(receipt=receipt, seen=False)
         if receipt.resource_id == TOOL_ERROR:
             return unverified
+        if context.command_id in self._seen:
+            self._seen.remove(context.command_id)
+            return Present(receipt=receipt)
         try:
             ctx = await self.context(name, ports, context)
         except Unprepared:
@@ -176,6 +191,10 @@ async def saved_values(ports: Ports, root_id: str) -> SavedValues:
     if ports.journal is None:
         return SavedValues(before=None, after=None)
     return await ports.journal.read(partial(load_saved_values, root_id=root_id))
+
+
+def _with_result(ctx: AnyContext, receipt: Receipt) -> AnyContext:
+    return replace(ctx, results={**ctx.results, ctx.step: Result.of(receipt)})
 
 
 def _with_readings(receipt: Receipt, after: Readings) -> Receipt:

@@ -62,6 +62,15 @@ async def test_an_overwrite_has_a_diff_and_does_not_replace_a_later_edit(desk, n
     assert file.read_text() == "Rent 219\nFood 80\nMine\n"
 
 
+async def test_a_write_is_verified_by_the_one_read_that_follows_it(desk, notes, relay):
+    (relay / "stall").write_text("null")
+    await desk.wrapped("files", command=[sys.executable, HERE / "stalling_relay.py", relay, FILES(), notes])
+    async with serving(desk) as agent:
+        done = await agent.run(*write(notes / "new.md", "x"))
+    calls = [json.loads(line)[0] for line in (relay / "calls").read_text().splitlines()]
+    assert (done["verified"], calls) == (True, ["read_text_file", "read_text_file", "write_file", "read_text_file"])
+
+
 async def test_calls_on_one_file_that_are_approved_together_all_succeed_in_order(desk, notes):
     (todo := notes / "todo.md").write_text("".join(f"[ ] {n}\n" for n in range(6)))
     (journal := notes / "journal.md").write_text("old\n")
