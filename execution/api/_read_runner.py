@@ -182,8 +182,9 @@ def _check_depth(value: Any) -> None:
     for _ in range(DEPTH_MAX):
         children = (child for each in level for child in (each.values() if isinstance(each, dict) else each))
         level = [child for child in children if isinstance(child, dict | list)]
-    if level:
-        raise ReadFailed("result_too_large", f"The result is nested more than {DEPTH_MAX} levels deep.")
+        if not level:
+            return
+    raise ReadFailed("result_too_large", f"The result is nested more than {DEPTH_MAX} levels deep.")
 
 
 def _redact_secrets(value: Any, secrets: Collection[str]) -> Any:

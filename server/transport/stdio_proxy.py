@@ -184,16 +184,16 @@ class RemoteGateway:
         trace = {name: meta[name] for name in _TRACE if isinstance(meta.get(name), str)}
         wanted = {"name": params.name, "arguments": arguments, "_meta": trace}
 
-        async def send() -> mcp_types.CallToolResult | Task:
+        async def send(token: str | None = None) -> mcp_types.CallToolResult | Task:
             seconds = _requested_wait_s(arguments) + ANSWER_S_MAX
-            response = await self._send_rpc_request(CALL_TOOL, wanted, seconds, tasks=tasks)
+            response = await self._send_rpc_request(CALL_TOOL, wanted, seconds, tasks=tasks, token=token)
             result = response.document.get("result")
             if tasks and isinstance(result, dict) and result.get("resultType") == "task":
                 return self._remember_task(_parse_tool_result(response, Task))
             return _parse_tool_result(response, mcp_types.CallToolResult)
 
         try:
-            token, result = _read_token(self._token_file), await send()
+            result = await send(token := _read_token(self._token_file))
             return await send() if _awaits_renewal(result) and await self._token_is_replaced(token) else result
         except GatewayRefused as error:
             return refused_result(error.refusal)
@@ -211,10 +211,10 @@ class RemoteGateway:
         return False
 
     async def _send_rpc_request(
-        self, method: str, params: Mapping[str, Any], seconds: float, *, tasks: bool = False
+        self, method: str, params: Mapping[str, Any], seconds: float, *, tasks: bool = False, token: str | None = None
     ) -> GatewayResponse:
         """One request, one answer. Raises GatewayRefused for what was not sent or was refused, and Unanswered."""
-        request = self._build_rpc_request(method, params, tasks=tasks)
+        request = self._build_rpc_request(method, params, token or _read_token(self._token_file), tasks=tasks)
         try:
             async with asyncio.timeout(seconds):
                 response = await self._client.send(request, stream=True)
@@ -235,7 +235,7 @@ class RemoteGateway:
         except httpx2.HTTPError as error:
             raise NoGatewayResponse(type(error).__name__) from None
 
-    def _build_rpc_request(self, method: str, params: Mapping[str, Any], *, tasks: bool = False) -> httpx2.Request:
+    def _build_rpc_request(self, method: str, params: Mapping[str, Any], token: str, *, tasks: bool) -> httpx2.Request:
         self._sent += 1
         envelope = {
             mcp_types.PROTOCOL_VERSION_META_KEY: LATEST_MODERN_VERSION,
@@ -245,7 +245,7 @@ class RemoteGateway:
         meta = {**params.get("_meta", {}), **envelope}
         message = {"jsonrpc": "2.0", "id": self._sent, "method": method, "params": {**params, "_meta": meta}}
         headers = {
-            "Authorization": f"Bearer {_read_token(self._token_file)}",
+            "Authorization": f"Bearer {token}",
             "Accept": "application/json, text/event-stream",
             "Content-Type": "application/json",
             MCP_PROTOCOL_VERSION_HEADER: LATEST_MODERN_VERSION,

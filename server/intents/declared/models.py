@@ -124,6 +124,8 @@ def _to_json_values(value: Any) -> Any:
 
 def _try_arguments(call: CallTable, system: SystemTable, scope: Scope) -> None:
     """Evaluate the parts of a call that depend on nothing but the arguments."""
+    if call.tool and call.arguments == "${args}":
+        return  # they are passed on unchanged
     check_url_length(call, scope)
     check_body(call, scope)
     render_headers({name: text for name, text in call.headers.items() if root_names(text) == {"args"}}, scope)
