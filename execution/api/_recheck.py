@@ -4,17 +4,19 @@ from __future__ import annotations
 
 from execution.api._compare import DIFF_FIELD
 from execution.core._attachments import full_receipt
+from execution.core._groups import is_group, progress_of
 from execution.core.apply import throttle_name
 from execution.core.command import Command, SagaState, parse_params, parse_receipt
 from execution.core.definition import CheckGate
 from execution.core.outcomes import CannotTell
 from execution.core.states import CommandKind
+from execution.engine._group_preview import OTHER_DIFF, CallRefusal, find_change
 from execution.engine.leased_saga import WorkerContext
 from execution.engine.observer import step_context
 from execution.engine.throttle import SystemPaused
 from execution.store import registry
 from execution.store._reads import ReadRecord
-from execution.store._rechecks import CHANGED, UNCHANGED, rechecked_command
+from execution.store._rechecks import CHANGED, UNCHANGED, changed_call, rechecked_command
 
 _UNKNOWN = {"error_code": "read_failed", "result": "{}"}
 
@@ -25,11 +27,24 @@ async def run_recheck(env: WorkerContext, request: ReadRecord) -> dict[str, str]
     saga = await env.store.read(lambda conn: registry.find(conn, command_id) and registry.load_saga(conn, command_id))
     if not isinstance(saga, SagaState) or saga.root.is_terminal or saga.root.ending is not None:
         return _UNKNOWN
+    if is_group(saga.root):
+        return await _recheck_plan(env, saga)
     try:
         results = [await _has_changed(env, saga, row) for row in saga.members if _made_a_diff(saga, row)]
     except SystemPaused:
         return _UNKNOWN
     return {"result": CHANGED} if any(results) else _UNKNOWN if None in results else {"result": UNCHANGED}
+
+
+async def _recheck_plan(env: WorkerContext, saga: SagaState) -> dict[str, str]:
+    """Make the comparison that precedes the plan's first write."""
+    request = saga.approval_pending_or_given()
+    if request is None or progress_of(saga).calls:
+        return _UNKNOWN
+    found = await find_change(env, saga.root, request.subject, advisory=True)
+    if isinstance(found, CallRefusal):
+        return {"result": changed_call(found.position, runs_anyway=found.code == OTHER_DIFF)}
+    return {"result": UNCHANGED} if found is None else _UNKNOWN
 
 
 def _made_a_diff(saga: SagaState, row: Command) -> bool:

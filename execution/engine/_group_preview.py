@@ -6,6 +6,7 @@ the same when its turn comes.
 
 from __future__ import annotations
 
+import json
 from collections.abc import Mapping, Sequence
 from dataclasses import asdict, dataclass, field, replace
 from typing import Any, Final
@@ -16,12 +17,12 @@ from execution.core._attachments import SALT, unsealed_plan
 from execution.core._groups import Reversibility, listed_calls
 from execution.core._projection import projecting, same_finding
 from execution.core._root_context import root_context
-from execution.core.command import StepContext, receipt_from_json, receipt_json
+from execution.core.command import Command, StepContext, receipt_from_json, receipt_json
 from execution.core.definition import CheckFinding, CheckGate
 from execution.core.events import canonical
 from execution.core.outage import is_outage
 from execution.core.outcomes import CannotTell, Receipt
-from execution.engine.leased_saga import LeasedSaga
+from execution.engine.leased_saga import LeasedSaga, WorkerContext
 from execution.store._groups import load_document
 from execution.store.connection import Connection
 
@@ -29,6 +30,7 @@ DAMAGED: Final = "plan_damaged"
 DIFF: Final = "remit_diff"
 """The field of a check's result that holds the diff for the approver."""
 CHANGED: Final = "changed_since_preview"
+OTHER_DIFF: Final = "other_diff"
 NOTHING_READ: Final = Receipt(resource_id="")
 _ALWAYS_FATAL: Final = frozenset({"tool_turned_off", "tool_schema_changed"})
 """No earlier call can make these checks pass."""
@@ -76,51 +78,59 @@ class CallRefusal:
     code: str
 
 
-async def preview_calls(drive: LeasedSaga) -> list[Preview] | CallRefusal | CannotTell:
+async def preview_calls(env: WorkerContext, group: Command) -> list[Preview] | CallRefusal | CannotTell:
     """Preview every call in order. Each diff starts from what the calls before it will have left."""
     with projecting():
-        return await _preview_in_order(drive)
+        return await _preview_in_order(env, group)
 
 
-async def _preview_in_order(drive: LeasedSaga) -> list[Preview] | CallRefusal | CannotTell:
-    digests = [call["sha256"] for call in listed_calls(drive.saga.root)]
-    documents = await drive.env.store.hot(lambda conn: _load_documents(conn, digests))
+async def _preview_in_order(env: WorkerContext, group: Command) -> list[Preview] | CallRefusal | CannotTell:
+    digests = [call["sha256"] for call in listed_calls(group)]
+    documents = await env.store.hot(lambda conn: _load_documents(conn, digests))
     previews: list[Preview] = []
     targets: set[str | None] = set()
     for position, document in enumerate(documents, start=1):
         if document is None:
             return CallRefusal(position, DAMAGED)
         call = StoredCall.of(document)
-        if (intent := drive.env.catalog.intents.get(call.proposal.intent)) is None:
+        if (intent := env.catalog.intents.get(call.proposal.intent)) is None:
             return CannotTell(code="intent_not_configured")
         is_independent = position == 1 or (call.strict and call.target not in targets)
-        found = await _preview_call(drive, intent, call, is_independent=is_independent)
+        found = await _preview_call(env, group, intent, call, is_independent=is_independent)
         if isinstance(found, CannotTell):
             return found
         if isinstance(found, CheckFinding):
             return CallRefusal(position, found.code)
         outlook = intent.undo.outlook(call.params, found.receipts) if intent.undo else UndoOutlook(kind="final")
-        tool = drive.env.catalog.server_tool(intent)
+        tool = env.catalog.server_tool(intent)
         undeclared = tool.undeclared(call.params["arguments"].get("arguments", {})) if tool else ()
         previews.append(replace(found, undeclared=undeclared, undo=outlook.kind, undo_note=outlook.note))
         targets |= {call.target} - {None}
     return previews
 
 
-async def find_change(drive: LeasedSaga, digests: Sequence[str]) -> CallRefusal | CannotTell | None:
-    """Preview again and return the first call that differs from the signed previews with these hashes."""
-    fresh = await preview_calls(drive)
+async def find_change(
+    env: WorkerContext, group: Command, subject: str, *, advisory: bool = False
+) -> CallRefusal | CannotTell | None:
+    """Preview again and return the first call that differs from the previews in the approval's `subject`.
+
+    Some calls run even if their diff has changed. With `advisory`, such a call is returned if nothing else differs.
+    """
+    fresh = await preview_calls(env, group)
     if not isinstance(fresh, list):
         return fresh
-    documents = await drive.env.store.hot(lambda conn: _load_documents(conn, digests))
+    digests, outdated = [step["preview"] for step in json.loads(subject)["steps"]], None
+    documents = await env.store.hot(lambda conn: _load_documents(conn, digests))
     for position, (document, now) in enumerate(zip(documents, fresh, strict=True), start=1):
         if document is None:
             return CallRefusal(position, DAMAGED)
         found = now.receipts
         for gate, signed in Preview.of(document).receipts.items():
-            if not same_finding(signed, found.get(gate, NOTHING_READ)):
+            if not same_finding(signed, real := found.get(gate, NOTHING_READ)):
                 return CallRefusal(position, CHANGED)
-    return None
+            if advisory and outdated is None and signed.data.get(DIFF) != real.data.get(DIFF):
+                outdated = CallRefusal(position, OTHER_DIFF)
+    return outdated
 
 
 def salt_of(drive: LeasedSaga) -> str:
@@ -133,11 +143,11 @@ def _load_documents(conn: Connection, digests: Sequence[str]) -> list[dict[str, 
 
 
 async def _preview_call(
-    drive: LeasedSaga, intent: CatalogEntry, call: StoredCall, *, is_independent: bool
+    env: WorkerContext, group: Command, intent: CatalogEntry, call: StoredCall, *, is_independent: bool
 ) -> Preview | CheckFinding | CannotTell:
     """A check that fails is only a warning if an earlier call could make it pass."""
     if intent.in_group is not None:
-        return await _described_call(drive, intent, call)
+        return await _described_call(env, intent, call)
     if call.uses:  # its checks would read an object that only has a sample name
         return Preview()
     receipts: dict[str, Receipt] = {}
@@ -145,7 +155,7 @@ async def _preview_call(
     for gate in intent.definition.parts:
         if not isinstance(gate, CheckGate) or not gate.when(call.params):
             continue
-        found = await drive.env.performer.check(gate, _context(drive, call, receipts))
+        found = await env.performer.check(gate, _context(env, group, call, receipts))
         name = gate.name.removeprefix(f"{intent.operation.upper()}_").lower()
         if isinstance(found, Receipt):
             receipts[gate.name] = found
@@ -163,9 +173,9 @@ async def _preview_call(
 
 
 async def _described_call(
-    drive: LeasedSaga, intent: CatalogEntry, call: StoredCall
+    env: WorkerContext, intent: CatalogEntry, call: StoredCall
 ) -> Preview | CheckFinding | CannotTell:
-    support, env = intent.in_group, drive.env
+    support = intent.in_group
     assert support is not None
     shown = await env.performer.read(
         support.preview(env.performer.ports, call.proposal, call.params, env.clock.now_ms())
@@ -177,6 +187,6 @@ async def _described_call(
     return Preview(diff=shown.diff, fields=shown.fields, warnings=shown.warnings)
 
 
-def _context(drive: LeasedSaga, call: StoredCall, receipts: Mapping[str, Receipt]) -> StepContext:
-    of_group = root_context(drive.saga.root, drive.env.installation, call.params, receipts)
+def _context(env: WorkerContext, group: Command, call: StoredCall, receipts: Mapping[str, Receipt]) -> StepContext:
+    of_group = root_context(group, env.installation, call.params, receipts)
     return replace(of_group, site=call.proposal.site, generation=call.generation)

@@ -6,7 +6,6 @@ no lease and no lock while a call runs. The call wakes it when it ends, and poll
 
 from __future__ import annotations
 
-import json
 from collections.abc import Mapping
 from contextlib import suppress
 from dataclasses import dataclass, replace
@@ -82,7 +81,7 @@ async def run_group_gate(drive: LeasedSaga, gate_id: str) -> Next:
 
 
 async def _preview(drive: LeasedSaga, gate_id: str) -> Next:
-    found = await drive.with_heartbeat(preview_calls(drive))
+    found = await drive.with_heartbeat(preview_calls(drive.env, drive.saga.root))
     if not isinstance(found, list):
         return await _record_failed_preview(drive, gate_id, found)
     documents = [each.document(salt_of(drive), position) for position, each in enumerate(found, start=1)]
@@ -128,8 +127,7 @@ async def _start(drive: LeasedSaga, gate_id: str) -> Next:
         why = "taken_back"
     if why is not None:
         return await drive.commit(lambda draft: void_approvals(draft, "approval_invalid", scopes=[why]))
-    steps = json.loads(approval.subject)["steps"]
-    if (change := await drive.with_heartbeat(find_change(drive, [step["preview"] for step in steps]))) is not None:
+    if (change := await drive.with_heartbeat(find_change(env, drive.saga.root, approval.subject))) is not None:
         return await _record_failed_preview(drive, gate_id, change)
     return await _make_move(drive, Progress(approval_id=approval.approval_id, signatures=approval.given))
 

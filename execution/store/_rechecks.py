@@ -1,12 +1,13 @@
 """Requests to compare a waiting proposal's diff with the live value. Only workers can read that value.
 
 A request is a row among the reads, so that it is claimed, timed out and purged like one. Each command has at most one,
-and it stores only whether the value has changed.
+and it stores only whether the value has changed and, for a plan, at which call.
 """
 
 from __future__ import annotations
 
-from typing import Final
+import json
+from typing import Any, Final
 
 from sqlalchemy import Connection, delete
 
@@ -47,6 +48,17 @@ def request_recheck(conn: Connection, root: Command, operator: str, now_ms: int)
 def find_recheck(conn: Connection, command_id: str, now_ms: int) -> ReadRecord | None:
     """Return the command's latest request."""
     return _reads.find(conn, _PREFIX + command_id, now_ms)
+
+
+def changed_call(position: int, *, runs_anyway: bool) -> str:
+    """Return the result for a plan whose call at this position is no longer as its preview shows it."""
+    return json.dumps({"changed": True, "call": position, "runs_anyway": runs_anyway})
+
+
+def found_change(request: ReadRecord | None) -> dict[str, Any]:
+    """Return the request's result if it found a change, and otherwise an empty dictionary."""
+    result: dict[str, Any] = json.loads(request.result) if request and request.result else {}
+    return result if result.get("changed") else {}
 
 
 def rechecked_command(request: ReadRecord) -> str:

@@ -11,7 +11,7 @@ from execution.core._tools import wrapped_tool_name
 from execution.core.command import SagaState, parse_receipt
 from execution.core.states import ApprovalState
 from execution.store import _attention, registry, workers
-from execution.store._rechecks import CHANGED, find_recheck
+from execution.store._rechecks import find_recheck, found_change
 from execution.store.connection import Connection
 from execution.views.titles import command_title
 
@@ -45,15 +45,17 @@ def approval_notes(conn: Connection, saga: SagaState, now_ms: int) -> tuple[str,
 
 
 def _outdated_diff(conn: Connection, saga: SagaState, now_ms: int) -> list[str]:
-    recheck = find_recheck(conn, saga.root.command_id, now_ms)
-    if recheck is None or recheck.result != CHANGED:
+    if not (change := found_change(find_recheck(conn, saga.root.command_id, now_ms))):
         return []
-    receipts = (full_receipt(saga, parse_receipt(row.receipt)) for row in saga.members if row.receipt)
-    is_advisory = any(receipt.data.get(ADVISORY_FIELD) for receipt in receipts)
+    if "call" in change:
+        what, runs_anyway = f"The diff of call {change['call']}", change["runs_anyway"]
+    else:
+        receipts = (full_receipt(saga, parse_receipt(row.receipt)) for row in saga.members if row.receipt)
+        what, runs_anyway = "This diff", any(receipt.data.get(ADVISORY_FIELD) for receipt in receipts)
     effect = (
-        "the call runs on the new content" if is_advisory else "nothing is written: ask the agent to propose it again"
+        "the call runs on the new content" if runs_anyway else "nothing is written: ask the agent to propose it again"
     )
-    return [f"This diff is out of date, because the value changed after it was made. If you approve, {effect}."]
+    return [f"{what} is out of date, because the value changed after it was made. If you approve, {effect}."]
 
 
 def _why_held(conn: Connection, saga: SagaState) -> list[str]:

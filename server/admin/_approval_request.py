@@ -373,6 +373,10 @@ class CustomApprovalScreen(ApprovalScreen):
         diffs = (result["data"].get(DIFF_FIELD) for result in self.subject["facts"].values())
         return [str(diff) for diff in diffs if diff]
 
+    def can_be_outdated(self) -> bool:
+        """Whether it shows a diff that a worker can compare with the present value."""
+        return bool(self.signed_diffs())
+
     @property
     def arguments(self) -> Mapping[str, Any]:
         """The arguments, without the envelope of a wrapped tool."""

@@ -81,6 +81,9 @@ class PlanApprovalScreen(CustomApprovalScreen):
         changing = (call for call in self.group.calls if call.diff)
         return [line for call in changing for line in (f"@@ call {call.position} @@", *call.diff.split("\n"))]
 
+    def can_be_outdated(self) -> bool:
+        return any(call.diff for call in self.group.calls)
+
     def needs_individual_approval(self) -> bool:
         return True
 

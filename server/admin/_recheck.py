@@ -9,7 +9,7 @@ from typing import Final
 from execution.bus._signals import NEW_READ
 from execution.core.command import Command
 from execution.store import _reads
-from execution.store._rechecks import CHANGED, find_recheck, request_recheck
+from execution.store._rechecks import find_recheck, found_change, request_recheck
 from execution.store.errors import StoreError
 from server.installation import Installation
 
@@ -28,7 +28,7 @@ async def recheck_diff(installation: Installation, root: Command, operator: str,
         return await store.read(lambda conn: find_recheck(conn, root.command_id, clock.now_ms()))
 
     last = await latest()
-    is_fresh = last is not None and (last.result == CHANGED or clock.now_ms() - last.created_at_ms < REPEAT_MS)
+    is_fresh = last is not None and (bool(found_change(last)) or clock.now_ms() - last.created_at_ms < REPEAT_MS)
     if (last is not None and last.is_open) or (is_fresh and not wait):
         return
     with suppress(StoreError):  # the page is still useful, and the write has its own check

@@ -164,7 +164,7 @@ async def approval_page(visit: OperatorRequest) -> Response:
         if not visit.active:
             return render_page("base.html", visit)
         return RedirectResponse(f"/commands/{view.command_id}", 303)
-    if isinstance(shown, approvals.CustomApprovalScreen) and shown.signed_diffs():
+    if isinstance(shown, approvals.CustomApprovalScreen) and shown.can_be_outdated():
         await recheck_diff(visit.at, shown.saga.root, OPERATOR + visit.operator, wait=visit.active)
         notes = await visit.at.store.read(lambda conn: approval_notes(conn, shown.saga, visit.now_ms))
         shown = replace(shown, notes=notes)

@@ -1,9 +1,12 @@
 """A plan's page in the console, and its undo."""
 
+import asyncio
 import re
+from functools import partial
 
 import pytest
 
+from execution.store._rechecks import UNCHANGED, find_recheck
 from tests.integration.plans.conftest import call, planning
 from tests.integration.wrapped.console import count_of, diff_of, operating
 from tests.operating.visitor import text
@@ -46,3 +49,33 @@ async def test_a_plan_is_signed_on_one_page_and_what_ran_can_be_undone(desk, not
             True,
             False,
         )
+
+
+async def test_the_page_names_the_call_whose_diff_is_out_of_date(desk, notes):
+    await desk.wrapped("files", command=notes.server)
+    calls = [notes.edit("a.md", "first", "1st"), notes.write("c.md", "one\n"), notes.write("c.md", "two\n")]
+    async with planning(desk) as agent, operating(desk) as operator:
+        plan = await agent.plan(*calls, notes.write("b.md", "2nd\n"))
+
+        async def notice(wanted):
+            async with asyncio.timeout(120):
+                while wanted not in (page := text(await operator.proposal(plan))):
+                    pass
+            return page
+
+        async with asyncio.timeout(120):
+            while not await operator.at.store.read(partial(was_compared, plan)):
+                await operator.proposal(plan)
+        assert "out of date, because" not in text(await operator.proposal(plan))
+        (notes.folder / "a.md").write_text("first\nby a person\n")
+        assert "runs on the new content" in await notice("call 1 is out of date")
+        (notes.folder / "b.md").write_text("by a person\n")
+        assert "nothing is written" in await notice("call 4 is out of date")
+        await operator.approves(plan)
+        assert (await agent.settled(plan))["error_code"] == "changed_since_preview"
+    assert notes.files() == {"a.md": "first\nby a person\n", "b.md": "by a person\n"}
+
+
+def was_compared(plan, conn):
+    request = find_recheck(conn, plan["command_id"], 0)
+    return request is not None and request.result == UNCHANGED
