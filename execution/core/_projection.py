@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterator
+from collections.abc import Iterator, Set
 from contextlib import contextmanager
 from contextvars import ContextVar
 from typing import Final
@@ -22,9 +22,20 @@ class Projection:
 
     def __init__(self) -> None:
         self._values: dict[tuple[_Scope, str], Reading | None] = {}
+        self._updates: dict[tuple[_Scope, str], list[Set[str] | None]] = {}
 
     def expect(self, scope: _Scope, name: str, reading: Reading | None) -> None:
         self._values[scope, name] = reading if name else None
+
+    def follows_update(self, scope: _Scope, read: str, fields: Set[str] | None) -> bool:
+        """Note an update of an object that has no name, and return whether an earlier call sets the same fields.
+
+        The call that `read`s the object identifies it. Without `fields`, the update replaces all of it.
+        """
+        earlier = self._updates.setdefault((scope, read), [])
+        overlaps = any(each is None or fields is None or each & fields for each in earlier)
+        earlier.append(fields)
+        return overlaps
 
     def is_unknown(self, scope: _Scope, name: str) -> bool:
         """Whether an earlier call changes the object in an unknown way, or replaces a folder that contains it."""

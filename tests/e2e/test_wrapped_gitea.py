@@ -16,7 +16,7 @@ from tests.testbeds.third_party import servers
 
 pytestmark = [pytest.mark.slow, pytest.mark.services]
 BASE, REPOSITORY = "/api/v1/repos/acme/ops", {"owner": "acme", "repo": "ops"}
-OPERATIONS = "issueCreate*,issueEditIssue,repoCreateFile,repoGetRawFile"
+OPERATIONS = "issueCreate*,issueEditIssue,issueEditMilestone,repoCreateFile,repoGetRawFile"
 BINARY = bytes(range(256))
 
 
@@ -110,12 +110,17 @@ async def test_a_plan_survives_faults_and_comments_on_the_issue_that_it_created(
         call("issue_create_issue", {"body": {"title": "Outage"}}),
         call("issue_create_comment", {"index": 99, "body": {"body": "Resolved."}}, use=number),
         call("issue_edit_issue", {"index": 99, "body": {"state": "closed"}}, use=number),
+        call("issue_edit_issue", {"index": 1, "body": {"title": "Outage (resolved)"}}),  # absent at the preview
+        call("issue_edit_milestone", {"id": "1", "body": {"description": "Soon"}}),
+        *(call("issue_edit_milestone", {"id": "1", "body": {"title": title}}) for title in ("1.1", "1.2")),
     ]
+    remit.gitea.post(f"{BASE}/milestones", json={"title": "1.0"})
     async with remit.serving("gitea"):
         for kind in ("lost", "killed"):
             remit.faults(remit.proxy, kind, f"POST {BASE}/labels")
         plan = answer(await remit.agent.call("propose_plan", title="Record the outage", calls=calls, wait_seconds=0))
-        assert (await remit.approve(plan["command_id"]))["calls"] == {"DONE": "1-5"}
+        assert (await remit.approve(plan["command_id"]))["calls"] == {"DONE": "1-9"}
+    assert [each["title"] for each in remit.gitea.get(f"{BASE}/milestones").json()] == ["1.2"]
     assert (remit.kills, sorted(each["name"] for each in remit.gitea.get(f"{BASE}/labels").json())) == (
         1,
         ["killed", "lost"],

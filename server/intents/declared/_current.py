@@ -19,7 +19,7 @@ from execution.core.outcomes import FailureClass, Unprepared
 from execution.views.titles import TITLE_FIELD, shorten_title
 from server.intents.declared._inverse import DeclaredInverse
 from server.intents.declared._watch import CHANGED, DeclaredWatch, comparable, keep_written_fields, object_name
-from server.intents.declared.expressions import BadValue, Scope, evaluate, render_text
+from server.intents.declared.expressions import BadValue, Scope, evaluate, render_templates, render_text
 from server.intents.declared.operations import DeclaredContext, _expression_scope
 from server.intents.declared.schema import CurrentValueTable, Declaration
 
@@ -38,7 +38,9 @@ def current_check(declaration: Declaration) -> Check | None:
     return Check(CHANGED, test, message=_MESSAGE, until=declaration.steps[0].name)
 
 
-async def _compare_with_current(declaration: Declaration, current: CurrentValueTable, ctx: DeclaredContext) -> Result:
+async def _compare_with_current(
+    declaration: Declaration, current: CurrentValueTable, ctx: DeclaredContext
+) -> Result | bool:
     """An outage is waited out. Any other error means that there is no value to show, and does not block the write."""
     scope = _expression_scope(declaration, ctx)
     response = await ctx.client[declaration.system_of(current, declaration.steps[0])].read(current, scope)
@@ -47,6 +49,8 @@ async def _compare_with_current(declaration: Declaration, current: CurrentValueT
     proposed = evaluate(current.proposed, scope) if current.proposed else None
     default = "text" if isinstance(proposed, str) else "not_null(body, text)"
     value = None if response.is_error else evaluate(current.value or default, response.add_to_template_scope(scope))
+    if _depends_on_earlier_call(declaration, current, ctx, proposed, is_absent=response.status == 404):
+        return True
     return compare(ctx, keep_written_fields(proposed, value) if current.partial else value, proposed)
 
 
@@ -69,6 +73,8 @@ async def _compare_with_reading(
         projection.expect((declaration.name, ctx.place), name, Reading.of(proposed, name) if is_computed else None)
     if reading is None or not (is_computed or current.guard):
         return True
+    if _depends_on_earlier_call(declaration, current, ctx, proposed, is_absent=reading == Reading.of(None)):
+        return True
     shown = compare(ctx, comparable(current, reading.value), proposed)
     data: dict[str, Any] = {STATE_FIELD: reading.digest} if current.guard else {ADVISORY_FIELD: True}
     with suppress(BadValue):
@@ -79,6 +85,25 @@ async def _compare_with_reading(
         if current.guard or plan.refusal:  # without a guard, the value may be another one when the write is made
             data[OUTLOOK_FIELD] = canonical(asdict(outlook_of(plan)))
     return replace(shown, data={**shown.data, **data})
+
+
+def _depends_on_earlier_call(
+    declaration: Declaration, current: CurrentValueTable, ctx: DeclaredContext, proposed: Any, *, is_absent: bool
+) -> bool:
+    """In the preview of a plan, whether an object without a name will be in another state at this call's turn.
+
+    A diff from its present state would then fail the plan. Only an earlier call can make a patch of nothing succeed.
+    """
+    if (projection := active_projection()) is None or current.object:
+        return False
+    read = render_templates(
+        {name: each for name, each in current.templates().items() if each}, _expression_scope(declaration, ctx)
+    )
+    fields = frozenset(proposed) if current.partial and isinstance(proposed, dict) else None
+    is_updated = projection.follows_update(
+        (declaration.name, ctx.place), canonical([current.system, current.tool, read]), fields
+    )
+    return is_updated or (current.partial and is_absent)
 
 
 async def _project_watched_objects(declaration: Declaration, ctx: DeclaredContext) -> bool:
