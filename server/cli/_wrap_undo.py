@@ -39,6 +39,8 @@ def confirm_inverses(
         question = escape_invisible(f"To undo {name}, Remit would {guess.summary}. Is that right for this API?")
         if name in named or (ask and name in is_new and confirm(question, default=False)):
             add_keys(document["tools"][name], guess.keys)
+            if guess.lookup and "lookup" not in tables[name]:
+                add_keys(document["tools"][name], {"lookup": {"match": guess.lookup}})
         else:
             unconfirmed.append(name)
     note = f"Remit could undo {name_list(unconfirmed)}. To confirm its guess, run this again with --undo TOOL."

@@ -15,11 +15,15 @@ from server.configuration.loader import environment_variable
 
 @dataclass(frozen=True)
 class GuessedInverse:
-    """Keys that would let Remit undo a tool. `summary` completes "Remit would …". `calls` is the operation used."""
+    """Keys that would let Remit undo a tool. `summary` completes "Remit would …". `calls` is the operation used.
+
+    `lookup` is a condition that follows from the guess, and shows that a write without a response took effect.
+    """
 
     summary: str
     keys: Mapping[str, Any]
     calls: str = ""
+    lookup: str = ""
 
 
 @dataclass(frozen=True, kw_only=True)

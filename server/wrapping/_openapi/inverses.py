@@ -58,7 +58,8 @@ def _send_saved_fields(operation: ApiOperation, call: Mapping[str, Any], body: A
         {"when": f"before != `null` && ({unknown})", "refuse": "The API does not return every field that was written."},
         {**restore, "json": "${before}" if operation.method == "PATCH" else "${without_nulls(before)}"},
     ]
-    return GuessedInverse(f"{operation.method} the earlier values, which GET returns", {"undo": entries})
+    summary = f"{operation.method} the earlier values, which GET returns"
+    return GuessedInverse(summary, {"undo": entries}, lookup="after == args.body")
 
 
 def _delete_created(operation: ApiOperation, call: Mapping[str, Any]) -> GuessedInverse | None:
