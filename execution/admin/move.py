@@ -7,6 +7,7 @@ that was in flight before the move is reconciled as usual.
 
 from __future__ import annotations
 
+from collections.abc import Iterator
 from dataclasses import replace
 from typing import Final
 
@@ -37,19 +38,28 @@ _BACK_TO_QUEUE: Final = {
 
 
 def commands_affected_by_move(conn: Connection, incarnation: str) -> tuple[list[str], list[str]]:
-    """Return the unfinished commands that have open placeholders, and those whose pivot another copy carried out."""
+    """Return the commands that have open placeholders, and those whose pivot another copy carried out."""
     waiting, ran_elsewhere = [], []
+    # A command can finish before the confirmation, if a lookup finds its write. Its placeholder then opens a review.
+    finished = (root for root in _roots(conn, registry.RootFilter(blocked=True)) if root.is_terminal)
+    for root in (*_roots(conn, registry.RootFilter(unfinished=True)), *finished):
+        saga = registry.load_saga(conn, root.command_id)
+        if _open_placeholders(saga, incarnation) or is_awaiting_restore_review(saga):
+            waiting.append(root.command_id)
+        elif root.is_terminal:
+            continue
+        if any(_is_adopted_pivot(saga, row, incarnation) for row in saga.members):
+            ran_elsewhere.append(root.command_id)
+    return waiting, ran_elsewhere
+
+
+def _roots(conn: Connection, wanted: registry.RootFilter) -> Iterator[Command]:
     after: registry.PageCursor | None = None
     while True:
-        roots, after = registry.page_of_roots(conn, registry.RootFilter(unfinished=True), limit=PAGE, after=after)
-        for root in roots:
-            saga = registry.load_saga(conn, root.command_id)
-            if _open_placeholders(saga, incarnation) or is_awaiting_restore_review(saga):
-                waiting.append(root.command_id)
-            if any(_is_adopted_pivot(saga, row, incarnation) for row in saga.members):
-                ran_elsewhere.append(root.command_id)
+        roots, after = registry.page_of_roots(conn, wanted, limit=PAGE, after=after)
+        yield from roots
         if after is None:
-            return waiting, ran_elsewhere
+            return
 
 
 async def resume_after_move(store: Store, clock: Clock, root_id: str, *, incarnation: str, operator: str) -> None:
@@ -86,6 +96,9 @@ async def resume_after_move(store: Store, clock: Clock, root_id: str, *, incarna
 def _resume_step(work: UnitOfWork, row: Command) -> None:
     step_id, body = row.command_id, {"code": MOVE_CONFIRMED}
     findings = (r for r in work.saga.reviews if r.command_id == step_id and r.kind in NOTED)
+    causes = {r.cause for r in work.saga.reviews if r.command_id == step_id and r.closed_at_ms is None}
+    if work.root.is_terminal and causes == {"quiescence_unknown"}:  # a real attempt without a limit opens it again
+        close_reviews(work, step_id, MOVE_CONFIRMED)
     if row.is_terminal or any(review.closed_at_ms is None for review in findings):
         return
     if row.state is State.NEEDS_REVIEW:
