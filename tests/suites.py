@@ -67,6 +67,7 @@ COLD = (
 )
 """Tests whose processes start normally. Elsewhere `tests.stage.starter` forks them with Remit already imported."""
 ALSO_ON_POSTGRESQL = (
+    "tests/integration/plans/test_every_position.py",
     "tests/integration/plans/test_real_servers.py::test_a_failure",
     "tests/integration/plans/test_real_servers.py::test_a_lost_response",
     "tests/integration/plans/test_real_servers.py::test_killing_the_worker",
