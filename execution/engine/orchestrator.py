@@ -301,9 +301,7 @@ async def _poll_blockers(env: WorkerContext, saga: SagaState) -> bool:
     scopes = tuple(sorted({scope for system in systems for scope in command_scopes(root, system)}))
     policy = env.catalog.policy_hash(root)
     approved_ms = approved_until_ms(saga, env.approvers)
-    hit, lapsed, given = await env.store.hot(
-        lambda conn: _load_blockers(conn, root.command_id, scopes, policy, now, approved_ms)
-    )
+    hit, lapsed, given = await env.store.hot(lambda conn: _load_blockers(conn, root, scopes, policy, now, approved_ms))
     signed = bool(given.acts) and any(_is_reauthorized(env, saga, row, given) for row in saga.members)
     held = any(scope.startswith(FREEZING if signed else HOLDING) for scope in hit)
     lapsed = lapsed and not signed
@@ -368,11 +366,11 @@ def _is_reauthorized(env: WorkerContext, saga: SagaState, row: Command, given: S
 
 
 def _load_blockers(
-    conn: Connection, root_id: str, scopes: tuple[str, ...], policy: str, now_ms: int, approved_ms: int
+    conn: Connection, root: Command, scopes: tuple[str, ...], policy: str, now_ms: int, approved_ms: int
 ) -> tuple[tuple[str, ...], bool, SignedAuthorizations]:
     """Return the active restrictions, whether the grant is invalid, and the operators' authorizations."""
-    grant = authority.find_grant(conn, root_id)
-    given = load_authorizations(conn, root_id, now_ms)
+    grant = authority.find_grant(conn, root.command_id)
+    given = load_authorizations(conn, root.command_id, now_ms, link_of(root))
     lapsed = (
         grant is None or max(grant.grant_until_ms, approved_ms) <= given.now_ms or grant.policy_hash not in ("", policy)
     )

@@ -3,6 +3,9 @@
 The operator signs each remaining step. The signature covers the command, the step, the article version, the frozen
 parameters, the policy and an expiry time. The worker verifies it before the fence, and the fence consumes it for one
 request and proven resends of the same bytes. It overrides neither a freeze nor the need for approval.
+
+The later calls of a plan are not commands yet. Their steps are signed on the plan, with the call's position, and bound
+to the plan's frozen parameters, which name each call by its hash.
 """
 
 from __future__ import annotations
@@ -13,6 +16,7 @@ from collections.abc import Collection, Iterable
 from dataclasses import dataclass
 from typing import Any, Final
 
+from execution.core._groups import GroupLink, link_of
 from execution.core.command import Command, SagaState
 from execution.core.definition import SagaDefinition, StepDefinition
 from execution.core.next_action import UNSTARTED, forward_rows
@@ -21,6 +25,7 @@ from execution.core.unit_of_work import Authorization
 from execution.engine.leased_saga import LeasedSaga, WorkerContext
 from execution.policy import signed_acts as acts
 from execution.policy.fence import command_scopes
+from execution.store import registry
 from execution.store.acts import OperatorAct, acts_on_subject
 from execution.store.connection import Connection
 from execution.store.errors import FenceRefusalReason, FenceRefused
@@ -46,6 +51,8 @@ class SignedAuthorizations:
 
     acts: tuple[OperatorAct, ...]
     now_ms: int
+    group: Command | None = None
+    """The command's plan, if some of `acts` were signed on it."""
 
 
 def steps_left(saga: SagaState, definition: SagaDefinition[Any]) -> tuple[str, ...]:
@@ -93,7 +100,9 @@ async def overriding_authorization(
     if refused.reason not in _STANDS_IN_FOR or any(scope.startswith(FREEZING) for scope in refused.scopes):
         return None
     saga, now_ms = drive.saga, drive.env.clock.now_ms()
-    given = await drive.env.store.hot(lambda conn: load_authorizations(conn, saga.root.command_id, now_ms))
+    given = await drive.env.store.hot(
+        lambda conn: load_authorizations(conn, saga.root.command_id, now_ms, link_of(saga.root))
+    )
     in_window = refused.reason is FenceRefusalReason.FREEZE_WINDOW
     return authorization_for(drive.env, saga.root, saga.member(command_id), given, {digest}, in_window=in_window)
 
@@ -106,7 +115,9 @@ async def freeze_overrides(
     held = [row for row in saga.members if row.state in UNSTARTED and windows.for_step(row).active_freeze(now_ms)]
     if not held:
         return {}
-    given = await env.store.hot(lambda conn: load_authorizations(conn, saga.root.command_id, now_ms))
+    given = await env.store.hot(
+        lambda conn: load_authorizations(conn, saga.root.command_id, now_ms, link_of(saga.root))
+    )
     words = {
         row.command_id: authorization_for(env, saga.root, row, given, request_digests(saga, row), in_window=True)
         for row in held
@@ -119,11 +130,26 @@ def request_digests(saga: SagaState, row: Command) -> frozenset[str]:
     return frozenset(attempt.request_digest for attempt in saga.attempts_of(row.command_id))
 
 
-def load_authorizations(conn: Connection, root_id: str, now_ms: int) -> SignedAuthorizations:
-    """Load the command's authorizations without verifying them."""
+def load_authorizations(
+    conn: Connection, root_id: str, now_ms: int, link: GroupLink | None = None
+) -> SignedAuthorizations:
+    """Load the command's authorizations, and with `link` those that its plan has for it, without verifying them."""
+    inherited = _acts_for_call(conn, link) if link else ()
     return SignedAuthorizations(
-        acts=acts_on_subject(conn, root_id, acts.REAUTHORIZE), now_ms=expiry_clock_ms(conn, now_ms)
+        acts=(*acts_on_subject(conn, root_id, acts.REAUTHORIZE), *inherited),
+        now_ms=expiry_clock_ms(conn, now_ms),
+        group=registry.find(conn, link.group_id) if link and inherited else None,
     )
+
+
+def _call_terms(link: GroupLink) -> dict[str, Any]:
+    """Return what binds an authorization on a plan to one of its calls, or to that call's undo."""
+    return {"call": link.position, "undo": link.rollback}
+
+
+def _acts_for_call(conn: Connection, link: GroupLink) -> tuple[OperatorAct, ...]:
+    on_plan = acts_on_subject(conn, link.group_id, acts.REAUTHORIZE)
+    return tuple(act for act in on_plan if _call_terms(link).items() <= json.loads(act.what).items())
 
 
 def authorization_for(
@@ -141,12 +167,13 @@ def authorization_for(
     """
     revoked_ms = env.restraints.revoked_ms(command_scopes(root, None))
     policy_hash = env.catalog.policy_hash(root)
-    wanted = _authorization_terms(root, row.command_type, policy_hash=policy_hash, in_window=in_window).items()
     for act in sorted(given.acts, key=lambda act: act.used_by is None):
         if act.at_ms < revoked_ms or act.used_by not in (None, *digests):
             continue
         if acts.act_refusal(act, env.operators) is not None:
             continue
+        signed_on = given.group if given.group and act.subject == given.group.command_id else root
+        wanted = _authorization_terms(signed_on, row.command_type, policy_hash=policy_hash, in_window=in_window).items()
         said = json.loads(act.what)
         if said["until_ms"] > given.now_ms and wanted <= said.items():
             return Authorization(

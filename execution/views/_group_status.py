@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import re
 from collections.abc import Callable, Iterable, Mapping
 from dataclasses import replace
 from itertools import groupby
@@ -155,11 +156,12 @@ def _while_running(view: CommandView, group: GroupView, current: CommandView | N
         return view
     call = next(each for each in group.calls if current.command_id in (each.command_id, each.undo_command_id))
     subject = f"{'the undo of ' * bool(call.undo_command_id)}call {call.position} ({current.command_id})"
+    about_call = re.sub(re.escape(current.name), "it", current.say_to_user, flags=re.IGNORECASE)
     return replace(
         view,
         group=replace(group, paused_at=current.command_id),
         state=view.state if current.state in (State.SUCCESS, State.FAILED, State.COMPENSATED) else current.state,
-        say_to_user=f"{said} It is paused at {subject}. {current.say_to_user}",
+        say_to_user=f"{said} It is paused at {subject}. {about_call[:1].upper()}{about_call[1:]}",
         next_action="wait" if current.next_action == "wait" else "tell_user",
         next_poll_after_s=current.next_poll_after_s,
         waiting_for=current.waiting_for,

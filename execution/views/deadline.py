@@ -8,20 +8,21 @@ enforces both limits and the worker verifies the signatures of renewals.
 import json
 from typing import Any
 
+from execution.core._groups import is_group, link_of
 from execution.core._schedules import long_schedule_of, request_deadline_ms
 from execution.core.command import Approval, SagaState
 from execution.core.states import EffectClass
-from execution.policy.signed_acts import REAUTHORIZE
-from execution.store import acts, authority
+from execution.engine.reauthorization import load_authorizations
+from execution.store import authority
 from execution.store.connection import Connection
 
 
 def unused_reauthorizations(conn: Connection, saga: SagaState) -> list[dict[str, Any]]:
-    """Return the terms of the unused reauthorizations of the saga's pivot."""
-    root_id = saga.root.command_id
+    """Return the terms of the unused reauthorizations of the saga's pivot, or of a plan's calls."""
     pivots = {row.command_type for row in saga.members if row.effect_class is EffectClass.PIVOT}
-    unused = (json.loads(act.what) for act in acts.acts_on_subject(conn, root_id, REAUTHORIZE) if act.used_by is None)
-    return [terms for terms in unused if terms["step"] in pivots]
+    given = load_authorizations(conn, saga.root.command_id, 0, link_of(saga.root)).acts
+    unused = (json.loads(act.what) for act in given if act.used_by is None)
+    return [terms for terms in unused if terms["step"] in pivots or is_group(saga.root)]
 
 
 def approve_by_ms(conn: Connection, saga: SagaState, approval: Approval) -> int:

@@ -1,5 +1,6 @@
 """Explains what, apart from approval, keeps a command from running, and how to clear it."""
 
+from execution.core._groups import is_group
 from execution.core._schedules import long_schedule_of
 from execution.core.command import SagaState
 from execution.policy.fence import command_scopes
@@ -26,7 +27,7 @@ async def authorization_problem(at: Installation, saga: SagaState) -> str | None
     def read_journal(conn: Connection) -> str | None:
         now_ms = expiry_clock_ms(conn, at.clock.now_ms())
         if any(
-            terms["until_ms"] > now_ms and terms["policy_hash"] == policy
+            terms["until_ms"] > now_ms and (terms["policy_hash"] == policy or is_group(root))
             for terms in unused_reauthorizations(conn, saga)
         ):
             return None

@@ -125,10 +125,9 @@ def reauthorize(
 
     Authorizes each remaining step once. Also use it after a policy change, or to let one command continue after its
     token or key was revoked. Freezes still apply, and a later revocation cancels the renewal. For a scheduled article,
-    --for counts from the scheduled time.
+    --for counts from the scheduled time. For a plan, it authorizes every call that has not finished.
     """
     from execution.admission.repeat import GRANT_S
-    from execution.engine.reauthorization import authorization_texts, steps_left
     from server.agent_api.results import format_time
 
     seconds = parse_duration_s(lasting)
@@ -136,28 +135,14 @@ def reauthorize(
         raise CommandFailed("usage", "--for must be at most 7d.", "For example --for 12h.", ExitCode.USAGE)
 
     async def run_reauthorize(at: Installation) -> None:
-        from server.admin.approvals import explain_refusals
+        from server.admin._reauthorize import reauthorize_command
         from server.admin.lookup import saga_of
 
         who, saga = acting_operator(at, operator, OperatorVerb.REAUTHORIZE), await saga_of(at, command)
         root = saga.root
-        definition = at.catalog.find(root.command_type, root.definition_version)
-        if definition is None:
-            fix = "Use the Remit version that accepted the command."
-            raise CommandFailed(
-                "definition_unknown", f"This version of Remit does not support the workflow of {command}.", fix
-            )
-        steps = steps_left(saga, definition)
         scheduled_ms = (root.not_before_ms or 0) if long_schedule_of(root) else 0
-        until_ms, policy = max(at.clock.now_ms(), scheduled_ms) + seconds * 1000, at.catalog.policy_hash(root)
-        bound = authorization_texts(
-            root, steps, policy_hash=policy, until_ms=until_ms, reason=reason, in_window=in_window
-        )
-        given = [await who.signed(root.command_id, **each) for each in bound]
-        async with explain_refusals():
-            await at.operations().reauthorize(
-                root.command_id, operator=who.by, reason=reason, until_ms=until_ms, policy_hash=policy, given=given
-            )
+        until_ms = max(at.clock.now_ms(), scheduled_ms) + seconds * 1000
+        steps = await reauthorize_command(who, saga, until_ms=until_ms, reason=reason, in_window=in_window)
         data = {"command_id": root.command_id, "steps": steps, "until_ms": until_ms}
         said = f"Each of these steps is authorized to run once before {format_time(until_ms)}:"
         Output(as_json).show(data, text_line(said), *(text_line(f"  {step}") for step in steps))

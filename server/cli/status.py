@@ -342,7 +342,7 @@ def next_operator_step(view: CommandView, stops: Sequence[Restriction] = ()) -> 
             f"{view.command_id}` (revocation)"
         )
         return f"Run `remit freeze ls` to see what blocks the command, then {ways}."
-    if "AWAITING_AUTHORIZATION" in view.blockers:
+    if "AWAITING_AUTHORIZATION" in (*view.blockers, view.state):
         return f"Run `remit reauthorize {view.command_id}` or `remit cancel {view.command_id}`."
     if waiting := view.command_id if _awaits_approval(view) else _call_awaiting_approval(view):
         return f"Run `remit approve {waiting}` or `remit reject {waiting}`."

@@ -44,9 +44,15 @@ def find(ctx):
     return [remit.Result(str(each["number"]), version="1") for each in effects(ctx) if each["key"] == ctx.key]
 
 
+def is_allowed(ctx):
+    if has_fault(ctx, "down"):
+        raise ConnectionError
+    return not has_fault(ctx, "ban")
+
+
 options = {"lookup": find, "lag_s": 0, "max_run_s": 0.05, "timeout_s": 20}
 shared = {"arguments": Item, "key": "name", "settings": Settings}
-allowed = remit.Check("banned", lambda ctx: not has_fault(ctx, "ban"), message="That name is not allowed.")
+allowed = remit.Check("banned", is_allowed, message="That name is not allowed.")
 remove = remit.Compensation(lambda ctx: record(ctx, "remove"), **options)
 add = remit.Step("add", lambda ctx: record(ctx, "add"), compensation=remove, **options)
 intent = remit.Intent("item", summary="Add an item", checks=[allowed], steps=[add], **shared)
