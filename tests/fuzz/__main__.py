@@ -29,21 +29,22 @@ def main() -> int:
     if importlib.util.find_spec("atheris") is None:
         print("no coverage-guided fuzzer for this Python and machine")
         return ABSENT
-    failed = [name for name in given.targets if not fuzzed(name, given.seconds)]
-    return 1 if failed else 0
-
-
-def fuzzed(name: str, seconds: int) -> bool:
-    """Whether no input failed."""
     with tempfile.TemporaryDirectory() as scratch:
-        command = [sys.executable, "-m", "tests.fuzz.one", name, str(seconds), str(Path(scratch) / "corpus")]
+        command = [sys.executable, "-m", "tests.fuzz.one", str(given.seconds), scratch, *given.targets]
         environment = {**os.environ, "PYTHONPATH": os.pathsep.join(filter(None, sys.path))}
-        run = subprocess.run(command, capture_output=True, text=True, errors="replace", env=environment)
-    found = _TRIED.search(run.stderr)
-    if run.returncode == 0 and found is not None and int(found[1]):
+        with subprocess.Popen(command, stdout=subprocess.PIPE, text=True, env=environment) as run:
+            passed = [name for name, status in map(str.split, run.stdout) if report(name, status, Path(scratch))]
+    return 0 if passed == given.targets else 1
+
+
+def report(name: str, status: str, folder: Path) -> bool:
+    """Print a target's result, and return whether no input failed."""
+    output = (folder / f"{name}.log").read_text(errors="replace")
+    found = _TRIED.search(output)
+    if status == "0" and found is not None and int(found[1]):
         print(f"{name}: {found[1]} inputs, none failed", flush=True)
         return True
-    print(f"{name}: FAILED\n{run.stdout}\n{run.stderr[-8_000:]}", flush=True)
+    print(f"{name}: FAILED\n{output[-8_000:]}", flush=True)
     return False
 
 

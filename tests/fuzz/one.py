@@ -1,4 +1,8 @@
-"""`python -m tests.fuzz.one TARGET SECONDS FOLDER`: fuzz one target in this process, which ends with it."""
+"""`python -m tests.fuzz.one SECONDS FOLDER TARGET...`: fuzz one target after the other, each in a fork.
+
+Instrumenting the imports takes longer than a short run, so it is done once. Each target leaves its output in
+`FOLDER/TARGET.log`, and a line with its name and exit status on stdout.
+"""
 
 import os
 import sys
@@ -36,5 +40,17 @@ def _mutate(data: bytes, bytes_max: int, seed: int) -> bytes:
     return bytes(atheris.Mutate(data, bytes_max)) if changed is None or len(changed) > bytes_max else changed
 
 
+def fuzz_in_fork(name: str, seconds: str, folder: Path) -> int:
+    """Return the exit status."""
+    if (child := os.fork()) == 0:
+        log = os.open(folder / f"{name}.log", os.O_WRONLY | os.O_CREAT)
+        os.dup2(log, 1)
+        os.dup2(log, 2)
+        fuzz(name, seconds, folder / name)
+        os._exit(1)
+    return os.waitstatus_to_exitcode(os.waitpid(child, 0)[1])
+
+
 if __name__ == "__main__":
-    fuzz(sys.argv[1], sys.argv[2], Path(sys.argv[3]))
+    for each in sys.argv[3:]:
+        print(each, fuzz_in_fork(each, sys.argv[1], Path(sys.argv[2])), flush=True)

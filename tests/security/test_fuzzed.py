@@ -14,12 +14,12 @@ ABSENT = 3
 
 
 @pytest.mark.behaviour("input.fuzzed")
-@pytest.mark.parametrize("name", UNPROVEN)
-def test_fuzzed_unauthenticated_input_causes_no_crash(name: str) -> None:
+def test_fuzzed_unauthenticated_input_causes_no_crash() -> None:
     assert set(UNPROVEN) <= set(TARGETS)
     environment = {**os.environ, "PYTHONPATH": os.pathsep.join(filter(None, sys.path))}
-    command = [sys.executable, "-m", "tests.fuzz", name, "--seconds", SECONDS]
+    command = [sys.executable, "-m", "tests.fuzz", *UNPROVEN, "--seconds", SECONDS]
     run = subprocess.run(command, capture_output=True, text=True, env=environment)
     if run.returncode == ABSENT:
         pytest.skip(run.stdout.strip())
     assert run.returncode == 0, run.stdout + run.stderr
+    assert run.stdout.count("none failed") == len(UNPROVEN)
