@@ -793,10 +793,10 @@ MUTANTS: Final[dict[str, Mutant]] = {
     "untidy": _of(takes_for_trashed_what_stands, Invariant.ONE_IS_LEFT, world=World.FRONT, first=13),
     "careless": _of(writes_over_what_a_person_wrote, Invariant.NO_LOST_UPDATE, first=301),
     "contagious": _of(stops_every_tenant_at_once, Invariant.TENANTS_APART, world=World.TENANTS, first=1),
-    "sweeping": _of(takes_down_whatever_stands_there, Invariant.WITHDRAWN_ALONE, world=World.WITHDRAWN, first=54),
+    "sweeping": _of(takes_down_whatever_stands_there, Invariant.WITHDRAWN_ALONE, world=World.WITHDRAWN, first=149),
     "unsuspecting": _of(counts_nothing_before_the_end, Invariant.FOUND_WAITING, world=World.LYING, first=13),
     "fragile": _of(chokes_on_an_answer, Invariant.NOTHING_BREAKS),
-    "secretive": _of(keeps_what_came_late_to_itself, Invariant.RECEIPTS_KEPT, world=World.TWINS),
+    "secretive": _of(keeps_what_came_late_to_itself, Invariant.RECEIPTS_KEPT, world=World.TWINS, first=38),
     "possessive": _of(takes_what_is_shared_for_its_own, Invariant.SUCCESS_IS_TRUE, world=World.EDGE, first=40),
     "untimely": _of(sends_into_a_window_that_begins, Invariant.WINDOWS_HOLD, world=World.WINDOWS, first=74),
 }

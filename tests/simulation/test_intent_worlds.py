@@ -128,6 +128,10 @@ FIRST_SEEDS = {
     continues_from_a_restored_journal: 203,
     undoes_over_a_later_change: 21,
     checks_the_turn_only_before_the_fence: 46,
+    fails_without_a_rollback: 2,
+    ignores_writes_in_flight: 7,
+    continues_without_asking: 6,
+    restocks_on_every_cancellation: 4,
 }
 """Seeds that are known to show a mutant. If an engine change shifts the schedules, the search continues from there."""
 
