@@ -20,6 +20,7 @@ from sqlalchemy import (
     literal_column,
     or_,
     select,
+    text,
     tuple_,
 )
 
@@ -31,16 +32,14 @@ from execution.store.registry import ROOTS, C
 from execution.store.rows import COMMAND
 from execution.store.statements import CompiledQuery, fetch_each
 
+FAILURES_MAX: Final = 20
+"""How many roots of each failed state are examined for a rejection or a kept draft."""
 _NAMES: Final = ("tenant_", "workflow_")
 _OF_OBJECT: Final = (C.tenant == bindparam("tenant_"), C.workflow_id == bindparam("workflow_"))
 _ORDER: Final = (C.object_version, C.created_at_ms, C.command_id)
 _NEWEST_FIRST: Final = tuple(column.desc() for column in _ORDER)
-_UNFINISHED: Final = (
-    select(schema.COMMANDS)
-    .where(*_OF_OBJECT, ROOTS, C.state.in_([text_constant(state) for state in State if state not in TERMINAL]))
-    .order_by(C.state, C.created_at_ms)
-)
-"""The order is that of the right index. Before the table is first analyzed, PostgreSQL would scan the whole tenant."""
+_UNFINISHED: Final = select(schema.COMMANDS).where(*_OF_OBJECT, text(schema._UNFINISHED_ROOT)).order_by(C.command_id)
+"""The order is that of the right index. Before the table is first analyzed, PostgreSQL could choose another."""
 _READ_UNFINISHED: Final = CompiledQuery(_UNFINISHED, *_NAMES)
 _LOCK_UNFINISHED: Final = CompiledQuery(_UNFINISHED.with_for_update(key_share=True), *_NAMES)
 _LANDED: Final = (
@@ -65,33 +64,23 @@ _HIGHEST: Final = CompiledQuery(
     .limit(literal_column("1")),
     *_NAMES,
 )
-_NEWEST_IN_STATE: Final = CompiledQuery(
-    select(schema.COMMANDS)
-    .where(*_OF_OBJECT, ROOTS, C.state == bindparam("state_"))
-    .order_by(C.created_at_ms.desc(), C.object_version.desc(), C.command_id.desc())
-    .limit(bindparam("limit_")),
-    *_NAMES,
-    "state_",
-    "limit_",
+_LOWEST: Final = CompiledQuery(
+    select(schema.COMMANDS).where(*_OF_OBJECT, ROOTS).order_by(*_ORDER).limit(literal_column("1")), *_NAMES
 )
+_NEWEST_ENDED: Final = {
+    state: CompiledQuery(
+        select(schema.COMMANDS)
+        .where(*_OF_OBJECT, ROOTS, C.state == text_constant(state))
+        .order_by(C.created_at_ms.desc(), C.object_version.desc(), C.command_id.desc())
+        .limit(bindparam("limit_")),
+        *_NAMES,
+        "limit_",
+    )
+    for state in sorted(TERMINAL)
+}
+"""One query for each state. With a list of states, PostgreSQL reads all roots of the object."""
 _LAST_SUCCESS: Final = CompiledQuery(
     select(func.max(C.created_at_ms)).where(*_OF_OBJECT, ROOTS, C.state == text_constant(State.SUCCESS)), *_NAMES
-)
-_SINCE: Final = CompiledQuery(
-    select(schema.COMMANDS)
-    .where(*_OF_OBJECT, ROOTS, C.state.in_(list(map(text_constant, State))), C.created_at_ms >= bindparam("since_"))
-    .order_by(C.state, C.created_at_ms),
-    *_NAMES,
-    "since_",
-)
-"""Listing every state lets the index of states find the time."""
-_HIGHEST_SUCCESSES: Final = CompiledQuery(
-    select(schema.COMMANDS)
-    .where(*_OF_OBJECT, ROOTS, C.state + text_constant("") == text_constant(State.SUCCESS))
-    .order_by(*_NEWEST_FIRST)
-    .limit(bindparam("limit_")),
-    *_NAMES,
-    "limit_",
 )
 
 
@@ -164,10 +153,23 @@ def newest_root(conn: Connection, tenant: str, workflow: str) -> Command | None:
 
 def newest_roots(conn: Connection, tenant: str, workflow: str, limit: int) -> list[Command]:
     """Return the roots that were proposed last, newest first."""
-    ended = (_NEWEST_IN_STATE.bound(conn, tenant, workflow, state.value, limit) for state in sorted(TERMINAL))
-    found = fetch_each(conn, [_READ_UNFINISHED.bound(conn, tenant, workflow), *ended])
-    roots = (COMMAND.load(row) for rows in found for row in rows)
+    roots = _unfinished_and_newest_ended(conn, tenant, workflow, dict.fromkeys(_NEWEST_ENDED, limit))
     return nlargest(limit, roots, key=lambda root: (root.created_at_ms, root.object_version, root.command_id))
+
+
+def _unfinished_and_newest_ended(
+    conn: Connection, tenant: str, workflow: str, limits: dict[State, int]
+) -> list[Command]:
+    """Return the unfinished roots, and that many of each final state, in one round trip."""
+    ended = (_NEWEST_ENDED[state].bound(conn, tenant, workflow, limit) for state, limit in limits.items())
+    found = fetch_each(conn, [_READ_UNFINISHED.bound(conn, tenant, workflow), *ended])
+    return [COMMAND.load(row) for rows in found for row in rows]
+
+
+def first_root(conn: Connection, tenant: str, workflow: str) -> Command | None:
+    """Return the first proposal of the lowest version."""
+    row = _LOWEST.first(conn, tenant, workflow)
+    return None if row is None else COMMAND.load(row)
 
 
 def highest_version(conn: Connection, tenant: str, workflow: str) -> tuple[int, int] | None:
@@ -182,14 +184,16 @@ def last_success_ms(conn: Connection, tenant: str, workflow: str) -> int:
 
 
 def roots_since_success(conn: Connection, tenant: str, workflow: str) -> list[Command]:
-    """Return the newest successful root and those that are at least as new, in no order. Without one, return all."""
-    since_ms = last_success_ms(conn, tenant, workflow)
-    return [COMMAND.load(row) for row in _SINCE.rows(conn, tenant, workflow, since_ms)]
+    """Return the newest successful root and those that are at least as new, in no order, with a limit on failures."""
+    limits = dict.fromkeys(_NEWEST_ENDED, FAILURES_MAX) | {State.SUCCESS: 1}
+    roots = _unfinished_and_newest_ended(conn, tenant, workflow, limits)
+    since_ms = max((root.created_at_ms for root in roots if root.state is State.SUCCESS), default=0)
+    return [root for root in roots if root.created_at_ms >= since_ms]
 
 
-def highest_successes(conn: Connection, tenant: str, workflow: str, limit: int) -> list[Command]:
-    """Return the successful roots with the highest versions, highest first."""
-    return [COMMAND.load(row) for row in _HIGHEST_SUCCESSES.rows(conn, tenant, workflow, limit)]
+def newest_successes(conn: Connection, tenant: str, workflow: str, limit: int) -> list[Command]:
+    """Return the successful roots that were proposed last, newest first."""
+    return [COMMAND.load(row) for row in _NEWEST_ENDED[State.SUCCESS].rows(conn, tenant, workflow, limit)]
 
 
 def ended_in_review(conn: Connection, tenant: str, workflow: str) -> list[str]:

@@ -7,7 +7,7 @@ from __future__ import annotations
 
 from typing import Final
 
-from sqlalchemy import ColumnElement, Connection, ScalarSelect, and_, bindparam, func, literal_column, or_, select
+from sqlalchemy import ColumnElement, Connection, ScalarSelect, Text, and_, bindparam, func, literal_column, or_, select
 
 from execution.core.command import SagaState
 from execution.core.states import TERMINAL, EffectClass, Phase, State
@@ -26,12 +26,17 @@ _UNDER_WAY: Final = and_(
 )
 
 
+def has_target(target: ColumnElement[str] | str) -> ColumnElement[bool]:
+    """Select the roots with this target by their index, which holds more characters than a target's hash has."""
+    return and_(ROOTS, C.external_resource_id.is_not(None), literal_column(schema._EXTERNAL_ID, Text) == target)
+
+
 def _last_root(ended: ColumnElement[bool], pivot: ColumnElement[bool]) -> ScalarSelect[str]:
     own_pivot = (_PIVOT.root_id == C.command_id, _PIVOT.effect_class == text_constant(EffectClass.PIVOT))
     pivots = select(func.count()).where(*own_pivot, pivot).correlate(schema.COMMANDS).scalar_subquery()
     return (
         select(C.command_id)
-        .where(ROOTS, C.tenant == bindparam("tenant_"), C.external_resource_id == bindparam("target_"), ended)
+        .where(C.tenant == bindparam("tenant_"), has_target(bindparam("target_")), ended)
         .where(pivots > literal_column("0"))
         .order_by(C.completed_at_ms.desc(), C.command_id.desc())
         .limit(literal_column("1"))

@@ -12,6 +12,7 @@ from execution.core.command import Command
 from execution.core.identity import ARTICLE, workflow_id
 from execution.core.states import State
 from execution.store import schema
+from execution.store._targets import has_target
 from execution.store.registry import ROOTS, C
 from execution.store.rows import COMMAND
 from execution.store.statements import CompiledQuery
@@ -49,7 +50,7 @@ def later_successes(conn: Connection, root: Command) -> Iterator[Command]:
     versions = roots.where(C.workflow_id == root.workflow_id, C.object_version > root.object_version)
     queries = [versions.order_by(C.object_version.desc(), C.created_at_ms.desc(), C.command_id.desc())]
     if root.external_resource_id is not None:
-        same_target = roots.where(C.external_resource_id == root.external_resource_id, C.completed_at_ms > own_ms)
+        same_target = roots.where(has_target(root.external_resource_id), C.completed_at_ms > own_ms)
         queries.append(same_target.order_by(C.completed_at_ms.desc(), C.command_id.desc()))
     for query in queries:
         for each in _in_growing_pages(conn, query):

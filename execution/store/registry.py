@@ -345,7 +345,7 @@ def workflows_with_slug(conn: Connection, tenant: str, site: str, slug: str) -> 
 
 def workflows_with_post(conn: Connection, tenant: str, site: str, post_id: str) -> tuple[str, ...]:
     """Return the workflows of the articles whose pivot ever wrote to the post with this ID on the site."""
-    return _articles_with(conn, tenant, site, schema._POST_ID, post_id)
+    return _articles_with(conn, tenant, site, schema._EXTERNAL_ID, post_id)
 
 
 def _articles_with(conn: Connection, tenant: str, site: str, expression: str, value: str) -> tuple[str, ...]:

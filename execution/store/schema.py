@@ -51,10 +51,13 @@ METADATA: Final = MetaData(
 )
 _OBJECT: Final = ("tenant", "workflow_id")
 _OBJECT_ORDER: Final = (*_OBJECT, "object_version", "created_at_ms", "command_id")
+_UNFINISHED_ROOT: Final = "parent_id IS NULL AND state NOT IN ('COMPENSATED', 'FAILED', 'SUCCESS')"
+_ENDED_ROOT: Final = "parent_id IS NULL AND (state = 'COMPENSATED' OR state = 'FAILED' OR state = 'SUCCESS')"
+"""With OR instead of IN, SQLite sees that the index covers a query for one of these states."""
 _INDEXED_CHARS_MAX: Final = 200
 """WordPress's limit for a slug. PostgreSQL would reject a row whose index entry is too long."""
 _ARTICLE_PIVOT: Final = "effect_class = 'PIVOT' AND object_kind = 'article' AND receipt IS NOT NULL"
-_POST_ID: Final = f"substr(external_resource_id, 1, {_INDEXED_CHARS_MAX})"
+_EXTERNAL_ID: Final = f"substr(external_resource_id, 1, {_INDEXED_CHARS_MAX})"
 _AFTER_SLUG: Final = f"""substr(receipt, instr(receipt || '"slug":"', '"slug":"') + 8, {_INDEXED_CHARS_MAX})"""
 _SLUG: Final = {
     "sqlite": f"""substr({_AFTER_SLUG}, 1, instr({_AFTER_SLUG} || '"', '"') - 1)""",
@@ -111,7 +114,10 @@ COMMANDS: Final = Table(
     Index("ix_commands_due", "next_check_at_ms", **_where("parent_id IS NULL AND next_check_at_ms IS NOT NULL")),
     Index("ix_commands_root_state", "tenant", "state", "created_at_ms", **_where("parent_id IS NULL")),
     Index("ix_commands_workflow", *_OBJECT_ORDER, **_where("parent_id IS NULL")),
-    Index("ix_commands_workflow_state", *_OBJECT, "state", "created_at_ms", **_where("parent_id IS NULL")),
+    Index("ix_commands_unfinished", *_OBJECT, "command_id", **_where(_UNFINISHED_ROOT)),
+    Index(
+        "ix_commands_ended", *_OBJECT, "state", "created_at_ms", "object_version", "command_id", **_where(_ENDED_ROOT)
+    ),
     Index("ix_commands_landed", *_OBJECT_ORDER, **_where("effect_class = 'PIVOT' AND state = 'SUCCESS'")),
     Index(
         "ix_commands_stopped",
@@ -125,12 +131,12 @@ COMMANDS: Final = Table(
     Index(
         "ix_commands_target",
         "tenant",
-        "external_resource_id",
+        text(_EXTERNAL_ID),
         "completed_at_ms",
         "command_id",
         **_where("parent_id IS NULL AND external_resource_id IS NOT NULL"),
     ),
-    Index("ix_commands_post", "tenant", "site", text(_POST_ID), "workflow_id", **_where(_ARTICLE_PIVOT)),
+    Index("ix_commands_post", "tenant", "site", text(_EXTERNAL_ID), "workflow_id", **_where(_ARTICLE_PIVOT)),
     *(
         Index("ix_commands_slug", "tenant", "site", text(slug), "workflow_id", **_where(_ARTICLE_PIVOT)).ddl_if(dialect)
         for dialect, slug in _SLUG.items()

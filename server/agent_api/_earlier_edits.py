@@ -24,7 +24,7 @@ EDITS_SHOWN_MAX: Final = 3
 
 def earlier_edits(conn: Connection, workflow: str, capability: Capability) -> list[dict[str, Any]]:
     """Describe the agent's latest applied edits of one article, newest first."""
-    applied = _object_history.highest_successes(conn, capability.claims.tenant, workflow, EDITS_SHOWN_MAX)
+    applied = _object_history.newest_successes(conn, capability.claims.tenant, workflow, EDITS_SHOWN_MAX)
     return [found for root in applied if (found := describe_edit(conn, root, capability))]
 
 

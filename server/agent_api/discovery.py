@@ -177,15 +177,21 @@ class CommandDiscovery:
         self, view: CommandView, query: QueryCommandStatus, capability: Capability
     ) -> dict[str, object]:
         """Return the status fields that an agent needs to change the command's object."""
-        versions = await self.gateway.records.versions(view.tenant, view.workflow_id, newest_only=not query.for_edit)
+        versions = await self.gateway.records.versions(
+            view.tenant, view.workflow_id, newest_only=not query.for_edit, including=view.command_id
+        )
         offer = next((each for each in self.offers if target_of(each.text.name).kind == view.object_kind), None)
         if offer is None or not offer.revised_by or (offer.revised_by == "revision" and versions.landed):
             return {"edit": Edit(note="A new version cannot change this object.") if query.for_edit else None}
         edit = None
         if query.for_edit:
-            edit = await self._suggested_edit_call(
-                offer, _version_to_edit(offer, view, versions, query), versions, capability
-            )
+            base = _version_to_edit(offer, view, versions, query)
+            is_current = base.command_id == versions.landed or not (base.is_terminal or base.ending)
+            if offer.editing.is_removal(versions.roots[0]) or not (is_current or base is versions.roots[-1]):
+                # The choice may depend on the versions that were left out.
+                versions = await self.gateway.records.versions(view.tenant, view.workflow_id)
+                base = _version_to_edit(offer, view, versions, query)
+            edit = await self._suggested_edit_call(offer, base, versions, capability)
         return {"next_version": versions.next, "edit": edit}
 
     async def _suggested_edit_call(

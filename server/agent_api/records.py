@@ -150,16 +150,30 @@ class StoreRecords:
         saga = await self._store.read(lambda conn: registry.load_saga(conn, root_id))
         return None if is_erased(saga) else dict(full_params(saga)["arguments"])
 
-    async def versions(self, tenant: str, workflow: str, *, newest_only: bool = False) -> ObjectVersions:
-        """Return the history of one object. With `newest_only`, `roots` has at most one command."""
+    async def versions(
+        self, tenant: str, workflow: str, *, newest_only: bool = False, including: str | None = None
+    ) -> ObjectVersions:
+        """Return the history of one object. With `newest_only`, `roots` has at most one command.
+
+        With `including`, it has only that command, the first, the newest, the unfinished and the one in effect.
+        """
 
         def read_journal(conn: Connection) -> ObjectVersions:
+            history = load_object_history(conn, tenant, workflow)
+            landed = history.previous.command_id
             if newest_only:
                 roots = tuple(filter(None, [_object_history.newest_root(conn, tenant, workflow)]))
+            elif including is not None:
+                some = (
+                    *history.unfinished,
+                    *(registry.find(conn, each) for each in (landed, including) if each),
+                    _object_history.first_root(conn, tenant, workflow),
+                    _object_history.newest_root(conn, tenant, workflow),
+                )
+                roots = tuple({root.command_id: root for root in some if root}.values())
             else:
                 roots = registry.workflow_roots(conn, tenant, workflow)
             ordered = sorted(roots, key=lambda root: (root.created_at_ms, root.object_version, root.command_id))
-            landed = load_object_history(conn, tenant, workflow).previous.command_id
             return ObjectVersions(ordered, next_version(conn, tenant, workflow), landed)
 
         return await self._store.read(read_journal)

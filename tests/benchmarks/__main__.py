@@ -10,6 +10,7 @@ from pathlib import Path
 
 from tests.benchmarks import (
     governed,
+    history,
     large_registry,
     overhead,
     plans,
@@ -38,6 +39,7 @@ SECTIONS = {
     "workers": scaling.report,
     "resources": resources.report,
     "registry": large_registry.views,
+    "history": history.report,
     "memory": large_registry.memory,
     "overhead": overhead.report,
     "gateway": serving.report,

@@ -8,7 +8,9 @@ import asyncio
 import os
 import sqlite3
 from collections import Counter
+from contextlib import contextmanager, nullcontext
 from functools import partial
+from unittest.mock import patch
 
 import psycopg
 import pytest
@@ -33,6 +35,7 @@ from execution.views._kept_drafts import earlier_kept_drafts
 from server.agent_api._earlier_edits import earlier_edits
 from server.agent_api.tools import IncomingToolCall
 from server.console.app import console_app
+from tests.benchmarks.history import history_at
 from tests.e2e.test_approval_rules import shop  # noqa: F401 (a fixture)
 from tests.operating.visitor import Visitor
 
@@ -43,6 +46,8 @@ GROWTH_MAX = 1.2
 COPIES_MAX = 100
 ROWS_READ = """SELECT relname, seq_tup_read FROM pg_stat_user_tables
 UNION ALL SELECT indexrelname, idx_tup_read FROM pg_stat_user_indexes"""
+ROWS_READ_HERE = """SELECT relname::text, pg_stat_get_xact_tuples_returned(oid) FROM pg_class
+WHERE relnamespace = 'public'::regnamespace"""
 OTHERS = """SELECT 1 FROM pg_stat_activity
 WHERE datname = current_database() AND backend_type = 'client backend' AND pid <> pg_backend_pid()"""
 
@@ -241,3 +246,37 @@ async def test_the_inbox_and_lookups_do_not_read_earlier_calls(steps, shop):  # 
         work.append(await agent.work_so_far() - before)
         agent.last = (await shop.approve(waiting.command_id)).command_id
     assert growth(*work) == []
+
+
+@pytest.mark.parametrize("on_postgresql", [False, pytest.param(True, marks=pytest.mark.services)])
+async def test_searches_metrics_rule_lists_and_edit_lookups_do_not_grow(steps, tmp_path, request, on_postgresql):
+    url, work = request.getfixturevalue("postgres_url") if on_postgresql else None, {}
+    async with history_at(tmp_path, url) as history:
+        for size in (100, 600):
+            await history.grow(size)
+            if url:
+                with psycopg.connect(url, autocommit=True) as conn:
+                    conn.execute("VACUUM ANALYZE")
+            for name, operation in (await history.reads()).items():
+                with rows_read(history.at.store, steps) if url else nullcontext():
+                    steps.clear()
+                    await operation()
+                work.setdefault(name, []).append(steps.copy())
+    slack = Counter(rounding=20 if url else 100)
+    grown = [f"{name}: {most}" for name, both in work.items() if (most := growth(both[0] + slack, both[1]))]
+    assert not grown, "\n".join(grown)
+
+
+@contextmanager
+def rows_read(store, counted):
+    """Count the rows that PostgreSQL reads for each `store.read`. It reports them inside the same transaction."""
+    read = type(store).read
+
+    def counting(work, conn):
+        before = Counter(dict(conn.exec_driver_sql(ROWS_READ_HERE).all()))
+        result = work(conn)
+        counted.update(Counter(dict(conn.exec_driver_sql(ROWS_READ_HERE).all())) - before)
+        return result
+
+    with patch.object(type(store), "read", lambda self, work: read(self, partial(counting, work))):
+        yield

@@ -1,4 +1,4 @@
-"""Count ended commands by state, and index the lookups by post, by slug and by target."""
+"""Count ended commands by state, and index the lookups by post, by slug, by target and by an object's state."""
 
 # ruff: noqa: S608 (only constants are interpolated)
 
@@ -86,8 +86,17 @@ def _add_indexes() -> None:
     op.drop_index("ix_commands_target", "commands")
     create_partial_index(
         "ix_commands_target",
-        "tenant, external_resource_id, completed_at_ms, command_id",
+        "tenant, substr(external_resource_id, 1, 200), completed_at_ms, command_id",
         "parent_id IS NULL AND external_resource_id IS NOT NULL",
+    )
+    op.drop_index("ix_commands_workflow_state", "commands")
+    create_partial_index(
+        "ix_commands_unfinished", "tenant, workflow_id, command_id", f"parent_id IS NULL AND state NOT IN ({_ENDED})"
+    )
+    create_partial_index(
+        "ix_commands_ended",
+        "tenant, workflow_id, state, created_at_ms, object_version, command_id",
+        "parent_id IS NULL AND (state = 'COMPENSATED' OR state = 'FAILED' OR state = 'SUCCESS')",
     )
     written = "effect_class = 'PIVOT' AND object_kind = 'article' AND receipt IS NOT NULL"
     slug = _SLUG_ON_SQLITE if _is_sqlite() else _SLUG_ON_POSTGRESQL
