@@ -152,7 +152,7 @@ def outcome_of(call: SagaState) -> Outcome:
         return Outcome.OPEN
     unsettled = [row for row in call.members if call.open_attempts(row.command_id)]
     if root.state is State.SUCCESS:
-        was_resent = any(len(call.attempts_of(row.command_id)) > 1 for row in unsettled)
+        was_resent = any(len(call.effective_attempts(row.command_id)) > 1 for row in unsettled)
         if was_resent and root.next_check_at_ms is not None:
             return Outcome.OPEN
         return Outcome.UNCERTAIN if has_tool_error(call) else Outcome.DONE
