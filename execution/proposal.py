@@ -310,7 +310,7 @@ class CallView:
     """One call of a plan, as it was signed and as it stands. `execution.views._groups` lists the states.
 
     facts: what checks other than the diff have read. references: sentences about the values that are not signed.
-    undo: undoable, stays or final; empty before the preview.
+    undo: undoable, stays or final; empty before the preview. undoes: the command that it reverses, if any.
     """
 
     position: int
@@ -327,6 +327,7 @@ class CallView:
     undo: str = ""
     undo_note: str = ""
     is_pivot: bool = False
+    undoes: str | None = None
     repeat_of: str | None = None
     command_id: str | None = None
     undo_command_id: str | None = None

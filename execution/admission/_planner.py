@@ -55,11 +55,10 @@ class Planner:
         intent = self._catalog.intents.get(proposal.intent)
         if intent is None:
             raise IntakeRefused("unknown_intent", field="intent")
-        if proposal.other_id and await self._store.hot(
-            PrefetchingWork(partial(has_other_id, intent, proposal, tenant))
-        ):
-            proposal = replace(proposal, object_id=proposal.other_id, other_id="")
-        return intent, proposal
+        if not proposal.other_id:
+            return intent, proposal
+        is_known = await self._store.hot(PrefetchingWork(partial(has_other_id, intent, proposal, tenant)))
+        return intent, replace(proposal, object_id=proposal.other_id, other_id="") if is_known else proposal
 
     @asynccontextmanager
     async def advise_on_conflict(

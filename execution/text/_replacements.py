@@ -140,6 +140,8 @@ class _Search:
         if self.wanted.old in self.html:
             cause = "occurs only inside markup, such as a URL, a style or a shortcode"
             advice = "To change that, include the whole URL or attribute."
+        elif other := re.search(re.escape(self.wanted.old), self.html, re.IGNORECASE):
+            cause, advice = "is not in the content", f"It has {quote_excerpt(other[0])}, with other capitals."
         else:
             cause, advice = "is not in the content", "Copy it from the post's content."
         return ReplacementRefused(

@@ -185,14 +185,25 @@ def _after_stop(view: CommandView, saga: SagaState, group: GroupView, problems: 
         "An operator must review it: `remit review ls`." if view.reviews else "",
     ]
     is_correctable = bool(problems) and not stopped
+    advice = _CONTINUE if is_partial else _CORRECT if is_correctable else None
+    if is_correctable and not is_partial and any(call.undoes for call in group.calls):
+        advice = _advice_after_refused_undo(group)
     return replace(
         view,
         state=PARTLY_DONE if is_partial else view.state,
         say_to_user=" ".join(filter(None, sentences)),
         problems=tuple(problems) if is_correctable or is_partial else (),
         next_action="tell_user" if is_partial else "fix_input" if is_correctable else "stop",
-        revision_advice=_CONTINUE if is_partial else _CORRECT if is_correctable else None,
+        revision_advice=advice,
     )
+
+
+def _advice_after_refused_undo(group: GroupView) -> str:
+    """Remit chose the calls of an undo, so the agent cannot correct them."""
+    refused = " and ".join(call.undoes for call in group.calls if call.undoes and call.error_code)
+    others = ", ".join(call.undoes for call in group.calls if call.undoes and not call.error_code)
+    rest = f" If they want the rest undone, undo these commands one by one, in this order: {others}." * bool(others)
+    return f"Tell the user that {refused} could not be undone, so nothing was. Do not write old values back.{rest}"
 
 
 def _clause(positions: str, wording: tuple[str, str]) -> str:

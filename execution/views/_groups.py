@@ -24,6 +24,7 @@ from execution.core._groups import (
     progress_of,
 )
 from execution.core._tools import wrapped_tool_name
+from execution.core._undo import UNDOES
 from execution.core.command import SagaState
 from execution.core.states import IN_DOUBT, Blocker, ReviewKind
 from execution.engine._group_preview import DIFF, Preview
@@ -117,6 +118,7 @@ def _with_call(call: CallView, stored: StoredCall) -> CallView:
         arguments=arguments,
         references=references,
         repeat_of=stored.repeats,
+        undoes=stored.params.get(UNDOES) or None,
     )
 
 

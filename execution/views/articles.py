@@ -11,6 +11,7 @@ import re
 from collections.abc import Iterator, Mapping
 from typing import Any, Final
 
+from execution.core._undo import UNDOES
 from execution.core.command import Command, SagaState, parse_params, parse_receipt
 from execution.core.events import FactType
 from execution.core.states import IN_DOUBT, CommandKind, EffectClass, Phase, State
@@ -121,6 +122,8 @@ class ArticlePresenter(Presenter):
         title = shorten_title(str(plan.get("title") or ""), SPOKEN_CHARS_MAX).replace('"', "'")
         if not title or not re.fullmatch(r"post-[\d-]+", self.saga.root.object_id):
             return self.name()
+        if plan.get(UNDOES):
+            return f'The undo of the edit of "{title}"'
         return f'The edit of "{title}"' if plan.get("edit") else f'"{title}"'
 
     def is_named_by_title(self) -> bool:

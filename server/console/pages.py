@@ -29,12 +29,13 @@ from execution.views.review_case import load_review_case
 from execution.views.search import SearchCriteria, search
 from server.admin import approvals
 from server.admin._approval_notes import approval_notes
+from server.admin._live_article import live_article
 from server.admin._read_log import recent_reads
 from server.admin._recheck import recheck_diff
 from server.admin._revisions import RevisionComparison, compare_with_rejected
 from server.admin._similar_calls import similar_calls
 from server.admin.apply_act import freeze_scopes
-from server.admin.diff import edited_fields, read_text
+from server.admin.diff import GONE, edited_fields, read_text
 from server.admin.event_text import format_value
 from server.admin.freezes import describe_scope, restrictions_blocking
 from server.admin.lookup import find_review, find_status
@@ -140,6 +141,7 @@ async def command_page(visit: OperatorRequest) -> Response:
         shown=shown,
         change=await change_shown(shown) if visit.active else None,
         calls=await calls_shown(shown) if visit.active else [],
+        changes=await _diffs_of_edit(visit, shown) if shown and visit.active else {},
         in_plan=link_of(saga.root),
         undoes=undoes(saga.root),
         undo_obstacle=await undo_offer(visit, saga.root),
@@ -244,6 +246,16 @@ def _diffs_against_live(shown: approvals.ApprovalScreen) -> dict[str, list[DiffP
             texts = shown.live_and_proposed_text(name)
         fields[approvals.field_label(name)] = word_diff(*texts)
     return {**fields, "content": word_diff(shown.live.content, shown.proposed, html=True)}
+
+
+async def _diffs_of_edit(visit: OperatorRequest, shown: approvals.ApprovalScreen) -> dict[str, list[DiffPassage]]:
+    """Compare an edit with the texts that it replaced, as its approver saw them, unless they were erased."""
+    if "edits" not in shown.subject or not shown.subject.get("replaces"):
+        return {}
+    before = await live_article(visit.at, shown.saga, shown.subject)
+    if before is None or GONE in (before.content, shown.proposed):
+        return {}
+    return await asyncio.to_thread(_diffs_against_live, replace(shown, live=before))
 
 
 async def review_page(visit: OperatorRequest) -> Response:

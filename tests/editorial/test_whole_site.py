@@ -3,12 +3,15 @@
 import asyncio
 import json
 import random
+import re
 
 import pytest
 
 from server.admin import _read_grants
+from server.console.app import console_app
 from tests.e2e.real import fresh_name, page
 from tests.editorial.steps import applied, approve, edit, paragraph, plugin, stored, swap
+from tests.operating.visitor import Visitor
 from tests.reads.conftest import newsroom
 from tests.reads.test_edits import Site
 
@@ -193,3 +196,27 @@ async def test_when_the_site_refuses_a_later_edit_the_earlier_ones_are_undone(re
     for post, base, saves in ((pattern, "blocks", 2), (first, "posts", 3), (locked, "posts", 0)):
         assert (await stored(room, post, base))["content"]["raw"] == text
         assert len((await room.person.get(f"{base}/{post['id']}/revisions")).json()) == saves
+
+
+async def test_the_other_edits_can_be_read_and_undone_after_a_person_changed_one_of_them(real_room):
+    room, swapped = real_room, swap("info@old.example", "info@new.example")
+    post = await room.write("pages", title="Wholesale", content=paragraph("Write to info@old.example"))
+    pattern = await room.write("blocks", title="Mail", status="publish", content=paragraph("Info@Old.example"))
+    first, second = [
+        (await room.query(post=each))["edit"]["arguments"] for each in (post["link"], f"pattern:{pattern['id']}")
+    ]
+    assert "Info@Old.example" in (await room.propose(**first, **swapped, more_edits=[second | swapped]))["fix"]
+    second |= swap("Info@Old.example", "Info@New.example")
+    _, done = await applied(room, await room.propose(**first, **swapped, more_edits=[second]))
+    kept, changed = (each["command_id"] for each in done["untrusted"]["results"].values())
+    await room.write(f"blocks/{pattern['id']}", content="By a person")
+
+    visitor = Visitor(console_app(room.at))
+    await visitor.logs_in()
+    for command_id, old in ((kept, "old"), (changed, "Old")):
+        assert re.search(f"<del>[^<]*{old}[^<]*</del>", (await visitor.get(f"/commands/{command_id}")).text)
+    refused = await room.propose(undo=done["command_id"])
+    assert (refused["error_code"], re.findall(r"cmd_\w+", refused["fix"])) == ("changed_since", [changed, kept])
+    _, undone = await applied(room, await room.propose(undo=kept))
+    assert "undo" in undone["say_to_user"]
+    assert (await stored(room, post, "pages"))["content"]["raw"] == post["content"]["raw"]
