@@ -140,4 +140,3 @@ async def check_every_position(stage, new_job):
     await check_failures(stage, job := await new_job())
     await check_recovery(stage, job, stage.losing_responses)
     await check_recovery(stage, await new_job(), stage.killing_the_worker)
-    assert (await stage.desk.asks("review", "ls")).document["reviews"] == []

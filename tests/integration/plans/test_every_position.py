@@ -27,13 +27,16 @@ REFUSE = """
 class Release:
     """Three creations and two edits of one issue, in a new repository."""
 
-    before = {"labels": [], "milestones": [], "issues": [("Crash", "open")]}  # noqa: RUF012
-    after = {"labels": ["bug"], "milestones": ["1.0"], "issues": [("Notes", "open"), ("Crash at start", "closed")]}  # noqa: RUF012
-
     @classmethod
     async def create(cls, gitea):
         job = cls()
         job.gitea, job.name = gitea, fresh_name()
+        job.before = {"labels": [], "milestones": [], "issues": [("Crash", "open")]}
+        job.after = {
+            "labels": ["bug"],
+            "milestones": ["1.0"],
+            "issues": [("Notes", "open"), ("Crash at start", "closed")],
+        }
         job.base = f"/api/v1/repos/acme/{job.name}"
         job.writes = tuple(f"{method} {job.base}/" for method in ("POST", "PATCH", "DELETE"))
         gitea.post("/api/v1/user/repos", json={"name": job.name})
@@ -79,6 +82,7 @@ async def test_gitea(desk, monkeypatch):
             desk.edit("gitea", f"issue_create_{tool}", lookup=lookup, lag_s=0)
         async with staged(desk, proxy, "--intent", "gitea") as stage:
             await check_every_position(stage, partial(Release.create, gitea))
+    assert (await desk.asks("review", "ls")).document["reviews"] == []
 
 
 class NewHours:
@@ -142,3 +146,4 @@ async def test_wordpress(tmp_path, wordpress, wordpress_proxy):
         staged(desk, wordpress_proxy, "--site", "blog") as stage,
     ):
         await check_every_position(stage, partial(NewHours.create, stage, wordpress, person))
+    assert (await desk.asks("review", "ls")).document["reviews"] == []
