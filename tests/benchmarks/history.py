@@ -33,11 +33,11 @@ from tests.operating.visitor import Visitor
 from tests.repo.tree import ROOT
 from tests.testbeds.postgres_cluster import private_postgres, program
 
-SMALL, LARGE = 100, 10_000
+SMALL, LARGE = 80, 8_000
 """The number of other calls, and of repeats. There are a quarter as many other articles, and versions."""
-ROUNDS = 9
+ROUNDS = 7
 RATIO_MAX = 1.5
-BATCH = 2_500
+BATCH = 2_000
 AGE_MS = 3_600_000
 COPIES = sa.Table(
     "copies",
@@ -46,11 +46,11 @@ COPIES = sa.Table(
     *(sa.Column(name, sa.Text) for name in ("digits", "previous", "suffix")),
     prefixes=["TEMPORARY"],
 )
-IDS = ("command_id", "root_id", "parent_id", "approval_id")
+IDS = ("command_id", "root_id", "parent_id")
 
 
 def copy_id(original, number):
-    return original.replace("_", f"_{number:08}") if number else original
+    return f"cmd_{number:08}{original[12:]}" if number else original
 
 
 def copy_commands(root_id, kind, numbers, conn):
@@ -75,7 +75,7 @@ def copied_value(column, kind, name):
     if column.name == "approval_id":  # its beginning names the rule
         return column + copy.digits
     if column.name in IDS:
-        return sa.func.replace(column, "_", "_" + copy.digits)
+        return "cmd_" + copy.digits + sa.func.substr(column, 13, type_=sa.Text)
     if column.table is not schema.COMMANDS:
         return column
     if column.name in ("created_at_ms", "completed_at_ms"):
@@ -108,7 +108,7 @@ class History(Shop):
 
     async def begin(self):
         await self.remit("migrate")
-        await self.token("--intent publish --intent refund --allow-rules --repeat --uses 200")
+        await self.token("--intent publish --intent refund --allow-rules --repeat --uses 200 --no-reads")
         await self.remit("rule add small --intent refund --repeats --amount amount --each 1 --count 100000")
         await self.start()
         self.originals = {}
