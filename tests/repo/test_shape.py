@@ -19,6 +19,7 @@ BROAD_HANDLERS: Final = {
     "execution/api/user_code.py": "an intent's own code can raise anything, also in a thread",
     "execution/bus/network.py": "no error of a bus client may stop the process, which polls the journal instead",
     "execution/engine/performer.py": "an attempt turns into an event: whatever it raised, its outcome is unknown",
+    "execution/store/_reachability.py": "a thread hands whatever it raised to the task that waits for it",
     "server/intents/loading.py": "importing an intent runs its code; a failure becomes a configuration error",
     "adapters/upstream/mcp_client.py": "the MCP SDK passes on whatever its transports raise",
     "server/transport/mcp_server.py": "a call turns into an answer: clients must not see internal errors",

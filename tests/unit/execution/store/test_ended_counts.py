@@ -13,7 +13,14 @@ from execution.store.engine import database_url, writer_engine
 from execution.store.opening import open_store
 from execution.store.units import apply_unit
 from tests.unit.execution.store.building import NOW, draft_of
-from tests.unit.execution.store.test_rule_totals import RULES, approve, change, engine, fill, target  # noqa: F401
+from tests.unit.execution.store.test_rule_totals import (
+    RULES,
+    approve,
+    change,
+    engine,  # noqa: F401 (a fixture)
+    fill,
+    target,  # noqa: F401 (a fixture)
+)
 
 C = schema.COMMANDS.c
 
@@ -33,7 +40,7 @@ def end(conn, saga, state):
 
 
 @pytest.mark.parametrize("version", [None, "0013", "0015"])
-def test_counts_survive_a_migration_reopened_commands_and_rollbacks(engine, target, version):  # noqa: F811
+def test_counts_survive_a_migration_reopened_commands_and_rollbacks(engine, target, version):  # noqa: F811 (fixtures)
     chance = random.Random(1)
     with engine.begin() as conn:
         migrate.upgrade(conn, version) if version else opening.prepare_schema(conn)
