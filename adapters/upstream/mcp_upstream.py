@@ -13,6 +13,7 @@ from mcp_types import Tool
 from adapters.upstream.calls import SCHEMA_CHANGED, SCOPE_NEEDED, Classifier, ToolMismatch, ToolRequest
 from adapters.upstream.mcp_client import SESSION_ENDED, McpServerConnection, ToolCall, missing_scopes, schema_digest
 from adapters.upstream.responses import CallResponse
+from execution.core._run import current_run
 from execution.core.outcomes import FailureClass, Lost, Unprepared
 from execution.core.request import Prepared
 
@@ -44,7 +45,7 @@ class McpUpstream:
         self.connection = connection
         self._listed: _Listing | None = None
         self._checked: _Listing | None = None
-        self._checked_by: asyncio.Task[object] | None = None
+        self._checked_in: object = None
 
     async def read(self, call: ToolRequest) -> CallResponse:
         result = await self._read_once(call)
@@ -78,10 +79,9 @@ class McpUpstream:
 
     async def check_tools(self, calls: Iterable[ToolRequest]) -> None:
         """Compare the calls with a new list of tools, which the next write then uses too."""
-        # A command that has waited for a person continues in another task, so it always gets a new list.
-        task = asyncio.current_task()
-        listing = await self._listing(self._checked if task is self._checked_by else None, _SAME_RUN_S)
-        self._checked, self._checked_by = listing, task
+        run = current_run()
+        listing = await self._listing(self._checked if run and run is self._checked_in else None, _SAME_RUN_S)
+        self._checked, self._checked_in = listing, run
         for call in calls:
             self._unchanged_tool(call, listing)
 

@@ -15,6 +15,7 @@ from functools import partial
 from typing import Final, assert_never
 
 from execution.core._groups import calls_gate, is_group, link_of
+from execution.core._run import begin_run
 from execution.core._schedules import request_deadline_ms
 from execution.core.apply import landed_receipt
 from execution.core.command import Command, DueSaga, SagaState
@@ -81,6 +82,7 @@ async def run_saga(
     if claimed is None:
         return None
     drive, following = claimed
+    begin_run()
     try:
         while not isinstance(following, Wait):
             if draining():

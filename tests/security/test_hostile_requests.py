@@ -21,6 +21,7 @@ from server.transport.mcp_http import CALLS_MAX
 from tests.e2e.http_world import Reachable, calling, reachable, receive, token_of, tool_call
 from tests.e2e.world import ARTICLE, Home
 from tests.security.hostile_requests import Row, rows
+from tests.services import wait_until
 
 CORPUS: Final = rows()
 ANSWER_MAX_S: Final = 30.0
@@ -111,9 +112,10 @@ def test_token_revoked_while_its_request_body_is_withheld_is_refused(home: Home,
     with socket.create_connection(("127.0.0.1", gateway.port), timeout=ANSWER_MAX_S) as conn:
         conn.sendall(head + gap)
         assert conn.recv(100).startswith(b"HTTP/1.1 100")  # the token has been accepted
+        late_s = time.monotonic() + _SAME_CHECK_S
         claims = json.loads(base64.urlsafe_b64decode(token.split(".")[1] + "=="))
         assert home.remit("token", "revoke", claims["jti"]).code == 0
-        time.sleep(_SAME_CHECK_S)
+        wait_until(lambda: time.monotonic() > late_s, timeout_s=ANSWER_MAX_S)
         conn.sendall(body)
         assert receive(conn).code == "revoked"
 
