@@ -20,6 +20,7 @@ from execution.core.unit_of_work import CommitUnit, UnitOfWork
 from execution.engine.leased_saga import Guard, LeasedSaga, WorkerContext
 from execution.policy.approvers import rule_name
 from execution.store import _turns as turns
+from execution.store._jobs import PrefetchingWork
 from execution.store.connection import Connection
 from execution.store.errors import CommandNotFound
 from execution.store.registry import load_saga
@@ -64,7 +65,9 @@ class Turn:
 async def check_turn(env: WorkerContext, saga: SagaState) -> Turn:
     """Read whether it is the saga's turn to write. Commands that are not ordered need no query."""
     order = env.catalog.write_order(saga.root)
-    return Turn() if order is WriteOrder.PARALLEL else await env.store.hot(partial(_read_turn, saga, order))
+    if order is WriteOrder.PARALLEL:
+        return Turn()
+    return await env.store.hot(PrefetchingWork(partial(_read_turn, saga, order)))
 
 
 def _read_turn(saga: SagaState, order: WriteOrder, conn: Connection) -> Turn:
@@ -127,5 +130,5 @@ def resume_after_turn(draft: UnitOfWork) -> None:
 async def wake_next_in_line(env: WorkerContext, root: Command) -> None:
     """Wake the calls that may have waited for this one. That can be the call itself, if its turn came meanwhile."""
     if env.catalog.write_order(root) is not WriteOrder.PARALLEL:
-        for due in await env.store.hot(partial(turns.next_in_line, tenant=root.tenant)):
+        for due in await env.store.hot(PrefetchingWork(partial(turns.next_in_line, tenant=root.tenant))):
             env.wake(due)

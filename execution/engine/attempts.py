@@ -68,6 +68,7 @@ from execution.policy._schedules import approved_until_ms
 from execution.policy.approvers import check_approval
 from execution.policy.fence import fence_for, was_scheduled_or_frozen
 from execution.ports import Clock, Ports
+from execution.store._jobs import PrefetchingWork
 from execution.store.errors import FenceRefusalReason, FenceRefused, StoreError, UnknownCommit
 from execution.store.incarnation import current_incarnation, record_position, send_permit, wait_for_permit
 from execution.store.outages import has_lost_write
@@ -176,7 +177,7 @@ async def _probe_before_write(drive: LeasedSaga, command_id: str, action: Action
     if action.probe is None:
         return None
     env, site = drive.env, drive.saga.root.site
-    lost = partial(has_lost_write, system=action.system, site=site)
+    lost = PrefetchingWork(partial(has_lost_write, system=action.system, site=site))
     if not env.pace.is_failing(action.throttled_as(site)) and not await env.store.hot(lost):
         return None
     return await drive.with_heartbeat(env.performer.probe_before_write(action, drive.context(command_id)))

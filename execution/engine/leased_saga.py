@@ -36,6 +36,8 @@ from execution.policy.approvers import Approvers
 from execution.policy.restrictions import RestrictionCache
 from execution.ports import Clock, IdGenerator, Ports, RandomSource
 from execution.settings import EngineSettings
+from execution.store._deferred import write_then_check
+from execution.store._jobs import UnitWork
 from execution.store.acts import OperatorAct
 from execution.store.connection import Connection
 from execution.store.errors import CommandNotFound, Stale, StoreError
@@ -79,6 +81,8 @@ class WorkerContext:
     signals: Signals = field(default_factory=Signals)
     late_responses: set[asyncio.Task[None]] = field(default_factory=set)
     wake: Callable[[DueSaga], None] = lambda due: None
+    last_rules: dict[str, list[str]] = field(default_factory=dict)
+    """The IDs of the approval rules that were last found for each intent. They only tell what to read ahead."""
 
     def decision_context(
         self,
@@ -164,7 +168,7 @@ class LeasedSaga:
                 else:
                     unit = draft.unit()
                     needed = None if locks is None else (*locks, *unit_locks(unit))
-                    await self.env.store.transact(partial(_apply_guarded, unit, guard), locks=needed)
+                    await self.env.store.transact(UnitWork(partial(_apply_guarded, unit, guard), unit), locks=needed)
             except Stale:
                 await self._reload()
                 continue
@@ -301,8 +305,7 @@ class LeasedSaga:
 
 
 def _apply_guarded(unit: CommitUnit, guard: Guard, conn: Connection) -> None:
-    apply_unit(conn, unit)
-    guard(conn, unit)
+    write_then_check(conn, partial(apply_unit, conn, unit), partial(guard, conn, unit))
 
 
 def set_lease(draft: UnitOfWork, following: Next | None, env: WorkerContext) -> None:

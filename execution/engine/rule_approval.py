@@ -13,7 +13,7 @@ from __future__ import annotations
 import json
 from collections.abc import Callable
 from dataclasses import replace
-from functools import partial
+from functools import cache, partial
 from typing import Final
 
 from capabilities.details import RULE_OR_HUMAN, SHORT_RULE_OR_HUMAN
@@ -28,7 +28,7 @@ from execution.core.next_action import Next
 from execution.core.states import ApprovalState
 from execution.core.unit_of_work import CommitUnit, UnitOfWork
 from execution.engine.leased_saga import Guard, LeasedSaga
-from execution.policy.approval_rules import ADD, REASONS, RULE_AMOUNT, ApprovalRule, RuleState, parse_rules
+from execution.policy.approval_rules import ADD, REASONS, REVOKE, RULE_AMOUNT, ApprovalRule, RuleState, parse_rules
 from execution.policy.approvers import (
     RULE_PREFIX,
     Approvers,
@@ -39,9 +39,11 @@ from execution.policy.approvers import (
     withdrawal_queries,
 )
 from execution.store import _object_history, _tool_calls, acts, authority, registry, rule_usage
+from execution.store._jobs import PrefetchingWork
 from execution.store._read_ahead import prefetched
 from execution.store.connection import Connection, Statement
 from execution.store.errors import FenceRefusalReason, FenceRefused
+from execution.store.statements import fetch_each
 
 REJECTION_MS: Final = 30 * 86_400_000
 """How long a rejection keeps rules from approving the same agent's calls of a wrapped tool."""
@@ -52,7 +54,12 @@ Record = Callable[[UnitOfWork, Approval], None]
 async def request_approval(drive: LeasedSaga, request: Approval, record: Record) -> Next:
     """Approve by the oldest rule that matches and has budget left. Otherwise ask a person, and record why."""
     approvers = dict(drive.env.approvers)  # a copy, because the store's thread must not reload the configuration
-    rules, reasons = await drive.env.store.hot(partial(_matching_rules, drive, request, approvers))
+    began_ms = cache(drive.env.clock.now_ms)  # when the read begins, so that the queries equal those read ahead
+    rules, reasons = await drive.env.store.hot(
+        PrefetchingWork(
+            partial(_matching_rules, drive, request, approvers, began_ms), partial(_expected_queries, drive, began_ms)
+        )
+    )
     for rule in rules:
         approval = replace(
             _request_with_rule_amount(drive, rule, request),
@@ -103,14 +110,29 @@ def _approve_by_rule(rule: ApprovalRule, request: Approval, record: Record, draf
     draft.note(request.command_id, FactType.APPROVED, body)
 
 
+def _expected_queries(drive: LeasedSaga, began_ms: Callable[[], int], conn: Connection) -> None:
+    """Make the queries that `_matching_rules` usually needs."""
+    root = drive.saga.root
+    if is_beyond_rules(root):
+        return
+    _rules_covering(conn, intent_name(root))
+    rule_ids = drive.env.last_rules.get(intent_name(root), [])
+    terms = authority.details_and_risk_query(conn, root.command_id, root.decision_id)
+    fetch_each(conn, [terms, *(rule_usage.rule_lifetime_query(conn, rule_id, REVOKE) for rule_id in rule_ids)])
+    if rule_ids:
+        _object_history.was_another_stopped(conn, root, 0)
+        _may_be_retry(conn, root, began_ms())
+
+
 def _matching_rules(
-    drive: LeasedSaga, request: Approval, approvers: Approvers, conn: Connection
+    drive: LeasedSaga, request: Approval, approvers: Approvers, began_ms: Callable[[], int], conn: Connection
 ) -> tuple[list[ApprovalRule], list[str]]:
     """Return the matching rules, oldest first, and why the others do not apply."""
     if is_beyond_rules(drive.saga.root):
         return [], []
     stored = _rules_covering(conn, intent_name(drive.saga.root))
     current = stored[:1] + [rule for rule in stored[1:] if rule.terms.until_ms > drive.env.clock.now_ms()]
+    drive.env.last_rules[intent_name(drive.saga.root)] = [rule.act.act_id for rule in current]
     states = [(rule, _rule_state(conn, drive, rule, approvers)) for rule in current]
     active = [rule for rule, state in reversed(states) if state is RuleState.ACTIVE]
     if not active:
@@ -122,7 +144,7 @@ def _matching_rules(
     if why := (
         _reason_to_need_person(drive, details, risk)
         or _history_needs_person(conn, drive.saga)
-        or _may_be_retry(conn, drive)
+        or _may_be_retry(conn, drive.saga.root, began_ms())
     ):
         return [], [why]
     checked = [
@@ -196,9 +218,8 @@ def _history_needs_person(conn: Connection, saga: SagaState) -> str | None:
     return None
 
 
-def _may_be_retry(conn: Connection, drive: LeasedSaga) -> str | None:
+def _may_be_retry(conn: Connection, root: Command, now_ms: int) -> str | None:
     """Without a business key, a reworded retry is a new command. Only a person can recognize it."""
-    root, now_ms = drive.saga.root, drive.env.clock.now_ms()
     if _tool_calls.was_in_rejected_plan(conn, root, since_ms=now_ms - REJECTION_MS):
         return "Approval rules do not apply, because a plan with such a call was rejected."
     if not parse_params(root.params)["plan"].get("by_arguments"):

@@ -33,6 +33,7 @@ from execution.policy.restrictions import RestrictionCache, RestrictionSnapshot
 from execution.ports import Clock, IdGenerator, Ports, RandomSource
 from execution.settings import EngineSettings
 from execution.store import outbox, pauses
+from execution.store._jobs import PrefetchingWork
 from execution.store.connection import Connection
 from execution.store.errors import StoreError
 from execution.store.registry import due_roots, steps_waiting_for_window
@@ -243,7 +244,9 @@ class Worker:
 
         Whoever writes a row also wakes a worker, so most of these sagas have already run.
         """
-        while messages := await self._store.hot(lambda conn: outbox.unsent_messages(conn, RELAY_BATCH)):
+        while messages := await self._store.hot(
+            PrefetchingWork(lambda conn: outbox.unsent_messages(conn, RELAY_BATCH))
+        ):
             now_ms = self._clock.now_ms()
             for message in messages:
                 is_due = message.due_at_ms is not None and message.due_at_ms <= now_ms

@@ -3,14 +3,16 @@
 from __future__ import annotations
 
 import hashlib
-from typing import Final
+from collections.abc import Sequence
+from typing import Any, Final
 
 from sqlalchemy import Connection, bindparam, select
 
 from execution.core._attachments import Attachment, AttachmentKind, sealed_digest, unseal_params
 from execution.core.events import canonical
 from execution.store import _deferred, artifacts, schema
-from execution.store.statements import CompiledQuery, for_connection
+from execution.store.connection import Statement
+from execution.store.statements import CompiledQuery, fetch, for_connection
 
 _T: Final = schema.ATTACHMENTS.c
 _OF_ROOT: Final = CompiledQuery(
@@ -35,7 +37,15 @@ def put_attachment(conn: Connection, root_id: str, attachment: Attachment, now_m
 
 def load_sealed_documents(conn: Connection, root_id: str) -> dict[str, str]:
     """Return the sealed documents by hash. The hash is computed here, so an altered document counts as missing."""
-    found = (bytes(content) for (content,) in _OF_KIND.rows(conn, root_id, AttachmentKind.SEALED.value) if content)
+    return sealed_documents_of(fetch(conn, *sealed_documents_query(conn, root_id)))
+
+
+def sealed_documents_query(conn: Connection, root_id: str) -> Statement:
+    return _OF_KIND.bound(conn, root_id, AttachmentKind.SEALED.value)
+
+
+def sealed_documents_of(rows: Sequence[Any]) -> dict[str, str]:
+    found = (bytes(content) for (content,) in rows if content)
     return {hashlib.sha256(content).hexdigest(): content.decode(errors="replace") for content in found}
 
 

@@ -9,19 +9,22 @@ A job cannot read its own deferred writes.
 
 from __future__ import annotations
 
-from collections.abc import Iterator, Sequence
+from collections.abc import Callable, Iterator, Sequence
 from contextlib import contextmanager
 from dataclasses import dataclass, field
 from typing import Final
 
 from sqlalchemy import Connection
+from sqlalchemy.exc import DataError
 
 from execution.store import bulk, statements
 from execution.store.connection import Statement
+from execution.store.errors import Stale
 from execution.store.rows import Values
 
 _KEY: Final = "remit_deferred"
-_ASSERT: Final = "SELECT (CASE WHEN ({}) THEN '1' ELSE 'Remit lost a race and retries' END)::int"
+_LOST_RACE: Final = "Remit lost a race and retries"
+_ASSERT: Final = f"SELECT (CASE WHEN ({{}}) THEN '1' ELSE '{_LOST_RACE}' END)::int"
 """Fails if the condition is not true, so that the server skips the COMMIT. The text appears in the server's log."""
 
 
@@ -62,6 +65,29 @@ def deferring_writes(conn: Connection) -> Iterator[DeferredWrites]:
         yield collected
     finally:
         del info[_KEY]
+
+
+def write_then_check(conn: Connection, write: Callable[[], None], check: Callable[[], None]) -> None:
+    """Run both in order. On PostgreSQL the writes travel with the first query of `check`, which sees them.
+
+    Raises Stale if a guarded write missed its row, whatever `check` would have raised.
+    """
+    if conn.dialect.name == "sqlite":
+        write()
+        check()
+        return
+    with deferring_writes(conn) as writes:
+        write()
+    conn.connection.queued.extend(writes.compile(conn, ()))
+    try:
+        try:
+            check()
+        finally:
+            statements.send_together(conn, ())
+    except DataError as error:
+        if _LOST_RACE in str(error.orig):
+            raise Stale("a row was changed by another process") from None
+        raise
 
 
 def is_deferring(conn: Connection) -> bool:

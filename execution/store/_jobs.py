@@ -39,10 +39,14 @@ class PrefetchingWork(Generic[T]):
 
     To find them, `rehearsal` (by default `work`) is run as if every table were empty, so it must only read. `work` then
     gets their results as they were when the batch began.
+
+    A read ends its transaction in that same round trip, and is run again if it then needs another query. `reads_more`
+    says that it usually does, so that the transaction is kept open instead.
     """
 
     work: Callable[[Connection], T]
     rehearsal: Callable[[Connection], object] | None = None
+    reads_more: bool = False
 
     def __call__(self, conn: Connection) -> T:
         return self.work(conn)
@@ -53,6 +57,17 @@ class AdmissionWork(PrefetchingWork[T]):
     """A function whose writes can all be deferred (see `_deferred`). `counters` names the lock of its shared limits."""
 
     counters: str
+
+
+@dataclass(frozen=True, slots=True)
+class UnitWork:
+    """A function that begins by writing `unit`, so that the queries of its fence can travel with the batch's locks."""
+
+    work: Callable[[Connection], None]
+    unit: CommitUnit
+
+    def __call__(self, conn: Connection) -> None:
+        self.work(conn)
 
 
 class StoreJob:

@@ -29,12 +29,14 @@ class PipelinedConnection(psycopg.Connection[Any]):
     is_direct: there is no pooler, so prepared statements stay on the server.
     write_settings: the statement that configures a write transaction.
     known_rows: returns the rows of a query that need not be sent.
+    before_sending: may raise to keep statements from being sent.
     plan_tag: a comment that keeps plans apart which were made under different planner settings.
     """
 
     timeout_s: float = float("inf")
     is_direct = False
     write_settings = ""
+    before_sending: Callable[[Sequence[Statement]], None] | None = None
     plan_tag = ""
 
     def __init__(self, *args: Any, **kwargs: Any) -> None:
@@ -50,6 +52,8 @@ class PipelinedConnection(psycopg.Connection[Any]):
 
         The server skips everything that follows a failed statement.
         """
+        if self.before_sending is not None:
+            self.before_sending(statements)
         skipped, sending, self.queued = len(self.queued), [*self.queued, *statements], []
         if len(sending) + (then is not None) <= 1:
             return self._execute_each(sending, then)[skipped:]
@@ -73,6 +77,10 @@ class PipelinedConnection(psycopg.Connection[Any]):
         missing = [query for query, rows in zip(queries, found, strict=True) if rows is None]
         cursors = iter(self.send(missing) if missing else ())
         return [next(cursors).fetchall() if rows is None else rows for rows in found]
+
+    def fetch_and_commit(self, queries: Sequence[Statement]) -> list[Sequence[Any]]:
+        """Return each query's rows, and end the transaction in the same round trip."""
+        return [cursor.fetchall() for cursor in self.send([*queries, ("COMMIT", ())])[:-1]]
 
     def _execute_each(self, statements: Sequence[Statement], then: Callable[[], object] | None) -> list[Any]:
         tag = self.plan_tag

@@ -3,6 +3,8 @@
 A batch of units, or of admissions, first runs optimistically, in two round trips: one takes the locks and reads, and
 one writes and commits (see `_deferred`). If that fails, and for any other batch, each write is executed at once. A
 batch that meets a deadlock or loses its connection before the commit is run again.
+
+A batch of reads whose queries are known in advance takes one round trip, which also ends its transaction.
 """
 
 from __future__ import annotations
@@ -21,18 +23,20 @@ from execution.store._jobs import (
     AdmissionWork,
     CommitHooks,
     ExceptionCapture,
+    PrefetchingWork,
     StoreJob,
+    UnitWork,
     apply_jobs,
     call_job,
     fail_jobs,
     store_error,
 )
 from execution.store._pool import pool_of
-from execution.store._read_ahead import Results, answering_from_prefetch, read_ahead
+from execution.store._read_ahead import Results, answer_without_server, answering_from_prefetch, read_ahead
 from execution.store.connection import Statement
 from execution.store.driver_errors import IDLE_TIMEOUT, LOCK_TIMEOUT, can_retry, commit_error, sqlstate
 from execution.store.errors import Stale
-from execution.store.statements import send_together
+from execution.store.statements import fetch_and_commit, send_together
 
 
 class _OptimisticWriteFailed(Exception):
@@ -49,7 +53,7 @@ class PostgresqlWriter:
             connected = False
             with ExceptionCapture() as broken, self._pool.borrow(reading=True) as conn:
                 connected = True
-                _run_read_jobs(conn, jobs)
+                _run_read_jobs(conn, *_read_in_one_round_trip(conn, jobs))
             if broken.error is None:
                 return
             if not connected or not left or not can_retry(broken.error):
@@ -78,9 +82,13 @@ class PostgresqlWriter:
                 self._write_optimistically(conn, jobs)
                 return
             conn.rollback()
-        _lock_and_prefetch(conn, jobs, _lock_counters(jobs))
+        first = jobs[0].work  # the fences of later jobs must see what it writes
+        fence = list(units.wave_queries(conn, [first.unit])) if isinstance(first, UnitWork) else []
+        results = _lock_and_prefetch(conn, jobs, [*_lock_counters(jobs), *fence])
         running = _unfailed_jobs(jobs)
-        apply_jobs(conn, running)
+        unused = {query: results[query] for query in fence} if running[:1] == [jobs[0]] else {}
+        with answering_from_prefetch(conn, lambda query: unused.pop(query, None)):
+            apply_jobs(conn, running)
         if running and not _unfailed_jobs(jobs):
             conn.rollback()
         else:
@@ -125,11 +133,30 @@ def _as_retryable_error(conn: Connection, error: Exception) -> Exception:
     return error if can_retry(error) or conn.invalidated or conn.connection.closed else _OptimisticWriteFailed()
 
 
-def _run_read_jobs(conn: Connection, jobs: Sequence[StoreJob]) -> None:
+def _read_in_one_round_trip(conn: Connection, jobs: Sequence[StoreJob]) -> tuple[Sequence[StoreJob], list[Statement]]:
+    """Answer the jobs whose queries are all known in advance. Return the other jobs, and queries that they need."""
+    if not all(isinstance(job.work, PrefetchingWork) and not job.work.reads_more for job in jobs):
+        return jobs, []
+    conn.begin()
+    with ExceptionCapture() as caught:
+        results = read_ahead(conn, (), jobs, fetch_and_commit)
+    if caught.error is not None:
+        if _as_retryable_error(conn, caught.error) is caught.error:
+            raise caught.error
+        conn.rollback()
+        return jobs, []
+    needed = {job: more for job in jobs if (more := answer_without_server(conn, job, results)) is not None}
+    conn.commit()
+    return list(needed), [query for more in needed.values() for query in more]
+
+
+def _run_read_jobs(conn: Connection, jobs: Sequence[StoreJob], needed: Sequence[Statement]) -> None:
+    if not jobs:
+        return
     conn.begin()
     results: Results = {}
     with ExceptionCapture() as caught:
-        results = read_ahead(conn, (), jobs)
+        results = read_ahead(conn, needed, jobs)
     if caught.error is not None and _as_retryable_error(conn, caught.error) is caught.error:
         raise caught.error
     has_failed = caught.error is not None

@@ -4,7 +4,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterator, Sequence
+from collections.abc import Callable, Iterable, Iterator, Sequence
 from contextlib import contextmanager, suppress
 from functools import lru_cache
 from typing import Any
@@ -12,7 +12,7 @@ from typing import Any
 from sqlalchemy import Connection
 
 from execution.store import bulk
-from execution.store._jobs import PrefetchingWork, StoreJob
+from execution.store._jobs import PrefetchingWork, StoreJob, call_job
 from execution.store.connection import Statement
 from execution.store.errors import CommandNotFound
 from execution.store.statements import fetch_each
@@ -20,7 +20,16 @@ from execution.store.statements import fetch_each
 Results = dict[Statement, list[Any]]
 
 
-def read_ahead(conn: Connection, first: Sequence[Statement], jobs: Sequence[StoreJob] = ()) -> Results:
+class _SnapshotEnded(Exception):
+    """A job made a query that was not read ahead, after its transaction had ended."""
+
+
+def read_ahead(
+    conn: Connection,
+    first: Sequence[Statement],
+    jobs: Sequence[StoreJob] = (),
+    fetch: Callable[[Connection, Sequence[Statement]], Iterable[Sequence[Any]]] = fetch_each,
+) -> Results:
     """Make the `first` queries in order, then those that the jobs are expected to make. Return the rows by query.
 
     Jobs that make the same query with different texts as parameters share one statement.
@@ -35,7 +44,7 @@ def read_ahead(conn: Connection, first: Sequence[Statement], jobs: Sequence[Stor
         else:
             groups.append(by_sql.setdefault(query[0], [query]))
     results: Results = {query: [] for group in groups for query in group}
-    for group, rows in zip(groups, fetch_each(conn, list(map(_combine_queries, groups))), strict=True):
+    for group, rows in zip(groups, fetch(conn, list(map(_combine_queries, groups))), strict=True):
         if len(group) == 1:
             results[group[0]] = list(rows)
         else:
@@ -53,6 +62,27 @@ def answering_from_prefetch(conn: Connection, lookup: Callable[[Statement], Sequ
         yield
     finally:
         driver.known_rows = None
+
+
+def answer_without_server(conn: Connection, job: StoreJob, results: Results) -> Sequence[Statement] | None:
+    """Run a job on the results alone. If it needs more, return the statements that it tried to send first.
+
+    Its outcome is then void, even if it has caught the error: a later query would see another snapshot.
+    """
+    driver: Any = conn.connection.dbapi_connection
+    refused: list[Sequence[Statement]] = []
+
+    def refuse(statements: Sequence[Statement]) -> None:
+        refused.append(statements)
+        raise _SnapshotEnded
+
+    driver.before_sending = refuse
+    try:
+        with answering_from_prefetch(conn, results.get):
+            call_job(conn, job)
+    finally:
+        driver.before_sending = None
+    return refused[0] if refused else None
 
 
 @contextmanager

@@ -2,11 +2,24 @@
 
 from __future__ import annotations
 
-from typing import NamedTuple
+from typing import Final, NamedTuple
 
-from sqlalchemy import Connection, func, literal_column, select
+from sqlalchemy import Connection, bindparam, func, literal_column, select
 
 from execution.store import schema
+from execution.store.statements import CompiledQuery
+
+_ATTEMPT: Final = schema.ATTEMPTS.c
+_STEP: Final = schema.COMMANDS.c
+_LOST: Final = select(_ATTEMPT.command_id).where(
+    _ATTEMPT.settlement == literal_column("'OPEN'"), _ATTEMPT.code.is_not(None)
+)
+_LOST_WRITE: Final = CompiledQuery(
+    select(_STEP.command_id)
+    .where(_STEP.command_id.in_(_LOST), _STEP.target_system == bindparam("system_"), _STEP.site == bindparam("site_"))
+    .limit(literal_column("1")),
+    *("system_", "site_"),
+)
 
 
 class WaitingSteps(NamedTuple):
@@ -19,10 +32,7 @@ class WaitingSteps(NamedTuple):
 
 def has_lost_write(conn: Connection, system: str, site: str) -> bool:
     """Whether a write to the system got no usable response and is still unresolved."""
-    attempt, step = schema.ATTEMPTS.c, schema.COMMANDS.c
-    lost = select(attempt.command_id).where(attempt.settlement == literal_column("'OPEN'"), attempt.code.is_not(None))
-    found = select(step.command_id).where(step.command_id.in_(lost), step.target_system == system, step.site == site)
-    return conn.scalar(found.limit(1)) is not None
+    return _LOST_WRITE.first(conn, system, site) is not None
 
 
 def waiting_step_groups(conn: Connection, due_before_ms: int) -> tuple[WaitingSteps, ...]:

@@ -30,6 +30,7 @@ from execution.core.next_action import UNSTARTED
 from execution.core.outcomes import PENDING
 from execution.core.states import IN_DOUBT, TERMINAL, ApprovalState, Blocker, State
 from execution.store import _attachments, schema, statements
+from execution.store.connection import Statement
 from execution.store.errors import CommandNotFound
 from execution.store.rows import APPROVAL, ATTEMPT, COMMAND, REVIEW, RowMapping
 from execution.store.statements import CompiledQuery
@@ -95,7 +96,8 @@ def load_saga_if(conn: Connection, root_id: str, wanted: Callable[[Command], boo
     """
     sql = statements.for_connection(conn)
     tables = (sql.saga_commands, sql.saga_attempts, sql.saga_approvals, sql.saga_reviews)
-    results = statements.fetch_each(conn, [(query, (root_id,)) for query in tables])
+    queries: list[Statement] = [(query, (root_id,)) for query in tables]
+    results = statements.fetch_each(conn, [*queries, _attachments.sealed_documents_query(conn, root_id)])
     found = next(results)
     if not found:
         raise CommandNotFound(root_id)
@@ -109,7 +111,7 @@ def load_saga_if(conn: Connection, root_id: str, wanted: Callable[[Command], boo
         attempts=tuple(map(ATTEMPT.load, next(results))),
         approvals=tuple(map(APPROVAL.load, next(results))),
         reviews=tuple(map(REVIEW.load, next(results))),
-        sealed=_attachments.load_sealed_documents(conn, root_id) if sealed_digest(root.params) else {},
+        sealed=_attachments.sealed_documents_of(next(results)) if sealed_digest(root.params) else {},
     )
 
 

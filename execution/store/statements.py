@@ -362,6 +362,11 @@ def fetch_each(conn: Connection, queries: Sequence[Statement]) -> Iterator[Seque
     return (fetch(conn, *query) for query in queries)
 
 
+def fetch_and_commit(conn: Connection, queries: Sequence[Statement]) -> list[Sequence[Any]]:
+    """Return each query's rows, and end the PostgreSQL transaction in the same round trip."""
+    return _call_pipeline(conn, "fetch_and_commit", queries)
+
+
 def send_together(conn: Connection, statements: Sequence[Statement]) -> None:
     """Execute statements on PostgreSQL in one round trip. It skips those that follow a failure."""
     _call_pipeline(conn, "send", statements)
@@ -376,7 +381,7 @@ def _call_pipeline(conn: Connection, method: str, statements: Sequence[Statement
     try:
         results: list[Any] = getattr(conn.connection.dbapi_connection, method)(statements)
     except _driver_error(conn) as error:
-        raise _wrap_driver_error(conn, statements[-1][0], error) from error
+        raise _wrap_driver_error(conn, statements[-1][0] if statements else "", error) from error
     return results
 
 

@@ -43,10 +43,11 @@ from execution.proposal import (
     StepView,
     WaitingFor,
 )
-from execution.store import _object_history, registry
+from execution.store import _attachments, _object_history, registry
 from execution.store._jobs import PrefetchingWork
 from execution.store._targets import replaced_by
 from execution.store.connection import Connection
+from execution.store.incarnation import installation_of
 from execution.store.writer import Store
 from execution.tracing import trace_id
 from execution.views._change_requests import with_change_request
@@ -84,15 +85,17 @@ class StatusReader:
 
         def prefetch_saga(conn: Connection) -> None:
             registry.find(conn, command_id)
+            _attachments.newest_digests(conn, command_id)
+            installation_of(conn)
             registry.load_saga(conn, command_id)
 
         return await self._store.read(
-            PrefetchingWork(lambda conn: self._view_for_command_id(conn, command_id), prefetch_saga)
+            PrefetchingWork(lambda conn: self._view_for_command_id(conn, command_id), prefetch_saga, reads_more=True)
         )
 
     async def is_running(self, root_id: str) -> bool:
         """Whether a worker holds the command and nothing blocks it. This reads one row, unlike `view`."""
-        root = await self._store.read(lambda conn: registry.find(conn, root_id))
+        root = await self._store.read(PrefetchingWork(lambda conn: registry.find(conn, root_id)))
         if root is None or root.state is not State.RUNNING or root.lease_owner is None:
             return False
         return not root.blockers and not root.human_review_required
