@@ -28,6 +28,7 @@ class PipelinedConnection(psycopg.Connection[Any]):
     timeout_s: how long the server may stay silent.
     is_direct: there is no pooler, so prepared statements stay on the server.
     write_settings: the statement that configures a write transaction.
+    by_key: the next write transaction finds every row by its key, so no plan depends on a parameter's value.
     known_rows: returns the rows of a query that need not be sent.
     before_sending: may raise to keep statements from being sent.
     plan_tag: a comment that keeps plans apart which were made under different planner settings.
@@ -36,6 +37,7 @@ class PipelinedConnection(psycopg.Connection[Any]):
     timeout_s: float = float("inf")
     is_direct = False
     write_settings = ""
+    by_key = False
     before_sending: Callable[[Sequence[Statement]], None] | None = None
     plan_tag = ""
 

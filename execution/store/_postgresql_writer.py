@@ -12,6 +12,7 @@ from __future__ import annotations
 from collections.abc import Sequence
 from contextlib import suppress
 from itertools import compress
+from typing import Any
 
 from sqlalchemy import Connection, Engine
 
@@ -95,6 +96,8 @@ class PostgresqlWriter:
             self._commit(conn, jobs, [])
 
     def _write_optimistically(self, conn: Connection, jobs: Sequence[StoreJob]) -> None:
+        driver: Any = conn.connection.dbapi_connection
+        driver.by_key = bool(_commit_units_of_jobs(jobs))
         with ExceptionCapture() as caught:
             results = _lock_and_prefetch(
                 conn, jobs, list(units.wave_queries(conn, _commit_units_of_jobs(jobs))), prefetching=jobs

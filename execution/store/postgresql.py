@@ -56,6 +56,8 @@ _URL_FORM: Final = (
 )
 _BY_INDEX: Final = dict.fromkeys(("jit", "enable_seqscan", "enable_hashjoin", "enable_mergejoin"), "off")
 """A plan that was cached while a table was small must not scan it once it has grown."""
+_GENERIC_PLANS: Final = ", set_config('plan_cache_mode', 'force_generic_plan', true)"
+"""Otherwise the server plans a prepared statement again at least five times on each connection."""
 _BEGIN_READING: Final = "BEGIN ISOLATION LEVEL REPEATABLE READ READ ONLY"
 _READ_SETTINGS: Final = {"jit": "off", "idle_in_transaction_session_timeout": READ_IDLE_TIMEOUT_MS}
 _FREE_CONNECTIONS: Final = """
@@ -191,7 +193,8 @@ def _begin_transaction(conn: Connection) -> None:
     if conn.get_execution_options().get(READING, False):
         driver.plan_tag, driver.queued = "/* read */", [(_BEGIN_READING, ()), (_set_local_sql(_READ_SETTINGS), ())]
         return
-    driver.plan_tag, driver.queued = "", [("BEGIN ISOLATION LEVEL READ COMMITTED", ()), (driver.write_settings, ())]
+    settings, driver.by_key = driver.write_settings + (_GENERIC_PLANS if driver.by_key else ""), False
+    driver.plan_tag, driver.queued = "", [("BEGIN ISOLATION LEVEL READ COMMITTED", ()), (settings, ())]
     if script := conn.info.pop(PREAMBLE, ""):
         statements.execute_control(conn, script)
 

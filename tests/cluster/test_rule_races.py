@@ -13,7 +13,7 @@ from functools import partial
 import psycopg
 import pytest
 
-from execution.engine import attempts, gates, leased_saga
+from execution.engine import attempts, gates, leased_saga, rule_approval
 from execution.store import _pipeline, postgresql
 from tests.e2e.test_approval_rules import SMALL, Shop, shop  # noqa: F401 (a fixture)
 from tests.e2e.world import Home, served
@@ -159,3 +159,18 @@ async def test_each_guard_reads_in_one_round_trip(ruled, monkeypatch):
     )
     assert (await ruled.refund("a", 50)).state == "SUCCESS"
     assert trips == [1, 1, 1, 0]  # the approval, two steps up to the pivot, and one after it
+
+
+async def test_a_rule_is_found_in_one_round_trip_and_a_revocation_is_seen(ruled, monkeypatch):
+    assert (await ruled.refund("a", 10)).state == "SUCCESS"
+    runs, matching = [], rule_approval._matching_rules
+
+    def recording(*arguments):
+        runs.append(arguments[-1].connection.before_sending is not None)
+        return matching(*arguments)
+
+    monkeypatch.setattr(rule_approval, "_matching_rules", recording)
+    assert (await ruled.refund("b", 10)).state == "SUCCESS"
+    assert runs == [True], "it needed a query that was not read ahead"
+    await ruled.remit("rule revoke small")
+    assert "revoked" in await ruled.why_manual("c", 10)

@@ -2,20 +2,23 @@
 
 import asyncio
 import threading
+from contextlib import suppress
 from dataclasses import replace
 from functools import partial
 
+import psycopg
 import pytest
 
 from execution.admission.intake import Intake
 from execution.catalog import Catalog, Plan
 from execution.core.states import State
 from execution.core.unit_of_work import CommitUnit
+from execution.engine.leased_saga import _apply_guarded
 from execution.engine.orchestrator import run_saga
 from execution.settings import EngineSettings, TenantQuotas
 from execution.store import _concurrent_executor, incarnation, registry
-from execution.store._jobs import PrefetchingWork
-from execution.store.errors import CommandNotFound
+from execution.store._jobs import PrefetchingWork, UnitWork
+from execution.store.errors import CommandNotFound, Stale
 from execution.store.opening import open_store
 from server.machine import UlidGenerator
 from tests.benchmarks.engine import INTENT, Clock, Numbers, new_worker, proposal, proposer
@@ -89,6 +92,63 @@ async def test_text_that_cannot_be_stored_fails_only_its_own_job(store):
     assert not results[1].deduplicated
 
 
+@pytest.mark.parametrize("query", ["compiled", "sqlalchemy", "error caught"])
+async def test_a_read_that_needs_more_than_was_read_ahead_still_sees_one_snapshot(store, postgres_url, query):
+    await accept(store, "cmd_1")
+    runs = []
+
+    def read(conn):
+        first = registry.find(conn, "cmd_1").claim_count
+        if not runs:
+            with psycopg.connect(postgres_url, autocommit=True) as rival:
+                rival.execute("UPDATE commands SET claim_count = 7")
+        runs.append(first)
+        if query == "sqlalchemy":
+            return first, conn.exec_driver_sql("SELECT max(claim_count) FROM commands").scalar()
+        with suppress(*([Exception] if query == "error caught" else [])):
+            return first, registry.load_saga(conn, "cmd_1").root.claim_count
+
+    other = store.hot(PrefetchingWork(partial(registry.find, command_id="cmd_1")))
+    assert await store.hot(PrefetchingWork(read, partial(registry.find, command_id="cmd_1"))) == (7, 7)
+    assert (await other).claim_count == 0, "a job that needed no more was run again"
+
+
+def commit_guarded(store, unit, guard):
+    return store.transact(UnitWork(partial(_apply_guarded, unit, guard), unit), locks=())
+
+
+def refuse(conn, unit):
+    raise ValueError
+
+
+@pytest.mark.parametrize("guard", [lambda conn, unit: attempts(conn), lambda conn, unit: None, refuse])
+@pytest.mark.parametrize("is_alone", [True, False])
+async def test_a_stale_guarded_unit_fails_alone_whatever_its_guard_does(store, guard, is_alone):
+    old, other = await accept(store, "cmd_1"), await accept(store, "cmd_2")
+    unit, saga = noted(old)
+    await store.commit(unit)
+    beside = [] if is_alone else [commit_guarded(store, fenced(other), lambda conn, unit: None)]
+    stale, *others = await together(commit_guarded(store, fenced(old), guard), *beside)
+    assert isinstance(stale, Stale)
+    assert not any(others)
+    assert await stored(store, "cmd_1") == saga
+    assert len((await stored(store, "cmd_2")).attempts) == len(beside)
+
+
+async def test_a_guard_sees_its_unit_and_can_roll_it_back(store):
+    saga, other, seen = await accept(store, "cmd_1"), await accept(store, "cmd_2"), []
+
+    def guard(conn, unit):
+        seen.append(attempts(conn))
+        refuse(conn, unit)
+
+    jobs = [commit_guarded(store, fenced(saga), guard), commit_guarded(store, fenced(other), lambda conn, unit: None)]
+    assert outcomes(await together(*jobs)) == ["ValueError", None]
+    assert seen == [1]
+    assert await stored(store, "cmd_1") == saga
+    assert len((await stored(store, "cmd_2")).attempts) == 1
+
+
 async def test_commits_of_one_saga_keep_their_order(store, monkeypatch):
     monkeypatch.setitem(_concurrent_executor._JOBS_MAX, _concurrent_executor._BatchKind.UNITS, 3)
     saga, units = await accept(store, "cmd_1"), []
@@ -114,7 +174,7 @@ def intake(store, intent=INTENT):
     return Intake(store, Catalog([intent]), Clock(), UlidGenerator(), EngineSettings(quotas=quotas))
 
 
-async def test_a_five_step_saga_takes_at_most_30_round_trips(counted):
+async def test_a_five_step_saga_takes_at_most_26_round_trips(counted):
     store, proxy = counted
     env = new_worker(store, Catalog([INTENT]), Numbers(), concurrency=1).env
     for number in range(2):  # the first one prepares the statements
@@ -123,7 +183,17 @@ async def test_a_five_step_saga_takes_at_most_30_round_trips(counted):
         await run_saga(env, accepted.command_id)
         round_trips = proxy.round_trips - before
     assert (await stored(store, accepted.command_id)).root.state is State.SUCCESS
-    assert round_trips <= 30
+    assert round_trips <= 26
+
+
+async def test_a_guarded_fence_takes_three_round_trips_and_loading_a_saga_one(counted):
+    store, proxy = counted
+    for name in ("cmd_0", "cmd_1"):  # the first one prepares the statements
+        saga, before = await accept(store, name), proxy.round_trips
+        await commit_guarded(store, fenced(saga), lambda conn, unit: registry.find(conn, unit.root_id))
+        fence = proxy.round_trips - before
+        await store.hot(PrefetchingWork(partial(registry.load_saga, root_id=name)))
+    assert (fence, proxy.round_trips - before - fence) == (3, 1)
 
 
 async def test_simultaneous_proposals_share_their_round_trips(counted):
