@@ -88,6 +88,8 @@ def write_then_check(conn: Connection, write: Callable[[], None], check: Callabl
         if _LOST_RACE in str(error.orig):
             raise Stale("a row was changed by another process") from None
         raise
+    if conn.connection.has_lost_queue:
+        raise AssertionError("the check caught the error of a write that was sent with its query")
 
 
 def is_deferring(conn: Connection) -> bool:

@@ -29,6 +29,7 @@ class PipelinedConnection(psycopg.Connection[Any]):
     is_direct: there is no pooler, so prepared statements stay on the server.
     write_settings: the statement that configures a write transaction.
     by_key: the next write transaction finds every row by its key, so no plan depends on a parameter's value.
+    has_lost_queue: the latest queue was sent in a round trip that failed.
     known_rows: returns the rows of a query that need not be sent.
     before_sending: may raise to keep statements from being sent.
     plan_tag: a comment that keeps plans apart which were made under different planner settings.
@@ -38,6 +39,7 @@ class PipelinedConnection(psycopg.Connection[Any]):
     is_direct = False
     write_settings = ""
     by_key = False
+    has_lost_queue = False
     before_sending: Callable[[Sequence[Statement]], None] | None = None
     plan_tag = ""
 
@@ -57,8 +59,14 @@ class PipelinedConnection(psycopg.Connection[Any]):
         if self.before_sending is not None:
             self.before_sending(statements)
         skipped, sending, self.queued = len(self.queued), [*self.queued, *statements], []
+        self.has_lost_queue |= bool(skipped)
+        cursors = self._send_together(sending, then)
+        self.has_lost_queue &= not skipped
+        return cursors[skipped:]
+
+    def _send_together(self, sending: Sequence[Statement], then: Callable[[], object] | None) -> list[Any]:
         if len(sending) + (then is not None) <= 1:
-            return self._execute_each(sending, then)[skipped:]
+            return self._execute_each(sending, then)
         cursors: list[Any] = []
         errors: list[psycopg.Error] = []
         try:
@@ -71,7 +79,7 @@ class PipelinedConnection(psycopg.Connection[Any]):
             errors.append(error)
         if errors:
             raise _first_cause(errors[0])
-        return cursors[skipped:]
+        return cursors
 
     def fetch(self, queries: Sequence[Statement]) -> list[Sequence[Any]]:
         """Return each query's rows. Those that are not known take one round trip together."""

@@ -29,7 +29,9 @@ class SavedValues:
 def load_saved_values(conn: Connection, root_id: str) -> SavedValues:
     """Return the readings of a command's latest attempt."""
     newest = _attachments.newest_digests(conn, root_id)
-    steps = sorted({step for step, kind in newest if kind in _KINDS}, key=lambda step: _position(conn, step))
+    steps = list({step for step, kind in newest if kind in _KINDS})
+    if len(steps) > 1:
+        steps.sort(key=lambda step: _position(conn, step))
 
     def readings(kind: AttachmentKind) -> Mapping[str, Any] | None:
         sha256 = next((newest[step, kind] for step in reversed(steps) if (step, kind) in newest), None)

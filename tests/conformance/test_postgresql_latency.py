@@ -149,6 +149,17 @@ async def test_a_guard_sees_its_unit_and_can_roll_it_back(store):
     assert len((await stored(store, "cmd_2")).attempts) == 1
 
 
+async def test_a_guard_that_catches_errors_cannot_hide_that_its_unit_was_not_written(store):
+    def guard(conn, unit):
+        with suppress(ValueError):
+            registry.find(conn, unit.root_id)
+
+    with pytest.raises(AssertionError):
+        await commit_guarded(
+            store, CommitUnit(root_id="cmd_p", new_commands=(command("cmd_p", params="\ud800"),)), guard
+        )
+
+
 async def test_commits_of_one_saga_keep_their_order(store, monkeypatch):
     monkeypatch.setitem(_concurrent_executor._JOBS_MAX, _concurrent_executor._BatchKind.UNITS, 3)
     saga, units = await accept(store, "cmd_1"), []
