@@ -13,12 +13,28 @@ class DelayProxy:
     def __init__(self, server_port, delay_s):
         self.delay_s, self.round_trips, self.port = delay_s, 0, 0
         self._server_port = server_port
+        # asyncio holds neither a waiting task nor a half-closed connection, so the garbage collector could end them.
+        self._relays, self._writers = set(), []
 
     def url(self, direct_url):
         """Return the URL that leads to the same database through the proxy."""
         return direct_url.replace(f":{self._server_port}/", f":{self.port}/")
 
-    async def relay(self, client_reader, client_writer):
+    def accept(self, reader, writer):
+        self._writers.append(writer)
+        self._relays.add(task := asyncio.create_task(self._relay(reader, writer)))
+        task.add_done_callback(self._relays.discard)
+
+    async def close(self):
+        """End every connection, also those with unsent data and those that are still being accepted."""
+        while others := asyncio.all_tasks() - {asyncio.current_task()}:
+            for task in self._relays:
+                task.cancel()
+            await asyncio.wait(others, timeout=0.1)
+        for writer in self._writers:
+            writer.transport.abort()
+
+    async def _relay(self, client_reader, client_writer):
         loop, was_answered = asyncio.get_running_loop(), True
 
         def deliver(data):
@@ -38,6 +54,7 @@ class DelayProxy:
 
         try:
             server_reader, server_writer = await asyncio.open_connection("127.0.0.1", self._server_port)
+            self._writers.append(server_writer)
             forwarding = asyncio.create_task(requests())
             try:
                 while data := await server_reader.read(CHUNK_BYTES):
@@ -58,12 +75,13 @@ def delay_proxy(server_port, delay_s):
     proxy, ready, running = DelayProxy(server_port, delay_s), threading.Event(), {}
 
     async def serve():
-        server = await asyncio.start_server(proxy.relay, "127.0.0.1", 0)
+        server = await asyncio.start_server(proxy.accept, "127.0.0.1", 0)
         proxy.port = server.sockets[0].getsockname()[1]
         running.update(loop=asyncio.get_running_loop(), stop=asyncio.Event())
         ready.set()
         await running["stop"].wait()
         server.close()
+        await proxy.close()
 
     thread = threading.Thread(target=asyncio.run, args=(serve(),), daemon=True)
     thread.start()
