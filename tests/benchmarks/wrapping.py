@@ -36,7 +36,7 @@ def measure(folder, count):
     desk, began = WrapDesk(folder / "home"), time.perf_counter()
     desk.modes("many", command=upstream.command)
     wrapped = time.perf_counter()
-    assert len(with_installation(desk.home, tool_list)) == count + 1
+    assert len(with_installation(desk.home, tool_list)) == count + 3  # with status, plan and undo
     return (wrapped - began) * 1000, (time.perf_counter() - wrapped) * 1000, desk, upstream
 
 
