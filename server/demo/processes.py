@@ -85,8 +85,9 @@ class DemoProcess:
             if self.process.stdin is not None:
                 self.process.stdin.close()
             await _subprocesses.terminate(self.process, END_MAX_S)
-        finally:
-            _subprocesses.kill(self.process)  # also if a second Ctrl-C cancels the wait
+        except asyncio.CancelledError:  # a second Ctrl-C
+            _subprocesses.kill(self.process)
+            raise
         await self.process.wait()
 
     def log_tail(self, lines_max: int = 1) -> str:
