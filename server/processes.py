@@ -41,6 +41,7 @@ if TYPE_CHECKING:
     from server.transport.mcp_stdio import ProtocolStreams
 
 GRACE_EMBEDDED_S: Final = 1.0
+_FIRST_HEARTBEAT_MAX_S: Final = 10.0
 
 log = logging.getLogger("remit.server")
 
@@ -248,7 +249,8 @@ async def _run_worker_and_jobs(
             bus.is_busy = lambda: worker.draining or worker.is_busy()
         duties: dict[str, Duty] = {"tick": partial(tick_periodically, at)}
         duties["reads"] = partial(ReadRunner(worker.env, outside.ports).run, stop)
-        duties["presence"] = partial(report_presence, at, worker, stop, health.reached_journal)
+        first_heartbeat = asyncio.Event()
+        duties["presence"] = partial(report_presence, at, worker, stop, health.reached_journal, first_heartbeat.set)
         if at.config.uses_postgresql and at.config.settings.intent:
             duties["intent versions"] = partial(share_intent_versions, at)
         duties |= _background_jobs(at, outside.ports, worker.env.pace) | _checkpoint_jobs(at)
@@ -256,6 +258,8 @@ async def _run_worker_and_jobs(
         duties |= _schedule_check_jobs(at, outside.ports, worker.env)
         beside = [asyncio.create_task(restart_on_failure(name, duty), name=name) for name, duty in duties.items()]
         try:
+            with suppress(TimeoutError):  # `remit workers` must list a worker that says it is up
+                await asyncio.wait_for(first_heartbeat.wait(), _FIRST_HEARTBEAT_MAX_S)
             log.info("worker is up")
             await worker.run(stop, grace_s=grace_s, drain=True)
             log.info("worker has stopped")

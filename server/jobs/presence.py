@@ -34,7 +34,11 @@ log = logging.getLogger("remit.server")
 
 
 async def report_presence(
-    at: Installation, worker: Worker, stop: asyncio.Event, on_recorded: Callable[[], None] = lambda: None
+    at: Installation,
+    worker: Worker,
+    stop: asyncio.Event,
+    on_recorded: Callable[[], None] = lambda: None,
+    on_attempted: Callable[[], None] = lambda: None,
 ) -> None:
     """Record heartbeats until cancelled, and then leave the list. Draining is reported at once."""
     started_ms, version = at.clock.now_ms(), metadata.version("remit")
@@ -58,10 +62,12 @@ async def report_presence(
                     partial(workers.record, heartbeat=heartbeat), locks=workers.LOCKS
                 )
                 on_recorded()
+            on_attempted()
             with suppress(TimeoutError):
                 async with asyncio.timeout(interval_s):
                     await (asyncio.sleep(HEARTBEAT_S) if heartbeat.draining else stop.wait())
     finally:
+        on_attempted()
         with suppress(StoreError, TimeoutError):
             async with asyncio.timeout(LEAVE_S):
                 await at.store.transact(lambda conn: workers.remove(conn, worker.env.owner), locks=workers.LOCKS)
