@@ -1,4 +1,4 @@
-"""A TCP proxy on loopback that delays every response, as a network would, and counts round trips."""
+"""A TCP proxy on loopback that delays PostgreSQL's responses, as a network would, and counts round trips."""
 
 import asyncio
 import threading
@@ -7,9 +7,33 @@ from contextlib import contextmanager, suppress
 CHUNK_BYTES = 1 << 20
 
 
-class DelayProxy:
-    """A round trip is counted when a client writes after it has received a response, or for the first time."""
+class RoundTrips:
+    """Finds the messages of one client that ask for a response: startup, password, Query, Sync and Flush.
 
+    The order of reads and writes would not give a steady count, because a client that is delayed within a pipeline
+    receives responses before it has finished writing.
+    """
+
+    def __init__(self):
+        self._unread, self._previous = bytearray(), b""
+
+    def count(self, data):
+        self._unread += data
+        found = 0
+        while len(self._unread) >= 5:
+            kind = bytes(self._unread[:1])
+            start = 0 if kind == b"\0" else 1  # a startup message has no type, and begins with its length
+            end = start + int.from_bytes(self._unread[start : start + 4])
+            if len(self._unread) < end:
+                break
+            del self._unread[:end]
+            # psycopg follows a Sync with a Flush unless the response has already arrived.
+            found += kind in b"\0pQSH" and self._previous + kind != b"SH"
+            self._previous = kind
+        return found
+
+
+class DelayProxy:
     def __init__(self, server_port, delay_s):
         self.delay_s, self.round_trips, self.port = delay_s, 0, 0
         self._server_port = server_port
@@ -35,20 +59,16 @@ class DelayProxy:
             writer.transport.abort()
 
     async def _relay(self, client_reader, client_writer):
-        loop, was_answered = asyncio.get_running_loop(), True
+        loop, trips = asyncio.get_running_loop(), RoundTrips()
 
         def deliver(data):
-            nonlocal was_answered
-            was_answered = True
             if not client_writer.is_closing():
                 client_writer.write(data)
 
         async def requests():
-            nonlocal was_answered
             with suppress(OSError):
                 while data := await client_reader.read(CHUNK_BYTES):
-                    self.round_trips += was_answered
-                    was_answered = False
+                    self.round_trips += trips.count(data)
                     server_writer.write(data)
             server_writer.close()
 
