@@ -15,6 +15,8 @@ import pytest
 
 from execution.engine import attempts, gates, leased_saga, rule_approval
 from execution.store import _pipeline, postgresql
+from server import database_clock
+from server.jobs import restore_check
 from tests.e2e.test_approval_rules import SMALL, Shop, shop  # noqa: F401 (a fixture)
 from tests.e2e.world import Home, served
 from tests.stage.starter import launching
@@ -161,6 +163,14 @@ async def test_each_guard_reads_in_one_round_trip(ruled, monkeypatch):
     assert trips == [1, 1, 1, 0]  # the approval, two steps up to the pivot, and one after it
 
 
+@pytest.fixture
+def no_periodic_reads(monkeypatch):
+    """A batch takes one round trip only if all its reads are known in advance, and these are not."""
+    monkeypatch.setattr(restore_check, "CHECK_S", 3600)
+    monkeypatch.setattr(database_clock, "SYNC_S", 3600)
+
+
+@pytest.mark.usefixtures("no_periodic_reads")
 async def test_a_rule_is_found_in_one_round_trip_and_a_revocation_is_seen(ruled, monkeypatch):
     assert (await ruled.refund("a", 10)).state == "SUCCESS"
     runs, matching = [], rule_approval._matching_rules
