@@ -89,7 +89,8 @@ def test_a_worker_and_a_gateway_wait_and_then_work(server, desk, tmp_path):
             child.wait_for(lambda child=child, ready=ready: ready in child.log.read_text())
             (said,) = (line for line in child.log.read_text().splitlines() if WAITING in line)
             assert "cannot be reached" in said
-        assert list(map(status, urls[:2])) == [200, 200]
+        assert status(urls[0]) == 200
+        children[1].wait_for(lambda: status(urls[1]) == 200)  # each probe gives the journal only two seconds
         assert len(desk.remit("workers").document["workers"]) == 1
 
 
