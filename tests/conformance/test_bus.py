@@ -235,6 +235,7 @@ async def test_listening_resumes_after_the_connections_are_terminated(postgres_u
     gateway, worker = await join({"url": postgres_url}, consume=False), await join({"url": postgres_url})
     with psycopg.connect(**connection_parameters(database_url(postgres_url))) as conn:
         others = "pg_stat_activity WHERE datname = current_database() AND pid <> pg_backend_pid()"
+        others += " AND backend_type = 'client backend'"  # autovacuum may be visiting the new database
         assert conn.execute(f"SELECT pg_terminate_backend(pid, 60000) FROM {others}").rowcount == 2
     await delivers_again(gateway, worker)
 
