@@ -2,6 +2,7 @@
 
 import contextlib
 import json
+import os
 import re
 import signal
 import socket
@@ -77,8 +78,7 @@ class Reachable:
         return self.url + "/mcp"
 
     def logged(self) -> str:
-        self.log.seek(0)
-        return self.log.read().decode()
+        return _read_log(self.log)
 
     def get(self, path: str) -> Received:
         return self.send(Request(method="GET", path=path, headers={"Host": f"127.0.0.1:{self.port}"}).raw())
@@ -188,12 +188,16 @@ def listening(words: Sequence[str], **variables: str) -> Iterator[Reachable]:
                 process.wait(timeout=END_MAX_S)
 
 
+def _read_log(log: IO[bytes]) -> str:
+    """The process shares the file's position, so after a seek its next line would overwrite the first one."""
+    return os.pread(log.fileno(), os.fstat(log.fileno()).st_size, 0).decode()
+
+
 def address_of(process: "subprocess.Popen[bytes]", log: IO[bytes]) -> str:
     """Where a gateway listens, once it says so in its log."""
     deadline_s = time.monotonic() + START_MAX_S
     while time.monotonic() < deadline_s:
-        log.seek(0)
-        found = re.search(r"listening at (http://[^\" ]+)", log.read().decode())
+        found = re.search(r"listening at (http://[^\" ]+)", _read_log(log))
         if found:
             return found.group(1)
         assert process.poll() is None, "it ended at start"
