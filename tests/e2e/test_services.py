@@ -10,8 +10,11 @@ from typing import Any, Final
 import pytest
 from mcp import MCPError
 
+from server.configuration.loader import load_config
+from server.sandbox_process import is_listening
 from tests.e2e.http_world import http_agent, reachable, token_of
 from tests.e2e.world import Home, answer
+from tests.services import wait_until
 
 SERVICE: Final = """
 [service.broadband]
@@ -99,7 +102,10 @@ async def test_provisioning_resumes_after_a_kill_without_a_second_entitlement(ho
         while not opened(home):
             assert time.monotonic() < until_s, "the customer is not let in"
         at.process.send_signal(signal.SIGKILL)
+    config = load_config(home.path)
+    wait_until(lambda: not is_listening(config), timeout_s=SEEN_MAX_S)  # or the next worker reuses a sandbox that exits
     with reachable(home) as at:
+        wait_until(lambda: "worker is up" in at.logged(), timeout_s=SEEN_MAX_S)  # it has started the new sandbox
         async with http_agent(at.mcp, token_of(home, "--query-only", agent="clerk")) as agent:
             status = await agent.settled(command_id)
         told = home.sandbox.effects()["messages"]
