@@ -21,7 +21,8 @@ PYTHON: Final = RUN_MODULE
 START_MAX_S: Final = 180.0
 COMMAND_MAX_S: Final = 180.0
 """Generous, because a busy machine can take a minute to start a process."""
-END_MAX_S: Final = 4.0
+END_MAX_S: Final = 8.0
+"""Longer than the 6.5 s that the agent's MCP client may need to stop its gateway, which would otherwise outlive it."""
 POLL_S: Final = _subprocesses.POLL_S
 LINE_BYTES_MAX: Final = _subprocesses.LINE_BYTES_MAX
 LOG_LINES_SHOWN: Final = 6
