@@ -1,6 +1,7 @@
 """`remit demo` as a person runs it: the counts, the exit status, the home that it leaves, and nothing left running."""
 
 import json
+import os
 import select
 import signal
 import subprocess
@@ -51,9 +52,9 @@ def told(tmp_path_factory: pytest.TempPathFactory) -> Told:
 def running(words: str) -> list[str]:
     """Command lines of processes of this machine in which `words` occur."""
     lines = []
-    for entry in Path("/proc").glob("[0-9]*/cmdline"):
+    for pid in filter(str.isdigit, os.listdir("/proc")):  # `glob` can raise ProcessLookupError for one that ends
         try:
-            lines.append(entry.read_bytes().replace(b"\0", b" ").decode())
+            lines.append(os.fsdecode(Path("/proc", pid, "cmdline").read_bytes().replace(b"\0", b" ")))
         except OSError:
             continue  # it ended meanwhile
     return [line for line in lines if words in line]
