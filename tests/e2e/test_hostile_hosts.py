@@ -17,6 +17,7 @@ import pytest
 from capabilities.jwks import KeySet, load_key_set, write_key_set
 from capabilities.keys import generate_signing_key
 from server.agent_api.gateway import AGENT_FILED_MAX
+from server.rate_limit import WINDOW_S
 from tests.e2e.http_world import (
     ENVELOPE,
     MODERN,
@@ -103,6 +104,7 @@ def test_flooding_agent_cannot_exceed_its_limits_or_fill_the_journal(tmp_path: P
             result = at.send(calling(at.port, token, tool_call("propose_publish", **article)).raw()).document["result"]
             return str(result["structuredContent"].get("code")) if result["isError"] else "accepted"
 
+        began_s = time.monotonic()
         assert [propose(first, number) for number in range(2)] == ["accepted"] * 2
         assert [propose(second, number) for number in (2, 3)] == ["accepted", "too_many_open_commands"]
         before = filled(home)
@@ -115,7 +117,8 @@ def test_flooding_agent_cannot_exceed_its_limits_or_fill_the_journal(tmp_path: P
         assert len(listed) == 3, "grouped: each once, whoever asks how often"
         unchanged = ("commands", "events", "artifacts", "approvals", "outbox", "grants", "token_uses")
         assert {name: after[name] for name in unchanged} == {name: before[name] for name in unchanged}
-        assert after["refusals"] <= AGENT_FILED_MAX + 10
+        refilled = AGENT_FILED_MAX * (time.monotonic() - began_s) / WINDOW_S
+        assert after["refusals"] <= AGENT_FILED_MAX + refilled
         assert propose(token_of(home, agent="other"), 7) == "accepted", "nobody else is held up by it"
         for command in listed[:2]:
             assert home.remit("cancel", command["command_id"], "--reason", "a flood").code == 0

@@ -14,6 +14,7 @@ import pytest
 
 from tests.e2e.http_world import Reachable, calling, http_agent, reachable, receive, token_of, tool_call
 from tests.e2e.world import ARTICLE, REMIT, Home, agent, answer
+from tests.services import wait_until
 from tests.stage.disks import nothing_written
 
 END_MAX_S: Final = 60.0  # a second or two on a quiet machine
@@ -185,8 +186,7 @@ def test_shutdown_responds_to_a_waiting_call_and_keeps_its_command(home: Home) -
         with socket.create_connection(("127.0.0.1", at.port), timeout=60) as conn:
             conn.sendall(waiting)
             listing = calling(at.port, token, tool_call()).raw()
-            while not at.send(listing).document["result"]["structuredContent"]["commands"]:
-                assert at.process.poll() is None
+            wait_until(lambda: at.send(listing).document["result"]["structuredContent"]["commands"], timeout_s=60)
             at.process.send_signal(signal.SIGTERM)
             command_id = receive(conn).document["result"]["structuredContent"]["command_id"]
         code, log = at.ended(END_MAX_S)
