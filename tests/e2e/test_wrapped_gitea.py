@@ -12,6 +12,7 @@ from tests.e2e.agent_home import advised
 from tests.e2e.test_examples import COMMAND_MAX_S, Deployment
 from tests.e2e.world import REMIT, Home, answer, environment
 from tests.repo.tree import text
+from tests.services import wait_until
 from tests.testbeds.third_party import servers
 
 pytestmark = [pytest.mark.slow, pytest.mark.services]
@@ -96,6 +97,8 @@ async def test_gitea_is_read_and_changed_and_no_fault_repeats_an_effect(remit):
             unknown = await remit.write("issue_create_comment", comment, until="NEEDS_REVIEW")
             assert (await remit.propose("issue_create_comment", comment))["command_id"] == unknown["command_id"]
     assert remit.kills == 2
+    # The review opens when the killed worker's lease expires, whether or not Gitea has answered its request by then.
+    wait_until(lambda: remit.proxy.landed(f"POST {BASE}/issues/1/comments") >= 2, timeout_s=COMMAND_MAX_S)
     assert sorted(each["name"] for each in gitea.get(f"{BASE}/labels").json()) == ["killed", "lost"]
     assert [each["body"] for each in gitea.get(f"{BASE}/issues/1/comments").json()] == ["lost", "killed"]
 
