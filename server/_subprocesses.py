@@ -9,6 +9,8 @@ from contextlib import suppress
 from pathlib import Path
 from typing import IO, Any, Final
 
+from _remit._timeouts import timeout
+
 LINE_BYTES_MAX: Final = 1_048_576
 POLL_S: Final = 0.02
 
@@ -67,7 +69,7 @@ async def terminate(process: Process, within_s: float, *, discard_output: bool =
     with suppress(ProcessLookupError):
         process.terminate()
     try:
-        async with asyncio.timeout(within_s):
+        async with timeout(within_s):
             await (process.communicate() if discard_output else process.wait())
     except TimeoutError:
         kill(process)

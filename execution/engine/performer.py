@@ -12,6 +12,7 @@ from collections.abc import Awaitable, Callable
 from dataclasses import dataclass
 from typing import Any, Final, TypeVar
 
+from _remit._timeouts import timeout
 from execution.core.command import StepContext
 from execution.core.definition import (
     Action,
@@ -57,7 +58,7 @@ class _AdapterError:
 
 async def _call_with_deadline(what: str, work: Awaitable[T], deadline_s: float) -> T | _AdapterError | Unprepared:
     try:
-        async with asyncio.timeout(deadline_s):
+        async with timeout(deadline_s):
             return await work
     except Unprepared as error:
         return error

@@ -1,0 +1,66 @@
+"""Time limits hold in a task that was cancelled earlier. Before Python 3.11.3, those of `asyncio.timeout` do not."""
+
+import asyncio
+import signal
+import sys
+from asyncio.subprocess import PIPE
+from contextlib import suppress
+
+from _remit._timeouts import timeout
+from execution.core.outcomes import CannotTell
+from execution.engine.performer import Performer
+from server import _subprocesses
+
+IGNORES_SIGTERM = (
+    "import signal, sys; signal.signal(signal.SIGTERM, signal.SIG_IGN); print(flush=True); sys.stdin.read()"
+)
+
+
+async def clean_up_after_cancel(cleanup):
+    async def work():
+        asyncio.current_task().cancel()
+        with suppress(asyncio.CancelledError):
+            await asyncio.Event().wait()
+        await cleanup()
+
+    await asyncio.wait({task := asyncio.create_task(work())})
+    return task
+
+
+async def test_a_cancelled_task_still_kills_a_child_that_ignores_sigterm():
+    child = await _subprocesses.start([sys.executable, "-S", "-c", IGNORES_SIGTERM], {}, stdout=PIPE, stderr=None)
+    try:
+        await child.stdout.readline()
+        await clean_up_after_cancel(lambda: _subprocesses.terminate(child, 0.01))
+    finally:
+        await child.communicate(b"\n")
+    assert child.returncode == -signal.SIGKILL
+
+
+async def test_a_second_cancellation_is_not_taken_for_the_timeout():
+    async def cleanup():
+        async with timeout(0):
+            asyncio.get_running_loop().call_soon(asyncio.current_task().cancel)
+            await asyncio.Event().wait()
+
+    assert (await clean_up_after_cancel(cleanup)).cancelled()
+
+
+async def test_a_deadline_holds_after_an_adapters_task_group_has_failed():
+    """Before Python 3.13, such a failure leaves the task marked as being cancelled."""
+    performer = Performer(ports=None, observe_deadline_s=60)
+
+    async def fail():
+        raise OSError
+
+    async def check_links():
+        async with asyncio.TaskGroup() as tasks:
+            tasks.create_task(fail())
+
+    async def run_saga():
+        assert await performer.read(check_links()) == CannotTell(code="check_adapter_error")
+        return await Performer(ports=None, observe_deadline_s=0).read(asyncio.Event().wait())
+
+    await asyncio.wait({saga := asyncio.create_task(run_saga())})
+    assert not saga.cancelled()
+    assert saga.result() == CannotTell(code="check_deadline")
