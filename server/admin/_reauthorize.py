@@ -39,8 +39,12 @@ async def reauthorize_command(
     current_id = progress_of(await saga_of(at, root.command_id)).current
     current = await saga_of(at, current_id) if current_id else None
     if current is not None and not current.root.is_terminal and (link := link_of(current.root)):
-        await _reauthorize_steps(who, current, terms)
-        links.insert(0, link)
+        try:
+            await _reauthorize_steps(who, current, terms)
+            links.insert(0, link)
+        except CommandFailed as failed:
+            if failed.code != "already_ended":  # that call needs nothing more, and the later ones are authorized
+                raise
     return [f"{'undo of ' * link.rollback}call {link.position}" for link in dict.fromkeys(links)]
 
 
