@@ -45,6 +45,7 @@ class JournalWait:
 
     alerts: the process has the credentials for alerts.
     listener: answers HTTP requests with 503 meanwhile. With `is_live`, `/healthz` says that the process is alive.
+    metrics: the gateway's metrics port, which answers in the same way.
     client: the descriptor from which a stdio gateway reads. The wait ends if the client closes it.
     """
 
@@ -52,6 +53,7 @@ class JournalWait:
     stop: asyncio.Event
     alerts: bool = False
     listener: socket.socket | None = None
+    metrics: socket.socket | None = None
     is_live: bool = False
     client: int | None = None
     _systems: ExternalSystems | None = field(default=None, init=False)
@@ -124,7 +126,7 @@ class JournalWait:
         from server.jobs import digest
 
         log.warning("waiting for the journal: %s", outage)
-        async with self._answering_requests():
+        async with self._answering_requests(self.listener), self._answering_requests(self.metrics):
             while outage is not None:
                 reset_watchdog()  # a restart would not help, and each new process would alert again
                 if self.alerts and not has_alerted and clock.awake_s() - began_s >= digest.JOURNAL_DOWN_S:
@@ -168,16 +170,16 @@ class JournalWait:
             await self._systems.aclose()
 
     @asynccontextmanager
-    async def _answering_requests(self) -> AsyncIterator[None]:
+    async def _answering_requests(self, bound: socket.socket | None) -> AsyncIterator[None]:
         """The port is already bound, so a request that nobody answered would hang."""
-        if self.listener is None:
+        if bound is None:
             yield
             return
         from server.transport.http_guard import as_asgi_app
         from server.transport.http_server import _serve_quietly
 
         done = asyncio.Event()
-        with self.listener.dup() as listener:  # the server closes the socket that it is given
+        with bound.dup() as listener:  # the server closes the socket that it is given
             task = asyncio.create_task(_serve_quietly(as_asgi_app(self._answer), listener, done), name="waiting")
             try:
                 yield

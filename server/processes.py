@@ -112,13 +112,14 @@ async def run_gateway(
     with_worker: bool,
     grace_s: float = GRACE_EMBEDDED_S,
     endpoint: socket.socket | ProtocolStreams | None = None,
+    metrics: socket.socket | None = None,
 ) -> None:
     """Serve agents until a signal, or until the transport ends. The worker then drains for up to `grace_s`.
 
-    `endpoint` is what `front` serves. It is attended to while the gateway waits for the journal.
+    `endpoint` and `metrics` are what `front` serves. They are attended to while the gateway waits for the journal.
     """
     stop = stop_on_signals()
-    wait = JournalWait(config=config, stop=stop, alerts=with_worker, is_live=True)
+    wait = JournalWait(config=config, stop=stop, alerts=with_worker, metrics=metrics, is_live=True)
     if isinstance(endpoint, socket.socket):
         wait.listener = endpoint
     elif endpoint is not None:

@@ -71,6 +71,7 @@ def serve(
         fix = "Remove --token-file. Over HTTP, each request carries its own token."
         raise CommandFailed("usage", "--token-file requires the stdio transport.", fix, ExitCode.USAGE)
     endpoint: socket.socket | ProtocolStreams
+    metrics: socket.socket | None = None
     if http:
         figures = config.settings.metrics
         metrics = bind_listener(figures.host, figures.port, "[metrics] port in remit.toml") if figures.enabled else None
@@ -87,7 +88,11 @@ def serve(
         front = stdio_transport(endpoint, installed_version())
     formatter = start_logging(config.log_level)
     grace_s = config.settings.engine.drain_s if http else GRACE_EMBEDDED_S  # MCP hosts kill a slow stdio server
-    asyncio.run(run_gateway(config, front, formatter, with_worker=not no_worker, grace_s=grace_s, endpoint=endpoint))
+    asyncio.run(
+        run_gateway(
+            config, front, formatter, with_worker=not no_worker, grace_s=grace_s, endpoint=endpoint, metrics=metrics
+        )
+    )
 
 
 def _print_next_steps(config: Config, port: int) -> None:
