@@ -45,7 +45,7 @@ class ReadRunner:
     def __init__(self, env: WorkerContext, ports: Ports) -> None:
         self._env = env
         self._ports = ports
-        has_checks = any(intent.tool for intent in env.catalog.intents.values())
+        has_checks = any(intent.tool or (intent.in_group and intent.reads) for intent in env.catalog.intents.values())
         self._known = {*env.catalog.reads, *([_reads.RECHECK] if has_checks else [])}
         self._running: set[asyncio.Task[None]] = set()
         self._turns = defaultdict[str, asyncio.Semaphore](lambda: asyncio.Semaphore(PER_SYSTEM_MAX))
