@@ -52,6 +52,7 @@ Guard = Callable[[Connection, CommitUnit], None]
 """Runs in a commit's transaction after the unit is written. If it raises, the unit is rolled back."""
 COMMIT_TRIES: Final = 20
 """How often a change is reapplied after a concurrent commit."""
+_RULING_TRIES_PER_PERIOD: Final = 8
 
 
 class LeaseLost(Exception):
@@ -326,8 +327,14 @@ def set_lease(draft: UnitOfWork, following: Next | None, env: WorkerContext) -> 
 
 
 def _ruling_due_ms(saga: SagaState, row: Command, now_ms: int, env: WorkerContext) -> int:
-    """Return when a ruling on the step can be applied: its system is not paused and its attempts are quiescent."""
+    """Return when to try a ruling on the step again. It waits while its system is paused, and for quiescence.
+
+    Each worker times quiescence from when it first sees the attempts. Without earlier tries, every worker that took the
+    saga for the first time would add a whole period.
+    """
     closed = env.pace.paused_systems()
     until_ms = max(closed.get(name, 0) for name in (row.target_system, f"{row.target_system}/{row.site}"))
-    left_s = env.doubts.remaining_s(saga.open_attempts(row.command_id)) or 0.0
+    attempts = saga.open_attempts(row.command_id)
+    period_s = max((each.quiescent_after_s or 0.0 for each in attempts), default=0.0)
+    left_s = min(env.doubts.remaining_s(attempts) or 0.0, period_s / _RULING_TRIES_PER_PERIOD)
     return max(until_ms, now_ms + int(max(env.settings.lock_poll_s, left_s) * 1000))

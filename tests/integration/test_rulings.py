@@ -1,7 +1,9 @@
 """Workers check rulings against the external state, wait for quiescence, and record what they found."""
 
+import itertools
 import json
 from collections.abc import AsyncIterator
+from contextlib import AsyncExitStack
 from dataclasses import replace
 from pathlib import Path
 from typing import Any
@@ -117,6 +119,22 @@ async def test_ruling_is_deferred_until_a_new_worker_has_observed_quiescence(wor
         assert (await world.settle(command_id, started)).state == "SUCCESS"
     assert [ruled.get("refused") for ruled in await rulings(world, command_id)] == [None]
     assert len(world.reality().messages) == 1
+
+
+async def test_a_deferred_ruling_does_not_wait_for_each_worker_in_turn(world: World) -> None:
+    command_id = await lost_mail(world, FaultKind.DROP_BEFORE)
+    world.clock.move_on(3600)
+    quiescence_ms = 1000 * (await world.saga(command_id)).attempts[-1].quiescent_after_s
+    review, began_ms = await world.review(command_id), world.clock.now_ms()
+    await world.operations.request_ruling(review.review_id, **ruled(review, Verdict.ABSENT, "olivia", "no", began_ms))
+    async with AsyncExitStack() as stack:
+        for worker in itertools.cycle([await stack.enter_async_context(world.another()) for _ in range(4)]):
+            await world.turn(command_id, worker)
+            if await rulings(world, command_id):
+                break
+            world.clock.move_on(((await world.saga(command_id)).root.next_check_at_ms - world.clock.now_ms()) / 1000)
+    assert quiescence_ms <= world.clock.now_ms() - began_ms < 2 * quiescence_ms
+    assert ((await world.settle(command_id)).state, len(world.reality().messages)) == ("SUCCESS", 1)
 
 
 @pytest.mark.behaviour("incident.20")
