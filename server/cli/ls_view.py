@@ -148,12 +148,19 @@ def command_rows(views: Sequence[CommandView]) -> Iterator[tuple[object, ...]]:
         listed[same] += 1
         more = alike[same] - ALIKE_SHOWN
         if same is None or more == 1 or listed[same] <= ALIKE_SHOWN:
-            about = f"{view.object_label or view.object_id} v{view.object_version} on {view.site}"
+            about = f"{_name_of(view)} on {view.site}"
             about += f" ({view.shown_kind})" if view.shown_kind else ""
             about += " (withdrawal)" if view.takes_down else ""
             yield view.command_id, _format_state(view), about, view.proposed_by
         elif listed[same] == ALIKE_SHOWN + 1:
             yield f"and {more} more", view.state, f"on {view.site}", view.proposed_by
+
+
+def _name_of(view: CommandView) -> str:
+    """Plans, undos and the calls of wrapped tools have generated keys, so people know them by their titles."""
+    if view.group or view.undoes or "." in view.intent:
+        return view.short_title
+    return f"{view.object_label or view.object_id} v{view.object_version}"
 
 
 def _format_state(view: CommandView) -> str:
