@@ -19,6 +19,7 @@ from execution.store import registry
 from execution.store.connection import Connection
 from execution.views._groups import CallState, load_group
 from execution.views._responses import step_results
+from execution.views.messages import WORKING
 
 _RESULTS_CHARS_MAX: Final = 16_000
 _NAME: Final = "The plan"
@@ -138,6 +139,10 @@ def _before_first_call(view: CommandView, group: GroupView) -> CommandView:
         said = f"{_NAME} is waiting for {view.waiting_for.what}, which covers {_all_calls(group)}."
         warnings = tuple(f"Call {call.position}: {text}" for call in group.calls for text in call.warnings)
         return replace(view, say_to_user=f"{said} None has run.", warnings=(*view.warnings, *warnings))
+    if not view.done and view.ending is None and view.approval.state == "NOT_REQUESTED":
+        said = f"{_NAME} is being prepared for approval. None of its calls has run."
+        cause = view.say_to_user.removeprefix(f"{_NAME} is not completed.").replace(WORKING, "").strip()
+        return replace(view, say_to_user=f"{said} {cause}".rstrip())
     return view
 
 

@@ -53,6 +53,7 @@ _REJECTIONS: Final = {
 }
 """By error code. The approver's own words are returned separately, in `approval.rejection`."""
 
+WORKING: Final = "Remit is working on it."
 _LOOK: Final = "An operator must review a finding: `remit review ls`."
 
 
@@ -215,7 +216,7 @@ def _in_progress_message(presenter: Presenter, told: MessageFacts) -> str:
         Blocker.FINDING_OPEN: _LOOK,
         State.COMPENSATING: "Its preparation is being undone.",
     }
-    return f"{waiting.get(told.word, '')} {told.outage}".strip() or "Remit is working on it."
+    return f"{waiting.get(told.word, '')} {told.outage}".strip() or WORKING
 
 
 def next_action(word: str, done: bool, ruled: bool, error_code: str | None = None) -> str:

@@ -22,6 +22,16 @@ async def test_a_failure_undoes_the_finished_calls_in_reverse_and_the_corrected_
         assert single["command_id"] == corrected["untrusted"]["results"]["call_3"]["command_id"]
 
 
+async def test_a_plan_says_that_nothing_has_run_while_it_is_previewed(shelf):
+    async with planning(shelf.desk) as agent:
+        down = shelf.fault("down-a")
+        status = await agent.send("propose_plan", {"title": "Tidy up", "calls": items("ab"), "wait_seconds": 0})
+        down.unlink()
+    said = status["say_to_user"]
+    assert said.startswith('Plan "Tidy up" is being prepared for approval. None of its calls has run.')
+    assert ("not completed" in said, "working on it" in said) == (False, False)
+
+
 async def test_a_failure_after_the_point_of_no_return_undoes_nothing(shelf):
     shelf.fault("reject-add-c")
     async with planning(shelf.desk) as agent:
