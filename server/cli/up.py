@@ -9,7 +9,7 @@ import asyncio
 import logging
 import sys
 from contextlib import aclosing, suppress
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from pathlib import Path
 from typing import TYPE_CHECKING, Annotated, Any, Final
 
@@ -95,7 +95,7 @@ def up(
     from server.admin.tokens import DecisionScope, issuer_of
     from server.cli._up_servers import RestartRequests
     from server.cli.renewal import TokenRenewal
-    from server.configuration.loader import _remember_home
+    from server.configuration.loader import _remember_home, load_config
     from server.doctor.files import refuse_if_writable_by_others
 
     if decision and new_decision:
@@ -119,6 +119,8 @@ def up(
                 _platform.lock_file(lock.fileno(), wait=False)
             except BlockingIOError:
                 lock.seek(0)
+                if not was_running:  # the other one is starting, so it loads the same servers as this one
+                    session = replace(session, restarts=None)
                 await session.join(lock.read() or name, decision, new=new_decision, days=days)
                 return False
             lock.truncate(0)
@@ -130,6 +132,7 @@ def up(
                 return await session.run(verbose)
 
     _migrate_journal_if_needed(home, Output(as_json))
+    was_running = _is_running(load_config(home))
     while _wait_for_journal(home) and with_installation(home, run_up):
         decision, new_decision = None, False
 
@@ -205,7 +208,10 @@ class UpSession:
         restarts = self.restarts if self.restarts and self.restarts.is_needed else None
         if running != self.renewal.agent or not (self.host or decision or new or restarts):
             message = f"`remit up` is already running for agent {running}, at {self.url}."
-            fix = "Run `remit login` to open its console, or stop it with Ctrl-C in its terminal."
+            fix = (
+                "New options, such as --allow-rules, need a restart: stop it with Ctrl-C in its terminal, then start "
+                "it with them. To open its console, run `remit login`."
+            )
             raise CommandFailed("already_running", message, fix)
         await self.renewal.choose_decision(decision, new=new, days=days)
         changed = ["The running `remit up` now uses the new decision."] if decision or new else []

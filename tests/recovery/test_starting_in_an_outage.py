@@ -21,7 +21,7 @@ from server.jobs import digest
 from server.transport.http_server import bind, url_of
 from tests.desk import Desk
 from tests.e2e.world import REMIT
-from tests.services import free_port
+from tests.services import free_port, wait_until
 from tests.testbeds.child import Child
 from tests.testbeds.pgbouncer import pgbouncer
 
@@ -92,6 +92,23 @@ def test_a_worker_and_a_gateway_wait_and_then_work(server, desk, tmp_path):
         assert status(urls[0]) == 200
         children[1].wait_for(lambda: status(urls[1]) == 200)  # each probe gives the journal only two seconds
         assert len(desk.remit("workers").document["workers"]) == 1
+
+
+@pytest.mark.usefixtures("alerts")  # a list for alerts is among the things that a second `remit up` would have reloaded
+def test_of_two_waiting_remit_ups_one_starts(server, desk, tmp_path):
+    server.crash()
+    with ExitStack() as stack:
+        ups = []
+        for name in ("first", "second"):
+            ups.append(Child([*REMIT, "up", "--home", desk.home], tmp_path / f"{name}.log", stop_signal="TERM"))
+            stack.callback(ups[-1].stop)
+        for up in ups:
+            up.wait_for(lambda up=up: WAITING in up.log.read_text())
+        server.start()
+        wait_until(lambda: any(up.poll() is not None for up in ups), timeout_s=120)
+        running, refused = sorted(ups, key=lambda up: up.poll() is not None)
+        assert (refused.returncode != 0, "is already running" in refused.log.read_text()) == (True, True)
+        running.wait_for(lambda: "Remit is running" in running.log.read_text())
 
 
 @pytest.mark.parametrize(("command", "ending"), [("up", signal.SIGINT), ("worker", signal.SIGTERM), ("serve", None)])

@@ -143,7 +143,8 @@ async def test_tool_list_failure_logs_the_fix_and_uses_the_built_in_list(
 async def test_connection_failure_is_reported_as_gateway_unreachable(token_file: Path) -> None:
     port = free_port()
     async with connected(f"http://127.0.0.1:{port}/mcp", token_file) as client:
-        assert (await told(client))["code"] == "gateway_unreachable"
+        refusal = await told(client)
+        assert (refusal["code"], "waiting for its database" in refusal["fix"]) == ("gateway_unreachable", True)
 
 
 async def test_token_is_sent_only_if_the_certificate_is_trusted(tmp_path: Path, token_file: Path) -> None:
