@@ -181,6 +181,7 @@ class Installation:
             stop=stop,
             offers=(*offers, *plan_offers(offers), *undo_offers(offers)),
             undos=UndoAuthorizer(gateway, self.store, self.catalog),
+            outage=self.store.outage,
             queries=tuple(wrapped_queries(self.catalog)),
             is_running=self.status.is_running,
             settings=settings,

@@ -257,7 +257,8 @@ async def _run_worker_and_jobs(
         duties |= _background_jobs(at, outside.ports, worker.env.pace) | _checkpoint_jobs(at)
         duties["saved values"] = partial(expire_periodically, at)
         duties |= _schedule_check_jobs(at, outside.ports, worker.env)
-        beside = [asyncio.create_task(restart_on_failure(name, duty), name=name) for name, duty in duties.items()]
+        supervised = partial(restart_on_failure, outage=at.store.outage)
+        beside = [asyncio.create_task(supervised(name, duty), name=name) for name, duty in duties.items()]
         try:
             with suppress(TimeoutError):  # `remit workers` must list a worker that says it is up
                 await asyncio.wait_for(first_heartbeat.wait(), _FIRST_HEARTBEAT_MAX_S)

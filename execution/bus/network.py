@@ -25,6 +25,7 @@ IDLE_S: Final = 5.0
 """How long to wait for messages before checking that the connection still works."""
 RECONNECT_MIN_S: Final = 0.1
 RECONNECT_MAX_S: Final = 5.0
+REMINDER_S: Final = 300.0
 BUSY_POLL_S: Final = 0.01
 SEND_BATCH: Final = 500
 FLUSH_S: Final = 1.0
@@ -75,6 +76,7 @@ class NetworkBus:
     ) -> None:
         self.is_busy: Callable[[], bool] = lambda: False
         self.connected = False
+        self._outage_logged_s: float | None = None
         self._connect = connect
         self._name = name
         self._running = anyio.CancelScope()
@@ -129,7 +131,7 @@ class NetworkBus:
         return due
 
     async def run(self) -> None:
-        """Stay connected until `close` is called. A repeated error is logged once."""
+        """Stay connected until `close` is called. An outage is logged when it begins and ends, with rare reminders."""
         with self._running:
             await self._keep_connected()
 
@@ -143,15 +145,16 @@ class NetworkBus:
         self._running.cancel()
 
     async def _keep_connected(self) -> None:
-        delay_s, logged = RECONNECT_MIN_S, ""
+        delay_s = RECONNECT_MIN_S
         while True:
             began_s = anyio.current_time()
             cause = await run_capturing_error(self._connect_and_relay())
             if self.connected and anyio.current_time() - began_s > RECONNECT_MAX_S:
                 delay_s = RECONNECT_MIN_S
-            if self.connected or cause != logged:
+            if self._outage_logged_s is None or anyio.current_time() - self._outage_logged_s >= REMINDER_S:
                 log.warning("%s is unavailable (%s); polling the journal instead", self._name, cause)
-            self.connected, logged = False, cause
+                self._outage_logged_s = anyio.current_time()
+            self.connected = False
             await asyncio.sleep(delay_s)
             delay_s = min(2 * delay_s, RECONNECT_MAX_S)
 
@@ -160,7 +163,11 @@ class NetworkBus:
             async with self._connect() as channel, anyio.create_task_group() as tasks:
                 connecting.deadline = float("inf")
                 self.connected = True
-                log.info("connected to %s", self._name)
+                if self._outage_logged_s is None:
+                    log.info("connected to %s", self._name)
+                else:  # a warning, so that it appears wherever the outage did
+                    log.warning("%s is available again", self._name)
+                self._outage_logged_s = None
                 tasks.start_soon(self._send_loop, channel)
                 if self._consume or not channel.is_queue:
                     tasks.start_soon(self._receive_loop, channel)

@@ -175,15 +175,12 @@ class Worker:
         return min(self._settings.relay_s, FAST_POLL_S) if is_cut_off else self._settings.relay_s
 
     async def _run_periodically(self, seconds: Callable[[], float], work: Callable[[], Awaitable[None]]) -> None:
-        reported = ""
         while True:
             try:
                 await work()
-                reported = ""
+                self._store.outage.succeeded(work)
             except StoreError as error:
-                if error.code != reported:
-                    _LOG.warning("store_unavailable", extra={"code": error.code})
-                reported = error.code
+                self._store.outage.failed(work, error, self._clock.awake_s())
             await asyncio.sleep(seconds())
 
     async def _consume_bus_messages(self) -> None:
@@ -213,7 +210,8 @@ class Worker:
             self._suspects.add(root_id)
             self._again.add(root_id)
         except StoreError as error:
-            _LOG.warning("drive_interrupted", extra={"root_id": root_id, "code": error.code})
+            if not self._store.outage.explains(error):
+                _LOG.warning("drive_interrupted", extra={"root_id": root_id, "code": error.code})
         finally:
             self.env.slots.release()
             del self._driving[root_id]

@@ -69,11 +69,16 @@ def from_driver_error(error: BaseException | None, target: str) -> StoreUnusable
 
 
 def _from_postgresql(error: Any, target: str) -> StoreUnusable | StoreUnavailable:
-    reason = " ".join(str(error.diag.message_primary or error).split())  # the detail would quote row values
+    reason = _join_lines(str(error.diag.message_primary or error))  # the detail would quote row values
     for pattern, kind, problem, fix in _POSTGRESQL:
         if re.search(pattern, error.sqlstate or reason):
             return kind(f"{target} {problem} ({reason})", fix)
     return StoreUnavailable(reason)
+
+
+def _join_lines(text: str) -> str:
+    """libpq puts its hints on lines of their own, without a full stop before them."""
+    return " ".join(re.sub(r"(?<![.:?!\s])\s*\n", ". ", text.strip()).split())
 
 
 def can_retry(error: BaseException | None) -> bool:

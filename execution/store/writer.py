@@ -15,6 +15,7 @@ from sqlalchemy import Connection, Engine
 from sqlalchemy.ext.asyncio import AsyncEngine
 
 from execution.core.unit_of_work import CommitUnit
+from execution.store._outage_log import OutageLog
 from execution.store.batch import StoreJob
 from execution.store.executors import Executor, ThreadExecutor
 from execution.store.readers import ReaderPool
@@ -27,6 +28,7 @@ class Store:
 
     def __init__(self, engine: Engine, *, executor: Executor, reader: ReaderPool | AsyncEngine | None = None) -> None:
         self.engine = engine
+        self.outage = OutageLog()
         self._executor = self._hot = executor
         self._reader = ReaderPool(reader.url) if isinstance(reader, AsyncEngine) else reader
         executor.open(engine)

@@ -156,7 +156,8 @@ async def alert_about_stranded(at: Installation, notifier: Notifier) -> None:
             ):
                 await notifier.alert(stranded_alert(left))
         except StoreError as error:
-            log.warning("could not check for stranded commands: %s", error.code)
+            if not at.store.outage.explains(error):
+                log.warning("could not check for stranded commands: %s", error.code)
         await asyncio.sleep(TURN_S)
 
 

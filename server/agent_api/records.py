@@ -102,7 +102,8 @@ class StoreRecords:
         try:
             await self._store.transact(store_refusal, locks=("refusals",))
         except StoreError as error:
-            log.warning("could not record a refusal (%s): %s", row.code, error.code)
+            if not self._store.outage.explains(error):
+                log.warning("could not record a refusal (%s): %s", row.code, error.code)
 
     async def payload(self, ref: str) -> Payload | None:
         """Look up stored content by hash or name. Erased content is still found, so that old proposals deduplicate."""

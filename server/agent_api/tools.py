@@ -22,6 +22,7 @@ from execution.bus._signals import PAUSES_S, Signals
 from execution.core.states import ApprovalState, Blocker
 from execution.ports import Clock, IdGenerator
 from execution.proposal import AcceptedProposal, CommandView, Proposal
+from execution.store._outage_log import OutageLog
 from execution.store.errors import StoreError
 from server.agent_api._duplicates import as_duplicate
 from server.agent_api._own_results import later_page, with_results
@@ -153,8 +154,10 @@ class GatewayTools:
         queries: Sequence[WrappedQueryTool] | None = None,
         signals: Signals | None = None,
         undos: UndoAuthorizer | None = None,
+        outage: OutageLog | None = None,
     ) -> None:
         self.gateway = gateway
+        self._outage = outage or OutageLog()
         self.reads = reads
         self._sites = SiteQueries(reads, settings) if reads else None
         self._recurring = RecurringCalls(reads.store, reads.catalog, clock) if reads else None
@@ -243,7 +246,8 @@ class GatewayTools:
         except GatewayRefused as error:
             return ToolResponse(result=problem_result(error.refusal), refused=True)
         except StoreError as error:
-            log.error("tool %s failed with a store error: %s %s", call.name, error.code, error.what)
+            if not self._outage.explains(error):
+                log.error("tool %s failed with a store error: %s %s", call.name, error.code, error.what)
             return _UNAVAILABLE
         except json.JSONDecodeError as error:  # from stored data; the arguments were parsed earlier
             log.error("tool %s read a damaged journal", call.name, exc_info=error)

@@ -20,7 +20,7 @@ from capabilities.keyfile import PRIVATE_MODE, replace_file
 from execution.ports._reads import DEFAULT_SCOPE, UNPUBLISHED_SCOPE
 from execution.store import authority, token_replays
 from execution.store.connection import Connection
-from execution.store.errors import StoreError
+from execution.store.errors import StoreError, StoreUnavailable
 from server.admin import tokens
 from server.admin._access import latest_renewal
 from server.admin._read_grants import check_drafts
@@ -66,6 +66,8 @@ class TokenRenewal:
     home: Path | None = None
     decision: DecisionRecord | None = None
     problem: str | None = None
+    _reported: str | None = None
+    _is_outage: bool = False
     _current: tuple[str, bytes] | None = None
     _issued: tuple[str, str] = ("", "")
     _fresh_ms: range = range(0)
@@ -132,12 +134,19 @@ class TokenRenewal:
 
         Call this every few seconds. It compares the time of day, because timers stand still while a laptop sleeps.
         """
-        before, decision_id = self.problem, ""
+        at, decision_id = self.who.at, ""
         try:
             decision_id = await self._follow_renewals()
             await self._renew_token(decision_id)
         except (CapabilityError, CommandFailed, ConfigError, StoreError, OSError) as error:
             self.problem = with_home(self._describe_renewal_failure(error, decision_id), self.home)
+            self._is_outage = isinstance(error, StoreUnavailable)
+            if isinstance(error, StoreUnavailable):
+                at.store.outage.failed("renewal", error, at.clock.awake_s())
+        if self.problem is not None and self._is_outage:  # the agent's access has not changed
+            return
+        at.store.outage.succeeded("renewal")
+        before, self._reported = self._reported, self.problem
         if self.problem is None and before is not None:
             log.info("Agent %s has access again, under decision %s.", self.agent, decision_id)
         elif self.problem != before:

@@ -148,7 +148,8 @@ def console_app(at: Installation) -> ASGIApp:
             try:
                 await (elsewhere or router)(scope, receive, _with_security_headers(send))
             except StoreError as error:
-                log.error("cannot use the journal: %s", error.code)
+                if not at.store.outage.explains(error):
+                    log.error("cannot use the journal: %s", error.code)
                 fix = "Remit cannot use its database. Try again shortly, or run `remit doctor`."
                 raise HttpRefused(503, Refusal(code="unavailable", fix=fix)) from None
 

@@ -42,7 +42,8 @@ async def watch_waiting_drafts(at: Installation, ports: Ports, pace: Throttle) -
         try:
             after = await _check_waiting_drafts(at, observer, after)
         except StoreError as error:
-            log.warning("the check of waiting drafts was interrupted: %s", error.code)
+            if not at.store.outage.explains(error):
+                log.warning("the check of waiting drafts was interrupted: %s", error.code)
 
 
 async def _check_waiting_drafts(

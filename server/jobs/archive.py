@@ -117,7 +117,8 @@ async def archive_periodically(at: Installation, older_than_days: float) -> None
                 )
                 log.info("%d commands moved to the archive %s", done.commands, done.file.name)
         except (StoreError, OSError) as error:
-            log.warning("archiving was interrupted: %s", error)
+            if not at.store.outage.explains(error):
+                log.warning("archiving was interrupted: %s", error)
         await asyncio.sleep(TURN_S)
 
 

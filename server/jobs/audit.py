@@ -68,7 +68,8 @@ async def audit_periodically(at: Installation, ports: Ports, pace: Throttle, not
             if await _claim_audit(at, every_ms):
                 await audit_and_alert(at, ports, pace, notifier)
         except StoreError as error:
-            log.warning("the audit was interrupted: %s", error.code)
+            if not at.store.outage.explains(error):
+                log.warning("the audit was interrupted: %s", error.code)
         await asyncio.sleep(min(TURN_S, every_h * 900))
 
 

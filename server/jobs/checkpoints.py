@@ -325,7 +325,8 @@ async def _export_until_cancelled(at: Installation) -> None:
             exporter = CheckpointExporter(at)
             await asyncio.sleep(CONTRADICTED_S)
         except (StoreError, KeyFileError, OSError) as error:
-            log.warning("no checkpoint could be exported: %s", getattr(error, "code", None) or error)
+            if not at.store.outage.explains(error):
+                log.warning("no checkpoint could be exported: %s", getattr(error, "code", None) or error)
             await asyncio.sleep(every_s)
         else:
             await _wait_until_due(at, exporter.position, every_s)

@@ -56,11 +56,13 @@ async def send_digests_periodically(at: Installation, notifier: Notifier) -> Non
     while True:
         try:
             alerts = await claim_due_alerts(at, at.clock.now_ms())
+            at.store.outage.succeeded("alerts")
             if has_alerted:
                 alerts = (_JOURNAL_BACK_ALERT, *alerts)
             down_since_s, has_alerted = None, False
         except StoreError as error:
-            log.warning("could not check for new alerts: %s", error)
+            log.debug("could not check for new alerts: %s", error)
+            at.store.outage.failed("alerts", error, at.clock.awake_s())
             alerts, down_since_s = (), at.clock.awake_s() if down_since_s is None else down_since_s
             if not has_alerted and at.clock.awake_s() - down_since_s >= JOURNAL_DOWN_S:
                 alerts, has_alerted = (_journal_down_alert(error),), True

@@ -49,6 +49,8 @@ async def tick_periodically(at: Installation) -> None:
     while True:
         try:
             await record_tick(at.store, now_ms=at.clock.now_ms(), vouched_ms=vouched.now_ms())
+            at.store.outage.succeeded("heartbeat")
         except StoreError as error:
-            log.warning("the journal cannot be written (%s): %s", error.code, error)
+            log.debug("the journal cannot be written (%s): %s", error.code, error)
+            at.store.outage.failed("heartbeat", error, at.clock.awake_s())
         await asyncio.sleep(TICK_S)

@@ -59,7 +59,8 @@ async def check_pages_periodically(at: Installation, ports: Ports, notifier: Not
             ):
                 await check_pages(at, ports, notifier)
         except StoreError as error:
-            log.warning("the page check was interrupted: %s", error.code)
+            if not at.store.outage.explains(error):
+                log.warning("the page check was interrupted: %s", error.code)
 
 
 async def check_pages(at: Installation, ports: Ports, notifier: Notifier) -> None:

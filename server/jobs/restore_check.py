@@ -55,18 +55,13 @@ class RestoreCheck:
             await asyncio.wait({task})
 
     async def _repeat(self) -> None:
-        reported = ""
         while True:
             await asyncio.sleep(CHECK_S)
             try:
                 await self.run()
-                if reported:  # a warning, so that it appears wherever the outage did
-                    log.warning("the journal is available again")
-                reported = ""
+                self.store.outage.succeeded("restore check")
             except StoreError as error:
-                if error.what != reported:
-                    log.warning("the journal is unavailable: %s", error)
-                reported = error.what
+                self.store.outage.failed("restore check", error, self.clock.awake_s())
 
     async def _recover_after_restore(self, reason: str) -> None:
         from execution.engine.after_restore import recover_from_restore

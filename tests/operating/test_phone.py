@@ -15,6 +15,7 @@ import segno
 
 from adapters.desktop import DesktopNotifier
 from execution.store import diagnostics
+from execution.store._outage_log import OutageLog
 from execution.store.errors import StoreUnavailable
 from server.app import open_installation
 from server.cli import _phone, _up_notices
@@ -141,8 +142,9 @@ async def test_an_outage_of_the_journal_raises_one_alert_and_its_end_another(off
     clock = SimpleNamespace(passed_s=0, now_ms=lambda: 0, awake_s=lambda: clock.passed_s)
     monkeypatch.setattr(digest, "claim_due_alerts", claim)
     monkeypatch.setattr(digest, "TURN_S", 0)
+    at = SimpleNamespace(clock=clock, store=SimpleNamespace(outage=OutageLog()))
     with suppress(asyncio.CancelledError):
-        await digest.send_digests_periodically(SimpleNamespace(clock=clock), SimpleNamespace(alert=alert))
+        await digest.send_digests_periodically(at, SimpleNamespace(alert=alert))
     assert kinds == ["journal.unavailable", "journal.available"]
 
 

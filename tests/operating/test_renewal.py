@@ -3,12 +3,16 @@
 import re
 import shlex
 import socket
+from unittest.mock import AsyncMock
 
 import pytest
 
+from _remit import _platform
+from execution.store.errors import StoreUnavailable
 from server.app import open_installation
 from server.cli.options import acting_operator
 from server.cli.renewal import TokenRenewal
+from server.cli.up import LOCK_NAME
 from server.configuration.loader import load_config, service_environment
 from server.configuration.roles import OperatorVerb
 from tests.desk import Desk
@@ -66,6 +70,26 @@ async def test_a_new_decision_does_not_lift_a_revocation(desk, at, revoked):
     assert (await desk.asks(*shlex.split(re.search("`remit (.*)`", renewal.problem)[1]))).code == 0
     await renewal.check()
     assert (await desk.asks("token", "inspect", str(renewal.file))).code == 0
+
+
+async def test_an_outage_of_the_journal_is_not_logged_as_a_loss_of_access(at, monkeypatch, caplog):
+    renewal = await started(at)
+    caplog.set_level("INFO", "remit")
+    caplog.clear()
+    with monkeypatch.context() as patch:
+        patch.setattr(TokenRenewal, "_follow_renewals", AsyncMock(side_effect=StoreUnavailable("refused")))
+        await renewal.check()
+        await renewal.check()
+    await renewal.check()
+    assert caplog.messages == ["the journal is unavailable: refused", "the journal is available again"]
+    assert renewal.problem is None
+
+
+def test_a_second_remit_up_says_that_new_options_need_a_restart(desk):
+    with (desk.home / LOCK_NAME).open("w") as lock:
+        _platform.lock_file(lock.fileno(), wait=False)
+        refused = desk.remit("up", "--allow-rules")
+    assert (refused.error, "need a restart" in refused.document["error"]["fix"]) == ("already_running", True)
 
 
 def test_a_busy_port_is_reported_before_a_decision_is_opened(desk):

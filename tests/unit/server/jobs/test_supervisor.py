@@ -5,6 +5,7 @@ import logging
 
 import pytest
 
+from execution.store._outage_log import OutageLog
 from execution.store.errors import StoreUnavailable
 from server.jobs.supervisor import restart_on_failure
 
@@ -36,8 +37,11 @@ async def test_crashed_job_is_logged_and_restarted_until_cancelled(
     assert [record.getMessage() for record in caplog.records] == ["attention stopped unexpectedly and restarts in 0 s"]
 
 
-async def test_a_journal_outage_is_logged_as_a_pause_and_the_job_resumes(caplog):
-    outages, resumed = [StoreUnavailable("the database cannot be reached")], asyncio.Event()
+@pytest.mark.parametrize("is_known", [False, True])
+async def test_a_journal_outage_is_logged_once_and_the_job_resumes(caplog, is_known):
+    outages, resumed, outage = [StoreUnavailable("the database cannot be reached")], asyncio.Event(), OutageLog()
+    if is_known:
+        outage.failed("heartbeat", outages[0], 0)
 
     async def job():
         if outages:
@@ -45,7 +49,7 @@ async def test_a_journal_outage_is_logged_as_a_pause_and_the_job_resumes(caplog)
         resumed.set()
         await asyncio.Event().wait()
 
-    supervising = asyncio.create_task(restart_on_failure("schedules", job, again_s=0.0))
+    supervising = asyncio.create_task(restart_on_failure("schedules", job, again_s=0.0, outage=outage))
     await resumed.wait()
     supervising.cancel()
     await asyncio.wait({supervising})
