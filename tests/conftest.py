@@ -28,9 +28,14 @@ for variable in ("REMIT_DATABASE_URL", "REMIT_DATABASE_URL_FILE", "WSL_DISTRO_NA
 os.environ["XDG_STATE_HOME"] = os.devnull
 ports.use_for_new_homes()
 result_schemas.validate_everywhere()
-starter.install(prepare="PYTEST_XDIST_WORKER" in os.environ)
+starter.install()
 gc.set_threshold(*GC_THRESHOLDS)
 SHARED_SERVICES = ("wordpress", "github_emulator")
+
+
+def pytest_sessionstart():
+    """Forked processes import this module too, and must not each prepare a starter."""
+    starter.install(prepare="PYTEST_XDIST_WORKER" in os.environ)
 
 
 def pytest_collection_finish():

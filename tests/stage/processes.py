@@ -123,6 +123,7 @@ def _run(target: Callable[..., None], arguments: tuple[Any, ...], log: str) -> N
     out = os.open(log, os.O_WRONLY | os.O_CREAT | os.O_APPEND, 0o600)
     for number in (1, 2):
         os.dup2(out, number)
+    _forget_settings()
     threading.Thread(target=_end_with_parent, daemon=True).start()
     target(*arguments)
 
@@ -131,9 +132,14 @@ def _command(main: Callable[[list[str]], None], arguments: list[str], out: str, 
     os.dup2(os.open(os.devnull, os.O_RDONLY), 0)
     for number, name in ((1, out), (2, err)):
         os.dup2(os.open(name, os.O_WRONLY | os.O_CREAT | os.O_APPEND, 0o600), number)
+    _forget_settings()
+    main(arguments)
+
+
+def _forget_settings() -> None:
+    """The fork server keeps the environment of whichever test started it."""
     for name in [name for name in os.environ if name.startswith("REMIT_")]:
         del os.environ[name]
-    main(arguments)
 
 
 def _end_with_parent() -> None:

@@ -12,7 +12,6 @@ import asyncio
 import contextlib
 import os
 import signal
-from unittest.mock import patch
 
 import tomlkit
 
@@ -43,9 +42,8 @@ class Stage:
         self.start_worker()
 
     def start_worker(self):
-        with patch.dict(os.environ):  # if this starts the fork server, it must not keep this test's journal
-            variables = {name: os.environ.pop(name) for name in list(os.environ) if name.startswith("REMIT_")}
-            self.worker = Forked(run_worker, self.desk.home, variables, log=self.desk.home / "worker.log")
+        variables = {name: value for name, value in os.environ.items() if name.startswith("REMIT_")}
+        self.worker = Forked(run_worker, self.desk.home, variables, log=self.desk.home / "worker.log")
 
     async def call(self, tool, arguments):
         call = IncomingToolCall(name=tool, arguments=arguments, caller=self.at.token_file(), envelope=arguments)
