@@ -13,12 +13,14 @@ RELEASES = {"becd991": PACKAGES, "f4ef66b": (*PACKAGES, "remit"), "edee107": (*P
 
 @pytest.fixture(scope="session", params=RELEASES)
 def release(request, tmp_path_factory):
-    """A folder with a release's packages, named after its commit."""
+    """A folder with a release's packages, named after its commit. It is kept, with its compiled bytecode."""
     commit = request.param
+    folder = tmp_path_factory.getbasetemp() / "releases" / commit
+    if folder.exists():
+        return folder
     archive = subprocess.run(["git", "archive", commit, *RELEASES[commit]], cwd=ROOT, capture_output=True)
     if archive.returncode:
         unavailable(f"commit {commit} is not in this clone; run `git fetch --unshallow`")
-    folder = tmp_path_factory.mktemp("release") / commit
-    folder.mkdir()
+    folder.mkdir(parents=True)
     subprocess.run(["tar", "-x"], input=archive.stdout, cwd=folder, check=True)
     return folder
