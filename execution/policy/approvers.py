@@ -129,7 +129,7 @@ def _signed_approver_count(approval: Approval) -> int:
     A malformed subject counts as 1. This is safe, because no approval of a tampered subject is valid.
     """
     try:
-        people = json.loads(approval.subject)["approvals"]
+        people = parse_params(approval.subject)["approvals"]
     except (ValueError, KeyError, TypeError):
         return 1
     return people if isinstance(people, int) else 1
@@ -313,7 +313,7 @@ def matches_shown_text(approval: Approval) -> bool:
     """Whether the hash, which is signed, is of the text that was shown, and that text about this request."""
     if hashlib.sha256(approval.subject.encode()).hexdigest() != approval.content_hash:
         return False
-    shown = json.loads(approval.subject)
+    shown = parse_params(approval.subject)
     return (shown["command_id"], shown["request_digest"]) == (approval.root_id, approval.request_digest)
 
 
