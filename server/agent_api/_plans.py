@@ -179,7 +179,7 @@ async def authorize_plan(gateway: Gateway, plan: Proposal, caller: Caller) -> Au
     calls, size = [], 0
     for position, call in enumerate(plan.calls, start=1):
         with _refusing_call(position):
-            admitted = await gateway.authorize(call.proposal, lambda: capability)
+            admitted = await gateway.authorize_identified(call.proposal, capability)
         calls.append(replace(call, proposal=admitted.proposal, proposer=admitted.proposer))
         size += admitted.content_bytes
     try:

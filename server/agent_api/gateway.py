@@ -206,8 +206,12 @@ class Gateway:
 
     async def authorize(self, proposal: Proposal, caller: Caller) -> AuthorizedProposal:
         """Check a proposal against the caller's token, scope and limits. Raises GatewayRefused."""
+        capability = await self.identify_caller(caller, proposal.intent, resource_of(proposal))
+        return await self.authorize_identified(proposal, capability)
+
+    async def authorize_identified(self, proposal: Proposal, capability: Capability) -> AuthorizedProposal:
+        """Like `authorize`, for a caller that `identify_caller` has accepted in this request."""
         resource = resource_of(proposal)
-        capability = await self.identify_caller(caller, proposal.intent, resource)
         try:
             payload = await find_payload(proposal, self.records)
             detail = self._check_scope(proposal, capability, payload.size + sum(map(len, proposal.files.values())))
