@@ -23,7 +23,7 @@ from execution.core.events import canonical
 from execution.core.outage import is_outage
 from execution.core.outcomes import CannotTell, Receipt
 from execution.engine.leased_saga import LeasedSaga, WorkerContext
-from execution.store._groups import load_document
+from execution.store._groups import load_documents
 from execution.store.connection import Connection
 
 DAMAGED: Final = "plan_damaged"
@@ -139,7 +139,7 @@ def salt_of(drive: LeasedSaga) -> str:
 
 
 def _load_documents(conn: Connection, digests: Sequence[str]) -> list[dict[str, Any] | None]:
-    return [load_document(conn, sha256) for sha256 in digests]
+    return list(map(load_documents(conn, digests).get, digests))
 
 
 async def _preview_call(

@@ -2,16 +2,18 @@
 
 from __future__ import annotations
 
+import hashlib
 import json
+from collections.abc import Collection
 from typing import Any
 
-from sqlalchemy import Connection
+from sqlalchemy import Connection, select
 
 from execution.core._attachments import SEALED, AttachmentKind, full_receipt
 from execution.core._groups import is_group, link_of, listed_calls, progress_of
 from execution.core.command import SagaState, parse_receipt
 from execution.core.states import CommandKind, State
-from execution.store import _attachments, artifacts, registry
+from execution.store import _attachments, artifacts, registry, schema
 
 
 def load_document(conn: Connection, sha256: str) -> dict[str, Any] | None:
@@ -21,6 +23,17 @@ def load_document(conn: Connection, sha256: str) -> dict[str, Any] | None:
     except ValueError:
         return None
     return dict(json.loads(found.content)) if found and found.content else None
+
+
+def load_documents(conn: Connection, digests: Collection[str]) -> dict[str, dict[str, Any]]:
+    """Like `load_document`, in one query. The result lacks the hashes for which that returns None."""
+    stored = schema.ARTIFACTS.c
+    rows = conn.execute(select(stored.sha256, stored.content).where(stored.sha256.in_(digests)))
+    return {
+        sha256: dict(json.loads(content))
+        for sha256, content in rows
+        if content and hashlib.sha256(content).hexdigest() == sha256
+    }
 
 
 def referable_results(conn: Connection, call: SagaState) -> list[Any]:

@@ -30,7 +30,7 @@ from execution.core.states import IN_DOUBT, Blocker, ReviewKind
 from execution.engine._group_preview import DIFF, Preview
 from execution.proposal import CallView, GroupView
 from execution.store import registry
-from execution.store._groups import load_document
+from execution.store._groups import load_documents
 from execution.store._undone import undone_by
 from execution.store.connection import Connection
 from execution.views.titles import TITLE_FIELD, shorten_title, undeclared_warning
@@ -58,6 +58,8 @@ def load_group(conn: Connection, saga: SagaState, *, contents: bool = True) -> G
     listed, steps = _signed_lists(saga, progress)
     pivot = next((n for n, step in enumerate(steps, start=1) if step["undo"] == Reversibility.FINAL), None)
     calls, complete = [], len(steps) == len(listed)
+    digests = [*(entry["sha256"] for entry in listed), *(step.get("preview", "") for step in steps)]
+    documents = load_documents(conn, digests) if contents else {}
     for position, entry in enumerate(listed, start=1):
         step = steps[position - 1] if position <= len(steps) else {}
         call = CallView(
@@ -72,7 +74,7 @@ def load_group(conn: Connection, saga: SagaState, *, contents: bool = True) -> G
         )
         if contents:
             call = _with_later_undo(conn, call) if saga.root.is_terminal else call
-            document, preview = (load_document(conn, each) for each in (entry["sha256"], step.get("preview", "")))
+            document, preview = documents.get(entry["sha256"]), documents.get(step.get("preview", ""))
             call = _with_call(call, StoredCall.of(document)) if document else call
             call = _with_preview(call, Preview.of(preview)) if preview else call
             complete = complete and bool(document and preview)
