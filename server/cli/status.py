@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import json
 from collections.abc import Sequence
-from dataclasses import asdict
+from dataclasses import asdict, replace
 from pathlib import Path
 from typing import TYPE_CHECKING, Annotated, Any
 
@@ -232,8 +232,9 @@ async def _write_bundle_if_requested(
 
     if file is None:
         return {}
+    why = describe_command(view if with_content else replace(view, titled_name=view.name))
     try:
-        names = await write_bundle(at, view, describe_command(view), file, with_content=with_content)
+        names = await write_bundle(at, view, why, file, with_content=with_content)
     except BundleExists:
         raise CommandFailed("file_exists", f"{file} already exists.", "Pass another file name to --bundle.") from None
     return {"bundle": {"file": str(file), "files": names, "with_content": with_content}}

@@ -21,12 +21,14 @@ from typing import Any, Final
 
 from capabilities.credential import redact
 from execution.core.command import Approval, Command, SagaState
-from execution.core.events import JournalEvent
+from execution.core.events import JournalEvent, canonical
+from execution.engine._group_preview import DIFF
 from execution.proposal import CommandView
 from execution.store import authority
 from execution.store.authority import Grant, Restriction
 from execution.store.connection import Connection
 from execution.store.diagnostics import SQLITE_VERSION
+from execution.views.titles import TITLE_FIELD
 from server.agent_api.results import format_time, full_status
 from server.configuration.loader import Config, ConfigError, ConfigSecret
 from server.doctor import run_checks
@@ -87,7 +89,7 @@ async def write_bundle(at: Installation, view: CommandView, why: str, file: Path
     documents: dict[str, Any] = {
         "manifest.json": manifest(at, view, with_content=with_content),
         "status.json": full_status(view).model_dump(mode="json", exclude_none=True),
-        "journal.json": [_event_json(event, saga) for event in told.events],
+        "journal.json": [_event_json(event, saga, with_content=with_content) for event in told.events],
         "registry.json": [_command_json(row, with_content=with_content) for row in (saga.root, *saga.members)],
         "attempts.json": [asdict(attempt) for attempt in saga.attempts],
         "approvals.json": [_approval_json(approval, with_content=with_content) for approval in saga.approvals],
@@ -171,15 +173,23 @@ def _readable_secrets(config: Config) -> list[ConfigSecret]:
     return found
 
 
-def _event_json(event: JournalEvent, saga: SagaState) -> dict[str, Any]:
+def _event_json(event: JournalEvent, saga: SagaState, *, with_content: bool) -> dict[str, Any]:
     step = saga.member(event.command_id).command_type
-    return {**asdict(event), "type": event.type.value, "body": json.loads(event.body), "step": step}
+    body = json.loads(event.body, object_hook=None if with_content else _without_diff_and_title)
+    return {**asdict(event), "type": event.type.value, "body": body, "step": step}
+
+
+def _without_diff_and_title(fields: dict[str, Any]) -> dict[str, Any]:
+    """The checks of an intent that is not erasable store these in their receipts."""
+    return fields | {name: LEFT_OUT for name in (DIFF, TITLE_FIELD) if name in fields}
 
 
 def _command_json(row: Command, *, with_content: bool) -> dict[str, Any]:
     document = asdict(row)
     if not with_content and row.params:
         document["params"] = f"{LEFT_OUT} sha256:{hashlib.sha256(row.params.encode()).hexdigest()}"
+    if not with_content and row.receipt:
+        document["receipt"] = canonical(json.loads(row.receipt, object_hook=_without_diff_and_title))
     return document
 
 
