@@ -18,6 +18,7 @@ from execution.store import authority
 from execution.store.connection import Connection
 from server.admin.lookup import find_status, saga_of
 from server.agent_api.errors import intake_refusal
+from server.configuration.roles import OperatorVerb
 from server.exits import CommandFailed
 from server.installation import Installation
 from server.intents.registry import policy_hash
@@ -82,9 +83,13 @@ async def withdraw(at: Installation, command_id: str, *, operator: str, reason: 
 
 
 def operator_as_proposer(at: Installation, operator: str, decision_id: str, site: str | None = None) -> Proposer:
-    """Return the proposer for an operator's own proposal. Colleagues whose limits exclude `site` need not approve."""
+    """Return the proposer for an operator's own proposal. Colleagues who cannot approve on `site` do not count."""
     known = known_operators(at.config.settings)
-    excluded = [name for name in known if name != operator and site and not known[name].covers("publish", site)]
+    excluded = [
+        name
+        for name, other in known.items()
+        if name != operator and site and not (OperatorVerb.APPROVE in other.may and other.covers("publish", site))
+    ]
     return operator_proposer(
         operator,
         tenant=at.tenant,

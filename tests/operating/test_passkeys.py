@@ -204,9 +204,10 @@ async def test_an_approver_decides_only_within_their_limits(world, office, conso
     assert (await world.settle(command_id, worker)).live
 
 
-async def test_approver_limited_to_another_site_does_not_block_a_sole_owners_withdrawal(world, office, console):
+@pytest.mark.parametrize("limit", [("--site", "shop"), ("--role", "audit")])
+async def test_a_colleague_who_cannot_approve_does_not_block_a_sole_owners_withdrawal(world, office, console, limit):
     command_id = await world.published()
-    await enrolled(office, console, "ben", "--site", "shop")
+    await enrolled(office, console, "ben", *limit)
     withdrawal = (await office.asks("withdraw", command_id, "--reason", "outdated")).document["command_id"]
     assert json.loads((await world.saga(withdrawal)).root.params)["four_eyes"] is False
 
