@@ -107,7 +107,7 @@ def _variable_notes(plain: Sequence[str], secret: Sequence[str]) -> Iterator[str
     if plain:
         yield f"Saved as plain settings: {', '.join(plain)}."
     if secret:
-        yield f"Saved as secrets, and removed from results: {', '.join(secret)}."
+        yield f"Saved as secrets, and removed from results if they have 8 characters or more: {', '.join(secret)}."
 
 
 def source_from_url(
