@@ -240,8 +240,11 @@ async def replaced_at(number: int, this: Round) -> bool:
     await asyncio.to_thread(wait_until, lambda: this.passed(old, Place.COMMIT) > 0, "its first commit")
     this.hire()
     await this.scene.until(this.command_id, is_quiet)
-    old.send(signal.SIGTERM)
-    return await asyncio.to_thread(old.ended) == 0
+    if this.passed(old, Place.FENCED) <= number:  # a second signal would kill a process that is already exiting
+        old.send(signal.SIGTERM)
+    code = await asyncio.to_thread(old.ended)
+    assert code == 0, f"exit status {code}\n{old.log.read_text()}"
+    return True
 
 
 def _epoch(saga: SagaState) -> int:
