@@ -23,7 +23,16 @@ from execution.catalog import CatalogEntry, Plan, PreviousVersion, StatusWording
 from execution.core._attachments import is_erased, unsealed_plan
 from execution.core._readings import from_document, is_same_state
 from execution.core._tools import has_tool_error
-from execution.core._undo import CHANGED_SINCE, NOT_UNDOABLE, NOTHING_TO_UNDO, SAVED_DAYS, UNDOES, undo_object_id
+from execution.core._undo import (
+    ALREADY_UNDONE,
+    CHANGED_SINCE,
+    NOT_UNDOABLE,
+    NOT_YET,
+    NOTHING_TO_UNDO,
+    SAVED_DAYS,
+    UNDOES,
+    undo_object_id,
+)
 from execution.core.command import Command, SagaState
 from execution.core.events import canonical
 from execution.core.outcomes import Receipt
@@ -162,7 +171,7 @@ def _plan_undo(binding: UndoBinding, proposed: Proposal, sha256: str, previous: 
     if proposed.site not in binding.places or "steps" not in given:
         raise IntakeRefused(NOT_UNDOABLE, detail="Propose the undo of the original command again.")
     if previous.version:
-        raise IntakeRefused("already_undone", command_id=previous.command_id, detail="It has already been undone.")
+        raise IntakeRefused(ALREADY_UNDONE, command_id=previous.command_id, detail="It has already been undone.")
     params = {
         "intent": binding.intent.name,
         "definition": planning.definition_version(binding.intent),
@@ -238,7 +247,7 @@ def _refusal(detail: str, code: str = NOT_UNDOABLE) -> IntakeRefused:
 def _require_finished(saga: SagaState) -> None:
     if not saga.root.is_terminal or any(each.settlement is AttemptSettlement.OPEN for each in saga.attempts):
         detail = "The command is unfinished, or a request of it may still take effect. Try again when it is done."
-        raise IntakeRefused("not_undoable_yet", field="command_id", retryable=True, detail=detail)
+        raise IntakeRefused(NOT_YET, field="command_id", retryable=True, detail=detail)
     if saga.root.state is not State.SUCCESS:
         raise _refusal("The command did not succeed, so there is nothing to undo.", NOTHING_TO_UNDO)
     if has_tool_error(saga):

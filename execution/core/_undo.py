@@ -10,6 +10,9 @@ UNDOES: Final = "undoes"
 CHANGED_SINCE: Final = "changed_since"
 NOT_UNDOABLE: Final = "not_undoable"
 NOTHING_TO_UNDO: Final = "nothing_to_undo"
+NOT_YET: Final = "not_undoable_yet"
+ALREADY_UNDONE: Final = "already_undone"
+UNDER_WAY: Final = "undo_under_way"
 SAVED_DAYS: Final = 30
 SAVED_MS: Final = SAVED_DAYS * 86_400_000
 """How long the values that a command replaced are kept."""

@@ -10,7 +10,7 @@ from collections.abc import Mapping
 from contextlib import suppress
 from dataclasses import dataclass, replace
 from functools import partial
-from typing import Any, Final, assert_never
+from typing import Any, assert_never
 
 from execution.admission._call_intake import CallIntake
 from execution.admission._groups import StoredCall, argument_pointer
@@ -33,6 +33,7 @@ from execution.core._groups import (
     StopCall,
 )
 from execution.core._references import is_usable, like_sample, value_at, with_value
+from execution.core._undo import NOT_UNDOABLE, NOTHING_TO_UNDO
 from execution.core.apply import record_receipt, void_approvals
 from execution.core.command import DueSaga, SagaState, parse_params
 from execution.core.definition import CheckGate
@@ -51,8 +52,6 @@ from execution.store import registry
 from execution.store._groups import load_document, referable_results
 from execution.store.connection import Connection
 from execution.store.errors import Stale
-
-NOTHING_TO_UNDO: Final = "nothing_to_undo"
 
 
 class _Overtaken(Exception):
@@ -288,7 +287,7 @@ def _next_proposal(catalog: Catalog, now: _Situation, link: GroupLink, conn: Con
     if not link.rollback:
         proposal = _with_references(conn, catalog, call, now.progress) if call.uses else call.proposal
     elif intent.undo is None:
-        raise IntakeRefused("not_undoable")
+        raise IntakeRefused(NOT_UNDOABLE)
     else:
         proposal = intent.undo.proposal(conn, registry.load_saga(conn, now.progress.calls[link.position - 1]))
     return call, replace(proposal, correlation_id=link.group_id)

@@ -6,8 +6,9 @@ from collections.abc import Sequence
 from dataclasses import dataclass
 from functools import partial
 
-from execution.admin._undo import undo_request
 from execution.admission.repeat import operator_proposer
+from execution.api._undo_requests import undo_request
+from execution.core._undo import ALREADY_UNDONE, UNDER_WAY
 from execution.core.command import Command, parse_params
 from execution.core.states import State
 from execution.proposal import IntakeRefused, Proposer
@@ -34,7 +35,7 @@ async def undo_obstacle(at: Installation, command_id: str) -> str | None:
     try:
         await at.store.read(partial(undo_request, catalog=at.catalog, root_id=root.command_id))
     except IntakeRefused as error:
-        return error.detail if root.state is State.SUCCESS and error.code != "already_undone" else ""
+        return error.detail if root.state is State.SUCCESS and error.code != ALREADY_UNDONE else ""
     return "" if await at.store.read(partial(undone_by, root=root)) else None
 
 
@@ -48,7 +49,7 @@ async def start_undo(at: Installation, command_id: str, *, operator: str) -> Pro
         proposers = [_proposer(root, operator, at.clock.now_ms()) for root, _ in found.calls]
         proposal, proposer = await at.store.read(partial(found.as_proposal, proposers=proposers))
     except IntakeRefused as error:
-        if error.code == "undo_under_way" and error.command_id:
+        if error.code == UNDER_WAY and error.command_id:
             return ProposedUndo(command_id=error.command_id, undoes=root_id, deduplicated=True)
         fix = f"See what it did with `remit status {root_id}`."
         raise CommandFailed(error.code, f"Cannot undo {root_id}. {error.detail}".strip(), fix) from None

@@ -9,8 +9,8 @@ from typing import Any, Final
 
 from pydantic import Field, ValidationError
 
-from execution.admin._undo import undo_request as build_request
 from execution.admission._undo import undo_proposer
+from execution.api._undo_requests import undo_request as build_request
 from execution.catalog import Catalog
 from execution.core._tools import required_token_action
 from execution.core.command import Command

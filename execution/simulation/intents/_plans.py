@@ -9,11 +9,11 @@ from dataclasses import replace
 from functools import partial
 from typing import Final
 
-from execution.admin._undo import undo_request
 from execution.admin.operations import OperationRefused, Operations
 from execution.admission._groups import group_proposal
 from execution.admission.intake import Intake
 from execution.api._undo import with_undo
+from execution.api._undo_requests import undo_request
 from execution.api.calls import AnyContext
 from execution.api.clients import Clients
 from execution.catalog import Catalog, ToolServer

@@ -8,7 +8,7 @@ from dataclasses import dataclass, replace
 from execution.admission._groups import group_proposal
 from execution.catalog import Catalog
 from execution.core._groups import GROUP_KIND, is_group, link_of, progress_of
-from execution.core._undo import NOT_UNDOABLE, NOTHING_TO_UNDO, undoes
+from execution.core._undo import ALREADY_UNDONE, NOT_UNDOABLE, NOT_YET, NOTHING_TO_UNDO, UNDER_WAY, undoes
 from execution.core.command import Command, SagaState
 from execution.core.identity import ARTICLE, workflow_id
 from execution.proposal import GroupCall, IntakeRefused, Proposal, Proposer
@@ -16,9 +16,6 @@ from execution.store import _object_history, registry
 from execution.store._undone import undone_by, undos_of
 from execution.store.connection import Connection
 from execution.views.titles import command_title
-
-ALREADY_UNDONE = "already_undone"
-NOT_YET = "not_undoable_yet"
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -102,7 +99,7 @@ def _require_no_running_undo(conn: Connection, root: Command) -> None:
         link = link_of(undo)
         owner = (link and registry.find(conn, link.group_id)) or undo
         if not owner.is_terminal:
-            raise _refusal("undo_under_way", f"It is already being undone by {owner.command_id}.", owner.command_id)
+            raise _refusal(UNDER_WAY, f"It is already being undone by {owner.command_id}.", owner.command_id)
 
 
 def _refusal(code: str, detail: str, command_id: str | None = None) -> IntakeRefused:
