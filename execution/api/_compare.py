@@ -8,10 +8,10 @@ from typing import Any, Final
 
 from execution.api.model import Context, Result
 from execution.api.redaction import mask_secrets, secrets_of
+from execution.core._check_fields import DIFF_FIELD as DIFF_FIELD
 from execution.core.outcomes import Receipt
 from execution.text._line_diff import mark_tabs_and_crlf, unified_diff
 
-DIFF_FIELD: Final = "remit_diff"
 DIFF_CHARS_MAX: Final = 65_536
 
 

@@ -14,6 +14,7 @@ from typing import Any, Final
 from execution.admission._groups import StoredCall
 from execution.catalog import CatalogEntry, UndoOutlook
 from execution.core._attachments import SALT, unsealed_plan
+from execution.core._check_fields import DIFF_FIELD
 from execution.core._groups import Reversibility, listed_calls
 from execution.core._projection import projecting, same_finding
 from execution.core._root_context import root_context
@@ -27,8 +28,7 @@ from execution.store._groups import load_documents
 from execution.store.connection import Connection
 
 DAMAGED: Final = "plan_damaged"
-DIFF: Final = "remit_diff"
-"""The field of a check's result that holds the diff for the approver."""
+DIFF: Final = DIFF_FIELD
 CHANGED: Final = "changed_since_preview"
 OTHER_DIFF: Final = "other_diff"
 NOTHING_READ: Final = Receipt(resource_id="")
