@@ -8,7 +8,7 @@ from collections.abc import Collection
 from dataclasses import replace
 from typing import Any, Final, TypeVar, cast
 
-from execution.api.redaction import contains_secret, mask_secrets
+from execution.api.redaction import contains_secret, mask_secrets, without_credentials
 from execution.core._media import MEDIA_BYTES_MAX, Block, ToolOutput, join_media, split_media
 from execution.core.outcomes import ExplainedOutcome
 from execution.ports._reads import RESULT_BYTES_MAX
@@ -49,7 +49,9 @@ def truncate_outcome(outcome: T, secrets: Collection[str]) -> T:
 def safe_media(media: list[Block], secrets: Collection[str]) -> list[Block]:
     """Replace with a note each attachment that contains a secret or exceeds what is left of the size limit."""
     room, kept = MEDIA_BYTES_MAX, list[Block]()
-    for block in media:
+    for original in media:
+        is_text = "text" in original.get("resource", ())  # a mask in binary data would corrupt it
+        block = without_credentials(original, secrets) if is_text else original
         text = json.dumps(block, ensure_ascii=False).encode(errors="replace")
         if len(text) > room:
             kept.append({"type": "text", "text": f"[withheld: attachments exceed {MEDIA_BYTES_MAX} bytes]"})

@@ -18,7 +18,7 @@ from typing import Any, Final
 from execution.admission._reads import check_authority, read_restriction_scopes
 from execution.api._excerpts import safe_media
 from execution.api._recheck import run_recheck
-from execution.api.redaction import REDACTED, contains_secret
+from execution.api.redaction import MASK, REDACTED, contains_secret, without_credentials
 from execution.api.user_code import UserCodeError, catch_user_errors
 from execution.bus._signals import FAST_POLL_S, NEW_READ
 from execution.core._media import join_media, split_media
@@ -36,7 +36,6 @@ PER_SYSTEM_MAX: Final = 4
 """Reads that hold or wait for one system's permits, so that a burst of reads cannot fill the queue of writes."""
 PURGE_S: Final = 60.0
 DEPTH_MAX: Final = 64
-HIDDEN: Final = "[redacted]"
 
 
 class ReadRunner:
@@ -158,7 +157,8 @@ def _success_columns(result: Mapping[str, Any], secrets: Collection[str]) -> dic
     if contains_secret(value, secrets):
         if base_version:  # an edit of the redacted text would write the placeholder back
             raise ReadFailed("result_has_secret", "The text contains a credential, so it is not shown. Tell the user.")
-        text = _encode_json(value := _redact_secrets(value, secrets))
+        value = _redact_secrets(without_credentials(value, secrets), list(secrets))
+        text = _encode_json(value)
     if media:
         text = _encode_json(join_media(value, safe_media(media, secrets)))
     return {"result": text} | ({BASE_VERSION: base_version} if isinstance(base_version, str) else {})
@@ -198,7 +198,7 @@ def _redact_secrets(value: Any, secrets: Collection[str]) -> Any:
     parts = str(value).splitlines(keepends=True)
     parts = parts if len(parts) > 1 else re.findall(r'[^\s"]+|[\s"]+', str(value))
     if len(parts) < 2:
-        return HIDDEN
+        return MASK
     halves = (parts[: len(parts) // 2], parts[len(parts) // 2 :])
     text = "".join(_redact_secrets("".join(half), secrets) for half in halves)
-    return HIDDEN if contains_secret(text, secrets) else text
+    return MASK if contains_secret(text, secrets) else text

@@ -1,4 +1,8 @@
-"""Keeps an intent's credentials out of its results and error codes. APIs echo them in links and errors."""
+"""Keeps an intent's credentials out of its results and error codes. APIs echo them in links and errors.
+
+A wrapped tool can also mask credentials that Remit does not know. `secrets_of` its settings then says so, and the
+functions here also apply the patterns of `_credentials`.
+"""
 
 from __future__ import annotations
 
@@ -10,16 +14,20 @@ from collections import deque
 from collections.abc import Collection, Iterator, Mapping
 from contextlib import suppress
 from dataclasses import replace
+from functools import cache
 from typing import Any, Final, TypeVar, cast
 from urllib.parse import quote, quote_plus, unquote, unquote_plus
 from weakref import WeakKeyDictionary
 
+from execution.api._credentials import CREDENTIAL_MASK, contains_credential, mask_credentials
 from execution.api.model import secret_fields
 from execution.api.user_code import UserCodeError, catch_user_errors
 from execution.core.outcomes import Receipt, Unprepared
 
 T = TypeVar("T")
 REDACTED: Final = "code_redacted"
+MASK: Final = "[redacted]"
+_WITHHELD: Final = "[withheld: the text contains a secret]"
 _LOG: Final = logging.getLogger("remit.intents")
 _SECRET_LENGTH_MIN: Final = 8  # a shorter one occurs in ordinary values by chance
 _INNER_SECRET: Final = re.compile(
@@ -36,6 +44,24 @@ _DERIVED_MAX: Final = 64
 _DERIVED: Final[WeakKeyDictionary[object, deque[str]]] = WeakKeyDictionary()
 
 
+class _MaskingSettings:
+    """Marks the settings of a tool that masks credentials by their form."""
+
+
+class _SecretsAndPatterns(list[str]):
+    """The secrets of such a tool."""
+
+
+def with_credential_masking(settings: Any) -> Any:
+    """Return a copy of a settings model, for a tool that also masks credentials by their form."""
+    return _masking_model(settings.__class__).model_construct(settings.model_fields_set, **dict(settings))
+
+
+@cache
+def _masking_model(model: type) -> Any:
+    return type(model.__name__, (model, _MaskingSettings), {"__module__": model.__module__})
+
+
 def register_secret(client: object, credential: str) -> None:
     """Treat a credential that a client derived or fetched as a secret, for as long as that client exists."""
     recent = _DERIVED.setdefault(client, deque(maxlen=_DERIVED_MAX))
@@ -45,7 +71,7 @@ def register_secret(client: object, credential: str) -> None:
 
 def secrets_of(settings: Any) -> list[str]:
     """Return the current values of the `Secret` fields of a settings model."""
-    values = []
+    values: list[str] = _SecretsAndPatterns() if isinstance(settings, _MaskingSettings) else []
     for name in secret_fields(type(settings) if hasattr(type(settings), "model_fields") else None):
         with (
             suppress(UserCodeError, Unprepared),
@@ -57,6 +83,33 @@ def secrets_of(settings: Any) -> list[str]:
 
 
 def contains_secret(value: object, secrets: Collection[str]) -> bool:
+    """Whether a value contains something that the results of a tool with these secrets would mask."""
+    if isinstance(secrets, _SecretsAndPatterns) and contains_credential(_as_text(value)):
+        return True
+    return _contains_known_secret(value, secrets)
+
+
+def masks_in(value: object) -> list[str]:
+    """Return each occurrence of one of Remit's masks in a value."""
+    return re.findall("|".join(map(re.escape, (MASK, CREDENTIAL_MASK, _WITHHELD))), _as_text(value))
+
+
+def without_credentials(value: T, secrets: Collection[str]) -> T:
+    """Mask the credentials in a JSON value that are recognized by their form, if the tool does that."""
+    if not isinstance(secrets, _SecretsAndPatterns):
+        return value
+    text = _as_text(value)
+    masked = mask_credentials(text)
+    if masked == text:
+        return value
+    return cast("T", masked if isinstance(value, str) else json.loads(masked))
+
+
+def _as_text(value: object) -> str:
+    return value if isinstance(value, str) else json.dumps(value, default=str, ensure_ascii=False)
+
+
+def _contains_known_secret(value: object, secrets: Collection[str]) -> bool:
     """Whether a value contains a secret or a protected credential: in any case, URL-encoded or in base64."""
     text = json.dumps(value, default=str, ensure_ascii=False)
     texts = {each.lower() for each in (text, unquote(text), unquote_plus(text), unquote(unquote(text)))}
@@ -79,8 +132,9 @@ def mask_secrets(text: str, secrets: Collection[str]) -> str:
     forms |= {encode(form, errors="replace") for form in forms for encode in (quote, quote_plus)}
     forms |= {form.replace("/", "\\/") for form in forms}  # PHP escapes slashes in JSON
     pattern = "|".join(map(re.escape, sorted(forms, key=len, reverse=True)))
-    masked = re.sub(pattern, "[redacted]", text, flags=re.IGNORECASE) if forms else text
-    return "[withheld: the text contains a secret]" if contains_secret(masked, secrets) else masked
+    text = without_credentials(text, secrets)
+    masked = re.sub(pattern, MASK, text, flags=re.IGNORECASE) if forms else text
+    return _WITHHELD if _contains_known_secret(masked, secrets) else masked
 
 
 def _all_secrets(secrets: Collection[str]) -> list[str]:
@@ -101,8 +155,9 @@ def _secret_encodings(secret: str) -> Iterator[str]:
 
 
 def safe_fields(fields: Mapping[str, T], secrets: Collection[str]) -> dict[str, T]:
-    """Return the result fields that contain no secret."""
-    kept = {name: value for name, value in fields.items() if not contains_secret([name, value], secrets)}
+    """Return the result fields that contain no secret, with credentials masked."""
+    masked = without_credentials(dict(fields), secrets)
+    kept = {name: value for name, value in masked.items() if not _contains_known_secret([name, value], secrets)}
     for name in fields.keys() - kept.keys():
         shown = "*" if contains_secret(name, secrets) else name
         _LOG.warning("result.%s is not stored because it contains one of the intent's secrets", shown)
@@ -111,7 +166,7 @@ def safe_fields(fields: Mapping[str, T], secrets: Collection[str]) -> dict[str, 
 
 def redact(outcome: T, secrets: Collection[str], fallback_id: str) -> T:
     """Remove secrets from a receipt, or from the outcome of a write or lookup. The kind of outcome never changes."""
-    if not secrets:
+    if not secrets and not isinstance(secrets, _SecretsAndPatterns):
         return outcome
     found: Any = outcome
     if isinstance(outcome, Receipt):
