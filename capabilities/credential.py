@@ -14,8 +14,7 @@ from collections.abc import Iterator, Mapping
 from dataclasses import dataclass, field
 from typing import Any, Final
 
-from capabilities.jws import HEADER_CHARS_MAX
-
+HEADER_CHARS_MAX: Final = 512
 REDACTED: Final = "[redacted:credential]"
 HEADER_CHARS_MIN: Final = 22  # {"typ":"at+jwt"}
 _TOKEN_TYPES: Final = frozenset({"at+jwt", "application/at+jwt"})

@@ -19,6 +19,7 @@ from jwt import PyJWS, PyJWTError
 from jwt.algorithms import ECAlgorithm, OKPAlgorithm
 
 from capabilities import base64url, strict_json
+from capabilities.credential import HEADER_CHARS_MAX as HEADER_CHARS_MAX
 from capabilities.errors import CredentialCode, CredentialError
 from capabilities.identifiers import is_segment
 from capabilities.jwks import KeyLookup
@@ -26,7 +27,6 @@ from capabilities.keys import Algorithm, Signer, VerificationKey
 from capabilities.strict_json import JsonValue, StrictJsonError
 
 TOKEN_CHARS_MAX: Final = 4096
-HEADER_CHARS_MAX: Final = 512
 SIGNATURE_BYTES: Final = 64
 TOKEN_TYPE: Final = "at+jwt"  # noqa: S105 (RFC 9068 §2.1 names the type)
 _HEADER_DEPTH_MAX: Final = 2

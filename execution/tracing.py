@@ -11,7 +11,7 @@ from __future__ import annotations
 import re
 from collections.abc import Iterator, Mapping
 from contextlib import contextmanager
-from typing import Any, Final
+from typing import TYPE_CHECKING, Any, Final
 
 from opentelemetry.context import Context
 from opentelemetry.trace import (
@@ -26,7 +26,9 @@ from opentelemetry.trace import (
     use_span,
 )
 
-from execution.core.command import Command
+if TYPE_CHECKING:
+    from execution.core.command import Command
+
 
 STATE_CHARS_MAX: Final = 512
 STATE_MEMBERS_MAX: Final = 32

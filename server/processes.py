@@ -1,4 +1,4 @@
-"""Runs and shuts down the long-lived processes: gateway, worker, issuer, console and stdio proxy.
+"""Runs and shuts down the long-lived processes: gateway, worker, issuer and console.
 
 A gateway serves one agent over stdio or many over HTTP. It needs production credentials only if it also runs a worker,
 which is the default.
@@ -13,11 +13,9 @@ from collections.abc import AsyncIterator, Callable, Coroutine
 from contextlib import asynccontextmanager, suppress
 from dataclasses import replace
 from functools import partial
-from pathlib import Path
 from typing import TYPE_CHECKING, Any, Final
 
 from _remit import _platform
-from adapters.transport.network import Proxy
 from execution.bus.network import NetworkBus
 from execution.bus.protocol import Bus
 from execution.ports import Severity
@@ -133,25 +131,6 @@ async def run_gateway(
                     asyncio.create_task(_run_worker_and_jobs(at, stop, formatter, bus, grace_s), name="worker")
                 )
             await _until_one_ends(tasks, stop)
-
-
-async def run_connect(
-    url: str,
-    token_file: Path,
-    wire: ProtocolStreams,
-    version: str,
-    ca: Path | None,
-    proxy: Proxy | None = None,
-    *,
-    brief: bool = False,
-) -> None:
-    """Proxy one agent's stdio to a remote gateway, until EOF or a signal."""
-    from server.transport.mcp_stdio import serve
-    from server.transport.stdio_proxy import open_remote_gateway
-
-    stop = stop_on_signals()
-    async with open_remote_gateway(url, token_file, version, ca, proxy) as gateway:
-        await serve(gateway.as_server(brief=brief), wire, stop, tools_change=True)
 
 
 async def run_issuer(config: Config, listener: socket.socket) -> None:

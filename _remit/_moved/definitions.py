@@ -1742,6 +1742,7 @@ RENAMED: Final[Mapping[str, Mapping[str, str]]] = {
         "proven_operator": "operator_with_key",
     },
     "server.processes": {
+        "run_connect": "server.transport._connect:run_connect",
         "GRACE_WORKER_S": "remit._compat.serving:GRACE_WORKER_S",
         "over_http": "http_transport",
         "over_stdio": "stdio_transport",

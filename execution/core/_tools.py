@@ -5,9 +5,11 @@ Each write tool is an intent named `propose_SERVER.TOOL`, with the definition `S
 
 from __future__ import annotations
 
-from typing import Final
+from typing import TYPE_CHECKING, Final
 
-from execution.core.command import Command, SagaState
+if TYPE_CHECKING:
+    from execution.core.command import Command, SagaState
+
 
 TOOL_ERROR: Final = "TOOL_ERROR"
 """Shown for a call that returned an error. It may have had an effect, so the registry stores it as SUCCESS.

@@ -13,6 +13,11 @@ from __future__ import annotations
 from enum import StrEnum
 from typing import Final
 
+NOT_RUN: Final = "NOT_RUN"
+"""Shown for a step that sent nothing before the saga ended. The registry stores it as FAILED."""
+CANCELLED: Final = "CANCELLED"
+"""Shown for a gate that was still waiting when the saga was cancelled."""
+
 
 class State(StrEnum):
     """A command's state. The legal transitions are in `transitions.TRANSITIONS`."""

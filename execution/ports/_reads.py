@@ -6,6 +6,7 @@ from collections.abc import Awaitable, Callable, Collection, Mapping
 from dataclasses import dataclass
 from typing import Any, Final
 
+from execution.core._read_names import BASE_PREFIX as BASE_PREFIX
 from execution.ports import Ports
 
 DEFAULT_SCOPE: Final = "default"
@@ -16,8 +17,6 @@ PARTS_SCOPE: Final = "parts"
 """Adds a site's patterns, templates, menus, widgets and terms. An edit needs a read, so it also allows editing them."""
 RESULT_BYTES_MAX: Final = 1_048_576
 BASE_VERSION: Final = "base_version"
-BASE_PREFIX: Final = "read-"
-"""A result whose `base_version` member has this prefix can be named as the base of a proposal."""
 
 
 class ReadFailed(Exception):

@@ -12,7 +12,9 @@ from execution.core.apply import REBASED, is_refusal_unconfirmed, landed_receipt
 from execution.core.command import Command, SagaState, parse_receipt
 from execution.core.definition import CheckGate, SagaDefinition
 from execution.core.stale_gates import is_overtaken
+from execution.core.states import CANCELLED as CANCELLED
 from execution.core.states import IN_DOUBT, ApprovalState, Blocker, CommandKind, EffectClass, ReviewKind, State
+from execution.core.states import NOT_RUN as NOT_RUN
 from execution.ports import Ports
 
 _BLOCKING: Final = (
@@ -24,10 +26,6 @@ _BLOCKING: Final = (
     Blocker.SCHEDULED,
 )
 
-NOT_RUN: Final = "NOT_RUN"
-"""Shown for a step that sent nothing before the saga ended. The registry stores it as FAILED."""
-CANCELLED: Final = "CANCELLED"
-"""Shown for a gate that was still waiting when the saga was cancelled."""
 _CALLED_OFF: Final = frozenset({"cancelled", "superseded", "withdrawn", "revoked"})
 
 

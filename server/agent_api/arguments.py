@@ -28,11 +28,12 @@ from pydantic import (
 from pydantic_core import PydanticCustomError
 
 from capabilities import strict_json
-from execution.ports._reads import BASE_PREFIX
+from execution.core._read_names import BASE_PREFIX
 from execution.text.invisible_chars import has_misleading_chars
 from execution.text.timestamps import TEXT_CHARS_MAX, InvalidTimestamp, parse_instant
 from server.agent_api.errors import GatewayRefused, Refusal, standard_refusal
 
+QUERY_TOOL: Final = "query_command_status"
 CONTENT_BYTES_MAX: Final = 1_048_576
 TITLE_CHARS_MAX: Final = 200
 WAIT_S_MAX: Final = 20

@@ -9,15 +9,18 @@ import logging
 from collections.abc import Callable
 from dataclasses import dataclass
 from pathlib import Path
+from typing import TYPE_CHECKING
 
 from capabilities.errors import CredentialCode, CredentialError, KeyFileError
 from capabilities.keyfile import read_token_file
-from capabilities.token import Capability, TokenVerifier
-from execution.ports import Clock
 from server.agent_api.errors import refusal_error
 from server.configuration.private_files import describe_key_file_error
 
-Caller = Callable[[], Capability]
+if TYPE_CHECKING:
+    from capabilities.token import Capability, TokenVerifier
+    from execution.ports import Clock
+
+Caller = Callable[[], "Capability"]
 """Verifies and returns the caller's token. Raises CredentialError, KeyFileError, or GatewayRefused (`no_token`)."""
 
 AUTHORIZATION = b"authorization"

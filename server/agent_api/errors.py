@@ -9,10 +9,12 @@ from __future__ import annotations
 from collections.abc import Mapping
 from dataclasses import dataclass, replace
 from types import MappingProxyType
-from typing import Final
+from typing import TYPE_CHECKING, Final
 
 from capabilities.errors import CredentialCode, CredentialError, KeyFileCode, KeyFileError, ScopeCode, ScopeError
-from execution.proposal import IntakeRefused
+
+if TYPE_CHECKING:
+    from execution.proposal import IntakeRefused
 
 _REISSUE: Final = "Ask the user for a new token (restart `remit up`, or repeat their `remit token issue`), then retry."
 _RENEW: Final = "renew your access on the console's Access page or with `remit up --new-decision`"

@@ -9,17 +9,18 @@ from __future__ import annotations
 
 from collections.abc import Iterable
 from dataclasses import asdict
-from typing import Any, Final
+from typing import TYPE_CHECKING, Any, Final
 
 from pydantic import BaseModel, ConfigDict, Field
 from pydantic.json_schema import GenerateJsonSchema, SkipJsonSchema
 
 from execution.core._tools import TOOL_ERROR
-from execution.proposal import CommandView, StepView
+from execution.core.states import CANCELLED, NOT_RUN
 from execution.text.timestamps import format_timestamp
-from execution.views._group_status import calls_by_state
-from execution.views.summary import CANCELLED, NOT_RUN
 from server.agent_api.errors import Refusal
+
+if TYPE_CHECKING:
+    from execution.proposal import CommandView, StepView
 
 CONCISE_CHARS_MAX: Final = 1_600
 STEPS_PER_PAGE: Final = 12
@@ -412,6 +413,8 @@ def _repeat_advice(view: CommandView) -> str | None:
 
 def full_status(view: CommandView) -> CommandStatus:
     """Build the complete status, for operators."""
+    from execution.views._group_status import calls_by_state  # `remit connect` must not load the store
+
     return CommandStatus(
         command_id=view.command_id,
         say_to_user=view.say_to_user,

@@ -140,9 +140,9 @@ def connect(
 ) -> None:
     """Connect a stdio MCP client to an HTTP gateway."""
     from adapters.transport.network import Proxy
-    from server.configuration.validation import is_safe_url
+    from server.configuration._urls import is_safe_url
     from server.observability.logs import start_logging
-    from server.processes import run_connect
+    from server.transport._connect import run_connect
     from server.transport.mcp_stdio import take_protocol_streams
 
     if not is_safe_url(url):

@@ -17,7 +17,8 @@ from pydantic import ValidationError
 from capabilities.identifiers import is_segment
 from execution.sagas.publishing.purge_urls import BATCHES_MAX, LIVE, is_purge_entry, max_batch_count
 from execution.text.timestamps import InvalidTimestamp, zone_named
-from server.configuration.listeners import LOOPBACK, ConsoleSection, HttpSection, ListenerSection
+from server.configuration._urls import is_safe_url as is_safe_url
+from server.configuration.listeners import ConsoleSection, HttpSection, ListenerSection
 from server.configuration.policy import places_lacking_approvers
 from server.configuration.settings import CloudflareSection, NotifyList, Settings, TimeBoundedSection
 from server.configuration.windows import UnusableWindow, parse_window, permanently_frozen_sites
@@ -214,18 +215,6 @@ def _token_endpoint_problems(settings: Settings) -> Iterator[ConfigProblem]:
     if gateway.audience != settings.http.url():
         fix = f'Set [gateway] audience = "{settings.http.url() or "https://… (as in [http] public_url)"}".'
         yield ConfigProblem("gateway.audience", "must equal the URL that clients use for this gateway", fix)
-
-
-def is_safe_url(url: str) -> bool:
-    """Whether a token may be sent there: over TLS, or within this machine; no password, query or fragment in it."""
-    try:
-        parts = urlsplit(url)
-        _ = parts.port
-    except ValueError:
-        return False
-    plain = parts.username is None and parts.password is None and not parts.query and not parts.fragment
-    secure = parts.scheme == "https" or (parts.scheme == "http" and parts.hostname in LOOPBACK)
-    return plain and secure and bool(parts.hostname) and url.isascii() and url.isprintable() and " " not in url
 
 
 def _purge_problems(section: CloudflareSection, where: str) -> Iterator[ConfigProblem]:

@@ -13,14 +13,16 @@ import traceback
 from collections.abc import Collection, Iterable, Iterator
 from contextlib import contextmanager
 from datetime import UTC, datetime
-from typing import Final, TextIO
+from typing import TYPE_CHECKING, Final, TextIO
 
 from opentelemetry.trace import set_tracer_provider
 
 from capabilities.credential import redact
 from execution.text.invisible_chars import escape_invisible
-from server.configuration.loader import ConfigError, ConfigSecret
-from server.configuration.settings import LogLevel
+
+if TYPE_CHECKING:
+    from server.configuration.loader import ConfigSecret
+    from server.configuration.settings import LogLevel
 
 HIDDEN: Final = "[redacted:secret]"
 MESSAGE_CHARS_MAX: Final = 4_000
@@ -119,6 +121,8 @@ def tracing(endpoint: str | None) -> Iterator[None]:
 
         from server.observability.spans import RedactingExporter
     except ImportError:
+        from server.configuration.loader import ConfigError
+
         fix = "Install the extra `traces`, or remove the endpoint."
         raise ConfigError("traces.endpoint", "OpenTelemetry's SDK is not installed", fix) from None
     provider = TracerProvider(resource=Resource.create({"service.name": "remit"}))

@@ -19,7 +19,6 @@ from pydantic import BaseModel
 from capabilities.errors import CredentialError, KeyFileError
 from capabilities.keyfile import read_private_file
 from server.agent_api.callers import read_token
-from server.agent_api.offers import PROPOSE, QUERY, QUERY_WITHOUT_SITES
 from server.transport.mcp_server import listed_tool
 
 FILE_BYTES_MAX: Final = 16 * 1_048_576
@@ -73,6 +72,8 @@ def _load(url: str, token_file: Path) -> _SavedToolList:
 
 def built_in_tools(token_file: Path) -> list[Tool]:
     """Leave publishing out if the token evidently lacks it. Listing grants nothing, so the token is not verified."""
+    from server.agent_api._tool_texts import PROPOSE, QUERY, QUERY_WITHOUT_SITES  # slow, and seldom needed
+
     with suppress(KeyFileError, CredentialError, ValueError, LookupError, TypeError):
         claims = json.loads(base64.urlsafe_b64decode(read_token(token_file).split(".")[1] + "=="))
         if f'"{PROPOSE.name}"' not in json.dumps(claims["authorization_details"]):

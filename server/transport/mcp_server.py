@@ -12,7 +12,7 @@ import logging
 import re
 from collections.abc import Awaitable, Callable, Iterator, Mapping, Sequence
 from contextlib import contextmanager
-from typing import Any, Final
+from typing import TYPE_CHECKING, Any, Final
 
 import mcp_types
 from mcp.server.caching import CacheHint
@@ -25,14 +25,17 @@ from capabilities import strict_json
 from capabilities.strict_json import StrictJsonError
 from execution.tracing import trace_context_to_store
 from server.agent_api._nullable import with_nullable_options
-from server.agent_api.arguments import NESTING_MAX
+from server.agent_api.arguments import NESTING_MAX, QUERY_TOOL
 from server.agent_api.callers import Caller
 from server.agent_api.errors import GatewayRefused, Refusal, refusal_error, standard_refusal
-from server.agent_api.results import CommandStatus, format_time, problem_result, to_compact_json
-from server.agent_api.tools import QUERY, GatewayTools, IncomingToolCall, ToolResponse, ToolText, has_outcome
+from server.agent_api.results import CommandStatus, ResultModel, format_time, problem_result, to_compact_json
 from server.transport._brief import BRIEF_HEADER, brief_result, brief_tools
 from server.transport._content import attached_blocks, for_protocol_version
 from server.transport._tasks import Task, TaskSource, accepts_tasks, is_temporary, serve_tasks, task_error, waiting_task
+
+if TYPE_CHECKING:
+    from server.agent_api._tool_texts import ToolText
+    from server.agent_api.tools import GatewayTools, ToolResponse
 
 MESSAGE_BYTES_MAX: Final = 32 * 1024 * 1024
 MESSAGE_DEPTH_MAX: Final = 2 * NESTING_MAX
@@ -60,6 +63,7 @@ Calling = Callable[[Context, mcp_types.CallToolRequestParams], Awaitable[mcp_typ
 
 def build_mcp_server(tools: GatewayTools, version: str, caller_of: Callable[[Context], Caller]) -> Server[Any]:
     """The protocol server over the tools of this process. `caller_of` says whose call a request is."""
+    from server.agent_api.tools import IncomingToolCall, ToolResponse, has_outcome  # not for `remit connect`
 
     async def list_offered_tools(context: Context) -> Sequence[mcp_types.Tool]:
         return [listed_tool(tool) for tool in tools.texts_for(caller_of(context))]
@@ -119,7 +123,7 @@ def build_mcp_server(tools: GatewayTools, version: str, caller_of: Callable[[Con
 def _asks_for_plain_wait(name: str, arguments: Mapping[str, Any]) -> bool:
     """A task stores no options, so it can only end with the concise status."""
     is_concise = arguments.get("detail") != "detailed" and not arguments.get("for_edit")
-    return name == QUERY.name and arguments.get("until") == "done" and is_concise
+    return name == QUERY_TOOL and arguments.get("until") == "done" and is_concise
 
 
 def _new_server(
@@ -244,7 +248,7 @@ def error_body(found: Refusal, request: bytes = b"") -> Mapping[str, Any]:
 
 def refused_result(found: Refusal) -> mcp_types.CallToolResult:
     """A refusal as the result of a call."""
-    return _call_tool_result(ToolResponse(result=problem_result(found), refused=True))
+    return _protocol_result(problem_result(found), is_error=True)
 
 
 def listed_tool(tool: ToolText) -> mcp_types.Tool:
@@ -266,10 +270,14 @@ def listed_tool(tool: ToolText) -> mcp_types.Tool:
 
 
 def _call_tool_result(answer: ToolResponse) -> mcp_types.CallToolResult:
-    document = answer.result.model_dump(mode="json", exclude_none=True)
-    attached = attached_blocks(document, getattr(answer.result, "media", ()))
+    return _protocol_result(answer.result, is_error=answer.is_error)
+
+
+def _protocol_result(result: ResultModel, *, is_error: bool) -> mcp_types.CallToolResult:
+    document = result.model_dump(mode="json", exclude_none=True)
+    attached = attached_blocks(document, getattr(result, "media", ()))
     return mcp_types.CallToolResult(
-        content=[mcp_types.TextContent(type="text", text=to_compact_json(answer.result)), *attached],
+        content=[mcp_types.TextContent(type="text", text=to_compact_json(result)), *attached],
         structured_content=document,
-        is_error=answer.is_error,
+        is_error=is_error,
     )

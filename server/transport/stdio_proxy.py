@@ -27,13 +27,11 @@ from pydantic import ValidationError
 
 from adapters.transport.network import Proxy, tls_context
 from capabilities.errors import CredentialCode, CredentialError, KeyFileError
-from server.agent_api._wrapped import WRAPPED_TOO
-from server.agent_api.arguments import UNTIL_DONE_S, WAIT_S_MAX
+from server.agent_api._instructions import GENERAL_INSTRUCTIONS, WRAPPED_TOO
+from server.agent_api.arguments import QUERY_TOOL, UNTIL_DONE_S, WAIT_S_MAX
 from server.agent_api.callers import read_token
 from server.agent_api.errors import GatewayRefused, Refusal, credential_refusal, standard_refusal, token_file_refusal
-from server.agent_api.offers import GENERAL_INSTRUCTIONS
 from server.agent_api.results import Problem
-from server.agent_api.tools import QUERY
 from server.transport._saved_tools import built_in_tools, save_instructions, save_tools, saved_instructions, saved_tools
 from server.transport._tasks import EXTENSION, GET_TASK, Task, accepts_tasks, is_temporary, task_error, waiting_task
 from server.transport.mcp_server import CALL_TOOL, DISCOVER, LIST_TOOLS, Context, _new_server, refused_result
@@ -46,7 +44,7 @@ ANSWER_BYTES_MAX: Final = 16 * 1_048_576
 """Room for a result's images, or for the largest article, which is sent as text and as structured content."""
 IDLE_S_MAX: Final = 5.0
 """Drop idle connections before the gateway closes them."""
-READS: Final = frozenset({QUERY.name})
+READS: Final = frozenset({QUERY_TOOL})
 _RELIST_S: Final = 5.0
 _RENEWAL_S_MAX: Final = 10.0
 """How long a call waits for `remit up` to replace a spent token."""

@@ -1,0 +1,28 @@
+"""The process of `remit connect`. A client starts one for every session, so it imports no engine and no store."""
+
+from __future__ import annotations
+
+import asyncio
+from pathlib import Path
+
+from _remit import _platform
+from adapters.transport.network import Proxy
+from server.transport.mcp_stdio import ProtocolStreams, serve
+from server.transport.stdio_proxy import open_remote_gateway
+
+
+async def run_connect(
+    url: str,
+    token_file: Path,
+    wire: ProtocolStreams,
+    version: str,
+    ca: Path | None,
+    proxy: Proxy | None = None,
+    *,
+    brief: bool = False,
+) -> None:
+    """Proxy one agent's stdio to a remote gateway, until EOF or a signal."""
+    stop = asyncio.Event()
+    _platform.on_termination(stop.set)
+    async with open_remote_gateway(url, token_file, version, ca, proxy) as gateway:
+        await serve(gateway.as_server(brief=brief), wire, stop, tools_change=True)
