@@ -56,6 +56,8 @@ SLOW = (
 REPRESENTATIVE = (
     "tests/crash/test_killed_between_send_and_answer.py",
     "tests/e2e/test_readme.py",
+    "tests/integration/plans/test_running.py::test_a_failure_undoes_the_finished_calls_in_reverse",
+    "tests/integration/plans/test_stale_authority.py::test_an_undo",
 )
 COLD = (
     "tests/e2e/test_demo.py::test_demo_creates_one_post",
