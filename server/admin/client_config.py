@@ -70,13 +70,14 @@ class GatewayConnection:
     token_file: Path
 
 
-def client_configuration(host: McpHost, way: ConnectionMode, at: GatewayConnection) -> Mapping[str, Any]:
+def client_configuration(
+    host: McpHost, way: ConnectionMode, at: GatewayConnection, *, brief: bool = True
+) -> Mapping[str, Any]:
     """Return the client's configuration. For the Inspector over HTTP it contains the token."""
     match way:
         case ConnectionMode.CONNECT:
-            return _stdio_configuration(
-                host, (*at.remit, "connect", at.url, "--token-file", str(at.token_file), "--brief")
-            )
+            connect = (*at.remit, "connect", at.url, "--token-file", str(at.token_file))
+            return _stdio_configuration(host, (*connect, "--brief") if brief else connect)
         case ConnectionMode.STDIO:
             words = ("serve", "--stdio", "--home", str(at.home), "--token-file", str(at.token_file))
             return _stdio_configuration(host, (*at.remit, *words))

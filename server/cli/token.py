@@ -92,6 +92,13 @@ InstallInOption = Annotated[
     Path | None, typer.Option("--install-in", help="Like --install, for another file, such as a project's .mcp.json.")
 ]
 _TransportOption = Annotated[ConnectionMode, typer.Option("--transport", help="With --for: how the client connects.")]
+_BriefOption = Annotated[
+    bool | None,
+    typer.Option(
+        "--brief/--no-brief",
+        help="With --for: give the model short results, without the fields for programs (default: only with --install).",
+    ),
+]
 _BytesOption = Annotated[
     int | None, typer.Option("--bytes", min=1, help="Maximum content size in bytes (default 262144).")
 ]
@@ -138,6 +145,7 @@ def issue(
     no_reads: NoReadsOption = False,
     read_drafts: ReadDraftsOption = False,
     unpublish: Annotated[bool, typer.Option("--unpublish", help="Also allow proposals to take posts down.")] = False,
+    brief: _BriefOption = None,
 ) -> None:
     """Issue a token for an agent. Opens a new decision unless you pass --decision."""
     from server.admin._read_grants import read_scopes
@@ -165,9 +173,8 @@ def issue(
         **({"content_bytes_max": content_bytes} if content_bytes is not None else {}),
     }
     effects_s = None if effects is None else _parse_effects_duration_s(effects)
-    shown = TokenOutput(
-        out=out, host=host, way=way, url=url, as_json=as_json, target=install_target(host, install, install_in)
-    )
+    target = install_target(host, install, install_in)
+    shown = TokenOutput(out=out, host=host, way=way, url=url, as_json=as_json, target=target, brief=brief)
 
     async def run_issue(at: Installation) -> None:
         asked = wanted
@@ -212,6 +219,7 @@ class TokenOutput:
     url: str | None
     as_json: bool
     target: Path | None = None
+    brief: bool | None = None
 
     @property
     def _expiry_warning(self) -> str:
@@ -228,6 +236,9 @@ class TokenOutput:
                 "Add it, for example --for claude-code.",
                 ExitCode.USAGE,
             )
+        if self.brief and (self.host is None or self.way is not ConnectionMode.CONNECT):
+            fix = "Use it with --for CLIENT and without --transport."
+            raise CommandFailed("usage", "--brief applies only to an entry for `remit connect`.", fix, ExitCode.USAGE)
         if self.host in HEADERLESS and self.way is ConnectionMode.HTTP:
             fix = "Remove --transport. The client then runs `remit connect`, which sends the token."
             raise CommandFailed("usage", f"{self.host} cannot send an Authorization header.", fix, ExitCode.USAGE)
@@ -265,7 +276,9 @@ class TokenOutput:
 
         assert self.out is not None, "a client configuration needs a token file"
         reach = GatewayConnection(remit=own_command(), url=self.url or "", home=at.config.home, token_file=self.out)
-        entry = client_configuration(host, self.way, reach)
+        # A printed entry may be started by a program, which needs the complete results.
+        brief = self.target is not None if self.brief is None else self.brief
+        entry = client_configuration(host, self.way, reach, brief=brief)
         done = None if self.target is None else install(host, entry, self.target)
         data = data | ({"installed": done.file, "backup": done.backup} if done else {})
         output = Output(self.as_json)
