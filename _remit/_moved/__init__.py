@@ -1,4 +1,4 @@
-"""Keeps the import paths and names of earlier releases working. `modules` and `definitions` list them.
+"""Keeps the import paths and names of earlier releases working. `modules`, `definitions` and `imports` list them.
 
 An old name and its new name give the same object, so `isinstance` and pickles work with both. Remit itself uses only
 the new names, so patch those in tests. A subclass may override a method under either name.
@@ -12,12 +12,21 @@ from collections.abc import Mapping, Sequence
 from importlib import import_module
 from importlib.machinery import ModuleSpec
 from types import ModuleType
-from typing import Any
+from typing import Any, Final
 
-from _remit._moved.definitions import RENAMED
+from _remit._moved import definitions
+from _remit._moved.imports import FORMER_IMPORTS
 from _remit._moved.modules import MOVED
 
 __all__ = ["MOVED", "RENAMED"]
+
+RENAMED: Final[Mapping[str, Mapping[str, str]]] = {
+    **definitions.RENAMED,
+    **{
+        path: {**definitions.RENAMED.get(path, {}), **{each.partition(":")[2]: each for each in locations}}
+        for path, locations in FORMER_IMPORTS.items()
+    },
+}
 
 
 class AliasImporter:

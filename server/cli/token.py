@@ -96,7 +96,7 @@ _BriefOption = Annotated[
     bool | None,
     typer.Option(
         "--brief/--no-brief",
-        help="With --for: give the model short results, without the fields for programs (default: only with --install).",
+        help="With --for: shorten results, leaving out the fields for programs (default: only with --install).",
     ),
 ]
 _BytesOption = Annotated[

@@ -8,7 +8,12 @@ from tests.conftest import unavailable
 from tests.repo.tree import ROOT
 
 PACKAGES = ("server", "capabilities", "execution", "adapters")
-RELEASES = {"becd991": PACKAGES, "f4ef66b": (*PACKAGES, "remit"), "edee107": (*PACKAGES, "remit", "_remit")}
+RELEASES = {
+    "becd991": PACKAGES,
+    "f4ef66b": (*PACKAGES, "remit"),
+    "edee107": (*PACKAGES, "remit", "_remit"),
+    "13fc39c": (*PACKAGES, "remit", "_remit"),
+}
 
 
 @pytest.fixture(scope="session", params=RELEASES)

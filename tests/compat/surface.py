@@ -53,15 +53,28 @@ def is_private(path):
     return any(part.startswith("_") for part in path.split("."))
 
 
-def public_values(release):
+def public_modules(release):
     for file in sorted(release.rglob("*.py")):
         path = ".".join(file.relative_to(release).with_suffix("").parts).removesuffix(".__init__")
-        if "migrations" in file.parts or (is_private(path) and (release / "_remit").exists()):
-            continue
-        module = importlib.import_module(path)
+        if "migrations" not in file.parts and not (is_private(path) and (release / "_remit").exists()):
+            yield path, file, importlib.import_module(path)
+
+
+def public_values(release):
+    for path, file, module in public_modules(release):
         for name in defined_names(file):
             if not name.startswith("_") and hasattr(module, name):
                 yield f"{path}:{name}", getattr(module, name)
+
+
+def imported_names(release, values):
+    """Yield the public definitions that a module imports from another, because a program can import them from both."""
+    for path, file, module in public_modules(release):
+        for node in ast.parse(file.read_text()).body:
+            for alias in node.names if isinstance(node, ast.ImportFrom) else ():
+                origin = f"{node.module}:{alias.name}"
+                if alias.asname is None and origin in values and hasattr(module, alias.name):
+                    yield f"{path} {origin}"
 
 
 def flags(command, path):
@@ -88,7 +101,14 @@ def surface(release):
     routes = [*values["server.console.pages:PAGES"], *values["server.console.signing:DEEDS"]]
     routes += [value for name, value in values.items() if name.startswith("server.") and name.endswith("PATH")]
     command = typer.main.get_command(importlib.import_module("server.cli.main").app)
-    return {"names": names, "codes": codes, "fields": fields, "routes": routes, "flags": [*flags(command, "remit")]}
+    return {
+        "names": names,
+        "imports": [*imported_names(release, values)],
+        "codes": codes,
+        "fields": fields,
+        "routes": routes,
+        "flags": [*flags(command, "remit")],
+    }
 
 
 if __name__ == "__main__":

@@ -34,6 +34,15 @@ def test_released_public_interface_is_still_present(surfaces, kind):
     assert not missing, "\n".join(missing)
 
 
+def test_names_that_released_modules_imported_are_still_there(surfaces, release):
+    """For each line `MODULE ORIGIN:NAME` of a failure, add `ORIGIN:NAME` under `MODULE` in `_moved/imports.py`."""
+    released, current = (set(surface["imports"]) for surface in surfaces)
+    assert released
+    is_promised = (release / "_remit").exists()  # from 0.2.0 on
+    missing = sorted(released - current) if is_promised else []
+    assert not missing, "\n".join(missing)
+
+
 def incompatibilities(old, new):
     for name, parameter in old.items():
         if name not in new:

@@ -79,6 +79,15 @@ async def write_history(old, token, proposals):
     return ids
 
 
+async def check_released_reads(agent, release):
+    """A released token reads what it could read before, and no more."""
+    if release.name in ("becd991", "f4ef66b"):
+        assert (await agent.refused("query_command_status", read="posts"))["code"] == "read_not_granted"
+        return
+    found = answer(await agent.call("query_command_status", read="posts"))
+    assert ("does not cover the footer" in found.get("note", "")) == (release.name == "edee107")
+
+
 async def test_a_released_home_opens_and_its_commands_finish(release, tmp_path):
     old, new = ReleasedHome(tmp_path / "home", release), Home(tmp_path / "home")
     assert old.remit("init", "--operator", "olivia").code == 0
@@ -102,11 +111,7 @@ async def test_a_released_home_opens_and_its_commands_finish(release, tmp_path):
         async with http_agent(server.mcp, token) as agent:
             for name, proposal in proposals.items():
                 assert (await agent.propose(**proposal))["command_id"] == ids[name]
-            if release.name == "edee107":  # its tokens read posts, but no other parts of the site
-                found = answer(await agent.call("query_command_status", read="posts"))
-                assert "does not cover the footer" in found["note"]
-            else:
-                assert (await agent.refused("query_command_status", read="posts"))["code"] == "read_not_granted"
+            await check_released_reads(agent, release)
             assert new.remit("reject", ids["rejected"], "--reason", "not needed").code == 0
             for name in ("waiting", "queued"):
                 assert (await agent.settled(ids[name]))["state"] == "AWAITING_APPROVAL"
