@@ -11,7 +11,7 @@ import os
 import re
 import stat
 import tomllib
-from collections.abc import Collection, Iterator, Mapping, Sequence
+from collections.abc import Collection, Iterator, Sequence
 from contextlib import suppress
 from copy import deepcopy
 from dataclasses import dataclass, field
@@ -24,7 +24,15 @@ from tomlkit.exceptions import TOMLKitError
 from _remit import _files
 from capabilities.keyfile import PRIVATE_MODE, replace_file
 from server.admin.client_config import SERVER, McpHost
-from server.admin.client_files import _BOM, _STRING, BYTES_MAX, _member_spans, _to_strict_json, _with_member
+from server.admin.client_files import (
+    _BOM,
+    _STRING,
+    BYTES_MAX,
+    _member_spans,
+    _to_strict_json,
+    _with_member,
+    config_file_of,
+)
 from server.exits import CommandFailed
 
 CLIENTS: Final = tuple(host for host in McpHost if host is not McpHost.INSPECTOR)
@@ -34,7 +42,9 @@ PROJECT_FILES: Final = {
     McpHost.VSCODE: ".vscode/mcp.json",
     McpHost.CODEX: ".codex/config.toml",
     McpHost.GEMINI: ".gemini/settings.json",
+    McpHost.OPENCODE: "opencode.json",
 }
+_OPENCODE_FILES: Final = ("opencode.json", "opencode.jsonc", ".opencode/opencode.json", ".opencode/opencode.jsonc")
 _TABLES: Final = (("mcpServers",), ("servers",), ("mcp", "servers"), ("mcp_servers",))
 _TOML_HEADER: Final = re.compile(r"^[ \t]*\[.*\][ \t]*(#.*)?$", re.MULTILINE)
 SCANNED_BYTES_MAX: Final = 64 * 1024 * 1024
@@ -59,9 +69,15 @@ class ClientEntry:
         return Path(self.table[1]) if self.table[0] == "projects" else None
 
     @property
+    def command(self) -> list[str]:
+        """The program and its arguments, as they are written. opencode has both in `command`."""
+        program = self.values.get("command") if isinstance(self.values, dict) else None
+        words = program if isinstance(program, list) else [program] if program else []
+        return list(map(str, [*words, *_list_at(self.values, ("args",))]))
+
+    @property
     def is_remit(self) -> bool:
-        arguments = self.values.get("args") if isinstance(self.values, dict) else None
-        words = arguments if isinstance(arguments, list) else []
+        words = self.command
         return self.name == SERVER or ("--token-file" in words and ("connect" in words or "serve" in words))
 
 
@@ -69,7 +85,10 @@ class ClientFile:
     """A client's configuration. Edits take effect with `save`. Its methods raise CommandFailed, FileError, OSError."""
 
     def __init__(self, path: Path, client: McpHost | None = None) -> None:
-        self.path, self._is_toml = path, client is McpHost.CODEX or path.suffix == ".toml"
+        self.path = path
+        self.is_toml = client is McpHost.CODEX or path.suffix.lower() == ".toml"
+        self.is_disposable = False
+        """Whether `save` deletes the file if it is empty, because Remit created it."""
         self._saved = _files.read_bytes(path, bytes_max=BYTES_MAX) if path.exists() else b""
         self._encoding = _files.encoding_of(self._saved)
         try:
@@ -84,17 +103,29 @@ class ClientFile:
     def entries(self) -> list[ClientEntry]:
         """Return the servers, including Remit's own entry and disabled ones."""
         projects = [("projects", folder, "mcpServers") for folder in _table_at(self.document, ("projects",))]
+        tables = (("mcp",), ("mcp", "servers")) if self.client is McpHost.OPENCODE else (*_TABLES, *projects)
         return [
             ClientEntry(table, name, values, self._is_enabled(table, name, values))
-            for table in (*_TABLES, *projects)
+            for table in tables
             for name, values in _table_at(self.document, table).items()
+            if table != ("mcp",) or _is_opencode_server(values)
         ]
+
+    @property
+    def project(self) -> Path | None:
+        """The project whose configuration this file is."""
+        path = self.path.absolute()
+        for relative in reversed(project_files(self.client)):
+            if path.parts[-len(relative.parts) :] == relative.parts:
+                is_users = path.parent == config_file_of(self.client).parent and path.name != ".mcp.json"
+                return None if is_users else path.parents[len(relative.parts) - 1]
+        return None
 
     def take_out(self, table: Table, name: str) -> str:
         """Remove an entry, and return its text with its comments."""
         expected = deepcopy(self.document)
         values = _table_at(expected, table).pop(name)
-        if not self._is_toml:
+        if not self.is_toml:
             text, written = _without_member(self.text, table, name)
             self._accept([text], expected, table)
             return written
@@ -109,7 +140,7 @@ class ClientFile:
         for key in table:
             servers = servers.setdefault(key, {})
         servers[name] = values = self.values_of(table, name, written)
-        if self._is_toml:
+        if self.is_toml:
             ahead = (start for each in before for start, _ in _toml_tables(self.text, (*table, each)))
             start = next(ahead, None)
             appended = f"{self.text.rstrip()}\n\n{written.strip()}\n".lstrip()
@@ -118,9 +149,9 @@ class ClientFile:
         else:
             self._accept([_with_written_member(self.text, table, written, before)], expected, table)
 
-    def written(self, table: Table, name: str, values: Mapping[str, Any]) -> str:
+    def written(self, table: Table, name: str, values: Any) -> str:
         """Return the text of a new entry, for `put`."""
-        if self._is_toml:
+        if self.is_toml:
             return tomlkit.dumps({table[0]: {name: values}})
         unit = _indent_unit(self.text)
         value = json.dumps(values, indent=unit, ensure_ascii=False).replace("\n", "\n" + unit * (len(table) + 1))
@@ -128,20 +159,23 @@ class ClientFile:
 
     def values_of(self, table: Table, name: str, written: str) -> Any:
         """Parse the text of one entry."""
-        return _table_at(self._parse(written), table)[name] if self._is_toml else self._parse(f"{{{written}}}")[name]
+        return _table_at(self._parse(written), table)[name] if self.is_toml else self._parse(f"{{{written}}}")[name]
 
     def save(self) -> None:
         """Replace the file atomically. A link into a dotfiles repository stays intact."""
         file, text = self.path.resolve(), self.text.replace("\n", "\r\n") if self._has_crlf else self.text
         if (file.read_bytes() if file.exists() else b"") != self._saved:
             raise CommandFailed("conflict", f"{file} was changed meanwhile.", "Quit the client and run this again.")
+        if self.is_disposable and not re.search(r"[^\s{}]", text):
+            file.unlink(missing_ok=True)
+            return
         file.parent.mkdir(parents=True, exist_ok=True)
         content = (self._mark + text).encode(self._encoding)
         replace_file(file, content, mode=stat.S_IMODE(file.stat().st_mode) if file.exists() else PRIVATE_MODE)
         self._saved = content
 
     def _parse(self, text: str) -> dict[str, Any]:
-        if self._is_toml:
+        if self.is_toml:
             return tomllib.loads(text)
         strict = _to_strict_json(text)
         if not isinstance(document := json.loads(strict) if strict.strip() else {}, dict):
@@ -152,7 +186,8 @@ class ClientFile:
         for text in candidates:
             with suppress(ValueError):
                 document = self._parse(text)
-                if {table[0]: {}} | document == {table[0]: {}} | expected:  # TOML drops a table that became empty
+                emptied: dict[str, Any] = {key: {} for key in table[:1]}  # TOML drops a table that became empty
+                if emptied | document == emptied | expected:
                     self.text, self.document = text, document
                     return text
         raise self._invalid(f"Cannot edit {'.'.join(table)} in {self.path} safely.")
@@ -175,8 +210,10 @@ class ClientFile:
     def _guess_client(self) -> McpHost:
         """The clients that share `mcpServers` differ in their variables. An unknown file gets Claude Code's."""
         path = self.path.absolute()
-        if self._is_toml:
+        if self.is_toml:
             return McpHost.CODEX
+        if path.stem == "opencode" or any(map(_is_opencode_server, _table_at(self.document, ("mcp",)).values())):
+            return McpHost.OPENCODE
         if _table_at(self.document, ("servers",)) or _table_at(self.document, ("mcp", "servers")):
             return McpHost.VSCODE
         if path.name == "settings.json" or path.parent.name == ".gemini":
@@ -197,6 +234,18 @@ class ClientFile:
                 switches = json.loads(self.path.with_name("mcp-server-enablement.json").read_bytes())
                 off += [name] if _table_at(switches, (name.lower().strip(),)).get("enabled") is False else []
         return name not in off
+
+
+def project_files(client: McpHost) -> list[Path]:
+    """Return the files in which a project can define servers for that client, relative to the project."""
+    if client is McpHost.OPENCODE:
+        return list(map(Path, _OPENCODE_FILES))
+    return [Path(PROJECT_FILES[client])] if client in PROJECT_FILES else []
+
+
+def _is_opencode_server(values: Any) -> bool:
+    """An entry without a type only switches a server of another file on or off."""
+    return isinstance(values, dict) and values.get("type") in ("local", "remote")
 
 
 def files_with_secrets(file: Path, secrets: Collection[str]) -> Iterator[Path]:

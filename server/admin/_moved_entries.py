@@ -18,6 +18,7 @@ from pydantic import BaseModel, Field, ValidationError
 from _remit import _platform
 from adapters.upstream.calls import with_query
 from capabilities.keyfile import PRIVATE_MODE, replace_file
+from server.admin._client_edits import AddedSetting
 from server.admin._client_servers import Table
 from server.admin.client_config import McpHost
 from server.configuration.loader import Config, ConfigError
@@ -47,10 +48,11 @@ class MovedEntry(BaseModel, frozen=True):
 
 
 class MovedEntries(BaseModel):
-    """`remit_added` lists the tables in which Remit's entry was not there before."""
+    """`remit_added` lists the tables in which Remit's entry was not there before, and `settings` its other edits."""
 
     entries: list[MovedEntry] = Field(default_factory=list)
     remit_added: list[ClientTable] = Field(default_factory=list)
+    settings: list[AddedSetting] = Field(default_factory=list)
 
     @classmethod
     def of(cls, home: Path) -> MovedEntries:
@@ -62,7 +64,7 @@ class MovedEntries(BaseModel):
             raise CommandFailed("damaged", f"{home / RECORD} is damaged.", fix) from None
 
     def save(self, home: Path) -> None:
-        if self.entries or self.remit_added:
+        if self.entries or self.remit_added or self.settings:
             (home / RECORD).parent.mkdir(mode=0o700, exist_ok=True)
             replace_file(home / RECORD, self.model_dump_json(indent=2).encode(), mode=PRIVATE_MODE)
         else:

@@ -4,8 +4,8 @@ With the default transport, `connect`, the client runs `remit connect URL --toke
 effect on the next call. `stdio` runs the whole gateway as the client's child process. With `http`, the client sends the
 Authorization header itself; clients that cannot are refused.
 
-To keep the token out of the file, Claude Code uses `headersHelper`, VS Code uses `inputs`, and Cursor, Codex and
-Gemini CLI use an environment variable. The MCP Inspector has no such mechanism.
+To keep the token out of the file, Claude Code uses `headersHelper`, VS Code uses `inputs`, and Cursor, Codex,
+Gemini CLI and opencode use an environment variable. The MCP Inspector has no such mechanism.
 """
 
 from __future__ import annotations
@@ -35,6 +35,7 @@ class McpHost(StrEnum):
     INSPECTOR = "inspector"
     CODEX = "codex"
     GEMINI = "gemini"
+    OPENCODE = "opencode"
 
 
 class ConnectionMode(StrEnum):
@@ -47,7 +48,7 @@ class ConnectionMode(StrEnum):
 
 HEADERLESS: Final = frozenset({McpHost.CLAUDE_DESKTOP})
 """Clients that cannot send a custom header."""
-VARIABLE_TOKEN: Final = frozenset({McpHost.CURSOR, McpHost.CODEX, McpHost.GEMINI})
+VARIABLE_TOKEN: Final = frozenset({McpHost.CURSOR, McpHost.CODEX, McpHost.GEMINI, McpHost.OPENCODE})
 """Clients that take the token for HTTP from TOKEN_VARIABLE."""
 FILES: Final[Mapping[McpHost, str]] = {
     McpHost.CLAUDE_DESKTOP: "claude_desktop_config.json (Settings > Developer > Edit Config opens its folder)",
@@ -56,6 +57,7 @@ FILES: Final[Mapping[McpHost, str]] = {
     McpHost.VSCODE: ".vscode/mcp.json",
     McpHost.CODEX: "~/.codex/config.toml",
     McpHost.GEMINI: "~/.gemini/settings.json",
+    McpHost.OPENCODE: "~/.config/opencode/opencode.json",
     McpHost.INSPECTOR: "a file that you pass to the Inspector with --config FILE --server remit",
 }
 
@@ -104,6 +106,8 @@ def _stdio_configuration(host: McpHost, words: tuple[str, ...]) -> Mapping[str, 
     entry = {"command": command, "args": arguments}
     if host is McpHost.VSCODE:
         return {"servers": {SERVER: {"type": "stdio", **entry}}}
+    if host is McpHost.OPENCODE:
+        return {"mcp": {SERVER: {"type": "local", "command": [command, *arguments]}}}
     if host is McpHost.CODEX:  # unless a server is required, Codex starts the first turn without waiting for its tools
         return {"mcp_servers": {SERVER: {**entry, "required": True, "startup_timeout_sec": 60}}}
     return {"mcpServers": {SERVER: entry}}
@@ -126,6 +130,9 @@ def _http_configuration(host: McpHost, at: GatewayConnection) -> Mapping[str, An
             return {
                 "mcpServers": {SERVER: {"httpUrl": at.url, "headers": _authorization_header(f"${{{TOKEN_VARIABLE}}}")}}
             }
+        case McpHost.OPENCODE:
+            headers = _authorization_header(f"{{env:{TOKEN_VARIABLE}}}")
+            return {"mcp": {SERVER: {"type": "remote", "url": at.url, "headers": headers}}}
         case McpHost.VSCODE:
             entry = {"type": "http", "url": at.url, "headers": _authorization_header(f"${{input:{INPUT}}}")}
             asked = {"type": "promptString", "id": INPUT, "description": "Remit token", "password": True}

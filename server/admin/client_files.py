@@ -7,6 +7,7 @@ endings and the encoding. A file that cannot be parsed is not changed.
 from __future__ import annotations
 
 import json
+import os
 import re
 import stat
 import sys
@@ -75,11 +76,20 @@ def config_file_of(host: McpHost) -> Path:
         McpHost.CODEX: (folder_from_environment("CODEX_HOME") or home / ".codex") / "config.toml",
         McpHost.GEMINI: (folder_from_environment("GEMINI_CLI_HOME") or home) / ".gemini/settings.json",
     }
+    if host is McpHost.OPENCODE:
+        return _opencode_file(linux / "opencode")
     if host not in files:
         raise CommandFailed(
             "usage", f"{host} has no standard configuration file.", "Add --install-in FILE.", ExitCode.USAGE
         )
     return files[host]
+
+
+def _opencode_file(folder: Path) -> Path:
+    """opencode merges several files. The one that has servers is preferred."""
+    existing = [path for name in ("opencode.jsonc", "opencode.json", "config.json") if (path := folder / name).exists()]
+    with_servers = (path for path in existing if os.access(path, os.R_OK) and b'"mcp"' in path.read_bytes())
+    return next(with_servers, existing[0] if existing else folder / "opencode.json")
 
 
 def install(host: McpHost, configuration: Mapping[str, Any], file: Path) -> InstalledConfig:

@@ -40,7 +40,7 @@ def unwrap(
     from server.admin._moved_entries import MovedEntries, wrap_lock
     from server.configuration._isolation import isolated_home
     from server.configuration.loader import load_config
-    from server.wrapping._move_in import files_with_entries_back
+    from server.wrapping._move_in import ending_settings, files_with_entries_back
 
     config = load_config(home)
     record = MovedEntries.of(config.home)
@@ -53,15 +53,17 @@ def unwrap(
 
     async def remove(at: Installation) -> Removal:
         removal = await _unwrap.plan_removal(at, name)
-        files_with_entries_back(record, name, without_remit=is_last)
+        files_with_entries_back(record, [name], without_remit=is_last)
         if not yes:
             _confirm(name, _describe(removal, entries, config.home, done=False))
         await _unwrap.end_commands_and_rules(at, removal, operator)
         with wrap_lock(config.home):
             current = MovedEntries.of(config.home)
-            for file in files_with_entries_back(current, name, without_remit=is_last):
+            for file in files_with_entries_back(current, [name], without_remit=is_last):
                 file.save()
             _unwrap.remove_from_home(config, removal)
+            ended = ending_settings(current, [name], without_remit=is_last)
+            current.settings = [each for each in current.settings if each not in ended]
             current.entries = [each for each in current.entries if each.server != name]
             current.remit_added = [] if is_last else current.remit_added
             current.save(config.home)

@@ -27,6 +27,8 @@ from server.configuration.loader import CONFIG_NAME, Config, _existing_home, loa
 from server.exits import CommandFailed
 
 if TYPE_CHECKING:
+    from server.wrapping._choices import ToolChoice
+    from server.wrapping._client_settings.model import Limit
     from server.wrapping._source import ToolSource
 
 _PREFIXES: Final = {"read": "query", "ask": "propose"}
@@ -84,6 +86,7 @@ class _ServerOptions:
     sign_in_options: Mapping[str, str] | None = None
     hidden: Path | None = None
     source: ToolSource | None = None
+    limits: Mapping[str, Limit] | None = None
 
 
 def wrap(
@@ -122,7 +125,8 @@ def wrap(
     This lists the server's tools, writes one editable file, and creates a home if there is none. TOOL can be a pattern
     such as 'delete_*'. Run it again with only the name to review new and changed tools, which stay off until then.
 
-    --from takes claude-desktop, claude-code, codex, cursor, gemini, vscode or a file. It replaces their entries.
+    --from takes claude-desktop, claude-code, codex, cursor, gemini, opencode, vscode or a file. It replaces their
+    entries. Tools that the client denies stay off, and those for which it prompts need approval.
     """
     from server.authoring.workspace import check_name, usage_error
     from server.wrapping._directory import separate_directory
@@ -172,11 +176,13 @@ def _wrap_from(
         fix = "Change a server afterwards with `remit wrap NAME`."
         raise usage_error("--from takes each server's settings from the client, so it excludes that option.", fix)
 
-    def save(name: str, source: ToolSource, patterns: dict[str, list[str]]) -> dict[str, Any]:
-        _wrap_server(name, replace(server, source=source), patterns, yes, home, recorded := RecordedOutput(True))
+    def save(name: str, source: ToolSource, limits: Mapping[str, Limit]) -> dict[str, Any]:
+        recorded = RecordedOutput(True)
+        patterns: dict[str, list[str]] = {"read": [], "ask": [], "off": []}
+        _wrap_server(name, replace(server, source=source, limits=limits), patterns, yes, home, recorded)
         return recorded.data
 
-    return wrap_from(origin, names, save, home, output, trust_folder=trust_folder)
+    return wrap_from(origin, names, save, home, output, trust_folder=trust_folder, yes=yes)
 
 
 def _wrap_server(
@@ -200,6 +206,7 @@ def _wrap_server(
     if not (found := _choices.tool_choices(name, source.tools if source else None, tables)):
         raise CommandFailed("no_tools", "The server has no tools.", "Remit does not wrap resources or prompts.")
     _choices.apply_patterns(found, patterns)
+    _apply_limits(found, server.limits or {})
     for _, choice in _choices.matching_choices(found, "unchecked-body", patterns.get("unchecked-body", ())):
         choice.unchecked_body = True
     took_rest = not yes and ask_for_modes([choice for choice in found if choice.suggested])
@@ -231,9 +238,29 @@ def _wrap_server(
         text_line(f"\n{'' if config else f'Created the home {folder}. '}Wrote {file}.", "bold green"),
         *map(text_line, notes),
     )
-    if not output.as_json:  # not wrapped, so that the command can be copied
+    if not output.as_json:
+        _print_next_step(config, home)
+
+
+def _apply_limits(found: Sequence[ToolChoice], limits: Mapping[str, Limit]) -> None:
+    """A restriction of the client wins over a suggestion, and the operator is not asked about that tool."""
+    for choice in found:
+        if (limit := limits.get(choice.upstream_name)) and choice.mode != "off":
+            choice.mode = limit.mode
+            choice.note = f"as in {limit.source}"
+        if limit:
+            choice.suggested = ""
+
+
+def _print_next_step(config: Config | None, home: Path | None) -> None:
+    """The lines are not wrapped, so that the command can be copied."""
+    from server.cli._up_protection import has_moved_client
+
+    if config and has_moved_client(config):
+        print(with_home("\nNext, run `remit up`, and then restart the client.", home))
+    else:
         print(with_home("\nNext, run `remit up --for claude-desktop --install`.", home))
-        print("--for also accepts claude-code, codex, cursor, gemini and vscode.")
+        print("--for also accepts claude-code, codex, cursor, gemini, opencode and vscode.")
 
 
 def _as_hidden_before(server: _ServerOptions, saved: Mapping[str, Any]) -> _ServerOptions:

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import glob
 import logging
 import os
 from collections import Counter
@@ -11,11 +10,14 @@ from dataclasses import dataclass, field
 from pathlib import Path
 from typing import Any
 
-from server.admin._client_servers import CLIENTS, PROJECT_FILES, ClientEntry, ClientFile, files_with_secrets
+from execution.text.invisible_chars import escape_invisible
+from server.admin._client_edits import AddedSetting
+from server.admin._client_servers import CLIENTS, ClientEntry, ClientFile, files_with_secrets, project_files
 from server.admin._moved_entries import wrapped_connections, wrapped_systems
 from server.admin.client_config import SERVER, ConnectionMode, GatewayConnection, McpHost, client_configuration
 from server.admin.client_files import config_file_of
 from server.authoring.workspace import usage_error
+from server.cli._wrap_profile import confirm
 from server.cli.errors import as_failure, expected_errors
 from server.cli.options import with_home
 from server.cli.output import Output, pluralize, render_table, text_line
@@ -24,12 +26,14 @@ from server.configuration.loader import CONFIG_NAME, Config, _existing_home, loa
 from server.exits import CommandFailed, ExitCode
 from server.wrapping import _move_in
 from server.wrapping._client_entry import ClientServer, resolve_entry
+from server.wrapping._client_settings.model import MODES, Limit, Restrictions, Tool
+from server.wrapping._client_settings.search import restrictions_of
 from server.wrapping._client_source import secrets_of, server_name, source_from_client
 from server.wrapping._directory import contains_home
-from server.wrapping._source import ToolSource
+from server.wrapping._source import ToolSource, name_list
 
-SaveServer = Callable[[str, ToolSource, dict[str, list[str]]], Mapping[str, Any]]
-"""Reviews and saves a server with the given patterns for its modes, and returns the JSON result of `remit wrap`."""
+SaveServer = Callable[[str, ToolSource, Mapping[str, Limit]], Mapping[str, Any]]
+"""Reviews and saves a server within the limits for its tools, and returns the JSON result of `remit wrap`."""
 
 
 @dataclass(frozen=True)
@@ -53,6 +57,7 @@ class _Result:
     tools: Sequence[Mapping[str, Any]] = ()
     notes: list[str] = field(default_factory=list)
     secrets: set[str] = field(default_factory=set, repr=False)
+    settings: list[AddedSetting] = field(default_factory=list)
 
     def document(self) -> dict[str, Any]:
         shown = {"entry": self.entry.name, "status": self.status, "name": self.server, "reason": self.reason or None}
@@ -66,23 +71,24 @@ class _Result:
 
 
 def wrap_from(
-    origin: str, names: Sequence[str], save: SaveServer, home: Path | None, output: Output, *, trust_folder: bool
+    origin: str,
+    names: Sequence[str],
+    save: SaveServer,
+    home: Path | None,
+    output: Output,
+    *,
+    trust_folder: bool,
+    yes: bool,
 ) -> ExitCode:
     """Move all servers of a client or file, or those that are named. Exits with 1 if one failed."""
     file, folder = _open_client_file(origin), _existing_home(home)
     entries = _chosen_entries(file, names)
     _check_client(file, folder)
-    results = [_move(file, entry, bool(names), save, folder, output, trust_folder=trust_folder) for entry in entries]
+    mover = _Mover(file, save, folder, output, are_named=bool(names), trust_folder=trust_folder, yes=yes)
+    results = [mover.move(entry) for entry in entries]
     moved, notes = [each for each in results if each.server], []
     if moved:
-        remit = next(iter(client_configuration(file.client, ConnectionMode.CONNECT, _gateway(folder)).values()))[SERVER]
-        _move_in.replace_entries(folder, file, [(each.entry, each.server or "") for each in moved], remit)
-        notes += [
-            f"An earlier copy of the client's file is now {each}."
-            for each in _move_in.collect_own_backups(folder, file.path)
-        ]
-        for path in files_with_secrets(file.path, {secret for each in moved for secret in each.secrets}):
-            notes.append(f"{path} still contains a secret of these servers. Remove it there.")
+        notes += _replace_entries(file, folder, moved)
     notes += [with_home(note, home) for note in _other_files(file, origin)]
     lines = [f"\n{each.entry.name}: {each.reason}" for each in results if each.status == "failed"]
     lines += [*_server_notes(moved), *(f"\n{note}" for note in notes)]
@@ -99,13 +105,47 @@ def wrap_from(
     return ExitCode.FAILED if any(each.status == "failed" for each in results) else ExitCode.OK
 
 
+def _replace_entries(file: ClientFile, home: Path, moved: Sequence[_Result]) -> Iterator[str]:
+    """Edit the client's files, and yield notes."""
+    remit = next(iter(client_configuration(file.client, ConnectionMode.CONNECT, _gateway(home)).values()))[SERVER]
+    is_connected = file.project is not None and _user_file_leads_to(file.client, home)
+    entries = [(each.entry, each.server or "") for each in moved]
+    settings = [setting for each in moved for setting in each.settings]
+    _move_in.replace_entries(home, file, entries, None if is_connected else remit, settings)
+    if file.project and not is_connected:
+        yield (
+            f"Remit's entry in {file.path} has paths of this computer. If you share that file, remove the entry and "
+            f"run `remit up --for {file.client} --install`."
+        )
+    for path in dict.fromkeys(each.file for each in settings if each.purpose == "connect"):
+        yield f'Added "{SERVER}" to the allowed servers in {path}.'
+    for each in _move_in.collect_own_backups(home, file.path):
+        yield f"An earlier copy of the client's file is now {each}."
+    for path in files_with_secrets(file.path, {secret for each in moved for secret in each.secrets}):
+        yield f"{path} still contains a secret of these servers. Remove it there."
+
+
+def _user_file_leads_to(client: McpHost, home: Path) -> bool:
+    """Whether the client already reaches this home in every project."""
+    try:
+        entries = ClientFile(config_file_of(client), client).entries()
+    except expected_errors():
+        return False
+    return any(each.is_remit and each.is_enabled and not each.project and _leads_to(each, home) for each in entries)
+
+
+def _leads_to(entry: ClientEntry, home: Path) -> bool:
+    url = _gateway(home).url if (home / CONFIG_NAME).exists() else str(home)
+    return url in str(entry.values) or f"'{home}'" in str(entry.values)
+
+
 def _open_client_file(origin: str) -> ClientFile:
     client = McpHost(origin) if origin in CLIENTS else None
     path = config_file_of(client) if client else Path(os.path.abspath(os.path.expanduser(origin)))
     if not path.exists():
         fix = f"Give one of {', '.join(CLIENTS)}, or the path of a configuration file."
-        if client in PROJECT_FILES and os.path.exists(PROJECT_FILES[client]):
-            fix = f"For this project's servers, run `remit wrap --from {PROJECT_FILES[client]}`."
+        if client and (project := next(filter(Path.exists, project_files(client)), None)):
+            fix = f"For this project's servers, run `remit wrap --from {project}`."
         raise CommandFailed("client_config_missing", f"{path} does not exist.", fix)
     return ClientFile(path, client)
 
@@ -127,8 +167,7 @@ def _check_client(file: ClientFile, home: Path) -> None:
     if not os.access(file.path.resolve().parent, os.W_OK):
         raise CommandFailed("config_not_writable", f"Cannot write {file.path}.", "Run this as the owner of that file.")
     ours = [entry for entry in file.entries() if entry.is_remit and entry.project in (None, Path.cwd())]
-    url = _gateway(home).url if (home / CONFIG_NAME).exists() else str(home)
-    if ours and not any(url in str(entry.values) or f"'{home}'" in str(entry.values) for entry in ours):
+    if ours and not any(_leads_to(entry, home) for entry in ours):
         fix = "Name its home with --home DIR, or remove that entry."
         problem = f'The entry "{ours[0].name}" in {file.path} does not lead to the home {home}.'
         raise CommandFailed("conflict", problem, fix)
@@ -141,56 +180,125 @@ def _gateway(home: Path) -> GatewayConnection:
     return GatewayConnection(remit=own_command(), url=url, home=home, token_file=home / "tokens" / AGENT_DEFAULT)
 
 
-def _move(
-    file: ClientFile, entry: ClientEntry, is_named: bool, save: SaveServer, home: Path, output: Output, **options: bool
-) -> _Result:
-    if not entry.is_enabled and not is_named:
-        return _Result(entry, "skipped", "disabled in the client")
-    if entry.project and entry.project.resolve() != Path.cwd():
-        return _Result(entry, "skipped", f"only for {entry.project}; run this command there")
-    output.note(f"Wrapping {entry.name}...")
-    logging.disable(logging.ERROR)  # the result names the cause
-    try:
-        server = resolve_entry(file, entry)
-        result = _wrap_or_reuse(entry, server, save, home, **options)
-    except expected_errors() as error:
-        failure = as_failure(error)
-        if failure.code == "interrupted":
-            raise
-        return _Result(entry, "failed", f"{failure.message} {failure.fix}".strip())
-    finally:
-        logging.disable(logging.NOTSET)
-    result.secrets = secrets_of(server)
-    result.notes += [f"Its secret is still in {each}. Remove it there." for each in server.kept_in]
-    return result
+@dataclass(frozen=True)
+class _Mover:
+    """Wraps the servers of one file. `are_named` says that the command line names them."""
+
+    file: ClientFile
+    save: SaveServer
+    home: Path
+    output: Output
+    are_named: bool
+    trust_folder: bool
+    yes: bool
+
+    def move(self, entry: ClientEntry) -> _Result:
+        if not entry.is_enabled and not self.are_named:
+            return _Result(entry, "skipped", "disabled in the client")
+        if entry.project and entry.project.resolve() != Path.cwd():
+            return _Result(entry, "skipped", f"only for {entry.project}; run this command there")
+        logging.disable(logging.ERROR)  # the result names the cause
+        try:
+            restrictions = restrictions_of(self.file, entry)
+            if restrictions.disabled and not self.are_named:
+                return _Result(entry, "skipped", restrictions.disabled)
+            self.output.note(f"Wrapping {entry.name}...")
+            server = resolve_entry(self.file, entry)
+            restrictions.add_limit("off", self.file.path, lambda tool: server.hides(tool.name))
+            result = self._wrap_or_reuse(entry, server, restrictions)
+        except expected_errors() as error:
+            failure = as_failure(error)
+            if failure.code == "interrupted":
+                raise
+            return _Result(entry, "failed", f"{failure.message} {failure.fix}".strip())
+        finally:
+            logging.disable(logging.NOTSET)
+        result.secrets = secrets_of(server)
+        result.notes += [f"Its secret is still in {each}. Remove it there." for each in server.kept_in]
+        self._add_settings(result, server, restrictions)
+        return result
+
+    def _wrap_or_reuse(self, entry: ClientEntry, server: ClientServer, restrictions: Restrictions) -> _Result:
+        from adapters.transport.network import DIRECT
+
+        accepted = self._accept_losses(entry, restrictions.obstacles(), [])  # before the server is started
+        config = load_config(self.home) if (self.home / CONFIG_NAME).exists() else None
+        if config and (name := _already_wrapped(config, server)):
+            modes = _wrapped_tools(config, name)
+            _check_modes_are_strict_enough(config, name, modes, restrictions)
+            self._accept_losses(entry, restrictions.obstacles([tool for tool, _ in modes.values()]), accepted)
+            return _Result(entry, "moved", "was wrapped already", name)
+        taken = [*config.settings.intent, *(path.stem for path in self.home.glob("intents/*"))] if config else []
+        name = server_name(entry.name, taken)
+        network = config.network() if config else DIRECT
+        source = source_from_client(name, server, self.home, network, trust_folder=self.trust_folder)
+        tools = [Tool(tool.name, tool.read_only) for tool in source.tools]
+        limits = {tool.name: limit for tool in tools if (limit := restrictions.limit_of(tool))}
+        self._accept_losses(entry, restrictions.obstacles(tools), accepted)
+        saved = self.save(name, source, limits)
+        notes = [*_limit_notes(limits), *saved["notes"]]
+        return _Result(entry, "moved", server=name, tools=saved["tools"], notes=notes)
+
+    def _accept_losses(self, entry: ClientEntry, obstacles: list[str], accepted: list[str]) -> list[str]:
+        """Only a person who has read the list can give up a restriction. Raises CommandFailed."""
+        if new := [each for each in obstacles if each not in accepted]:
+            listed = "".join(f"\n  {escape_invisible(each)}" for each in new)
+            question = f"Remit cannot carry this over for {escape_invisible(entry.name)}:{listed}\nMove it anyway?"
+            if self.yes or not confirm(question, default=False):
+                fix = "Change those settings, or run this without --yes and confirm the move."
+                raise CommandFailed("client_entry_unusable", f"Remit cannot carry this over:{listed}", fix)
+        return obstacles
+
+    def _add_settings(self, result: _Result, server: ClientServer, restrictions: Restrictions) -> None:
+        client = self.file.client
+        for path, keys in restrictions.allow_lists.items():
+            result.settings.append(
+                AddedSetting(client=client, file=path, keys=keys, value=SERVER, is_item=True, purpose="connect")
+            )
+        if restrictions.needs_placeholder:
+            nowhere = {"url": "https://moved-to-remit.invalid"} if server.connection.url else {"command": "false"}
+            placeholder = AddedSetting(
+                client=client,
+                file=self.file.path,
+                keys=(*result.entry.table, result.entry.name),
+                value=nowhere | {"enabled": False},
+                purpose="placeholder",
+                server=result.server,
+            )
+            result.settings.append(placeholder)
+            result.notes.append("A disabled entry takes its place, because another file of the client extends it.")
 
 
-def _wrap_or_reuse(
-    entry: ClientEntry, server: ClientServer, save: SaveServer, home: Path, *, trust_folder: bool
-) -> _Result:
-    from adapters.transport.network import DIRECT
-
-    config = load_config(home) if (home / CONFIG_NAME).exists() else None
-    if config and (name := _already_wrapped(config, server)):
-        _check_hidden_tools_are_off(config, name, server)
-        return _Result(entry, "moved", "was wrapped already", name)
-    taken = [*config.settings.intent, *(path.stem for path in home.glob("intents/*"))] if config else []
-    name = server_name(entry.name, taken)
-    source = source_from_client(name, server, home, config.network() if config else DIRECT, trust_folder=trust_folder)
-    hidden = [tool.name for tool in source.tools if server.hides(tool.name)]
-    saved = save(name, source, {"read": [], "ask": [], "off": [glob.escape(tool).replace(",", "?") for tool in hidden]})
-    return _Result(entry, "moved", server=name, tools=saved["tools"], notes=list(saved["notes"]))
+def _limit_notes(limits: Mapping[str, Limit]) -> Iterator[str]:
+    for limit in dict.fromkeys(limits.values()):
+        tools = name_list([name for name, each in limits.items() if each == limit])
+        yield f"{'Off' if limit.mode == 'off' else 'With approval'}, as in {limit.source}: {tools}."
 
 
-def _check_hidden_tools_are_off(config: Config, name: str, server: ClientServer) -> None:
-    """Sharing a wrapped server must not give this client the tools that it hides."""
+def _wrapped_tools(config: Config, name: str) -> dict[str, tuple[Tool, str]]:
+    """Return each tool of a wrapped server with its mode, by the name of its table."""
     tables = next(file.get("tools", {}) for each, file, _ in wrapped_systems(config) if each == name)
-    if on := [
-        key for key, table in tables.items() if table.get("mode") != "off" and server.hides(table.get("tool", key))
-    ]:
-        problem = f"This server is already wrapped as {name}, with tools that this entry hides: {', '.join(on)}."
-        command = " ".join(["remit wrap", name, *(f"--off {tool}" for tool in on)])
-        fix = f"Turn them off for every client with `{command}`, or stop hiding them. Then run this again."
+    return {
+        key: (Tool(table.get("tool", key), bool(table.get("read_only_hint"))), table.get("mode"))
+        for key, table in tables.items()
+    }
+
+
+def _check_modes_are_strict_enough(
+    config: Config, name: str, modes: Mapping[str, tuple[Tool, str]], restrictions: Restrictions
+) -> None:
+    """Sharing a wrapped server must not give this client more than it had."""
+    needed = {
+        key: limit.mode
+        for key, (tool, mode) in modes.items()
+        if (limit := restrictions.limit_of(tool)) and mode not in MODES[MODES.index(limit.mode) :]
+    }
+    if needed:
+        problem = (
+            f"This server is already wrapped as {name}, with tools that this client restricts: {', '.join(needed)}."
+        )
+        command = " ".join(["remit wrap", name, *(f"--{mode} {tool}" for tool, mode in needed.items())])
+        fix = f"Restrict them for every client with `{command}`, or lift the restriction. Then run this again."
         raise CommandFailed("conflict", problem, with_home(fix, config.home))
 
 
@@ -206,9 +314,9 @@ def _already_wrapped(config: Config, server: ClientServer) -> str | None:
 
 def _other_files(file: ClientFile, origin: str) -> Iterator[str]:
     """A project's file is usually shared through version control, so it is changed only if it is named."""
-    project = Path(PROJECT_FILES.get(file.client, file.path))
-    if origin in CLIENTS and project.exists() and not project.samefile(file.path):
-        yield f"This project's {project} was not read. To move its servers, run `remit wrap --from {project}`."
+    for project in project_files(file.client) if origin in CLIENTS else ():
+        if project.exists() and not project.samefile(file.path):
+            yield f"The servers in this project's {project} stay. To move them, run `remit wrap --from {project}`."
 
 
 def _server_notes(moved: Sequence[_Result]) -> Iterator[str]:

@@ -14,10 +14,9 @@ from pathlib import Path
 from typing import Any, Final
 
 from _remit import _files
-from server.admin._client_servers import PROJECT_FILES, ClientEntry, ClientFile, _list_at
+from server.admin._client_servers import ClientEntry, ClientFile, _list_at
 from server.admin._moved_entries import Connection
 from server.admin.client_config import McpHost
-from server.admin.client_files import config_file_of
 from server.configuration.loader import _variable_or_none
 from server.exits import CommandFailed
 from server.wrapping._environment import looks_secret
@@ -31,6 +30,7 @@ _SHELL_VARIABLE: Final = r"\$\{(?P<name>[A-Za-z_]\w*)(?::-(?P<default>[^}]*))?\}
 _VARIABLES: Final = {
     McpHost.CLAUDE_CODE: f"{_EDITOR_VARIABLE}|{_SHELL_VARIABLE}",  # also for a file of an unknown client
     McpHost.GEMINI: rf"{_SHELL_VARIABLE}|\$(?P<bare>[A-Za-z_]\w*)",
+    McpHost.OPENCODE: r"\{env:(?P<bare>[^}]+)\}|\{file:(?P<file>[^}]+)\}",
     McpHost.CURSOR: _EDITOR_VARIABLE,
     McpHost.VSCODE: _EDITOR_VARIABLE,
 }
@@ -74,15 +74,13 @@ def resolve_entry(file: ClientFile, entry: ClientEntry) -> ClientServer:
     reader = _EntryReader(file, entry)
     connection = reader.hosted() if entry.values.get("command") in (None, "") else reader.local()
     only = next((reader.names(key) for key in ("includeTools", "enabled_tools") if key in entry.values), None)
-    in_ms, in_s = entry.values.get("timeout") if file.client is McpHost.GEMINI else None, "tool_timeout_sec"
-    timeout_s = in_ms / 1000 if isinstance(in_ms, int | float) else entry.values.get(in_s)
     return ClientServer(
         connection=connection,
         secrets=frozenset(reader.secrets),
         kept_in=tuple(dict.fromkeys(reader.kept_in)),
-        only=only,
+        only=None if only is None else [name.partition("(")[0] for name in only],
         without=[name for key in ("excludeTools", "disabled_tools", "disabledTools") for name in reader.names(key)],
-        timeout_s=timeout_s if isinstance(timeout_s, int | float) else None,
+        timeout_s=reader.timeout_s(),
     )
 
 
@@ -92,18 +90,21 @@ def _unusable(problem: str, fix: str = "Correct the entry and run this again.") 
 
 class _EntryReader:
     def __init__(self, file: ClientFile, entry: ClientEntry) -> None:
-        self._file, self._values, self._project = file, entry.values, entry.project or _project_of(file)
+        self._file, self._values, self._project = file, entry.values, entry.project or file.project
         self.secrets, self.kept_in, self._inputs = set[str](), list[str](), dict[str, str]()
 
     def local(self) -> Connection:
         directory = Path(self._project or "", os.path.expanduser(self._text("cwd"))).absolute()
         if not directory.is_dir():
             raise _unusable(f"its folder {directory} does not exist")
-        env = self._env_file(directory) | self._mapping("env")
+        env = self._env_file(directory) | self._mapping("env") | self._mapping("environment")
         for each in self._list("env_vars"):
             name = str(each.get("name") if isinstance(each, dict) else each)
             env |= {name: self._variable(name)} if name not in env and _variable_or_none(name) is not None else {}
-        program, arguments = self._text("command"), [self._expand("args", word) for word in self._list("args")]
+        if self._file.client is McpHost.OPENCODE:
+            program, *arguments = [self._expand("command", word) for word in self._list("command")] or [""]
+        else:
+            program, arguments = self._text("command"), [self._expand("args", word) for word in self._list("args")]
         find = _program_finder(directory, env.get("PATH"))
         if not find(program) and " " in program.strip():  # Cursor accepts a whole command line
             try:
@@ -124,6 +125,16 @@ class _EntryReader:
         if name := self._text("bearer_token_env_var"):
             headers["Authorization"] = f"Bearer {self._variable(name)}"
         return Connection(url=url.strip(), headers={name: value.strip() for name, value in headers.items()})
+
+    def timeout_s(self) -> float | None:
+        in_ms = self._file.client in (McpHost.GEMINI, McpHost.OPENCODE) and "timeout" in self._values
+        key = "timeout" if in_ms else "tool_timeout_sec"
+        if (written := self._values.get(key)) is None:
+            return None
+        if not re.fullmatch(r"\d+(\.\d+)?", str(written).strip()):
+            raise _unusable(f'its "{key}" is {written!r}, which is not a number')
+        seconds = float(written) / (1000 if in_ms else 1)
+        return int(seconds) if seconds.is_integer() else seconds
 
     def names(self, key: str) -> list[str]:
         return list(map(str, self._list(key)))
@@ -158,8 +169,10 @@ class _EntryReader:
 
     def _substitute(self, key: str, found: re.Match[str]) -> str:
         groups = found.groupdict()
+        if name := groups.get("file"):
+            return self._file_content(self._file.path.parent / os.path.expanduser(name))
         if name := groups.get("name") or groups.get("bare"):
-            if not _variable_or_none(name) and groups["default"] is not None:
+            if not _variable_or_none(name) and groups.get("default") is not None:
                 return str(groups["default"])
             is_for_server = key == "args" and _variable_or_none(name) is None and name in self._mapping("env")
             return found[0] if is_for_server else self._variable(name)  # mcp-remote expands its arguments itself
@@ -173,6 +186,13 @@ class _EntryReader:
         if name or kind not in known:
             raise _unusable(f"only the client knows the value of {found[0]}", "Write the value into the entry.")
         return known[kind]
+
+    def _file_content(self, path: Path) -> str:
+        """People keep a value in a file of its own because it is a secret."""
+        value = _files.read_text(path, bytes_max=ENV_FILE_BYTES_MAX).strip()
+        self.secrets.add(value)
+        self.kept_in.append(str(path))
+        return value
 
     def _variable(self, name: str) -> str:
         if (value := _variable_or_none(name)) is None:
@@ -207,11 +227,3 @@ def _program_finder(directory: Path, search_path: str | None) -> Callable[[str],
         return shutil.which(directory / program) if "/" in program else shutil.which(program, path=search_path)
 
     return lambda program: str(found) if (found := find(program)) else None
-
-
-def _project_of(file: ClientFile) -> Path | None:
-    """Return the project whose configuration this file is."""
-    path, relative = file.path.absolute(), Path(PROJECT_FILES.get(file.client, "-"))
-    if path.parts[-len(relative.parts) :] != relative.parts or path == config_file_of(file.client):
-        return None
-    return path.parents[len(relative.parts) - 1]

@@ -8,31 +8,59 @@ from __future__ import annotations
 
 import glob
 import shutil
-from collections.abc import Mapping, Sequence
+from collections.abc import Collection, Mapping, Sequence
 from pathlib import Path
 from typing import Any
 
 from capabilities.keyfile import PRIVATE_MODE
 from server.admin._backup import _unused_path
+from server.admin._client_edits import AddedSetting, add_setting, is_present, remove_setting
 from server.admin._client_servers import ClientEntry, ClientFile
 from server.admin._moved_entries import ClientTable, MovedEntries, MovedEntry, wrap_lock
-from server.admin.client_config import SERVER
+from server.admin.client_config import SERVER, McpHost
 from server.exits import CommandFailed
 
 
+class OpenFiles:
+    """The clients' files that one command edits. Each is read once."""
+
+    def __init__(self) -> None:
+        self._files: dict[Path, ClientFile] = {}
+
+    def of(self, path: Path, client: McpHost) -> ClientFile:
+        if path.resolve() not in self._files:
+            self._files[path.resolve()] = ClientFile(path, client)
+        return self._files[path.resolve()]
+
+    def all(self) -> list[ClientFile]:
+        return list(self._files.values())
+
+
 def replace_entries(
-    home: Path, file: ClientFile, moved: Sequence[tuple[ClientEntry, str]], remit: Mapping[str, Any]
+    home: Path,
+    file: ClientFile,
+    moved: Sequence[tuple[ClientEntry, str]],
+    remit: Mapping[str, Any] | None,
+    settings: Sequence[AddedSetting] = (),
 ) -> None:
-    """Take out each entry, which is given with the name of its wrapped server. Raises CommandFailed."""
+    """Take out each entry, which is given with the name of its wrapped server. Raises CommandFailed.
+
+    `remit` is None if another file of the client has Remit's entry.
+    """
     with wrap_lock(home):
-        record, file = MovedEntries.of(home), ClientFile(file.path, file.client)  # clients rewrite their own files
+        record = MovedEntries.of(home)
+        files = OpenFiles()
+        file = files.of(file.path, file.client)  # clients rewrite their own files
         entries = file.entries()
         for entry, server in sorted(moved, key=lambda each: len(each[0].table)):
             if entry not in entries:
                 fix = "Its server is wrapped. Quit the client and run this again."
                 raise CommandFailed("conflict", f'The entry "{entry.name}" in {file.path} was changed meanwhile.', fix)
             place = ClientTable(client=file.client, file=file.path, table=entry.table)
-            if not any(each.is_remit and (each.table == entry.table or not each.project) for each in file.entries()):
+            has_remit = any(
+                each.is_remit and (each.table == entry.table or not each.project) for each in file.entries()
+            )
+            if remit is not None and not has_remit:
                 file.put(entry.table, SERVER, file.written(entry.table, SERVER, remit))
                 record.remit_added = [*(each for each in record.remit_added if each != place), place]
             following = [each.name for each in entries[entries.index(entry) + 1 :] if each.table == entry.table]
@@ -47,18 +75,48 @@ def replace_entries(
                     server=server, place=place, name=entry.name, written=written, following=(*following, SERVER)
                 ),
             ]
-        record.save(home)
+        _add_and_save(home, record, files, settings)
+
+
+def add_settings(home: Path, settings: Sequence[AddedSetting]) -> None:
+    """Add the settings that are missing, and remember them for `remit unwrap`. Raises CommandFailed."""
+    with wrap_lock(home):
+        _add_and_save(home, MovedEntries.of(home), OpenFiles(), settings)
+
+
+def _add_and_save(home: Path, record: MovedEntries, files: OpenFiles, settings: Sequence[AddedSetting]) -> None:
+    for setting in settings:
+        file = files.of(setting.file, setting.client)
+        if not is_present(file, setting):
+            others = [each for each in record.settings if (each.file, each.keys) != (setting.file, setting.keys)]
+            record.settings = [*others, add_setting(file, setting)]
+    record.save(home)
+    for file in reversed(files.all()):  # the entries go last, so that a second run still finds them
         file.save()
 
 
-def files_with_entries_back(record: MovedEntries, server: str, *, without_remit: bool) -> list[ClientFile]:
-    """Return the clients' files with the server's entries put back, but not yet saved. Raises CommandFailed."""
-    files: dict[Path, ClientFile] = {}
+def ending_settings(record: MovedEntries, servers: Collection[str], *, without_remit: bool) -> list[AddedSetting]:
+    """Return the settings that go with those servers. A client asks again once it has all of its servers back."""
+    staying = {each.place.client for each in record.entries if each.server not in servers}
+    leaving = {each.place.client for each in record.entries} - staying
+    return [
+        each
+        for each in record.settings
+        if without_remit or each.server in servers or (each.purpose == "allow" and each.client in leaving)
+    ]
 
-    def file_of(place: ClientTable) -> ClientFile:
-        return files.get(place.file) or files.setdefault(place.file, ClientFile(place.file, place.client))
 
-    for moved in (each for each in record.entries if each.server == server):
+def files_with_entries_back(record: MovedEntries, servers: Collection[str], *, without_remit: bool) -> list[ClientFile]:
+    """Return the clients' files with the servers' entries put back, but not yet saved. Raises CommandFailed."""
+    files = OpenFiles()
+
+    def file_of(place: ClientTable | AddedSetting) -> ClientFile:
+        return files.of(place.file, place.client)
+
+    for setting in reversed(ending_settings(record, servers, without_remit=without_remit)):
+        if setting.file.exists():
+            remove_setting(file_of(setting), setting)
+    for moved in (each for each in record.entries if each.server in servers):
         file, table = file_of(moved.place), moved.place.table
         present = [each.values for each in file.entries() if (each.table, each.name) == (table, moved.name)]
         if not present:
@@ -69,7 +127,7 @@ def files_with_entries_back(record: MovedEntries, server: str, *, without_remit:
     for place in (place for place in record.remit_added if without_remit and place.file.exists()):
         if any((each.table, each.name) == (place.table, SERVER) for each in file_of(place).entries()):
             file_of(place).take_out(place.table, SERVER)
-    return list(files.values())
+    return files.all()
 
 
 def collect_own_backups(home: Path, file: Path) -> list[Path]:

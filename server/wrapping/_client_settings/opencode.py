@@ -1,0 +1,138 @@
+"""opencode: its files are merged, `tools` comes before `permission`, and the last pattern that matches wins."""
+
+from __future__ import annotations
+
+import json
+from collections.abc import Iterator, Sequence
+from functools import partial
+from pathlib import Path
+from typing import Any, Final, NamedTuple
+
+from server.admin.client_config import SERVER
+from server.admin.client_files import _to_strict_json
+from server.configuration.loader import environment_variable, folder_from_environment
+from server.wrapping._client_settings import model
+from server.wrapping._client_settings.model import ANY_REMIT_TOOL, Limit, Search, Settings, Tool, identifier
+
+_NAMES: Final = ("opencode.json", "opencode.jsonc")
+_MODES: Final = {"allow": "read", "ask": "ask"}
+_AGENT_FOLDERS: Final = ("agent", "agents", "mode", "modes")
+
+
+class _Rule(NamedTuple):
+    pattern: str
+    mode: str
+    source: str
+
+
+def find_restrictions(search: Search) -> None:
+    folders = _folders(search)
+    layers = _layers(search, folders)
+    search.check_uncovered(layers, *search.entry.table)
+    tables = [layer.within(*search.entry.table, search.entry.name) for layer in layers]
+    switches = [table for table in tables if table.get("enabled") is not None]
+    if switches and switches[-1].get("enabled") is False:
+        search.note_disabled(search.here, switches[-1].source)
+    for count in range(1, len(layers) + 1):  # an entry of the user is also used outside this project
+        if count == len(layers) or (layers[count - 1].source == search.user_file and not search.file.project):
+            search.found.add_policy(partial(_limit, _rules(layers[:count]), search.entry.name))
+    common = _rules(layers)
+    default = next((layer.get("default_agent") for layer in reversed(layers) if layer.get("default_agent")), "build")
+    agents = _agents(search, layers, folders)
+    main = [*common, *_rules(agents.pop(str(default), []))]
+    search.found.add_policy(partial(_limit, main, search.entry.name))
+    if (limit := _limit(main, SERVER, ANY_REMIT_TOOL)) and limit.mode == "off":
+        search.note_remit_blocked(limit.source)
+    for name, definitions in agents.items():
+        sentence = (
+            f'{definitions[-1].source} restricts it for the agent "{name}", but Remit has the same modes for all.'
+        )
+        search.found.add_obstacle(sentence, partial(_would_loosen, search, [*common, *_rules(definitions)]))
+
+
+def _folders(search: Search) -> list[Path]:
+    """Return the folders that can hold settings and agents, in the order in which they are merged."""
+    own = [folder / ".opencode" for folder in (*_project_folders(search.here), Path.home())]
+    custom = folder_from_environment("OPENCODE_CONFIG_DIR")
+    return [search.user_file.parent, *own, *filter(None, [custom]), model.SYSTEM_FOLDER / "opencode"]
+
+
+def _project_folders(project: Path) -> list[Path]:
+    """Outside a repository, opencode looks in every folder above the project."""
+    folders = list(model.folders_down_to(project))
+    return folders if (folders[0] / ".git").exists() else [*reversed(project.parents), project]
+
+
+def _layers(search: Search, folders: Sequence[Path]) -> list[Settings]:
+    user, *others, managed = folders
+    paths = [user / name for name in ("config.json", *_NAMES)]
+    paths += filter(None, [folder_from_environment("OPENCODE_CONFIG")])
+    paths += [folder / name for folder in (*_project_folders(search.here), *others) for name in _NAMES]
+    layers = [search.read(path) for path in dict.fromkeys([*paths, search.file.path])]
+    layers.append(_from_variable(search, "OPENCODE_CONFIG_CONTENT", "{}"))
+    layers += [search.read(managed / name) for name in _NAMES]
+    return [*layers, _from_variable(search, "OPENCODE_PERMISSION", '{{"permission": {}}}')]
+
+
+def _from_variable(search: Search, name: str, template: str) -> Settings:
+    try:
+        values = json.loads(_to_strict_json(template.format(environment_variable(name) or "{}")))
+    except ValueError:
+        values = None
+    if not isinstance(values, dict):
+        search.found.add_obstacle(f"The variable {name} is not a JSON object. It may restrict this server.")
+    return Settings(f"the variable {name}", values if isinstance(values, dict) else {}, search.found)
+
+
+def _agents(search: Search, layers: Sequence[Settings], folders: Sequence[Path]) -> dict[str, list[Settings]]:
+    agents: dict[str, list[Settings]] = {}
+    for layer in layers:
+        for key in ("agent", "agents", "mode"):
+            for name in layer.table(key):
+                agents.setdefault(name, []).append(layer.within(key, name))
+    for folder in (folder / name for folder in folders for name in _AGENT_FOLDERS):
+        for path in search.files_in(folder, ".md"):
+            agents.setdefault(path.stem, []).append(search.read(path))
+    return agents
+
+
+def _rules(layers: Sequence[Settings]) -> list[_Rule]:
+    """A pattern that is set again keeps its first position."""
+    merged: dict[str, _Rule] = {}
+    for layer in layers:
+        for pattern, is_on in layer.table("tools").items():
+            merged[str(pattern)] = _Rule(str(pattern), "read" if is_on is True else "off", str(layer.source))
+    for layer in layers:
+        is_for_all = isinstance(layer.get("permission"), str)
+        for pattern, action in ({"*": layer.get("permission")} if is_for_all else layer.table("permission")).items():
+            merged[str(pattern)] = _Rule(str(pattern), _mode_of(action), str(layer.source))
+    return [*merged.values(), *(rule for layer in layers for rule in _listed_rules(layer))]
+
+
+def _listed_rules(layer: Settings) -> Iterator[_Rule]:
+    """Version 2 writes its rules as a list."""
+    for rule in layer.tables("permissions"):
+        if rule.get("resource") in (None, "*"):
+            yield _Rule(str(rule.get("action")), _mode_of(rule.get("effect")), str(layer.source))
+
+
+def _mode_of(action: Any) -> str:
+    """The calls of an MCP tool are matched only against `*`. Without that key, the strictest action counts."""
+    if isinstance(action, dict):
+        actions = [action["*"]] if "*" in action else action.values()
+        return max(map(_mode_of, actions), key=model.MODES.index, default="ask")
+    return _MODES.get(str(action), "off")
+
+
+def _limit(rules: Sequence[_Rule], server: str, tool: Tool) -> Limit | None:
+    name = f"{identifier(server)}_{identifier(tool.name)}"
+    rule = next((rule for rule in reversed(rules) if model.matches_wildcard(rule.pattern, name)), None)
+    return Limit(rule.mode, rule.source) if rule and rule.mode != "read" else None
+
+
+def _would_loosen(search: Search, rules: Sequence[_Rule], tool: Tool) -> bool:
+    def strictness(limit: Limit | None) -> int:
+        return model.MODES.index(limit.mode) if limit else 0
+
+    afterwards = (search.found.limit_of(tool), _limit(rules, SERVER, ANY_REMIT_TOOL))
+    return strictness(_limit(rules, search.entry.name, tool)) > max(map(strictness, afterwards))
