@@ -13,7 +13,7 @@ import re
 import shlex
 import subprocess
 from collections.abc import AsyncIterator, Callable, Collection, Iterator, Mapping, Sequence
-from contextlib import AsyncExitStack, asynccontextmanager, contextmanager
+from contextlib import AsyncExitStack, asynccontextmanager, contextmanager, suppress
 from contextvars import ContextVar
 from dataclasses import dataclass, field, replace
 from pathlib import Path
@@ -21,6 +21,7 @@ from typing import Any, Final
 
 from mcp import Client, ClientSession, MCPError
 from mcp.client.sse import sse_client
+from mcp.client.stdio import get_default_environment
 from mcp.client.streamable_http import streamable_http_client
 from mcp_types import (
     INVALID_PARAMS,
@@ -30,6 +31,7 @@ from mcp_types import (
     CallToolRequest,
     CallToolRequestParams,
     CallToolResult,
+    ListRootsResult,
     PaginatedRequestParams,
     TextContent,
     Tool,
@@ -39,6 +41,7 @@ from adapters.transport.network import DIRECT, NetworkSettings
 from adapters.transport.responses import BODY_BYTES_MAX, Reply
 from adapters.upstream._mcp_repair import with_repairs
 from adapters.upstream._mcp_stdio import TOO_LARGE, ProcessExit, stdio_transport
+from adapters.upstream._programs import current_program, search_path_for
 from adapters.upstream.calls import (
     METHOD_KEEPING_REDIRECTS,
     SCOPE_NEEDED,
@@ -60,6 +63,9 @@ START_S: Final = 120.0
 BUSY_S: Final = 600.0
 """An unresponsive server is not restarted this soon after a write began, because it may still be working on it."""
 PAGES_MAX: Final = 100
+ROOTS_WAIT_S: Final = 5.0
+_ROOTS_APPLY_S: Final = 0.5
+"""The protocol has no signal that a server has applied its roots. Until it has, it serves its arguments' folders."""
 SESSION_ENDED: Final = "connection_expired"
 SERVER_EXITED: Final = "connect_server_exited"
 FOLDER_MISSING: Final = "connect_folder_missing"
@@ -107,6 +113,7 @@ class _Session:
     reply: Reply | None = None
     failure: Unprepared | None = None
     exit: ProcessExit | None = None
+    sent_roots: asyncio.Event = field(default_factory=asyncio.Event)
 
     def retire(self) -> None:
         self.retired = True
@@ -134,6 +141,8 @@ class McpServerConnection:
     """Connects on first use, and again after the connection has failed.
 
     secrets: removed from what the server's process prints, before that is logged or reported.
+    search_path: folders that come first in the PATH of the server's process.
+    roots: the folders that the server is told to work in. `roots_wait_s` is how long it has to ask for them.
     """
 
     name: str
@@ -142,6 +151,9 @@ class McpServerConnection:
     """A program that confines itself and then becomes the command."""
     env: Mapping[str, str] | None = None
     directory: Path | None = None
+    search_path: Sequence[str] = ()
+    roots: Sequence[Path] = ()
+    roots_wait_s: float = ROOTS_WAIT_S
     url: str = ""
     headers: Mapping[str, str] | None = None
     credentials: Credentials | None = None
@@ -152,6 +164,10 @@ class McpServerConnection:
     _current: _Session | None = None
     _owners: dict[_Session, asyncio.Task[None]] = field(default_factory=dict)
     _login: Mapping[str, str] = field(default_factory=dict)
+
+    @property
+    def has_sent_roots(self) -> bool:
+        return self._current is not None and self._current.sent_roots.is_set()
 
     async def authenticate(self) -> None:
         """Renew the access token if it is due. Requests never do that, so it cannot happen after the fence."""
@@ -229,8 +245,10 @@ class McpServerConnection:
                 own.exit = None
                 try:
                     transport, start_s = self._open_transport(own, sse=sse), READ_S if sse else START_S
-                    async with asyncio.timeout(start_s) as limit, Client(transport, mode=mode) as client:
+                    client = Client(transport, mode=mode, list_roots_callback=self._roots_callback(own))
+                    async with asyncio.timeout(start_s) as limit, client:
                         limit.reschedule(None)
+                        await self._wait_for_roots(own)
                         own.ready.set_result(client.session)
                         await own.stop.wait()
                 except Exception as error:  # noqa: BLE001  # the SDK passes on whatever its transports raise
@@ -246,6 +264,19 @@ class McpServerConnection:
             own.stop.set()
             if not own.ready.done():
                 own.ready.set_result(None)
+
+    def _roots_callback(self, own: _Session) -> Any:
+        async def list_roots(context: object) -> ListRootsResult:
+            own.sent_roots.set()
+            return ListRootsResult.model_validate({"roots": [{"uri": root.as_uri()} for root in self.roots]})
+
+        return list_roots if self.roots else None
+
+    async def _wait_for_roots(self, own: _Session) -> None:
+        if self.roots and self.roots_wait_s:
+            with suppress(TimeoutError):
+                await asyncio.wait_for(own.sent_roots.wait(), self.roots_wait_s)
+                await asyncio.sleep(_ROOTS_APPLY_S)
 
     def _failure(self, own: _Session, reply: Reply | None, cause: BaseException | None) -> Unprepared:
         """Explain why the server cannot be used."""
@@ -299,9 +330,8 @@ class McpServerConnection:
 
         async with AsyncExitStack() as stack:
             if self.command:
-                transport = stdio_transport(
-                    self._launched_command(), self.env or {}, self.directory, self.network, self.stderr, record_exit
-                )
+                command, env = self._launch()
+                transport = stdio_transport(command, env, self.directory, self.network, self.stderr, record_exit)
             else:
                 http = mcp_http_client(
                     self.network,
@@ -316,11 +346,18 @@ class McpServerConnection:
                     transport = streamable_http_client(self.url, http_client=http, max_sse_event_size=BODY_BYTES_MAX)
             yield with_repairs(*await stack.enter_async_context(transport))
 
-    def _launched_command(self) -> list[str]:
-        """Raise FileNotFoundError for a missing program, as starting it without a launcher would."""
-        if self.launcher and os.sep in self.command[0] and (self.directory or Path()).is_dir():
-            Path(self.directory or "", self.command[0]).stat()
-        return [*self.launcher, *self.command]
+    def _launch(self) -> tuple[list[str], dict[str, str]]:
+        """Return the command and its variables. A PATH among them is used as it is.
+
+        Raises FileNotFoundError for a missing program, as starting it without a launcher would.
+        """
+        env = dict(self.env or {})
+        inherited = get_default_environment().get("PATH", os.defpath)
+        program = current_program(self.command[0], env.get("PATH", inherited))
+        env.setdefault("PATH", search_path_for(program, self.search_path, inherited))
+        if self.launcher and os.sep in program and (self.directory or Path()).is_dir():
+            Path(self.directory or "", program).stat()
+        return [*self.launcher, program, *self.command[1:]], env
 
 
 @dataclass

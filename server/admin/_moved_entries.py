@@ -16,6 +16,7 @@ from urllib.parse import parse_qsl
 from pydantic import BaseModel, Field, ValidationError
 
 from _remit import _platform
+from adapters.upstream._programs import current_program
 from adapters.upstream.calls import with_query
 from capabilities.keyfile import PRIVATE_MODE, replace_file
 from server.admin._client_edits import AddedSetting
@@ -109,7 +110,7 @@ class Connection:
         """The program's own link is not followed: two virtual environments link to one interpreter."""
         if not self.command:
             return None
-        program = self.command[0]
+        program = current_program(self.command[0], os.pathsep.join(os.get_exec_path()))
         found = os.path.join(self.directory or "", program) if "/" in program else shutil.which(program)
         return os.path.realpath(os.path.dirname(found)) if found else None
 

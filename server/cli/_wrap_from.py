@@ -205,6 +205,8 @@ class _Mover:
             self.output.note(f"Wrapping {entry.name}...")
             server = resolve_entry(self.file, entry)
             restrictions.add_limit("off", self.file.path, lambda tool: server.hides(tool.name))
+            for key in server.sign_in.unsupported:
+                restrictions.add_obstacle(f"Remit's sign-in has no equivalent of its OAuth setting {key}.")
             result = self._wrap_or_reuse(entry, server, restrictions)
         except expected_errors() as error:
             failure = as_failure(error)
@@ -224,6 +226,7 @@ class _Mover:
         accepted = self._accept_losses(entry, restrictions.obstacles(), [])  # before the server is started
         config = load_config(self.home) if (self.home / CONFIG_NAME).exists() else None
         if config and (name := _already_wrapped(config, server)):
+            _check_scopes(config, name, server)
             modes = _wrapped_tools(config, name)
             _check_modes_are_strict_enough(config, name, modes, restrictions)
             self._accept_losses(entry, restrictions.obstacles([tool for tool, _ in modes.values()]), accepted)
@@ -300,6 +303,18 @@ def _check_modes_are_strict_enough(
         command = " ".join(["remit wrap", name, *(f"--{mode} {tool}" for tool, mode in needed.items())])
         fix = f"Restrict them for every client with `{command}`, or lift the restriction. Then run this again."
         raise CommandFailed("conflict", problem, with_home(fix, config.home))
+
+
+def _check_scopes(config: Config, name: str, server: ClientServer) -> None:
+    """Sharing a sign-in must not give this client scopes that it did not ask for."""
+    from server.intents._accounts import sign_ins_of
+
+    for _, stored in sign_ins_of(config, name) if server.sign_in.scopes else ():
+        granted = set(stored.read().options.get("scope", "").split())
+        if not granted or not granted <= server.sign_in.scopes:
+            problem = f"This server is already wrapped as {name}, with a sign-in that is not limited to its scopes."
+            fix = f"Sign in again with `{server.sign_in.command(name)}`. Then run this again."
+            raise CommandFailed("conflict", problem, with_home(fix, config.home))
 
 
 def _already_wrapped(config: Config, server: ClientServer) -> str | None:

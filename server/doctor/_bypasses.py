@@ -178,8 +178,6 @@ def _leads_to(entry: ClientEntry, *places: Path | str) -> bool:
 def _as_written(entry: ClientEntry) -> Connection:
     """Variables are not expanded, because that could prompt for an input."""
     values = entry.values
-    arguments = values["args"] if isinstance(values.get("args"), list) else []
-    command = [str(values["command"]), *map(str, arguments)] if values.get("command") else []
     return Connection(
-        command=command, directory=entry.project, url=str(values.get("httpUrl") or values.get("url") or "")
+        command=entry.command, directory=entry.project, url=str(values.get("httpUrl") or values.get("url") or "")
     )

@@ -19,6 +19,8 @@ from server.admin._moved_entries import Connection
 from server.admin.client_config import McpHost
 from server.configuration.loader import _variable_or_none
 from server.exits import CommandFailed
+from server.wrapping._client_roots import SEND_ROOTS
+from server.wrapping._client_sign_in import ClientSignIn, read_sign_in
 from server.wrapping._environment import looks_secret
 
 ENV_FILE_BYTES_MAX: Final = 1024 * 1024
@@ -40,6 +42,7 @@ _ENV_LINE: Final = re.compile(
 )
 _UNSUPPORTED: Final = {
     "headersHelper": "it gets its headers from a program",
+    "http_headers_helper": "it gets its headers from a program",
     "sandboxEnabled": "the client runs it in a sandbox, which it would lose",
     "authProviderType": "the client signs in for it in its own way",
 }
@@ -52,6 +55,7 @@ class ClientServer:
     secrets: the values that came from variables or prompts for credentials.
     kept_in: where those values also stay, such as a variable of the shell.
     only, without: the tools that the client offers, and those that it hides.
+    root: the folder that the client offers as a root, if it offers one.
     """
 
     connection: Connection
@@ -60,6 +64,8 @@ class ClientServer:
     only: list[str] | None
     without: list[str]
     timeout_s: float | None
+    sign_in: ClientSignIn
+    root: Path | None
 
     def hides(self, tool: str) -> bool:
         return tool in self.without or (self.only is not None and tool not in self.only)
@@ -74,6 +80,7 @@ def resolve_entry(file: ClientFile, entry: ClientEntry) -> ClientServer:
     reader = _EntryReader(file, entry)
     connection = reader.hosted() if entry.values.get("command") in (None, "") else reader.local()
     only = next((reader.names(key) for key in ("includeTools", "enabled_tools") if key in entry.values), None)
+    sign_in = read_sign_in(file, entry.values, reader.expand) if connection.url else ClientSignIn()
     return ClientServer(
         connection=connection,
         secrets=frozenset(reader.secrets),
@@ -81,6 +88,8 @@ def resolve_entry(file: ClientFile, entry: ClientEntry) -> ClientServer:
         only=None if only is None else [name.partition("(")[0] for name in only],
         without=[name for key in ("excludeTools", "disabled_tools", "disabledTools") for name in reader.names(key)],
         timeout_s=reader.timeout_s(),
+        sign_in=sign_in,
+        root=(entry.project or file.project or Path.cwd()) if file.client in SEND_ROOTS else None,
     )
 
 
@@ -102,9 +111,9 @@ class _EntryReader:
             name = str(each.get("name") if isinstance(each, dict) else each)
             env |= {name: self._variable(name)} if name not in env and _variable_or_none(name) is not None else {}
         if self._file.client is McpHost.OPENCODE:
-            program, *arguments = [self._expand("command", word) for word in self._list("command")] or [""]
+            program, *arguments = [self.expand("command", word) for word in self._list("command")] or [""]
         else:
-            program, arguments = self._text("command"), [self._expand("args", word) for word in self._list("args")]
+            program, arguments = self._text("command"), [self.expand("args", word) for word in self._list("args")]
         find = _program_finder(directory, env.get("PATH"))
         if not find(program) and " " in program.strip():  # Cursor accepts a whole command line
             try:
@@ -145,12 +154,12 @@ class _EntryReader:
         return found
 
     def _text(self, key: str) -> str:
-        return self._expand(key, self._values.get(key) or "")
+        return self.expand(key, self._values.get(key) or "")
 
     def _mapping(self, key: str) -> dict[str, str]:
         if not isinstance(found := self._values.get(key) or {}, dict):
             raise _unusable(f'its "{key}" is not an object')
-        return {name: self._expand(key, value) for name, value in found.items() if value is not None}
+        return {name: self.expand(key, value) for name, value in found.items() if value is not None}
 
     def _env_file(self, directory: Path) -> dict[str, str]:
         if not (name := self._text("envFile")):
@@ -160,7 +169,7 @@ class _EntryReader:
         self.kept_in += [str(path)] if any(looks_secret(*each) for each in values.items()) else []
         return values
 
-    def _expand(self, key: str, value: object) -> str:
+    def expand(self, key: str, value: object) -> str:
         if not isinstance(value, str | int | float) or "\0" in str(value):
             raise _unusable(f'its "{key}" has a value that is not text')
         text = str(value).lower() if isinstance(value, bool) else str(value)

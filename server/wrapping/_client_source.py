@@ -20,7 +20,8 @@ from server.configuration.validation import RESERVED_INTENTS
 from server.exits import CommandFailed
 from server.wrapping import _mcp_source
 from server.wrapping._client_entry import ClientServer
-from server.wrapping._directory import separate_directory
+from server.wrapping._client_roots import with_roots
+from server.wrapping._directory import own_directory, separate_directory
 from server.wrapping._environment import looks_secret
 from server.wrapping._install import check_home_is_private
 from server.wrapping._source import ToolSource, literal_template
@@ -49,6 +50,7 @@ def secrets_of(server: ClientServer) -> set[str]:
     found |= {value for _, value in named if _random_path_segments(value)}
     found |= _random_path_segments(connection.url)
     found |= {secret for secret in server.secrets if secret in connection.url.partition("?")[0]}
+    found.add(server.sign_in.client_secret or "")
     return {re.sub(r"(?i)^bearer +", "", value).strip() for value in found if value.strip()}
 
 
@@ -81,14 +83,19 @@ def source_from_client(
         with chdir(connection.directory or Path.cwd()):
             if not trust_folder:
                 check_home_is_private(home, connection.command)
+            # An entry without a folder is used everywhere, so it must not depend on the one in which it is moved.
+            choose_directory = separate_directory if connection.directory else own_directory
             source = _mcp_source.source_from_command(
                 connection.command,
                 [f"{key}={value}" for key, value in connection.env.items()],
                 network,
-                None if trust_folder else separate_directory(home, name),
+                None if trust_folder else choose_directory(home, name),
                 secret_values=secrets_of(server),
                 hidden=home,
+                roots=[server.root] if server.root else [],
             )
+            if server.root:
+                source = with_roots(source, connection.command, server.root, None if trust_folder else home)
     timeout_s = min(max(server.timeout_s or 0, source.system["timeout_s"]), TIMEOUT_S_MAX)
     return replace(source, system={**source.system, "timeout_s": timeout_s})
 
@@ -97,15 +104,15 @@ def _hosted_source(name: str, server: ClientServer, network: NetworkSettings) ->
     url, headers = server.connection.url, server.connection.headers
     hidden = secrets_of(server)
     source, fields = _mcp_source._hosted_source(url, None, (), (), hidden)
+    has_credential = "authorization" in map(str.lower, headers)
+    if server.sign_in.is_configured and not has_credential:  # many servers list their tools to anyone
+        return _signed_in_source(name, server, network)
     try:
         listed = _mcp_source._ask_server(**fields | {"headers": headers, "secrets": hidden}, network=network)
     except Unprepared as error:
-        if error.code != "not_authenticated" or "authorization" in map(str.lower, headers):
+        if error.code != "not_authenticated" or has_credential:
             raise _mcp_source._listing_error(error, "Check its URL and headers.") from None
-        if headers or not sys.stdin.isatty():
-            fix = f"Check its headers, or sign in with `remit wrap {name} --url URL`. Then run this again."
-            raise CommandFailed(error.code, "The server asks for a sign-in.", fix) from None
-        return _mcp_source.source_from_sign_in(name, url, network, None, None)
+        return _signed_in_source(name, server, network)
     system, secrets = dict(source.system), dict(source.secrets)
     for header, value in headers.items():
         scheme, _, token = value.partition(" ")
@@ -119,6 +126,23 @@ def _hosted_source(name: str, server: ClientServer, network: NetworkSettings) ->
     template, in_url = _url_template(source.settings["url"], hidden)
     system |= {"url": template} if in_url else {}
     return replace(listed, system=system, settings={} if in_url else source.settings, secrets=secrets | in_url)
+
+
+def _signed_in_source(name: str, server: ClientServer, network: NetworkSettings) -> ToolSource:
+    sign_in = server.sign_in
+    if server.connection.headers or not sys.stdin.isatty():
+        first = "Check its headers" if server.connection.headers else "Run this in a terminal"
+        fix = f"{first}, or sign in with `{sign_in.command(name)}` and then run this again."
+        raise CommandFailed("not_authenticated", "The server asks for a sign-in.", fix)
+    return _mcp_source.source_from_sign_in(
+        name,
+        server.connection.url,
+        network,
+        sign_in.client_id,
+        None,
+        sign_in.options,
+        client_secret=sign_in.client_secret,
+    )
 
 
 def _url_template(url: str, secret_values: Collection[str]) -> tuple[str, dict[str, str]]:

@@ -29,6 +29,11 @@ def separate_directory(home: Path, name: str) -> Path | None:
     """Return a folder beside the home if the server must not run in the current one, or the home is isolated."""
     if not (isolated_home(home) or contains_home(Path.cwd(), home) or Path.cwd().is_relative_to(home.resolve())):
         return None
+    return own_directory(home, name)
+
+
+def own_directory(home: Path, name: str) -> Path:
+    """Return the server's folder beside the home."""
     return Path(f"{os.path.abspath(home)}-servers", name)
 
 

@@ -11,6 +11,7 @@ from typing import Final
 
 from _remit import _hide_home
 from execution.core.outcomes import Unprepared
+from server.wrapping._containers import runs_container
 
 PROGRAM_SUFFIXES: Final = (".py", ".js", ".mjs", ".cjs", ".ts", ".sh", ".rb", ".php", ".jar")
 
@@ -22,6 +23,8 @@ def try_hiding(
     if home is None:
         return {}, []
     exposed = "The server can read Remit's home, with its keys and secrets"
+    if runs_container(command):
+        return {}, ["The server runs in a container, from which Remit cannot hide its home. Do not mount the home."]
     if not _hide_home.is_supported():
         return {}, [f"{exposed}: hiding it needs Linux 5.19 or later with Landlock."]
     note = "The server cannot read Remit's home (hide_home in its file)."

@@ -28,6 +28,7 @@ from server.intents.declared.runtime import IntentRuntime
 from server.intents.declared.schema import suggest_spelling
 from server.intents.loading import SERVER_BYTES_MAX, load_file, load_server_file, server_text
 from server.intents.registry import build_catalog
+from server.wrapping._containers import mounted_paths, runs_container
 from server.wrapping._directory import create_directory
 from server.wrapping._source import ToolSource, secret_key
 
@@ -50,8 +51,12 @@ def current_text(config: Config | None, name: str) -> str | None:
 
 def check_home_is_private(home: Path, command: Sequence[str]) -> None:
     """A server that is given a folder above the home could let agents read the keys that approve their proposals."""
-    for word in command[1:]:
-        folder = os.path.expanduser(word.rpartition("=")[2])
+    mounted = list(mounted_paths(command)) if runs_container(command) else []
+    for path in (path for path in mounted if Path(path).resolve().is_relative_to(home.resolve())):
+        problem = f'The container mounts "{path}", which is part of Remit\'s home.'
+        raise usage_error(problem, "Mount a copy that is outside the home, or add --trust-folder.")
+    named = [word.rpartition("=")[2] for word in command[1:] if not (mounted and "," in word)]
+    for folder in map(os.path.expanduser, [*mounted, *named]):
         if os.path.isdir(folder) and home.resolve().is_relative_to(Path(folder).resolve()):
             problem = f'The server gets the folder "{folder}", which contains Remit\'s home {home} and its keys.'
             fix = "Choose a home outside it with --home DIR. If no tool can reach those files, add --trust-folder."

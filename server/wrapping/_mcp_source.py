@@ -11,6 +11,7 @@ from collections.abc import Collection, Iterator, Mapping, Sequence
 from contextlib import suppress
 from dataclasses import replace
 from functools import partial
+from itertools import pairwise
 from pathlib import Path
 from typing import Any, Final
 from urllib.parse import unquote_plus
@@ -19,6 +20,7 @@ from mcp import ClientSession, MCPError
 from mcp_types import Tool
 
 from adapters.transport.network import NetworkSettings
+from adapters.upstream._programs import launchers_in, programs_named_in
 from adapters.upstream.calls import SCOPE_NEEDED, with_query
 from adapters.upstream.mcp_client import McpServerConnection, schema_digest
 from execution.core.outcomes import Unprepared
@@ -29,7 +31,7 @@ from server.exits import CommandFailed
 from server.intents.declared.messages import SIGN_IN_NEEDED
 from server.intents.loading import load_server
 from server.intents.places import places_of
-from server.wrapping._directory import absolute_if_path, with_absolute_paths
+from server.wrapping._directory import absolute_if_path, separate_directory, with_absolute_paths
 from server.wrapping._environment import argument_templates, looks_secret, sort_variables
 from server.wrapping._hidden_home import try_hiding
 from server.wrapping._sign_in import describe_sign_in, sign_in
@@ -46,6 +48,7 @@ from server.wrapping._source import (
 TIMEOUT_S: Final = 60
 """The default of the MCP SDKs, which server authors expect."""
 EXTRAS_S: Final = 5.0
+_STANDARD_FOLDERS: Final = ("/bin", "/usr/bin", "/usr/local/bin")
 _ELSEWHERE: Final = (
     "It ran in a separate folder, because the current one contains Remit's home. If it needs the current folder, "
     "choose a home outside it with --home DIR. If no tool can reach the home's files, add --trust-folder instead."
@@ -61,10 +64,12 @@ def source_from_command(
     *,
     secret_values: Collection[str] = (),
     hidden: Path | None = None,
+    roots: Sequence[Path] = (),
 ) -> ToolSource:
     """Start a server as workers will: in `directory`, or else in the current folder. Raises CommandFailed.
 
     `secret_values` are saved as secrets, also among the arguments. `hidden` is the home, to hide it from the server.
+    `roots` are offered only now, to learn whether the server asks for them.
     """
     if re.match(r"\w+://", command[0]):
         raise usage_error("A URL is not a command.", "Pass it with --url.")
@@ -83,24 +88,35 @@ def source_from_command(
         folder = Path(empty) if directory and not directory.is_dir() else directory  # a failure must leave no folder
         start = partial(_ask_server, command=words, env=plain | values, directory=folder, network=network)
         try:
-            listed = start(secrets=[*values.values(), *in_arguments.values()])
+            listed = start(secrets=[*values.values(), *in_arguments.values()], roots=roots, roots_wait_s=0)
         except Unprepared as error:
             cause = (error.message or error.code).replace(f" in {empty}", " in an empty folder")
             fix = "Check its arguments, and pass the variables that it needs with --env. For an HTTP server, use --url."
-            fix += f" {_ELSEWHERE}" if directory else ""
+            fix += f" {_ELSEWHERE}" if directory and (not hidden or separate_directory(hidden, directory.name)) else ""
             raise CommandFailed(error.code, f"{command[0]} did not list any tools over stdio. {cause}", fix) from None
         hiding, about_home = try_hiding(hidden, words, (plain | values).values(), directory or Path.cwd(), start)
     system: dict[str, Any] = {"command": templates, "timeout_s": TIMEOUT_S, **hiding}
+    if "PATH" not in plain | values and (folders := _interpreter_folders(words)):
+        system["search_path"] = folders
     variables = {name: literal_template(value) for name, value in plain.items()}
     variables |= {name: f"${{secrets.{secret_key(name)}}}" for name in values}
     system |= {"env": variables} if variables else {}
     notes = [*listed.notes, *_variable_notes(list(plain), [*values, *in_arguments]), *about_home]
-    if directory and hidden and isolated_home(hidden):
+    if directory and hidden and (isolated_home(hidden) or not separate_directory(hidden, directory.name)):
         notes.append(f"The server runs in {directory}.")
     elif directory:
         notes.append(f"The server runs in {directory}, because the current folder contains Remit's home.")
     secrets = {secret_key(name): value for name, value in values.items()} | in_arguments
     return replace(listed, system=system, secrets=secrets, notes=notes, directory=directory or Path.cwd())
+
+
+def _interpreter_folders(words: Sequence[str]) -> list[str]:
+    """Return where this shell finds what the command looks up, unless every shell or a worker would find it there."""
+    scripts = (script for option, script in pairwise(words) if re.fullmatch(r"-\w*c", option))
+    names = [*programs_named_in(words[0]), *(name for script in scripts for name in launchers_in(script))]
+    found = [os.path.dirname(os.path.abspath(path)) for name in names if (path := shutil.which(name))]
+    known = {os.path.dirname(words[0])} if programs_named_in(words[0]) else set()
+    return [each for each in dict.fromkeys(map(_lasting_folder, found)) if each not in {*known, *_STANDARD_FOLDERS}]
 
 
 def _variable_notes(plain: Sequence[str], secret: Sequence[str]) -> Iterator[str]:
@@ -136,10 +152,14 @@ def source_from_sign_in(
     client_id: str | None,
     client_secret_env: str | None,
     options: Mapping[str, str] | None = None,
+    *,
+    client_secret: str | None = None,
 ) -> ToolSource:
     """Let the operator sign in to a hosted server, and connect to it. Raises CommandFailed."""
     source, server = _hosted_source(url, None, (), ())
-    tokens = sign_in(source.settings["url"], network, client_id, client_secret_env, options)
+    tokens = sign_in(
+        source.settings["url"], network, client_id, client_secret_env, options, client_secret=client_secret
+    )
     try:
         listed = _ask_server(
             **server | {"headers": {"Authorization": f"Bearer {tokens.access_token}"}}, network=network
@@ -213,7 +233,8 @@ def _ask_server(**server: Any) -> ToolSource:
     async def describe() -> ToolSource:
         connection = McpServerConnection(name="upstream", **server)
         try:
-            return await _describe_server(*await connection.tools())
+            listed = await _describe_server(*await connection.tools())
+            return replace(listed, asks_for_roots=connection.has_sent_roots)
         finally:
             await connection.aclose()
 

@@ -74,6 +74,8 @@ def sign_in(
     client_id: str | None = None,
     client_secret_env: str | None = None,
     options: Mapping[str, str] | None = None,
+    *,
+    client_secret: str | None = None,
 ) -> SignIn:
     """Run the flow and return its tokens. Without `client_id`, a client is registered. Raises CommandFailed.
 
@@ -81,7 +83,7 @@ def sign_in(
     """
     if client_secret_env and not client_id:
         raise usage_error("--client-secret-env needs --client-id.", "Pass both.")
-    secret = required_variable(client_secret_env) if client_secret_env else None
+    secret = required_variable(client_secret_env) if client_secret_env else client_secret
     _check_options(options := dict(options or {}))
     logging.getLogger("mcp.client.auth").setLevel(logging.CRITICAL)  # its tracebacks can quote a token response
     fix = "Run the command again."

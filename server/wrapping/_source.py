@@ -68,6 +68,7 @@ class ToolSource:
     directory: Path | None = None
     sign_in: SignIn | None = None
     instructions: str | None = None
+    asks_for_roots: bool = False
 
 
 def http_source(url: str, bearer_env: str | None, header_env: Sequence[str]) -> tuple[ToolSource, dict[str, str]]:

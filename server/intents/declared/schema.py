@@ -141,12 +141,14 @@ class SystemTable(WriteDefaultsTable):
     query: dict[str, str] = Field(default_factory=dict)
     command: list[str] | None = Field(None, min_length=1)
     env: dict[str, str] = Field(default_factory=dict)
+    search_path: list[str] = Field(default_factory=list)
+    roots: list[str] = Field(default_factory=list)
     hide_home: bool = False
     transit_s: Seconds = 60.0
     probe: ReadTable | None = None
 
     def templates(self) -> dict[str, Any]:
-        keys = {"url", "bearer", "basic", "oauth", "sign_in", "headers", "query", "command", "env"}
+        keys = {"url", "bearer", "basic", "oauth", "sign_in", "headers", "query", "command", "env", "roots"}
         return self.model_dump(include=keys)
 
 

@@ -6,10 +6,12 @@ The clients are imported on first use, so that gateways and the CLI do not load 
 from __future__ import annotations
 
 import asyncio
+import os
 from collections.abc import Callable, Iterator, Mapping
 from contextlib import contextmanager
 from dataclasses import replace
 from functools import partial
+from pathlib import Path
 from typing import TYPE_CHECKING, Any, Final
 from urllib.parse import urljoin, urlsplit
 
@@ -142,6 +144,8 @@ class SystemConnection:
                 if self.system.hide_home and (home := self._runtime.home)
                 else (),
                 directory=self._runtime.directory,
+                search_path=self._search_path(),
+                roots=[self._root(each) for each in self.system.roots],
                 url=with_query(
                     self._url, {name: render_text(each, self._scope) for name, each in self.system.query.items()}
                 ),
@@ -151,6 +155,16 @@ class SystemConnection:
             )
             self._mcp = McpUpstream(connection)
         return self._mcp
+
+    def _search_path(self) -> list[str]:
+        """An isolated service must not run programs from folders that the person can change."""
+        from server.configuration._isolation import isolated_home
+
+        folders = self.system.search_path
+        return [] if folders and self._runtime.home and isolated_home(self._runtime.home) else folders
+
+    def _root(self, template: str) -> Path:
+        return Path(self._runtime.directory or "", os.path.expanduser(render_text(template, self._scope))).absolute()
 
     async def aclose(self) -> None:
         for upstream in (self._http, self._mcp):
