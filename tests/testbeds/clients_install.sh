@@ -1,6 +1,7 @@
 #!/usr/bin/env bash
 # Installs, once, into a cache folder, what other people connect with: Python MCP clients, each in an
-# environment of its own, the Inspector, the conformance suite and the Node.js that it needs. All pinned by their locks.
+# environment of its own, the Inspector, the conformance suite, the Node.js that it needs, and four agent
+# programs. All pinned by their locks.
 # Idempotent. Needs Python's venv, npm, and a package index; nothing of it is part of the product.
 set -euo pipefail
 
@@ -19,19 +20,29 @@ python_client() { # NAME
   cp "$lock" "$into/installed"
 }
 
-node_clients() {
-  local into=$cache/node
-  if cmp -s "$here/package-lock.json" "$into/installed"; then return; fi
+node_packages() { # FOLDER_OF_THE_LOCK NAME
+  local from=$1 into=$cache/$2
+  if cmp -s "$from/package-lock.json" "$into/installed"; then return; fi
   rm -rf "$into"
   mkdir -p "$into"
-  cp "$here/package.json" "$here/package-lock.json" "$into"
+  cp "$from/package.json" "$from/package-lock.json" "$into"
   # Not `npm ci`: it refuses a lock without an optional package for another system that no index has.
   npm install --prefix "$into" --no-save --ignore-scripts --no-audit --no-fund --no-update-notifier --loglevel=error >&2
-  cp "$here/package-lock.json" "$into/installed"
+  cp "$from/package-lock.json" "$into/installed"
+}
+
+# Their install scripts would run them outside the isolation, so the programs are linked here.
+agent_programs() {
+  node_packages "$here/../agents" agents
+  local bin=$cache/agents/bin
+  mkdir -p "$bin"
+  ln -sf ../node_modules/@anthropic-ai/claude-code-linux-x64/claude ../node_modules/.bin/{codex,gemini} \
+    ../node_modules/opencode-linux-x64-baseline/bin/opencode "$bin"
 }
 
 for lock in "$here"/*.lock; do
   python_client "$(basename "$lock" .lock)"
 done
-node_clients
+node_packages "$here" node
+agent_programs
 echo "services: MCP clients present in $cache"
