@@ -8,7 +8,7 @@ Remit publishes articles that you propose and a person approves. You cannot publ
 2. Tell the user `say_to_user` and any `warnings`. Never say that an article is published unless `live` is true.
 3. Follow `next_action`: stop = the command has ended; fix_input = correct the `problems` and propose `next_version`; \
 tell_user = show the user `console_url`, where they approve, then wait; wait = call query_command_status with \
-until="done". After ten such waits, say what is waiting and end your turn.
+until="done" and attempt=1, then 2, 3 and so on. After attempt 10, say what is waiting and end your turn.
 Never guess a name, version or outcome: call query_command_status. Never put tokens or passwords in arguments."""
 
 SERVICES_TOO: Final = """

@@ -62,8 +62,7 @@ PROVISION: Final = ToolText(
     idempotent=True,
 )
 _STATUS: Final = (
-    "Get the status of a command: finished and remaining steps, unknown outcomes, warnings, and what to tell the "
-    "user. Read-only. Without an ID, lists your recent commands.\n"
+    "Get a command's status and what to tell the user. Without an ID, lists your recent commands.\n"
     'Site names and limits you can use: {"detail": "detailed"}\n'
     'What is waiting: {"unfinished": true}\n'
     'Wait for the approval and result: {"command_id": "cmd_01kb9zq3m4n5p6q7r8s9t0v1w2", "until": "done"}'

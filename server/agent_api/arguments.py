@@ -313,9 +313,8 @@ class QueryCommandStatus(StrictArguments):
         default=None, description="Next page. Repeat the other arguments."
     )
     wait_seconds: int = Field(default=0, ge=0, le=WAIT_S_MAX, description="Seconds to wait for a change (0 to 20).")
-    until: Literal["done"] | None = Field(
-        default=None, description="Instead of wait_seconds: also wait through the approval, for up to 30 seconds."
-    )
+    until: Literal["done"] | None = Field(default=None, description="Wait through the approval, up to 30 seconds.")
+    attempt: int | None = Field(default=None, ge=0, description="With until: 1, then 2, 3… for each further wait.")
     article_id: Segment | None = Field(default=None, description="Its latest status and next_version.")
     object_id: Link | None = Field(default=None, description="The same for other objects.")
     site: Segment | None = Field(default=None, description="Only this site, service or place.")

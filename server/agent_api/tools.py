@@ -32,6 +32,7 @@ from server.agent_api._reads import ReadService
 from server.agent_api._recurring_calls import RecurringCalls
 from server.agent_api._site_queries import SiteQueries
 from server.agent_api._undo import UndoAuthorizer, is_undo_request
+from server.agent_api._waiting import ContinueAsTask, DeliveredLinks, is_before_approval, next_wait_advice
 from server.agent_api._wrapped import (
     WRAPPED_TOO,
     WrappedProposeTool,
@@ -128,6 +129,8 @@ class IncomingToolCall:
     caller: Caller
     envelope: Mapping[str, Any]
     trace_id: str | None = None
+    accepts_task: bool = False
+    """Whether a wait may raise `ContinueAsTask` instead of holding the call."""
 
 
 _UNAVAILABLE: Final = ToolResponse(
@@ -178,6 +181,7 @@ class GatewayTools:
         )
         self._offers = offers if offers or queries is not None else [BUILT_IN[name] for name in built_in]
         self._queries = queries or ()
+        self._links = DeliveredLinks()
         self._discovery = CommandDiscovery(gateway, self._offers, settings)
         self._handlers: dict[str, Callable[[IncomingToolCall], Awaitable[ResultModel]]] = {
             **{offer.text.name: partial(self._handle_proposal_call, offer) for offer in self._offers},
@@ -310,6 +314,7 @@ class GatewayTools:
         view = await self._wait_for_command(await self.gateway.status_of(accepted), mark, deadline_s)
         answer = status_result(view, deduplicated=accepted.deduplicated, original_ms=accepted.original_at_ms)
         answer = await self._finalize_result(answer, view, call, is_own=True)  # admission returns no other's command
+        self._links.add(admitted.capability.claims.sub, answer.console_url)
         if accepted.repeat_advice and self._recurring and self._recurring.includes(view.intent):
             accepted = replace(accepted, repeat_advice="This result had not been delivered. Call again for a new one.")
         return as_duplicate(answer, view, accepted, self._clock.now_ms()) if accepted.deduplicated else answer
@@ -351,20 +356,30 @@ class GatewayTools:
                 return CommandList(commands=lines, truncated="several objects have this ID; add site or use command_id")
         else:
             view = await self.gateway.visible_command(arguments, capability)
+        is_over = partial(self._ends_wait, capability.claims.sub)
         if arguments.until is None:
             view = await self._wait_for_command(view, mark, self._clock.awake_s() + arguments.wait_seconds)
-        elif not has_outcome(view):
+        elif not is_over(view):
+            if call.accepts_task and not is_before_approval(view):
+                raise ContinueAsTask(view.command_id)
             deadline_s = self._clock.awake_s() + (arguments.wait_seconds or UNTIL_DONE_S)
-            view = await self._wait_for_command(view, mark, deadline_s, has_outcome)
+            view = await self._wait_for_command(view, mark, deadline_s, is_over)
             await self.gateway.identify_caller(call.caller, call.name, "command")  # it may have been revoked meanwhile
         detailed, cursor = arguments.detail == "detailed", arguments.cursor or ""
         answer = status_result(view, detailed=detailed, page=int(cursor) if cursor.isdecimal() else 0)
         is_own = view.principal == capability.claims.sub
         answer = await self._finalize_result(answer, view, call, is_own=is_own, detailed=detailed)
+        self._links.add(capability.claims.sub, answer.console_url)
+        if arguments.until and not has_outcome(view):
+            note = " ".join(filter(None, (answer.note, next_wait_advice(arguments.attempt))))
+            answer = answer.model_copy(update={"note": note})
         if by_object or arguments.for_edit:
             answer = answer.model_copy(update=await discovery.fields_for_revising(view, arguments, capability))
         answer = await self._sites.with_changes(answer, view, capability) if self._sites else answer
         return await self._sites.with_post(answer, view, capability) if self._sites and arguments.for_edit else answer
+
+    def _ends_wait(self, agent: str, view: CommandView) -> bool:
+        return has_outcome(view) or self._links.is_new(agent, self._discovery.console_url(view))
 
     async def _finalize_result(
         self, answer: CommandStatus, view: CommandView, call: IncomingToolCall, *, is_own: bool, detailed: bool = False

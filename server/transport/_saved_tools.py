@@ -10,6 +10,7 @@ import json
 import os
 import tempfile
 from contextlib import suppress
+from dataclasses import replace
 from pathlib import Path
 from typing import Final
 
@@ -22,6 +23,11 @@ from server.agent_api.callers import read_token
 from server.transport.mcp_server import listed_tool
 
 FILE_BYTES_MAX: Final = 16 * 1_048_576
+_OTHER_TOOLS_MISSING: Final = (
+    "Remit was not available when this client started, so its other tools are missing. Call this to learn why, or to "
+    "get the status of a command. If it works and the other tools are still missing, ask the user to restart this "
+    "client."
+)
 
 
 class _SavedToolList(BaseModel):
@@ -71,14 +77,14 @@ def _load(url: str, token_file: Path) -> _SavedToolList:
 
 
 def built_in_tools(token_file: Path) -> list[Tool]:
-    """Leave publishing out if the token evidently lacks it. Listing grants nothing, so the token is not verified."""
+    """Offer publishing only if the token evidently has it. Listing grants nothing, so the token is not verified."""
     from server.agent_api._tool_texts import PROPOSE, QUERY, QUERY_WITHOUT_SITES  # slow, and seldom needed
 
     with suppress(KeyFileError, CredentialError, ValueError, LookupError, TypeError):
         claims = json.loads(base64.urlsafe_b64decode(read_token(token_file).split(".")[1] + "=="))
-        if f'"{PROPOSE.name}"' not in json.dumps(claims["authorization_details"]):
-            return [listed_tool(QUERY_WITHOUT_SITES)]
-    return [listed_tool(PROPOSE), listed_tool(QUERY)]
+        if f'"{PROPOSE.name}"' in json.dumps(claims["authorization_details"]):
+            return [listed_tool(PROPOSE), listed_tool(QUERY)]
+    return [listed_tool(replace(QUERY_WITHOUT_SITES, description=_OTHER_TOOLS_MISSING))]
 
 
 def _saved_tools_file(token_file: Path) -> Path:

@@ -42,6 +42,7 @@ _ONCE: Final = frozenset(
         b"mcp-session-id",
     }
 )
+_TIME_LIMIT: Final = "remit.time_limit"
 _SECURITY: Final = {421: "host_not_allowed", 403: "origin_not_allowed"}
 
 log = logging.getLogger("remit.http")
@@ -108,7 +109,8 @@ async def handle_with_timeout(
 ) -> None:
     """Handle a request under a time limit, formatting any refusal with `body`."""
     try:
-        async with asyncio.timeout(REQUEST_S_MAX):
+        async with asyncio.timeout(REQUEST_S_MAX) as time_limit:
+            scope[_TIME_LIMIT] = time_limit
             await work
     except HttpRefused as error:
         await json_response(error.status, body(error.refusal), error.headers)(scope, receive, send)
@@ -119,7 +121,13 @@ async def handle_with_timeout(
     except ClientDisconnect:
         log.debug("a client disconnected before sending its whole request")
     except TimeoutError:
-        log.warning("a request timed out after %.0f s", REQUEST_S_MAX)
+        log.warning("a request exceeded its time limit")
+
+
+def extend_time_limit(scope: Scope, extra_s: float) -> None:
+    """Give more time to a request that `handle_with_timeout` is handling."""
+    time_limit = scope[_TIME_LIMIT]
+    time_limit.reschedule(time_limit.when() + extra_s)
 
 
 def as_asgi_app(

@@ -32,11 +32,13 @@ from server.agent_api.gateway import Gateway
 from server.agent_api.tools import GatewayTools
 from server.configuration.loader import Config
 from server.rate_limit import ConcurrencyLimiter
+from server.transport._slow_reads import READ_S_MAX, is_wrapped_read
 from server.transport.health import HealthEndpoints
 from server.transport.http_guard import (
     HttpRefused,
     RequestGuard,
     allowed_hosts_and_origins,
+    extend_time_limit,
     handle_with_timeout,
     json_response,
     require_method,
@@ -169,11 +171,14 @@ class McpRequestGuard:
         with self._concurrency_slot(capability.claims.sub):
             async with self._body_within_memory_budget(request) as body:
                 try:
-                    await self._check_tool_is_allowed(_parse_single_message(body), capability)
+                    message = _parse_single_message(body)
+                    await self._check_tool_is_allowed(message, capability)
                 except HttpRefused as error:
                     refusal = json_response(error.status, error_body(error.refusal, body), error.headers)
                     await refusal(scope, receive, send)
                 else:
+                    if _calls_wrapped_read(message):
+                        extend_time_limit(scope, READ_S_MAX)
                     await self._inner(scope, _replay_body(body, receive), send)
 
     @contextmanager
@@ -266,6 +271,12 @@ def _parse_single_message(body: bytes) -> Message:
     if not isinstance(message, mcp_types.JSONRPCRequest | mcp_types.JSONRPCNotification):
         raise HttpRefused(400, standard_refusal("not_a_message"))
     return message
+
+
+def _calls_wrapped_read(message: Message) -> bool:
+    if not isinstance(message, mcp_types.JSONRPCRequest) or message.method != CALL_TOOL:
+        return False
+    return is_wrapped_read(str((message.params or {}).get("name")))
 
 
 def _busy_error() -> HttpRefused:

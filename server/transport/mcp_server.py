@@ -25,10 +25,11 @@ from capabilities import strict_json
 from capabilities.strict_json import StrictJsonError
 from execution.tracing import trace_context_to_store
 from server.agent_api._nullable import with_nullable_options
+from server.agent_api._waiting import ContinueAsTask
 from server.agent_api.arguments import NESTING_MAX, QUERY_TOOL
 from server.agent_api.callers import Caller
 from server.agent_api.errors import GatewayRefused, Refusal, refusal_error, standard_refusal
-from server.agent_api.results import CommandStatus, ResultModel, format_time, problem_result, to_compact_json
+from server.agent_api.results import ResultModel, format_time, problem_result, to_compact_json
 from server.transport._brief import BRIEF_HEADER, brief_result, brief_tools
 from server.transport._content import attached_blocks, for_protocol_version
 from server.transport._tasks import Task, TaskSource, accepts_tasks, is_temporary, serve_tasks, task_error, waiting_task
@@ -74,19 +75,19 @@ def build_mcp_server(tools: GatewayTools, version: str, caller_of: Callable[[Con
         if params.request_state is not None or params.input_responses is not None:
             return refused_result(standard_refusal("request_state_unknown"))
         arguments = params.arguments or {}
-        as_task = accepts_tasks(context) and _asks_for_plain_wait(params.name, arguments)
         call = IncomingToolCall(
             name=params.name,
-            arguments={**arguments, "until": None, "wait_seconds": 0} if as_task else arguments,
+            arguments=arguments,
             caller=caller_of(context),
             envelope=context.params or {},
             trace_id=trace_context_to_store(context.meta or {}),
+            accepts_task=accepts_tasks(context) and _asks_for_plain_wait(params.name, arguments),
         )
-        response = await tools.call(call)
-        if as_task and isinstance(response.result, CommandStatus) and not response.result.done:
-            task = await find_task(context, response.result.command_id)
+        try:
+            return _call_tool_result(await tools.call(call))
+        except ContinueAsTask as wait:
+            task = await find_task(context, wait.command_id)
             return task.result or task
-        return _call_tool_result(response)
 
     async def find_task(context: Context, command_id: str) -> Task:
         try:

@@ -27,6 +27,7 @@ from mcp.shared.message import SessionMessage
 
 from _remit import _platform
 from server.agent_api.errors import GatewayRefused
+from server.transport._late_handshake import run_with_late_handshake
 from server.transport.mcp_server import MESSAGE_BYTES_MAX, error_body, parse_message
 
 DRAIN_S: Final = 1.0
@@ -104,7 +105,7 @@ async def _run_session(server: Server[Any], wire: ProtocolStreams, no_more: asyn
             group.start_soon(_read_messages, wire.reads, to_server, out, no_more)
             group.start_soon(_write_messages, from_server, out)
             options = server.create_initialization_options(NotificationOptions(tools_changed=tools_change))
-            await server.run(incoming, outgoing, options)
+            await run_with_late_handshake(server, incoming, outgoing, options)
             group.cancel_scope.cancel()
     except* BrokenPipeError:
         log.info("the client closed the connection")

@@ -21,8 +21,9 @@ from typing import Any, Final, TypeVar
 import httpx2
 import mcp_types
 from mcp.server.lowlevel import Server
+from mcp.server.subscriptions import InMemorySubscriptionBus, ListenHandler, ToolsListChanged
 from mcp.shared.inbound import MCP_METHOD_HEADER, MCP_NAME_HEADER, MCP_PROTOCOL_VERSION_HEADER, encode_header_value
-from mcp_types.version import LATEST_MODERN_VERSION
+from mcp_types.version import LATEST_MODERN_VERSION, MODERN_PROTOCOL_VERSIONS
 from pydantic import ValidationError
 
 from adapters.transport.network import Proxy, tls_context
@@ -33,6 +34,7 @@ from server.agent_api.callers import read_token
 from server.agent_api.errors import GatewayRefused, Refusal, credential_refusal, standard_refusal, token_file_refusal
 from server.agent_api.results import Problem
 from server.transport._saved_tools import built_in_tools, save_instructions, save_tools, saved_instructions, saved_tools
+from server.transport._slow_reads import READ_S_MAX, is_wrapped_read
 from server.transport._tasks import EXTENSION, GET_TASK, Task, accepts_tasks, is_temporary, task_error, waiting_task
 from server.transport.mcp_server import CALL_TOOL, DISCOVER, LIST_TOOLS, Context, _new_server, refused_result
 
@@ -82,10 +84,11 @@ class RemoteGateway:
         self._sent = 0
         self._recovery: asyncio.Task[None] | None = None
         self._tasks: dict[str, Task] = {}
+        self._changes = InMemorySubscriptionBus()
 
     def as_server(self, *, brief: bool = False) -> Server[Any]:
         """Return the MCP server that forwards to this gateway."""
-        return _new_server(
+        server = _new_server(
             self._info["version"],
             self.list_tools,
             lambda context, params: self._forward_call(context, params, tasks=accepts_tasks(context)),
@@ -94,6 +97,9 @@ class RemoteGateway:
             instructions_for=self._instructions,
             brief=brief,
         )
+        listen = ListenHandler(self._changes)
+        server.add_request_handler("subscriptions/listen", mcp_types.SubscriptionsListenRequestParams, listen)
+        return server
 
     async def _instructions(self, context: Context) -> str | None:
         """Return the gateway's instructions for this token or, if it cannot be asked, the last known ones."""
@@ -148,7 +154,10 @@ class RemoteGateway:
                 refused = token if error.refusal.code in tuple(CredentialCode) else refused
             except NoGatewayResponse:
                 continue
-        await context.session.send_tool_list_changed()
+        if context.protocol_version in MODERN_PROTOCOL_VERSIONS:
+            await self._changes.publish(ToolsListChanged())
+        else:
+            await context.session.send_tool_list_changed()
 
     async def call_tool(self, context: Context, params: mcp_types.CallToolRequestParams) -> mcp_types.CallToolResult:
         """Forward a call to the gateway."""
@@ -183,7 +192,7 @@ class RemoteGateway:
         wanted = {"name": params.name, "arguments": arguments, "_meta": trace}
 
         async def send(token: str | None = None) -> mcp_types.CallToolResult | Task:
-            seconds = _requested_wait_s(arguments) + ANSWER_S_MAX
+            seconds = _requested_wait_s(params.name, arguments) + ANSWER_S_MAX
             response = await self._send_rpc_request(CALL_TOOL, wanted, seconds, tasks=tasks, token=token)
             result = response.document.get("result")
             if tasks and isinstance(result, dict) and result.get("resultType") == "task":
@@ -264,7 +273,7 @@ async def open_remote_gateway(
     """
     trusted = ssl.create_default_context(cafile=None if ca is None else str(ca))
     limits = httpx2.Limits(max_connections=16, max_keepalive_connections=4, keepalive_expiry=IDLE_S_MAX)
-    timeout = httpx2.Timeout(UNTIL_DONE_S + ANSWER_S_MAX, connect=CONNECT_S_MAX, pool=CONNECT_S_MAX)
+    timeout = httpx2.Timeout(READ_S_MAX + ANSWER_S_MAX, connect=CONNECT_S_MAX, pool=CONNECT_S_MAX)
     proxy_tls = tls_context(also=None if ca is None else str(ca)) if proxy and proxy.url.startswith("https:") else None
     via = None if proxy is None else httpx2.Proxy(proxy.url, auth=proxy.login, ssl_context=proxy_tls)
     client = httpx2.AsyncClient(
@@ -294,7 +303,9 @@ def _awaits_renewal(result: mcp_types.CallToolResult | Task) -> bool:
     return is_spent and isinstance(found, dict) and 0 < (found.get("retry_after_s") or 0) <= _RENEWAL_S_MAX
 
 
-def _requested_wait_s(arguments: Mapping[str, Any]) -> float:
+def _requested_wait_s(tool: str, arguments: Mapping[str, Any]) -> float:
+    if is_wrapped_read(tool):
+        return READ_S_MAX
     if arguments.get("until"):
         return UNTIL_DONE_S
     asked = arguments.get("wait_seconds", WAIT_S_MAX)

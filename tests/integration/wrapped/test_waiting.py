@@ -1,15 +1,19 @@
 """An agent waits through an approval, with a held call or a task, and carries on when its token is spent."""
 
 import asyncio
+import re
 
 import pytest
 from mcp import MCPError
 
+from server.agent_api import _reads
+from server.agent_api.arguments import UNTIL_DONE_S
 from server.app import open_installation
 from server.cli import renewal as renewals
 from server.cli.options import acting_operator
 from server.configuration.loader import load_config
 from server.configuration.roles import OperatorVerb
+from server.transport import http_guard, stdio_proxy
 from tests.e2e.test_custom_intents import issue
 from tests.integration.wrapped.connected import HttpGateway, Tasks, ask_task, ended, line, propose, until_done
 from tests.testbeds.tools_mcp import Upstream, tool
@@ -38,6 +42,50 @@ async def test_a_held_call_ends_with_the_result_the_time_limit_or_a_revocation(d
         await desk.asks("cancel", status["command_id"], "--reason", "Ends the wait")
         assert line(await held)["code"] == "revoked"
     assert len(upstream.received()) == 1
+
+
+@pytest.mark.parametrize("extensions", [[], [Tasks()]], ids=["held call", "task"])
+@pytest.mark.parametrize("ready_first", [False, True], ids=["ready during the wait", "ready before the wait"])
+async def test_a_wait_first_returns_the_link_that_the_proposal_lacked(desk, upstream, extensions, ready_first):
+    await issue(desk, "--intent", "notes")
+    async with HttpGateway(desk.home).running() as gateway, gateway.client(brief=True, extensions=extensions) as client:
+        status = line(await client.call_tool("propose_notes_save", {"arguments": {}, "wait_seconds": 0}))
+        assert "console_url" not in status
+        wait = None if ready_first else asyncio.create_task(until_done(client, status))
+        async with desk.serving(token=False) as agent:
+            pending = await agent.settled(status)
+            first = line(await asyncio.wait_for(wait or until_done(client, status), UNTIL_DONE_S - 1))
+            assert first["console_url"] == pending["console_url"]
+            second = asyncio.create_task(until_done(client, status))
+            if extensions:
+                assert (await second).structured_content["status"] == "working"
+            else:
+                await desk.approve(pending)
+                assert line(await second)["state"] == "SUCCESS"
+
+
+async def test_each_wait_names_a_different_next_call_and_the_tenth_ends_the_turn(desk, upstream):
+    async with desk.serving(), HttpGateway(desk.home).running() as gateway, gateway.client(brief=True) as client:
+        status = await propose(client, "notes_save", {})
+        waits = [until_done(client, status, wait_seconds=1, attempt=attempt) for attempt in (None, 2, 9, 10)]
+        notes = [line(result)["note"] for result in await asyncio.gather(*waits)]
+    assert [re.findall(r"attempt=(\d+)", note) for note in notes] == [["2"], ["3"], ["10"], []]
+
+
+async def test_a_read_outlasts_the_time_limits_of_other_calls(desk, tmp_path, monkeypatch):
+    server = Upstream(tmp_path / "server", tool("report", read_only=True))
+    await desk.wrapped("notes", command=server.command)
+    await issue(desk, "--intent", "notes")
+    async with HttpGateway(desk.home).running() as gateway, gateway.client() as client:
+        await client.list_tools()
+        monkeypatch.setattr(http_guard, "REQUEST_S_MAX", 1)
+        monkeypatch.setattr(stdio_proxy, "ANSWER_S_MAX", 1)
+        monkeypatch.setattr(stdio_proxy, "WAIT_S_MAX", 0)
+        monkeypatch.setattr(_reads, "WORKER_START_S", 60)
+        read = asyncio.create_task(client.call_tool("query_notes_report", {"arguments": {"text": "late"}}))
+        assert not (await asyncio.wait([read], timeout=2))[0]
+        async with desk.serving(token=False):
+            assert "late" in line(await read)["untrusted"]["text"]
 
 
 async def test_a_task_outlives_its_token_the_gateway_and_the_proxy(desk, upstream):

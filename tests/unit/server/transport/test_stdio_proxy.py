@@ -136,7 +136,7 @@ async def test_tool_list_failure_logs_the_fix_and_uses_the_built_in_list(
 ) -> None:
     answer, _ = REFUSED["expired"]
     async with serving(answering(answer, answer)) as server, connected(server.url, token_file) as client:
-        assert len((await client.list_tools()).tools) == 2
+        assert [tool.name for tool in (await client.list_tools()).tools] == ["query_command_status"]
     assert f"using the built-in tool list: expired. {standard_refusal('expired').fix}" in caplog.text
 
 
@@ -190,7 +190,7 @@ async def test_token_file_error_is_returned_as_the_tool_result(
     tmp_path: Path, make: Callable[[Path], Path], code: str
 ) -> None:
     async with serving(answering(reply())) as server, connected(server.url, make(tmp_path)) as client:
-        assert [tool.name for tool in (await client.list_tools()).tools] == ["propose_publish", "query_command_status"]
+        assert [tool.name for tool in (await client.list_tools()).tools] == ["query_command_status"]
         assert (await told(client))["code"] == code
         assert (await told(client, "query_command_status"))["code"] == code
         assert server.connects == 0
