@@ -15,6 +15,7 @@ from server.intents.declared.expressions import (
     Expression,
     Scope,
     as_text,
+    decode_slashes,
     nested_strings,
     render_templates,
     split_template,
@@ -73,8 +74,11 @@ def render_headers(templates: Mapping[str, str], scope: Scope) -> dict[str, str]
 
 def path_segment(text: str, source: str, system: SystemTable) -> str:
     """Encode a value for a path. Many servers decode `%2F` before routing, and some ignore what follows a `;`."""
+    expression = Expression(source)
+    if expression.function == "encode_slashes" and {root for root, *_ in expression.references()} == {"args"}:
+        text = decode_slashes(text)
     pieces = [piece.partition(";")[0] for piece in re.split(r"[/\\]", text)]
-    slashes = system.encoded_slashes or Expression(source).allows_slashes
+    slashes = system.encoded_slashes or expression.allows_slashes
     if {"", ".", ".."}.intersection(pieces) or (len(pieces) > 1 and not slashes):
         name = re.sub(r"^(with|encode)_slashes\(([^,]*).*\)$", r"\2", source)
         reason = f'{name} is part of a URL path, so it cannot be empty, "." or ".."'

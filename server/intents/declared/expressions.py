@@ -11,6 +11,7 @@ from copy import copy
 from decimal import ROUND_HALF_UP, Decimal
 from functools import cache
 from typing import Any, Final
+from urllib.parse import unquote
 
 import jmespath
 from jmespath.functions import signature
@@ -37,6 +38,11 @@ class BadValue(Unprepared):
 def to_json_number(value: Decimal) -> int | float:
     """Convert for JMESPath and JSON. A float reproduces up to 15 digits exactly."""
     return int(value) if value == value.to_integral_value() else float(value)
+
+
+def decode_slashes(text: str) -> str:
+    """Decode a path value such as `team%2Fjam`. APIs document that form, so agents send it."""
+    return unquote(text) if "%2f" in text.lower() and "/" not in text else text
 
 
 class _ExpressionFunctions(StateFunctions):
@@ -67,7 +73,7 @@ class _ExpressionFunctions(StateFunctions):
     @signature({"types": [], "variadic": True})
     def _func_encode_slashes(self, value: object, *reserved: object) -> object:
         """Like `with_slashes`, but refuse a value whose first two segments match a pattern such as `*/members`."""
-        first, *rest = (piece.partition(";")[0] for piece in re.split(r"[/\\]", str(value).lower()))
+        first, *rest = (piece.partition(";")[0] for piece in re.split(r"[/\\]", decode_slashes(str(value)).lower()))
         if rest and any(each in reserved for each in (f"{first}/{rest[0]}", f"{first}/*", f"*/{rest[0]}")):
             raise BadValue("unsafe_value", "a value with a slash would spell the path of another operation of the API")
         return value

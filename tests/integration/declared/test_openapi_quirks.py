@@ -70,14 +70,16 @@ async def test_a_name_can_have_slashes_unless_it_would_reach_another_operation(a
     api.routes |= {"GET /projects/team%2Fjam/issues": (200, ["one"]), "GET /projects/7/contents/": (200, ["top"])}
     async with session(desk) as s:
         assert "one" in str(await s.call("query_shop_list_issues", arguments={"id": "team/jam", "ids": []}))
+        assert "one" in str(await s.call("query_shop_list_issues", arguments={"id": "team%2Fjam", "ids": []}))
         assert "top" in str(await s.call("query_shop_get_contents", arguments={"id": "7", "path": ""}))
         for tool, arguments in [
             *(("query_shop_list_issues", {"id": each}) for each in ("7/secrets", "7\\Secrets;x", "a/../b", "a/", "")),
+            *(("query_shop_list_issues", {"id": each}) for each in ("7%2Fsecrets", "7%2f%73ecrets", "a%2F%2E%2E%2Fb")),
             ("query_shop_list_issues", {"id": "7", "limit": 101}),
             ("propose_shop_delete_contents", {"id": "7", "path": ""}),
         ]:
             assert (await s.call(tool, arguments=arguments)).get("code") == "invalid_argument", arguments
-    assert len(api.requests) == 2
+    assert len(api.requests) == 3
 
 
 async def test_a_write_is_refused_if_an_empty_list_would_vanish(api, desk):
