@@ -1,7 +1,8 @@
 """Finds private keys, kubeconfig credentials and authorization values by their form, without knowing them.
 
 The text can be JSON, also nested in JSON strings. A mask replaces only characters inside a string, so JSON stays valid.
-Every repetition in the patterns is bounded or possessive, which keeps the time linear.
+Repetitions of characters are bounded or possessive, which keeps the time linear. Those of groups are not possessive,
+because Python before 3.11.5 matches them incorrectly.
 """
 
 from __future__ import annotations
@@ -14,17 +15,20 @@ from typing import Final
 CREDENTIAL_MASK: Final = "[redacted:credential]"
 Span = tuple[int, int]
 
-_ESCAPE: Final = re.compile(r'\\++(u00(?:2[bBfF]|3[dD])|[nrt"/])?')
-_UNESCAPED: Final = {"n": "\n", "r": " ", "t": " ", '"': '"'}
+_ESCAPE: Final = re.compile(r'\\++(u[0-9a-fA-F]{4}|[bfnrt"/])?')
+_UNESCAPED: Final = {"n": "\n", '"': '"', "/": "/", **dict.fromkeys("bfrt", " ")}
 
 _BASE64_LINE: Final = r"[A-Za-z0-9+/=]{40,}+"
 _BASE64_LINES: Final = re.compile(
-    rf"(?<![A-Za-z0-9+/=]){_BASE64_LINE}(?:\s{{1,64}}+{_BASE64_LINE})*+"
+    rf"(?<![A-Za-z0-9+/=]){_BASE64_LINE}(?:\s{{1,64}}+{_BASE64_LINE})*"
     r"(?:\s{1,64}+[A-Za-z0-9+/=]{1,39}+(?=\s{0,64}+(?:-{4}|\"|\Z)))?"
 )
 _KEY_LABEL: Final = r"[A-Z0-9 ]{0,32}PRIVATE KEY(?: BLOCK)? ?-{4}"
-_KEY_START: Final = re.compile(rf"(?:---- ?BEGIN {_KEY_LABEL}-?+|Private-Lines:)(?:(?!----).)*+\Z", re.DOTALL)
-_KEY_END: Final = re.compile(rf"(?:(?!----).)*+-{{4,6}} ?END {_KEY_LABEL}", re.DOTALL)
+_KEY_START: Final = re.compile(rf"(?:---- ?BEGIN {_KEY_LABEL}-?+|Private-Lines:)(?:(?!----).)*\Z", re.DOTALL)
+_KEY_END: Final = re.compile(rf"(?:(?!----).)*-{{4,6}} ?END {_KEY_LABEL}", re.DOTALL)
+_PREFIXED_LAST_LINE: Final = re.compile(
+    r" {0,16}+\n[^\n\"]{0,16}?(?<![A-Za-z0-9+/])([A-Za-z0-9+/=]{4,40}+) {0,16}+\n[^\n]{0,16}?-{4} ?END "
+)
 _KEY_HEADERS_CHARS_MAX: Final = 256
 _LINE_GAP_CHARS_MAX: Final = 48
 """Room for what separates the lines of a key in a listing, a diff or source code."""
@@ -84,6 +88,8 @@ def _credential_spans(text: str, *, decode: bool = True) -> Iterator[Span]:
     for block in _base64_blocks(plain):
         if _is_private_key(plain, block):
             yield from block
+            if last := _PREFIXED_LAST_LINE.match(plain, block[-1][1]):
+                yield last.span(1)
         elif decode:
             yield from (span for span in block if _encodes_credential(text[slice(*span)]))
 
@@ -93,13 +99,8 @@ def _unescape_in_place(escape: re.Match[str]) -> str:
     code = escape[1]
     if code is None:
         return escape[0]
-    if code in _UNESCAPED:
-        return _UNESCAPED[code].rjust(len(escape[0]))
-    return _escaped_base64_character(code) * len(escape[0])
-
-
-def _escaped_base64_character(code: str) -> str:
-    return code if code == "/" else chr(int(code[1:], 16))
+    character = chr(int(code[1:], 16)) if len(code) > 1 else _UNESCAPED[code]
+    return character.rjust(len(escape[0])) if character in "\"'\n" else character * len(escape[0])
 
 
 def _authorization_values(text: str) -> Iterator[Span]:

@@ -19,7 +19,8 @@ from typing import Any, Final, TypeVar, cast
 from urllib.parse import quote, quote_plus, unquote, unquote_plus
 from weakref import WeakKeyDictionary
 
-from execution.api._credentials import CREDENTIAL_MASK, contains_credential, mask_credentials
+from execution.api._credentials import CREDENTIAL_MASK as CREDENTIAL_MASK
+from execution.api._credentials import contains_credential, mask_credentials
 from execution.api.model import secret_fields
 from execution.api.user_code import UserCodeError, catch_user_errors
 from execution.core.outcomes import Receipt, Unprepared

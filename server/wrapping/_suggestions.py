@@ -17,7 +17,20 @@ def _word_set(text: str) -> frozenset[str]:
 
 _ADDRESS: Final = _word_set("url urls uri uris iri href endpoint host hostname webhook")
 _CODE: Final = _word_set("sql statement script command cmd code cypher graphql pipeline")
-_SECRET: Final = re.compile(r"env|environment|(secret|credential|password|token)s?")
+_SENSITIVE: Final = (
+    ("may reveal credentials", r"env|environment|(secret|credential|password|token|kubeconfig|apikey)s?|creds"),
+    ("may reveal credentials", r"(api|access|private|signing|account) keys?|connection strings?"),
+    ("may reveal credentials", r"(actions|ci|pipeline|project|repo|org|group) variables?"),
+    ("returns configuration, which can contain credentials", r"(config|configuration|configmap|setting)s?"),
+    ("returns hooks, which can contain credentials", r"(web)?hooks?"),
+)
+_DESCRIBES_SENSITIVE: Final = re.compile(
+    r"(get|list|read|return|show|view|print|dump|retrieve|fetch|export)(s|es)? "
+    r"((?!(using|with|without|for|from|of|in|by|to|that|and|about) )\w+ ){0,4}?"
+    r"(kubeconfig|secrets?|credentials?|passwords?|webhooks?|(api|private) keys?|environment variables|configuration)\b"
+)
+_KIND: Final = _word_set("kind resource resources resource_type resourcetype")
+_KUBERNETES: Final = re.compile(r"kubernetes|kubectl|k8s|openshift|api_?version|\bsecrets?\b", re.IGNORECASE)
 _READING: Final = _word_set("get list read search find fetch retrieve return show view describe lookup query")
 _CHANGING: Final = _word_set(
     "activate add append approve archive assign cancel clear create deactivate delete destroy disable drop edit enable "
@@ -29,6 +42,7 @@ _STARTING: Final = _word_set("close complete completed execute failed open run s
 """These count as changes only in an API. An MCP server's read-only mark outweighs them, as for `run_report`."""
 _SEARCHING: Final = _word_set("search query find lookup")
 _LISTING: Final = _word_set("describe get list read show view")
+_DUMPING: Final = _word_set("dump export print reveal")
 _FETCHING: Final = _READING | _word_set("browse crawl extract scrape")
 _BROWSING: Final = _word_set(
     "back browser click dialog drag fill hover key navigate page playwright press puppeteer scroll select tab type"
@@ -55,13 +69,15 @@ def suggest(tool: SourceTool, *, in_browser: bool = False) -> Suggestion:
     """Return the suggestion for a tool. `in_browser` says that its server controls a browser."""
     if tool.unsupported:
         return Suggestion("off", tool.unsupported)
-    words, inputs = split_words(tool.name), set(_input_words(tool.input_schema))
+    inputs = set(_input_words(tool.input_schema))
     about = f"{tool.name} {tool.description} {canonical(tool.input_schema)}"
     takes_query = "query" in inputs and bool(re.search(r"SELECT|(?i:sql|cypher|graphql)", about))
+    if (tool.read_only or _is_named_like_read(tool)) and (
+        why := credential_risk(tool.name, tool.description, tool.line)
+    ):
+        return Suggestion("off", why)
     if not tool.read_only:
         return _for_unmarked_tool(tool, inputs, takes_query=takes_query, in_browser=in_browser)
-    if any(map(_SECRET.fullmatch, words)):
-        return Suggestion("off", "may reveal credentials")
     if "tool" in tool.call and suggests_change(tool.name, tool.description, in_api=False):
         return Suggestion("ask", "marked as read-only, but named like a change")
     if "tool" in tool.call and output_arguments(tool.name, without_output_files(tool.name, tool.input_schema)):
@@ -71,6 +87,31 @@ def suggest(tool: SourceTool, *, in_browser: bool = False) -> Suggestion:
     if inputs & _CODE or takes_query:
         return Suggestion("ask", "takes SQL or code, so it could write", each_time=True)
     return Suggestion("read")
+
+
+def credential_risk(name: str, description: str, request: str = "") -> str:
+    """Return why the results of a read may contain credentials, if they may. `request` is an API's method and path."""
+    fixed_path = re.sub(r"\$?\{[^}]*\}", "", request)
+    words = " ".join(split_words(f"{name} {fixed_path}"))
+    for why, pattern in _SENSITIVE:
+        if re.search(rf"\b({pattern})\b", words):
+            return why
+    is_described = _DESCRIBES_SENSITIVE.match(" ".join(split_words(description[:200])))
+    return "may reveal credentials, according to its description" if is_described else ""
+
+
+def reads_any_kind(description: str, schema: Mapping[str, Any]) -> bool:
+    """Whether a tool returns cluster objects of a kind that the agent chooses, which can be Secret."""
+    properties = schema["properties"] if isinstance(schema.get("properties"), dict) else {}
+    kinds = [member for name, member in properties.items() if "_".join(split_words(name)) in _KIND]
+    is_open = any(not isinstance(each, dict) or "secret" in str(each.get("enum", "secret")).lower() for each in kinds)
+    return is_open and bool(_KUBERNETES.search(f"{description} {canonical(schema)}"))
+
+
+def _is_named_like_read(tool: SourceTool) -> bool:
+    words = split_words(tool.name)
+    reads = not (_READING | _DUMPING).isdisjoint(words)
+    return reads and (_CHANGING | _STARTING).isdisjoint(words)
 
 
 def _for_unmarked_tool(tool: SourceTool, inputs: set[str], *, takes_query: bool, in_browser: bool) -> Suggestion:

@@ -23,6 +23,9 @@ _HEADER: Final = """\
 # mode = "ask"   Agents get propose_{name}_TOOL, which runs once after approval.
 # mode = "off"   Agents do not get the tool.
 #
+# mask_credentials hides private keys, kubeconfig credentials and authorization values in results.
+# To show them in one tool's results, add mask_credentials = false to its table.
+#
 # A tool that asks can have the keys of a declared intent and its step, for example:
 #   run_each_time = true                           # the same call is a new one once its result was delivered
 #   key = "name"                                   # it can succeed only once for each name
@@ -45,7 +48,8 @@ _CONNECTION_KEYS: Final = (
 
 def new_text(name: str, source: ToolSource, found: Sequence[ToolChoice], keys: Mapping[str, Any]) -> str:
     """Return a whole file. `keys` are further top-level keys."""
-    head = {"name": name, "erasable": True, **({"directory": str(source.directory)} if source.directory else {})}
+    head = {"name": name, "erasable": True, "mask_credentials": True}
+    head |= {"directory": str(source.directory)} if source.directory else {}
     lines = (_toml_line(*each) for each in {**head, **keys}.items())
     parts = [_HEADER.format(name=name), *lines, "", f"[systems.{name}]", *toml_lines(source.system), ""]
     return "\n".join(parts) + "".join(map(_tool_table, found))

@@ -11,7 +11,13 @@ from typing import Any
 from server.wrapping._choices import ToolChoice
 from server.wrapping._directory import contains_home
 from server.wrapping._source import name_list
-from server.wrapping._suggestions import looks_like_search, output_arguments, suggests_change
+from server.wrapping._suggestions import (
+    credential_risk,
+    looks_like_search,
+    output_arguments,
+    reads_any_kind,
+    suggests_change,
+)
 
 
 def file_warnings(name: str, text: str, found: Sequence[ToolChoice], kept: tuple[Path, Path] | None) -> Iterator[str]:
@@ -32,6 +38,7 @@ def file_warnings(name: str, text: str, found: Sequence[ToolChoice], kept: tuple
         is_get_read = table["mode"] == "read" and table.get("request", "").startswith("GET ")
         if is_get_read and suggests_change(tool, table["description"].rpartition("\n")[0], in_api=True):
             yield f"{tool} runs without approval, but is named like a change. Try `remit wrap {name} --ask {tool}`."
+    yield from credential_warnings(name, file)
     for each in found:
         if each.tool and each.tool.body_doubt and each.mode != "off" and not each.unchecked_body:
             yield (
@@ -42,6 +49,30 @@ def file_warnings(name: str, text: str, found: Sequence[ToolChoice], kept: tuple
         yield (
             "Some tools that need approval are named like searches. If they change nothing, run "
             f"`remit wrap {name} --read {','.join(searches)}`."
+        )
+
+
+def credential_warnings(name: str, file: Mapping[str, Any]) -> Iterator[str]:
+    """Yield a sentence for each kind of read that can give agents a credential without an approval."""
+    reads = {tool: table for tool, table in file["tools"].items() if table["mode"] == "read"}
+    risky = [
+        tool
+        for tool, table in reads.items()
+        if credential_risk(table.get("tool", tool), table["description"], table.get("request", ""))
+    ]
+    if risky:
+        yield (
+            f"Agents can call {name_list(risky)} without approval, and the results may contain credentials. "
+            f"To prevent that, run `remit wrap {name} --off {','.join(risky)}`."
+        )
+    generic = [
+        tool for tool, table in reads.items() if reads_any_kind(table["description"], json.loads(table["input_schema"]))
+    ]
+    if generic:
+        yield (
+            f"Agents can read objects of any kind with {name_list(generic)}, including Secrets, whose values Remit "
+            "does not mask. Give the server an account that cannot read Secrets, or run "
+            f"`remit wrap {name} --ask {','.join(generic)}`."
         )
 
 

@@ -19,12 +19,14 @@ from execution.api._watch import UndoContext
 from execution.api.clients import Clients, Connectable
 from execution.api.compiler import compile_intent
 from execution.api.model import Check, Context, Intent
+from execution.api.redaction import with_credential_masking
 from execution.catalog import Place, Plan, PreviousVersion, ServerTool, ToolServer
 from execution.core._order import WriteOrder
 from execution.core.events import canonical
 from execution.proposal import IntakeRefused, Proposal
 from server.intents._wrapped.file import STEP, WrappedFile, WrappedTool, locate_errors
 from server.intents._wrapped.reads import read_operation
+from server.intents._wrapped.refusals import check_call
 from server.intents._wrapped.undeclared import split_undeclared
 from server.intents.declared.expressions import BadValue, render_text
 from server.intents.declared.history import text_digest
@@ -101,8 +103,20 @@ class WrappedServer:
             )
             for tool in (*file.older, *file.tools)
         }
+        masking = {
+            name: replace(place, settings=with_credential_masking(place.settings)) for name, place in places.items()
+        }
+        masks = {tool.name: tool.masks_credentials for tool in file.tools}
+
+        def places_for(tool: str) -> Mapping[str, Place]:
+            return masking if masks.get(tool, file.masks_credentials) else places
+
         allowed = {
-            tool.name: {name: place for name, place in places.items() if _place_allows_tool(place.settings, tool.name)}
+            tool.name: {
+                name: place
+                for name, place in places_for(tool.name).items()
+                if _place_allows_tool(place.settings, tool.name)
+            }
             for tool in file.tools
         }
         return ToolServer(
@@ -111,7 +125,11 @@ class WrappedServer:
             intents=tuple(
                 with_undo(
                     _name_after_tool(
-                        compile_intent(intent, places, **limits), name, current.get(name), allowed.get(name, ())
+                        compile_intent(intent, places_for(name), **limits),
+                        file,
+                        name,
+                        current.get(name),
+                        allowed.get(name, {}),
                     ),
                     intent,
                 )
@@ -235,7 +253,7 @@ def _server_tool(tool: WrappedTool, places: Collection[str]) -> ServerTool:
 
 
 def _name_after_tool(
-    compiled: catalog.CatalogEntry, name: str, tool: WrappedTool | None, places: Collection[str]
+    compiled: catalog.CatalogEntry, file: WrappedFile, name: str, tool: WrappedTool | None, places: Mapping[str, Place]
 ) -> catalog.CatalogEntry:
     """Name the intent and its definitions after the tool. `tool` is None if it can no longer be proposed."""
     intent, offered = f"{compiled.name}.{name}", compiled.tool
@@ -246,6 +264,7 @@ def _name_after_tool(
         if tool is None or proposal.site not in places:
             raise IntakeRefused("unknown_intent", detail=_TURNED_OFF_MESSAGE)
         planned = compiled.plan(proposal, sha256, previous)
+        check_call(file, tool, places[proposal.site].settings, planned.params["arguments"].get("arguments", {}))
         own = {"tool": name, "by_arguments": not has_key, "key_label": f"{name}-{proposal.object_id[-24:-18]}"}
         return replace(planned, params={**planned.params, **own})
 

@@ -37,12 +37,13 @@ _FILE_KEYS: Final = (
     "directory",
     "instructions",
     "parallel_writes",
+    "mask_credentials",
     "upstream",
     "settings",
     "systems",
     "tools",
 )
-_UNVERSIONED_KEYS: Final = ("run_each_time", "paths", "free", "profile", "upstream")
+_UNVERSIONED_KEYS: Final = ("run_each_time", "paths", "free", "profile", "upstream", "mask_credentials", "allow_masks")
 _OWN_KEYS: Final = ("mode", "description", "input_schema", "read_only_hint", *_UNVERSIONED_KEYS)
 _LOG: Final = logging.getLogger("remit.intents")
 
@@ -68,6 +69,8 @@ class WrappedTool:
     used: the settings and secrets that it refers to.
     runs_each_time: the same call is a new command once the previous result was delivered.
     paths, free: see `ServerTool`.
+    masks_credentials: its results lose the credentials that are recognized by their form.
+    allows_masks: its arguments may contain Remit's masks.
     """
 
     name: str
@@ -82,6 +85,8 @@ class WrappedTool:
     runs_each_time: bool = False
     paths: tuple[str, ...] = ()
     free: tuple[str, ...] = ()
+    masks_credentials: bool = False
+    allows_masks: bool = False
 
     @property
     def version(self) -> str:
@@ -103,6 +108,8 @@ class WrappedFile:
     """The server's own names for the MCP tools that are off."""
     instructions: str = ""
     parallel_writes: bool = False
+    masks_credentials: bool = False
+    """The default for its tools."""
 
 
 def parse_wrapped_file(text: str, source: str) -> WrappedFile:
@@ -119,6 +126,8 @@ def parse_wrapped_file(text: str, source: str) -> WrappedFile:
         require(isinstance(data.pop("upstream", {}), dict), "upstream", "must be a table", "Remove it.")
         parallel_writes = data.pop("parallel_writes", False)
         require(isinstance(parallel_writes, bool), "parallel_writes", "must be true or false", "Remove any quotes.")
+        masks_credentials = _switch(data, "mask_credentials")
+        data.pop("mask_credentials", None)
         directory = data.get("directory", "")
         require(isinstance(directory, str), "directory", "must be a path", "Put it in quotes.")
         validate_declaration(base := _without_steps(_without_directory(data)))
@@ -130,7 +139,7 @@ def parse_wrapped_file(text: str, source: str) -> WrappedFile:
     tools = []
     for name, table in on.items():
         with locate_errors(source, name):
-            tools.append(_parse_tool(data, name, table))
+            tools.append(_parse_tool(data, name, {"mask_credentials": masks_credentials, **table}))
     off = tuple(name for name in tables if name not in on)
     return WrappedFile(
         name=base.name,
@@ -143,6 +152,7 @@ def parse_wrapped_file(text: str, source: str) -> WrappedFile:
         - {each.get("tool", "") for each in on.values()},
         instructions=instructions.strip(),
         parallel_writes=parallel_writes,
+        masks_credentials=masks_credentials,
     )
 
 
@@ -214,8 +224,7 @@ def _parse_tool(head: Mapping[str, Any], name: str, table: Mapping[str, Any]) ->
     require(table.get("tool") or table.get("request"), "", "has nothing to call", 'Add tool = "NAME" or a request.')
     input_schema = JsonSchema("input_schema", table["input_schema"], trusts_defaults="tool" in table)
     is_read = table["mode"] == "read"
-    each_time = table.get("run_each_time", False)
-    require(isinstance(each_time, bool), "run_each_time", "must be true or false", "Write it without quotes.")
+    each_time = _switch(table, "run_each_time")
     require(not (each_time and "key" in table), "run_each_time", "cannot be combined with key", "Remove one of them.")
     properties = input_schema.document.get("properties")
     own = {
@@ -239,6 +248,8 @@ def _parse_tool(head: Mapping[str, Any], name: str, table: Mapping[str, Any]) ->
         is_read=is_read,
         read_only_hint=table.get("read_only_hint") is True,
         runs_each_time=each_time,
+        masks_credentials=_switch(table, "mask_credentials"),
+        allows_masks=_switch(table, "allow_masks"),
         paths=_argument_names(table, "paths", own["arguments"]),
         free=_argument_names(table, "free", own["arguments"]),
         input_schema=input_schema,
@@ -248,6 +259,12 @@ def _parse_tool(head: Mapping[str, Any], name: str, table: Mapping[str, Any]) ->
         connection=history.text_digest("\n".join(toml_lines(head, sort=True))),
         used=validate_declaration(declaration.model_copy(update={"key": roots})),
     )
+
+
+def _switch(table: Mapping[str, Any], key: str) -> bool:
+    value = table.get(key, False)
+    require(isinstance(value, bool), key, "must be true or false", "Write it without quotes.")
+    return bool(value)
 
 
 def _argument_names(table: Mapping[str, Any], key: str, known: Collection[str]) -> tuple[str, ...]:

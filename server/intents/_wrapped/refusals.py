@@ -1,0 +1,39 @@
+"""Refuses calls of a wrapped tool by their arguments alone, before a command exists or anyone is asked."""
+
+from __future__ import annotations
+
+from collections.abc import Mapping
+from typing import Any, Final
+
+from execution.api.model import secret_fields
+from execution.api.redaction import CREDENTIAL_MASK, masks_in
+from execution.proposal import IntakeRefused
+from server.intents._wrapped.file import WrappedFile, WrappedTool
+
+MASK_IN_ARGUMENTS: Final = "mask_in_arguments"
+
+
+def check_call(file: WrappedFile, tool: WrappedTool, settings: Any, arguments: Mapping[str, Any]) -> None:
+    """Raise IntakeRefused if the call must not be proposed."""
+    if mask := _mask_written_back(file, tool, settings, arguments):
+        detail = (
+            f"The arguments contain {mask}, which Remit puts in place of a secret in the results of {file.name}. "
+            "Writing it could replace that secret. Leave the masked value out, or ask the user to make this change. "
+            f"If the text is meant literally, reword it, or an operator can set allow_masks = true for {tool.name}."
+        )
+        raise IntakeRefused(MASK_IN_ARGUMENTS, field="arguments", detail=detail)
+
+
+def _mask_written_back(file: WrappedFile, tool: WrappedTool, settings: Any, arguments: Mapping[str, Any]) -> str:
+    """A tool with a `current` read is checked against the stored value instead, which is more precise."""
+    if tool.allows_masks or tool.declaration.current is not None:
+        return ""
+    masks_credentials = file.masks_credentials or any(each.masks_credentials for each in file.tools)
+    has_secrets = _has_secrets(file, settings)
+    found = (mask for mask in masks_in(arguments) if (masks_credentials if mask == CREDENTIAL_MASK else has_secrets))
+    return next(found, "")
+
+
+def _has_secrets(file: WrappedFile, settings: Any) -> bool:
+    is_signed_in = any(system.sign_in for system in file.base.systems.values())
+    return is_signed_in or any(getattr(settings, name) is not None for name in secret_fields(type(settings)))
