@@ -16,6 +16,7 @@ from typing import Any, Final, TypeVar
 from urllib.parse import SplitResult, parse_qsl, quote, unquote, urlsplit
 
 from adapters.wordpress._parts import WordPressParts
+from adapters.wordpress._save_filter import removed_by_account
 from adapters.wordpress._structure import WordPressStructure
 from adapters.wordpress.posts import marked_object, parse_post
 from adapters.wordpress.public_site import PublicSite
@@ -27,7 +28,7 @@ from execution.core.outcomes import CannotTell
 from execution.ports._live_post import LivePost
 from execution.ports._post_fields import TEXTS, parse_footnotes
 from execution.ports._reads import ReadFailed
-from execution.ports._site_parts import part_kind
+from execution.ports._site_parts import UNSAVABLE, part_kind
 from execution.text._search import TextSearch, searchable_text
 from execution.text._visible_text import fold
 
@@ -82,7 +83,9 @@ class WordPressBrowser:
     ) -> Mapping[str, Any]:
         if part_kind(reference.strip()):
             part = _raise_if_read_failed(await self.parts.find(reference.strip())) if parts else None
-            return {"posts": []} if part is None else part.to_json()
+            if part is None:
+                return {"posts": []}
+            return part.to_json() | _unsavable_entry(await self.parts.unsavable(part))
         post_id, similar = await self._resolve_post_reference(reference.strip(), unpublished)
         for base in self._post_type_endpoints if post_id else ():
             row = await self._read_row(base, post_id)
@@ -91,7 +94,9 @@ class WordPressBrowser:
                 if _is_visible_to_agent(row, unpublished or own):
                     post = await self._live_post(row)
                     patterns = await self._patterns_in(post.content, readable=parts)
-                    return post.to_json() | {"author_name": await self._author_name(row), "patterns": patterns}
+                    texts = {name: getattr(post, name) for name in TEXTS if not post.cannot_edit}
+                    more = {"author_name": await self._author_name(row), "patterns": patterns}
+                    return post.to_json() | more | _unsavable_entry(await removed_by_account(self.read, texts))
         return {"posts": await self._post_summaries(similar[:POSTS_PER_PAGE]), **self._account_limit}
 
     async def listing(
@@ -393,6 +398,10 @@ def _matching_parts(parts: list[LivePost], wanted: TextSearch | None) -> list[Ro
             row["matches"] = wanted.excerpts(text)
         rows.append(row | ({"cannot_edit": part.cannot_edit} if wanted and part.cannot_edit else {}))
     return rows
+
+
+def _unsavable_entry(found: Mapping[str, str] | CannotTell) -> Row:
+    return {UNSAVABLE: found} if _raise_if_read_failed(found) else {}
 
 
 def _footnotes(row: Row) -> list[str]:

@@ -13,19 +13,20 @@ from typing import Any, Final
 
 from adapters.transport.http import HttpSystem
 from adapters.transport.responses import Reply, UnreadableResponse
+from adapters.wordpress._save_filter import NO_MARKUP, POST_TEXTS, TERM_DESCRIPTION, removed_by_account, removed_markup
 from adapters.wordpress.posts import digest_parts, parse_response_json
 from adapters.wordpress.refusals import UPDATE_PART, classify_refusal
 from adapters.wordpress.rest import API, NOT_OFFERED, PER_PAGE, WordPressReader
 from adapters.wordpress.term_lookup import TermLookup
-from adapters.wordpress.text_fields import plain_text
+from adapters.wordpress.text_fields import escape_for_sanitizer, plain_text
 from execution.core.events import canonical
 from execution.core.outcomes import CannotTell, FailureClass, Landed, Receipt, Unprepared, WriteOutcome
 from execution.core.request import Prepared
 from execution.ports._live_post import LivePost
 from execution.ports._post_fields import field_hash
-from execution.ports._site_parts import PART_NAMES, STAMPS, TERM_KINDS, part_kind, writable_fields
+from execution.ports._site_parts import ALTERED, CUSTOMIZED, PART_NAMES, STAMPS, TERM_KINDS, part_kind, writable_fields
 from execution.text._visible_text import DELIMITER
-from execution.text.html_tokens import HtmlTag, tokenize_html, tokenize_with_source
+from execution.text.html_tokens import HtmlTag, tokenize_with_source
 
 Row = dict[str, Any]
 LISTED_MAX: Final = 500
@@ -35,9 +36,14 @@ _CLASSIC: Final = ("widget", "menu-item")
 _KEY: Final = re.compile(r"[\w-][\w.-]*+(?:/[\w-][\w.-]*+)?(?://[\w%-]++)?")
 _LINK: Final = re.compile(r'<a href="(?P<url>[^"]*+)">(?P<title>.*)</a>', re.DOTALL)
 _WIDGET_TEXT: Final = {"block": "content", "custom_html": "content", "text": "text"}
-_FILTERED: Final = frozenset({"script", "style", "iframe", "form", "input", "select", "svg", "embed"})
-"""WordPress removes these elements when an account without `unfiltered_html` saves."""
-_CUSTOMIZED: Final = "Saving this makes a copy of the theme's version, which updates of the theme no longer change."
+_STORED_DESCRIPTION: Final = (
+    "WordPress filters the description whenever a {kind} is saved, and would remove {removed} from it. The user must "
+    "make this change in WordPress."
+)
+_NEEDS_UNFILTERED: Final = (
+    "WordPress would remove {removed} from the {field}, because Remit's account lacks unfiltered_html. The user can "
+    "grant that, or make the change in WordPress."
+)
 
 
 @dataclass(frozen=True, slots=True)
@@ -125,27 +131,43 @@ class WordPressParts:
         content = values.get("content", part.content)
         if part.post_type == "menu-item" and bool(_LINK.fullmatch(content)) != bool(_LINK.fullmatch(part.content)):
             return "A menu item that is one link must stay one, and any other has only a label."
-        if not any(isinstance(piece, HtmlTag) and piece.name in _FILTERED for piece in tokenize_html(content)):
-            return ""
-        granted = await self._capabilities()
-        if isinstance(granted, CannotTell) or "unfiltered_html" in granted:
-            return granted if isinstance(granted, CannotTell) else ""
-        return "WordPress would remove a script, style, form or embed, because the account lacks unfiltered_html."
+        if part.post_type == "site":
+            removed = removed_markup(values.get("title", "") + values.get("content", ""), NO_MARKUP)
+            return f"The site's title and tagline are plain text. Remove {removed}." if removed else ""
+        lost = await self.unsavable(replace(part, title=values.get("title", part.title), content=content))
+        if isinstance(lost, CannotTell):
+            return lost
+        return " ".join(_NEEDS_UNFILTERED.format(removed=removed, field=name) for name, removed in lost.items())
+
+    async def unsavable(self, part: LivePost) -> dict[str, str] | CannotTell:
+        """Name the markup in each text that this account could not write."""
+        if part.post_type in (*TERM_KINDS, "site"):  # their filters apply to every account
+            return {}
+        if part.post_type == "menu-item":  # its label is stored as a title
+            link = _LINK.fullmatch(part.content)
+            label = link["title"] if link else part.content
+            return await removed_by_account(self.reader, {"content": label}, {"content": POST_TEXTS["title"]})
+        texts = {name: getattr(part, name) for name in writable_fields(part.post_type)}
+        return await removed_by_account(self.reader, texts)
 
     async def write(self, part_id: str, values: Mapping[str, str]) -> Prepared:
         kind, body = part_kind(part_id), dict[str, Any](values)
+        row = await self._row(part_id)
+        before = self._part(kind, row, frozenset()) if isinstance(row, dict) else row
+        if not isinstance(row, dict) or not isinstance(before, LivePost):
+            raise Unprepared(FailureClass.TRANSIENT, before.code if isinstance(before, CannotTell) else "gone")
         if kind in (*TERM_KINDS, "site"):
             names = {"title": "title" if kind == "site" else "name", "content": "description", "slug": "slug"}
             body = {names[name]: value for name, value in values.items()}
+            if "%" in body.get("name", ""):
+                body["name"] = escape_for_sanitizer(unescape(body["name"]))
         elif kind == "menu-item":
             link = _LINK.fullmatch(values["content"])
             body = {"url": unescape(link["url"]), "title": link["title"]} if link else {"title": values["content"]}
         elif kind == "widget":  # WordPress replaces all of a widget's settings
-            row = await self._row(part_id)
-            if not isinstance(row, dict):
-                raise Unprepared(FailureClass.TRANSIENT, row.code if row else "gone")
             body = {"instance": {"raw": row["instance"]["raw"] | {_WIDGET_TEXT[row["id_base"]]: values["content"]}}}
-        judge = partial(self._classify_response, part_id)
+        untouched = self.stamps({name: getattr(before, name) for name in writable_fields(kind) if name not in values})
+        judge = partial(self._classify_response, part_id, untouched)
         return self.system.write("POST", _path(part_id), canonical(body).encode(), judge=judge)
 
     def stamps(self, values: Mapping[str, str]) -> dict[str, str]:
@@ -157,22 +179,22 @@ class WordPressParts:
         data = {"status": "publish", "slug": part.slug, "raw_hash": part.raw_hash, STAMPS: canonical(stamps)}
         return Receipt(resource_id=part.post_id, version=part.version, reference=part.url, data=data)
 
-    def _classify_response(self, part_id: str, reply: Reply) -> WriteOutcome:
+    def _classify_response(self, part_id: str, untouched: Mapping[str, str], reply: Reply) -> WriteOutcome:
         if reply.status != 200:
             return classify_refusal(reply, UPDATE_PART)
         row = parse_response_json(reply.body)
         part = self._part(part_kind(part_id), row, frozenset()) if isinstance(row, dict) else None
         if not isinstance(part, LivePost) or part.post_id != part_id:
             raise UnreadableResponse
-        return Landed(receipt=self.receipt(part))
+        receipt = self.receipt(part)
+        stored = self.stamps({name: getattr(part, name) for name in untouched})
+        altered = ",".join(name for name in untouched if stored[name] != untouched[name])
+        return Landed(receipt=replace(receipt, data={**receipt.data, ALTERED: altered}))
 
     async def _term_obstacle(self, part: LivePost, values: Mapping[str, str]) -> str | CannotTell:
         """WordPress lets two terms have one name, after which no proposal could tell them apart."""
-        if any(
-            isinstance(piece, HtmlTag) and piece.name in ("p", "div", "img")
-            for piece in tokenize_html(values.get("content", ""))
-        ):
-            return "WordPress keeps only text, links and emphasis in a description."
+        if removed := removed_markup(values.get("content", ""), TERM_DESCRIPTION):
+            return f"WordPress keeps only text, links and emphasis in a description. Remove {removed}."
         route, key = _KINDS[part.post_type].route, part.post_id.partition(":")[2]
         for name, query in (("title", "search"), ("slug", "slug")):
             wanted = plain_text(values.get(name, ""))
@@ -249,14 +271,18 @@ class WordPressParts:
             version=digest,
             raw_hash=digest,
             parent=row.get("parent", 0) if kind == "category" else 0,
-            caution=_CUSTOMIZED if row.get("source") in ("theme", "plugin") else "",
+            caution=CUSTOMIZED if row.get("source") in ("theme", "plugin") else "",
         )
         role = "an Editor" if kind in ("pattern", *TERM_KINDS) else "an Administrator"
         missing = (
             f"Remit's WordPress account cannot edit this {PART_NAMES[kind]}: it lacks {needed}, which {role} has. "
             "The user can grant that, or make the change in WordPress."
         )
-        return part if needed in granted else replace(part, cannot_edit=missing)
+        if needed not in granted:
+            return replace(part, cannot_edit=missing)
+        if kind in TERM_KINDS and (removed := removed_markup(content, TERM_DESCRIPTION)):
+            return replace(part, cannot_edit=_STORED_DESCRIPTION.format(kind=kind, removed=removed))
+        return part
 
 
 def _path(part_id: str) -> str:

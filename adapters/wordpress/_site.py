@@ -252,7 +252,17 @@ class WordPressSite:
         seen = observe_edit(post, article, missing, baseline_hash, version)
         if isinstance(seen, Present):
             return replace(seen, difference=(*seen.difference, *self._unsupported_fields(post, article)))
-        return await self._absent_unless_slug_taken(post, article) if isinstance(seen, Absent) else seen
+        if not isinstance(seen, Absent):
+            return seen
+        # The draft showed only that the texts as they were read survive a save.
+        others = (name for name in TEXTS if not article.writes(name))
+        newer = {name: getattr(post, name) for name in others if getattr(post, name) != getattr(article, name)}
+        endangered = await self.structure.unsavable(newer)
+        if isinstance(endangered, CannotTell):
+            return endangered
+        if endangered:
+            return Foreign(code="changed", receipt=post.receipt(), difference=tuple(endangered))
+        return await self._absent_unless_slug_taken(post, article)
 
     async def _absent_unless_slug_taken(self, post: Post, article: Article) -> LookupResult:
         """Report that the article can be written to this post, unless another post has its slug."""

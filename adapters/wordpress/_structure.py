@@ -7,6 +7,7 @@ from collections.abc import Callable, Mapping
 from dataclasses import dataclass
 from typing import Any, Final, TypeVar
 
+from adapters.wordpress._save_filter import removed_by_account
 from adapters.wordpress.public_site import PublicSite
 from adapters.wordpress.rest import API, NOT_OFFERED, PER_PAGE, WordPressReader
 from adapters.wordpress.text_fields import plain_text
@@ -59,6 +60,9 @@ class WordPressStructure:
             return "posts" if (index.get("show_on_front"), str(index["page_for_posts"])) == ("page", post_id) else ""
         page = await self.public.page(url, bypass_cache=False)  # the index of older versions does not say
         return "posts" if not isinstance(page, CannotTell) and _LISTS_POSTS.search(page.html) else ""
+
+    async def unsavable(self, texts: Mapping[str, str]) -> Mapping[str, str] | CannotTell:
+        return await removed_by_account(self.read, texts)
 
     async def newer_autosave(self, post_id: str) -> Autosave | CannotTell | None:
         query = {"context": "edit", "_fields": f"author,modified_gmt,{_REVISION_TEXTS}"}

@@ -28,6 +28,11 @@ PLAIN_KINDS: Final = (*TERM_KINDS, "menu-item", "site")
 """Their content is a line of text, which cannot hold blocks."""
 STAMPS: Final = "written"
 """A key in the `Receipt.data` of an edit. It holds the stamps of the written fields, as JSON text."""
+ALTERED: Final = "altered"
+"""A key in the `Receipt.data` of a part's write. It lists the other fields that the site changed, joined by commas."""
+CUSTOMIZED: Final = "Saving this makes a copy of the theme's version, which updates of the theme no longer change."
+UNSAVABLE: Final = "account_cannot_save"
+"""A key in the read of a post or part. For each text, it names the markup that Remit's account could not write."""
 
 
 def part_kind(post_id: str) -> str:

@@ -70,6 +70,10 @@ class SiteStructure(Protocol):
         """Return "front" for the site's front page, "posts" for the page that lists the posts, or an empty string."""
         ...
 
+    async def unsavable(self, texts: Mapping[str, str]) -> Mapping[str, str] | CannotTell:
+        """Name the markup that a post's title, content or excerpt would lose if the account saved the post."""
+        ...
+
     async def newer_autosave(self, post_id: str) -> Autosave | CannotTell | None:
         """Return an autosave that has changes which the post lacks."""
         ...

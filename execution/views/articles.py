@@ -69,6 +69,7 @@ _PAGE_GAPS: Final = {
     "unreachable": "its public page could not be reached to check it",
     "protected": "its page is protected by a password, so its text was not checked there",
     "cached": "a cache still served an old copy of its page",
+    "altered": "the site stored something other than what was approved",
     "differs": "its public page differs from the approved article",
 }
 PUBLIC: Final = "live"
@@ -87,7 +88,7 @@ _FAILURES: Final = {
     "changed_since": "Someone has changed the same field since that edit, so nothing was undone. Read the post, and "
     "propose a new edit if it is still needed.",
     "already_unpublished": "The post is no longer published, so there is nothing to take down.",
-    "markup_stripped": "Saving the post would make WordPress remove markup that the edit does not touch, such as an "
+    "markup_stripped": "Saving the post would make WordPress remove markup that should stay or be restored, such as an "
     "embed. An operator must give Remit's account the unfiltered_html capability, or make this change by hand.",
     "cannot_edit_pages": "The WordPress account may not edit pages. An operator must give it the Editor role.",
 }

@@ -54,3 +54,18 @@ async def consequences_of_unpublishing(site: WordPress, post_id: str, url: str) 
     """Say what else stops working when this page becomes a draft."""
     role = await site.structure.page_role(post_id, url) if site.structure else ""
     return role if isinstance(role, CannotTell) else [_UNPUBLISHED_ROLES[role]] if role else []
+
+
+async def losses_on_save(site: WordPress, post_id: str) -> list[str] | CannotTell:
+    """Say what the post loses when the account changes only its status, because WordPress filters its texts again."""
+    texts = await site.texts(post_id=post_id)
+    if isinstance(texts, CannotTell):
+        return texts
+    removed = await site.structure.unsavable(texts) if site.structure else {}
+    if isinstance(removed, CannotTell):
+        return removed
+    return [
+        f"WordPress will remove {markup} from the {name}, because Remit's account lacks unfiltered_html. Publishing "
+        "the post again does not restore that."
+        for name, markup in removed.items()
+    ]

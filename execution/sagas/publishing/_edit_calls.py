@@ -13,6 +13,7 @@ from execution.core.outcomes import CannotTell, require_value
 from execution.ports import Ports
 from execution.ports._live_post import LivePost
 from execution.ports._post_fields import changed_fields
+from execution.ports._site_parts import UNSAVABLE
 from execution.proposal import Proposal
 from execution.sagas.publishing._consequences import consequences_of_write
 from execution.sagas.publishing._edit_checks import changed_finding
@@ -35,6 +36,11 @@ _OWN_APPROVAL: Final = {
 def _obstacle(params: Mapping[str, Any]) -> str:
     if not params.get("edit"):
         return "Only edits of existing posts can be combined."
+    if fields := params["edit"].get(UNSAVABLE):
+        return (
+            f"The {' and '.join(fields)} of this post has markup that Remit's WordPress account cannot save, so the "
+            "plan could not be rolled back. Propose this edit by itself."
+        )
     named = [name for name in ("publish_at", "notify", "pictures", "structured_data") if params.get(name)]
     return f"An edit with {' or '.join(named)} needs its own approval." if named else ""
 

@@ -10,10 +10,11 @@ from execution.core.command import StepContext
 from execution.core.definition import CheckFinding
 from execution.core.outcomes import BASE_CHANGED, CannotTell
 from execution.ports import Ports
-from execution.ports._post_fields import changed_fields
+from execution.ports._post_fields import TEXTS, changed_fields
 from execution.sagas.publishing.checks import article_findings
 from execution.sagas.publishing.params import PublishParams, article_of, base_content
 from execution.sagas.publishing.wordpress import draft_receipt, site_of
+from execution.text._markup_loss import lost_markup
 from execution.text._replacements import keeps_spans
 from execution.text.lint import lint
 
@@ -71,4 +72,6 @@ async def check_base(
     intact = stored["content"] == article.content  # Remit itself updates the markup around a replaced image source
     if not intact and not keeps_spans(await base_content(ports, params), params.edit["kept"], stored["content"]):
         lost.append("content")
-    return tuple(CheckFinding(code=MARKUP_STRIPPED, where=name) for name in lost)
+    if params.undoes:  # an undo that restores only a part must not start
+        lost += [name for name in TEXTS if name in params.named and lost_markup(getattr(article, name), stored[name])]
+    return tuple(CheckFinding(code=MARKUP_STRIPPED, where=name) for name in dict.fromkeys(lost))

@@ -18,7 +18,7 @@ from execution.catalog import Plan, PreviousVersion
 from execution.core.events import canonical
 from execution.ports._live_post import LivePost
 from execution.ports._post_fields import FOOTNOTES, field_hashes
-from execution.ports._site_parts import PART_NAMES, TERM_KINDS, part_kind, writable_fields
+from execution.ports._site_parts import PART_NAMES, TERM_KINDS, UNSAVABLE, part_kind, writable_fields
 from execution.proposal import IntakeRefused, Proposal
 from execution.sagas.publishing._edit_text import CHANGES as CHANGES
 from execution.sagas.publishing._edit_text import EditedText, edited_text, with_kept_markup
@@ -31,6 +31,12 @@ _SINGLE_FIELDS: Final = ("title", "excerpt", "categories", "tags", "featured_ima
 _PREVIEW_SLUG: Final = re.compile(r"remit-[a-z2-7]{16}")
 _ABOUT_THE_CALL: Final = frozenset({CHANGES, "base_version", "content_format", "content_sha256", "post_type"})
 _SHARED: Final = "This changes the {} on every page that shows it."
+FINAL: Final = "final"
+"""A key in the `edit` of the parameters. Its sentences say why the edit cannot be undone."""
+_NOT_RESTORABLE: Final = (
+    "This edit cannot be undone. The {field} has {markup} now, which Remit's WordPress account cannot write back "
+    "without unfiltered_html."
+)
 
 
 def plan_edit(plan_whole: PlanWhole, proposal: Proposal, previous: PreviousVersion) -> Plan:
@@ -52,13 +58,14 @@ def plan_edit(plan_whole: PlanWhole, proposal: Proposal, previous: PreviousVersi
         for each in render(base.content.encode(), params.content_format, title=unescape(base.title)).warnings
     }
     warnings = (*text.warnings, *(each.message for each in text.content.warnings), *params.warnings)
+    limits = _limits_of_account(proposal, named)
     params = replace(
         params,
         named=named,
-        edit=_changes_besides_content(base, params, named, text),
+        edit=_changes_besides_content(base, params, named, text) | limits,
         removed=text.content.removed,
         hidden=_new_invisible_chars(params.hidden, base, html),
-        warnings=tuple(dict.fromkeys(each for each in warnings if each not in known)),
+        warnings=(*limits.get(FINAL, ()), *dict.fromkeys(each for each in warnings if each not in known)),
     )
     return frozen_edit(
         replace(plan, notes=tuple(note for note in plan.notes if note not in known)), params, proposal, html
@@ -155,6 +162,13 @@ def _changes_besides_content(
     }
     changes = {"kept": [list(span) for span in text.kept], "raw": raw, "shown": dict(text.shown)}
     return changes | {"writes": {} if text.footnotes is None else {FOOTNOTES: text.footnotes}}
+
+
+def _limits_of_account(proposal: Proposal, named: tuple[str, ...]) -> dict[str, list[str]]:
+    """Record the texts with markup that the account could not write, and why an edit of one is final."""
+    unsavable = (proposal.base or {}).get(UNSAVABLE) or {}
+    final = [_NOT_RESTORABLE.format(field=name, markup=unsavable[name]) for name in named if name in unsavable]
+    return {UNSAVABLE: sorted(unsavable), FINAL: final} if unsavable else {}
 
 
 def _archived_if_public(params: PublishParams, base: LivePost) -> PublishParams:

@@ -24,9 +24,9 @@ from execution.core.states import State
 from execution.ports._live_post import LivePost
 from execution.ports._post_fields import TEXTS, field_hash, field_hashes, field_values
 from execution.ports._reads import PARTS_SCOPE
-from execution.ports._site_parts import STAMPS, part_kind
+from execution.ports._site_parts import CUSTOMIZED, STAMPS, part_kind
 from execution.proposal import IntakeRefused, Proposal
-from execution.sagas.publishing._edit_plan import PlanWhole, check_base, frozen_edit, plan_as_whole
+from execution.sagas.publishing._edit_plan import FINAL, PlanWhole, check_base, frozen_edit, plan_as_whole
 from execution.sagas.publishing._edit_summary import describe_change, label_of, read_of, value_pairs
 from execution.sagas.publishing.params import ATTACH_TAGS, REF, PublishParams
 from execution.sagas.publishing.target import PUBLISH
@@ -48,6 +48,8 @@ class EditUndo:
     def outlook(self, params: Mapping[str, Any], results: Mapping[str, Receipt]) -> UndoOutlook:
         if reason := _obstacle(params):
             return UndoOutlook(kind="final", note=reason)
+        if CUSTOMIZED in params.get("warnings", ()):
+            return UndoOutlook(kind="undoable", note="The text is restored in the copy of the theme's version.")
         leaves = params["pictures"] or (params["tags"] and params["create_tags"])
         return UndoOutlook(kind="undoable", note="New tags and uploaded pictures stay on the site." if leaves else "")
 
@@ -125,6 +127,8 @@ def _obstacle(params: Mapping[str, Any]) -> str:
         return "Only an edit can be undone. To take an article down, use `unpublish`."
     if params.get(UNDOES):
         return "An undo cannot be undone. Propose the edit again."
+    if reasons := params["edit"].get(FINAL):
+        return " ".join(reasons)
     return "An edit that publishes a post cannot be undone. Use `unpublish`." if "status" in params["named"] else ""
 
 

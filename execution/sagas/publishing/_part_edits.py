@@ -7,6 +7,7 @@ values that the agent read.
 from __future__ import annotations
 
 from collections.abc import Mapping
+from dataclasses import replace
 from html import unescape
 from typing import Any
 
@@ -16,7 +17,7 @@ from execution.core.outcomes import BASE_CHANGED, Absent, CannotTell, Foreign, L
 from execution.core.request import Prepared
 from execution.ports import Ports
 from execution.ports._live_post import LivePost
-from execution.ports._site_parts import SiteParts, part_kind, writable_fields
+from execution.ports._site_parts import ALTERED, SiteParts, part_kind, writable_fields
 from execution.sagas.publishing._edit_checks import changed_finding, findings_caused_by_edit
 from execution.sagas.publishing._field_gate import FIELD_REFUSED
 from execution.sagas.publishing._picture_gates import pictures_to_approve
@@ -25,6 +26,7 @@ from execution.sagas.publishing.checks import article_findings
 from execution.sagas.publishing.gates import subject_from_plan
 from execution.sagas.publishing.params import PublishParams, article_of, artifact_ref, base_content, content_of
 from execution.sagas.publishing.target import PUBLISH
+from execution.sagas.publishing.verification import with_stored_differences
 from execution.text.escaping import escape_text
 
 
@@ -70,7 +72,7 @@ async def part_subject(ports: Ports, context: StepContext) -> Mapping[str, Any] 
     params, pictures = PublishParams.of(context.params), await pictures_to_approve(ports, context)
     if isinstance(pictures, CannotTell):
         return pictures
-    before = {name: unescape(value) for name, value in _as_read(params, "").items() if name != "content"}
+    before = {name: unescape(value) for name, value in _as_read(params, "", params.named).items() if name != "content"}
     target = {"site": params.site, "slug": params.slug, "url": params.url, "mode": params.mode.value}
     return {
         **{name: value for name, value in subject_from_plan(context.params).items() if "." not in name},
@@ -99,24 +101,51 @@ async def find_part_write(ports: Ports, context: StepContext) -> LookupResult:
     receipt, stored = parts.receipt(live), parts.stamps({name: getattr(live, name) for name in params.named})
     wanted = parts.stamps(_written(params, article.content))
     different = tuple(name for name in params.named if stored[name] != wanted[name])
-    is_as_read = _is_as_read(parts, params, live, await base_content(ports, params))
-    if is_as_read and (different or not (landed or context.attempt_digests)):
-        return Absent(receipt=receipt)
+    base = await base_content(ports, params)
+    if _is_as_read(parts, params, live, base) and (different or not (landed or context.attempt_digests)):
+        if landed:
+            return Absent(receipt=receipt)
+        # A person may have added markup to another field since the approval, and the save would filter that too.
+        obstacle = live.cannot_edit or await parts.obstacle(live, _written(params, article.content))
+        if isinstance(obstacle, CannotTell):
+            return obstacle
+        return Foreign(code=BASE_CHANGED, receipt=receipt) if obstacle else Absent(receipt=receipt)
     if not different or (landed and landed.version == receipt.version):  # the site may have filtered the text
-        return Present(receipt=receipt, complete=not different, difference=different)
+        altered = _altered_fields(parts, context, live, base)
+        receipt = replace(receipt, data={**receipt.data, ALTERED: ",".join(altered)})
+        seen = Present(receipt=receipt, complete=not (different or altered), difference=(*different, *altered))
+        if seen.complete:
+            return seen
+        return with_stored_differences(seen, {name: getattr(live, name) for name in seen.difference})
     return Foreign(code="changed" if landed else BASE_CHANGED, receipt=receipt, difference=different)
 
 
+def _altered_fields(parts: SiteParts, context: StepContext, live: LivePost, base: str) -> tuple[str, ...]:
+    """Name the fields that the write changed without naming them. If its response was lost, compare with the read."""
+    params = PublishParams.of(context.params)
+    landed = context.receipts.get(PUBLISH)
+    if landed:
+        names = tuple(filter(None, str(landed.data.get(ALTERED, "")).split(",")))
+    else:
+        names = tuple(n for n in writable_fields(live.post_type) if n not in params.named and context.attempt_digests)
+    before = parts.stamps(_as_read(params, base, names))
+    now = parts.stamps({name: getattr(live, name) for name in names})
+    return tuple(name for name in names if now[name] != before[name])
+
+
 async def compare_part(ports: Ports, context: StepContext) -> ThreeWayComparison | CannotTell:
-    """Return the named fields as they were read, as they are, and as the edit would write them."""
+    """Return the named and the altered fields as they were read, as they are, and as the edit should leave them."""
     params, article = PublishParams.of(context.params), await article_of(ports, context)
     live = await _read(ports, params)
     if isinstance(live, CannotTell):
         return live
+    base = await base_content(ports, params)
+    altered = _altered_fields(_parts_of(ports, params), context, live, base) if live else ()
+    names = (*params.named, *altered)
     return ThreeWayComparison(
-        baseline=_as_read(params, await base_content(ports, params)),
-        live={name: getattr(live, name) for name in params.named} if live else {},
-        ours=_written(params, article.content),
+        baseline=_as_read(params, base, names),
+        live={name: getattr(live, name) for name in names} if live else {},
+        ours=_as_read(params, base, altered) | _written(params, article.content),
     )
 
 
@@ -129,15 +158,15 @@ async def _read(ports: Ports, params: PublishParams) -> LivePost | CannotTell | 
 
 
 def _is_as_read(parts: SiteParts, params: PublishParams, live: LivePost, base: str) -> bool:
-    expected = parts.stamps(_as_read(params, base)) | (params.edit or {}).get("part_stamps", {})
+    expected = parts.stamps(_as_read(params, base, params.named)) | (params.edit or {}).get("part_stamps", {})
     now = parts.stamps({name: getattr(live, name) for name in writable_fields(live.post_type)})
     return all(now[name] == expected[name] for name in params.named)
 
 
-def _as_read(params: PublishParams, content: str) -> dict[str, str]:
+def _as_read(params: PublishParams, content: str, names: tuple[str, ...]) -> dict[str, str]:
     edit = params.edit or {}
     values = {"title": edit["title"], "slug": edit["slug"], "content": content}
-    return {name: values[name] for name in params.named}
+    return {name: values[name] for name in names}
 
 
 def _written(params: PublishParams, content: str) -> dict[str, str]:

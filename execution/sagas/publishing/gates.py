@@ -37,7 +37,7 @@ from execution.sagas.publishing.params import (
 )
 from execution.sagas.publishing.purge_urls import live_url
 from execution.sagas.publishing.target import rebased_version, resolved_params
-from execution.sagas.publishing.verification import rendering_changes
+from execution.sagas.publishing.verification import rendering_changes, unstored_markup
 from execution.sagas.publishing.wordpress import (
     DRAFT_CHANGED,
     PUBLISH,
@@ -283,9 +283,13 @@ async def _with_site_rendering(
         # Someone edited the draft. The pivot overwrites that edit, so this rendering is not what readers will get.
         edited = {"losses": [_LOST_BEFORE_EDIT]} if draft.data.get("losses") else {}
         return {**shown, **replaced, **edited, "target": {**shown["target"], **permalink}}
-    losses, additions = rendering_changes(
-        await article_of(ports, context), rendering, await base_content(ports, params)
-    )
+    article = await article_of(ports, context)
+    losses, additions = rendering_changes(article, rendering, await base_content(ports, params))
+    if params.edit is not None and not losses:
+        unstored = await unstored_markup(site, article, draft.resource_id)
+        if isinstance(unstored, CannotTell):
+            return unstored
+        losses = unstored
     return {
         **shown,
         **replaced,

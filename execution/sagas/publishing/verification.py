@@ -8,6 +8,7 @@ publication, and in every audit, the public page is fetched and compared again. 
     cached        the site serves the right page, but a cache still serves an older copy
     unreachable   the page could not be fetched, so nothing is claimed about it
     protected     the page asks for a password, so its text was not compared
+    altered       the site stored other values than an edit approved, which opens a review
     differs       readers get something else, which opens a review
 """
 
@@ -15,13 +16,14 @@ from __future__ import annotations
 
 import hashlib
 import json
+from collections.abc import Mapping
 from dataclasses import dataclass, replace
 from html import escape, unescape
 from typing import Final
 
 from execution.core.command import StepContext
 from execution.core.outcomes import CannotTell, LookupResult, Present, Receipt, Unprepared
-from execution.ports import Article, Ports
+from execution.ports import Article, Ports, WordPress
 from execution.ports._post_fields import SETTINGS, TEXTS, VISIBILITY, field_hash
 from execution.ports.wordpress import PublicPage, Rendering
 from execution.sagas.publishing.content import plain_text
@@ -35,6 +37,7 @@ from execution.sagas.publishing.params import (
 )
 from execution.sagas.publishing.purge_urls import live_url
 from execution.sagas.publishing.target import PUBLISH, site_of
+from execution.text._markup_loss import lost_markup
 from execution.text.comparison import compare_rendering, leftover_passages, same_text, shows_text
 from execution.text.html_tokens import HtmlTag, tokenize_html
 from execution.text.notices import quote_excerpt
@@ -63,6 +66,15 @@ def rendering_changes(article: Article, rendering: Rendering, base: str = "") ->
     if article.writes("excerpt") and excerpt.strip() and not shows_text(excerpt, rendering.excerpt):
         losses.append("The site does not show the excerpt as written.")
     return losses, [difference.message for difference in found if not difference.lost]
+
+
+async def unstored_markup(site: WordPress, article: Article, draft_id: str) -> list[str] | CannotTell:
+    """Say which markup the draft lacks. Comparing renderings misses some of that, such as styles and attributes."""
+    stored = await site.texts(post_id=draft_id)
+    if isinstance(stored, CannotTell):
+        return stored
+    lost = {name: lost_markup(getattr(article, name), text) for name, text in stored.items() if article.writes(name)}
+    return [f"The site removes or changes {markup} in the {name}." for name, markup in lost.items() if markup]
 
 
 def _shown_text(html: str) -> str:
@@ -159,6 +171,12 @@ def _has_description(page: PublicPage, description: str) -> bool:
 
 async def with_public_page(ports: Ports, context: StepContext, seen: LookupResult) -> LookupResult:
     """Check the public page of a post that is stored as approved, and add the result to its receipt."""
+    if isinstance(seen, Present) and context.params.get("edit") and not (seen.complete or seen.mendable):
+        return with_stored_differences(seen, {"slug": str(seen.receipt.data.get("slug", ""))})
+    return await _with_checked_page(ports, context, seen)
+
+
+async def _with_checked_page(ports: Ports, context: StepContext, seen: LookupResult) -> LookupResult:
     if not isinstance(seen, Present) or not seen.complete or not context.params.get("verify_page"):
         return seen
     if seen.receipt.data.get("status") == "future":
@@ -256,6 +274,17 @@ def _with_unreachable_page(seen: Present, url: str, code: str, before: Receipt |
     return _with_receipt_data(
         seen, page="unreachable", page_detail=f"The public page {url} could not be checked: {cause}."
     )
+
+
+def with_stored_differences(seen: Present, stored: Mapping[str, str]) -> Present:
+    """Report the fields in `seen.difference`. `stored` has the values of those that can be quoted."""
+    sentences = (
+        f"The site stored the {name} as {quote_excerpt(stored[name])}, which is not what was approved."
+        if name in stored
+        else f"The site did not store the {name.replace('_', ' ')} as approved."
+        for name in seen.difference
+    )
+    return _with_receipt_data(seen, page="altered", page_detail=" ".join(sentences))
 
 
 def _with_page_differences(seen: Present, url: str, problems: list[str]) -> Present:

@@ -22,7 +22,7 @@ from execution.policy.risk import NOTHING
 from execution.ports import Ports
 from execution.proposal import Proposal
 from execution.sagas.follow_ups import FINISH_BY_HAND
-from execution.sagas.publishing._consequences import consequences_of_unpublishing
+from execution.sagas.publishing._consequences import consequences_of_unpublishing, losses_on_save
 from execution.sagas.publishing.plan import PublishSettings, publishing_policy_hash, risk_minimum
 from execution.sagas.publishing.take_over import check_take_over
 from execution.sagas.publishing.wordpress import site_of
@@ -57,6 +57,10 @@ async def approval_subject(ports: Ports, context: StepContext) -> Mapping[str, A
         notes = await consequences_of_unpublishing(site_of(ports, context), params.post_id, found.reference)
     if isinstance(notes, CannotTell):
         return notes
+    losses = await losses_on_save(site_of(ports, context), params.post_id) if found else []
+    if isinstance(losses, CannotTell):
+        return losses
+    notes += losses
     return {
         **subject_from_plan(context.params),
         **({"visibility_change": notes} if notes else {}),
