@@ -8,7 +8,7 @@ from typing import Any, Final
 
 from capabilities.details import GrantAction
 from execution.proposal import Proposal
-from execution.text.notices import quote_excerpt
+from server.agent_api._edit_title import plan_title
 from server.agent_api._plans import unsigned_group
 from server.agent_api._undo import undo_request
 from server.agent_api.arguments import ProposePublish, PublishOptions, parse_arguments
@@ -56,14 +56,9 @@ def _several_edits(first: list[dict[str, Any]], more: tuple[dict[str, Any], ...]
     if len(proposals) == 1:
         return proposals[0]
     if any(each.unpublish for each in edits):
-        fix = "`unpublish` needs its own approval. Propose it without `more_edits`."
+        fix = (
+            "`unpublish` needs its own approval, because Remit cannot roll a takedown back. Propose it by itself, and "
+            "the edits in another call. The user can approve both from the inbox."
+        )
         raise GatewayRefused(standard_refusal("invalid_argument", field="unpublish", fix=fix))
-    return unsigned_group(_title(edits), [(GrantAction.PUBLISH.action, each) for each in proposals])
-
-
-def _title(edits: list[ProposePublish]) -> str:
-    swaps = {(each.old, each.new) for edit in edits for each in edit.replacements or ()}
-    if len(swaps) == 1 and all(edit.replacements for edit in edits):
-        old, new = (quote_excerpt(text[:60]) for text in swaps.pop())
-        return f"Replace {old} with {new} in {len(edits)} places"
-    return f"Make {len(edits)} edits on {edits[0].site}"
+    return unsigned_group(plan_title(edits), [(GrantAction.PUBLISH.action, each) for each in proposals])
