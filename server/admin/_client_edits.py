@@ -14,6 +14,7 @@ from pydantic import BaseModel
 from server.admin._client_servers import ClientFile, Table, _comma_after, _list_at, _members, _table_at
 from server.admin.client_config import McpHost
 from server.admin.client_files import _member_spans, _to_strict_json
+from server.exits import CommandFailed
 
 
 class AddedSetting(BaseModel, frozen=True):
@@ -48,7 +49,8 @@ def add_setting(file: ClientFile, setting: AddedSetting) -> AddedSetting:
     if existing == len(keys) and setting.is_item and isinstance(current, list):
         _edit_list(file, keys, setting.value, is_added=True)
     elif existing == len(keys) or not isinstance(current, dict):
-        raise file._invalid(f"{file.path} already sets {'.'.join(keys[:existing])} to another value.")
+        problem = f"{file.path} already sets {'.'.join(keys[:existing])} to another value."
+        raise CommandFailed("conflict", problem, f"Set {'.'.join(keys)} to {json.dumps(setting.value)} by hand.")
     else:
         value = [setting.value] if setting.is_item else setting.value
         for key in reversed(keys[existing + 1 :]):
@@ -84,6 +86,10 @@ def _take_out(file: ClientFile, table: Table, name: str) -> None:
         _edit_toml_key(file, table, name, None)
     else:
         file.take_out(table, name)
+        if not file.is_toml:  # an object that was `{}` before is written that way again
+            brace = _members(file.text, table)[0]
+            text = file.text[:brace] + re.sub(r"\A\{\s+\}", "{}", file.text[brace:])
+            file._accept([text], file.document, table)
 
 
 def _edit_toml_key(file: ClientFile, table: Table, name: str, value: Any) -> None:

@@ -324,7 +324,8 @@ def _with_written_member(text: str, table: Table, written: str, before: Sequence
     end = members[-1][2]
     if (comma := _comma_after(text, end)) is not None:
         return f"{text[: comma + 1]}{line}{written},{text[comma + 1 :]}"
-    return f"{text[:end]},{line}{written}{text[end:]}"
+    comment = found[0] if (found := re.match(r"[ \t]*//[^\r\n]*", text[end:])) else ""
+    return f"{text[:end]},{comment}{line}{written}{text[end + len(comment) :]}"
 
 
 def _toml_tables(text: str, keys: Table) -> Iterator[tuple[int, int]]:

@@ -53,6 +53,13 @@ _ProfileOption = Annotated[
     bool | None,
     typer.Option("--profile/--no-profile", help="Add or remove the diffs, recovery and undo of a known server."),
 ]
+_AllowOption = Annotated[
+    bool | None,
+    typer.Option(
+        "--allow-in-client/--no-allow-in-client",
+        help="With --from: let the client call Remit's tools without its own prompt. --yes does not imply this.",
+    ),
+]
 _FromOption = Annotated[
     str | None,
     typer.Option("--from", metavar="CLIENT|FILE", help="Move all servers of an MCP client, or those that you name."),
@@ -117,6 +124,7 @@ def wrap(
     home: HomeOption = None,
     as_json: JsonOption = False,
     origin: _FromOption = None,
+    allow_in_client: _AllowOption = None,
 ) -> None:
     """Put an MCP server or an HTTP API behind Remit.
 
@@ -128,7 +136,6 @@ def wrap(
     --from takes claude-desktop, claude-code, codex, cursor, gemini, opencode, vscode or a file. It replaces their
     entries. Tools that the client denies stay off, and those for which it prompts need approval.
     """
-    from server.authoring.workspace import check_name, usage_error
     from server.wrapping._directory import separate_directory
     from server.wrapping._install import check_home_is_private
 
@@ -147,16 +154,27 @@ def wrap(
     server = replace(server, openapi=openapi, operations=operation or (), basic_env=basic_env, profile=profile)
     if origin is not None:
         names, has_modes = [*filter(None, [name]), *server.command], bool(read or ask or off or unchecked_body or undo)
-        raise typer.Exit(_wrap_from(origin, names, server, has_modes, yes, trust_folder, home, Output(as_json)))
-    if not name:
-        raise usage_error("Name the server.", "Run `remit wrap NAME -- COMMAND`, or `remit wrap --from CLIENT`.")
-    check_name(name := name.replace("-", "_"))
+        output = Output(as_json)
+        raise typer.Exit(_wrap_from(origin, names, server, has_modes, yes, trust_folder, home, output, allow_in_client))
+    name = _checked_name(name, allow_in_client)
     server = replace(server, hidden=_existing_home(home), undo=undo or ())
     if not trust_folder:
         check_home_is_private(_existing_home(home), server.command)
         server = replace(server, directory=separate_directory(_existing_home(home), name))
     patterns = {"read": read or [], "ask": ask or [], "off": off or [], "unchecked-body": unchecked_body or []}
     _wrap_server(name, server, patterns, yes, home, Output(as_json))
+
+
+def _checked_name(name: str, allow_in_client: bool | None) -> str:
+    """Check the arguments of a run without --from, and return the server's name."""
+    from server.authoring.workspace import check_name, usage_error
+
+    if allow_in_client is not None:
+        raise usage_error("--allow-in-client applies only to a move.", "Add --from CLIENT.")
+    if not name:
+        raise usage_error("Name the server.", "Run `remit wrap NAME -- COMMAND`, or `remit wrap --from CLIENT`.")
+    check_name(name := name.replace("-", "_"))
+    return name
 
 
 def _wrap_from(
@@ -168,6 +186,7 @@ def _wrap_from(
     trust_folder: bool,
     home: Path | None,
     output: Output,
+    allow: bool | None,
 ) -> int:
     from server.authoring.workspace import usage_error
     from server.cli._wrap_from import RecordedOutput, wrap_from
@@ -182,7 +201,7 @@ def _wrap_from(
         _wrap_server(name, replace(server, source=source, limits=limits), patterns, yes, home, recorded)
         return recorded.data
 
-    return wrap_from(origin, names, save, home, output, trust_folder=trust_folder, yes=yes)
+    return wrap_from(origin, names, save, home, output, trust_folder=trust_folder, yes=yes, allow=allow)
 
 
 def _wrap_server(

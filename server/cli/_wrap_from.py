@@ -17,7 +17,8 @@ from server.admin._moved_entries import wrapped_connections, wrapped_systems
 from server.admin.client_config import SERVER, ConnectionMode, GatewayConnection, McpHost, client_configuration
 from server.admin.client_files import config_file_of
 from server.authoring.workspace import usage_error
-from server.cli._wrap_profile import confirm
+from server.cli._questions import confirm
+from server.cli._wrap_allow import offer_allowance
 from server.cli.errors import as_failure, expected_errors
 from server.cli.options import with_home
 from server.cli.output import Output, pluralize, render_table, text_line
@@ -79,16 +80,22 @@ def wrap_from(
     *,
     trust_folder: bool,
     yes: bool,
+    allow: bool | None,
 ) -> ExitCode:
     """Move all servers of a client or file, or those that are named. Exits with 1 if one failed."""
     file, folder = _open_client_file(origin), _existing_home(home)
-    entries = _chosen_entries(file, names)
+    is_moved = allow and not names and all(entry.is_remit for entry in file.entries()) and _remit_entry(file, folder)
+    entries = [] if is_moved else _chosen_entries(file, names)
     _check_client(file, folder)
     mover = _Mover(file, save, folder, output, are_named=bool(names), trust_folder=trust_folder, yes=yes)
     results = [mover.move(entry) for entry in entries]
     moved, notes = [each for each in results if each.server], []
     if moved:
         notes += _replace_entries(file, folder, moved)
+    is_allowed = False
+    if (moved or allow) and (remit := _remit_entry(file, folder)):
+        is_allowed, about_prompts = offer_allowance(*remit, folder, wanted=allow, yes=yes)
+        notes += [with_home(note, home) for note in about_prompts]
     notes += [with_home(note, home) for note in _other_files(file, origin)]
     lines = [f"\n{each.entry.name}: {each.reason}" for each in results if each.status == "failed"]
     lines += [*_server_notes(moved), *(f"\n{note}" for note in notes)]
@@ -96,19 +103,20 @@ def wrap_from(
         lines.append(f"\nMoved {pluralize(len(moved), 'server')} from {file.path} to the home {folder}.")
         lines.append(with_home("Next, run `remit up`, and then restart the client.", home))
         lines.append(with_home(f"To take one out again, run `remit unwrap {moved[0].server}`.", home))
-    data = {"home": folder, "client": file.client, "file": file.path, "notes": notes}
+    data = {"home": folder, "client": file.client, "file": file.path, "notes": notes, "allowed_in_client": is_allowed}
     output.show(
         data | {"servers": [each.document() for each in results]},
-        render_table(("entry", "result", "tools"), (each.row() for each in results)),
+        *([render_table(("entry", "result", "tools"), (each.row() for each in results))] if results else []),
         *map(text_line, lines),
     )
-    return ExitCode.FAILED if any(each.status == "failed" for each in results) else ExitCode.OK
+    has_failed = any(each.status == "failed" for each in results) or (allow and not is_allowed)
+    return ExitCode.FAILED if has_failed else ExitCode.OK
 
 
 def _replace_entries(file: ClientFile, home: Path, moved: Sequence[_Result]) -> Iterator[str]:
     """Edit the client's files, and yield notes."""
     remit = next(iter(client_configuration(file.client, ConnectionMode.CONNECT, _gateway(home)).values()))[SERVER]
-    is_connected = file.project is not None and _user_file_leads_to(file.client, home)
+    is_connected = file.project is not None and _user_entry(file.client, home) is not None
     entries = [(each.entry, each.server or "") for each in moved]
     settings = [setting for each in moved for setting in each.settings]
     _move_in.replace_entries(home, file, entries, None if is_connected else remit, settings)
@@ -125,13 +133,21 @@ def _replace_entries(file: ClientFile, home: Path, moved: Sequence[_Result]) -> 
         yield f"{path} still contains a secret of these servers. Remove it there."
 
 
-def _user_file_leads_to(client: McpHost, home: Path) -> bool:
-    """Whether the client already reaches this home in every project."""
+def _user_entry(client: McpHost, home: Path) -> tuple[ClientFile, ClientEntry] | None:
+    """Return the entry with which the client reaches this home in every project."""
     try:
-        entries = ClientFile(config_file_of(client), client).entries()
+        file = ClientFile(config_file_of(client), client)
     except expected_errors():
-        return False
-    return any(each.is_remit and each.is_enabled and not each.project and _leads_to(each, home) for each in entries)
+        return None
+    ours = (each for each in file.entries() if each.is_remit and each.is_enabled and not each.project)
+    return next(((file, each) for each in ours if _leads_to(each, home)), None)
+
+
+def _remit_entry(file: ClientFile, home: Path) -> tuple[ClientFile, ClientEntry] | None:
+    """Return the entry with which the client reaches this home in the current project, as it is saved now."""
+    file = ClientFile(file.path, file.client)
+    ours = (each for each in file.entries() if each.is_remit and each.project in (None, Path.cwd()))
+    return next(((file, each) for each in ours if _leads_to(each, home)), None) or _user_entry(file.client, home)
 
 
 def _leads_to(entry: ClientEntry, home: Path) -> bool:

@@ -2,8 +2,9 @@
 
 from __future__ import annotations
 
-import sys
 from typing import Final
+
+from server.cli._questions import confirm
 
 _BENEFITS: Final = "short titles, diffs, protection of later edits, recovery from lost responses and undo"
 
@@ -29,16 +30,3 @@ def apply_profile(name: str, text: str, *, wanted: bool | None, is_new: bool, ye
         return text, [f"{offer} To use it, run `remit wrap {name} --profile`."]
     profiled, notes = with_profile(text, match.profile)
     return profiled, notes if match.is_applied else [f"Added the {match.profile.name} profile: {_BENEFITS}.", *notes]
-
-
-def confirm(question: str, *, default: bool) -> bool:
-    """Ask on stderr, so that --json stays valid. Without input, the answer is no."""
-    print(f"\n{question} [{'Y/n' if default else 'y/N'}] ", end="", file=sys.stderr, flush=True)
-    try:
-        typed = sys.stdin.readline()
-    except OSError:
-        typed = ""
-    if not typed:
-        print(file=sys.stderr)
-        return False
-    return typed.strip().lower() in ("y", "yes") if typed.strip() else default

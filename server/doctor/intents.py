@@ -2,10 +2,12 @@
 
 from __future__ import annotations
 
+import os
 import shutil
 from collections.abc import Iterator
 from pathlib import Path
 
+from adapters.upstream._programs import current_program
 from execution.core._tools import wrapped_tool_name
 from execution.ports import Severity, Symptom
 from server.configuration.home_role import has_role
@@ -70,7 +72,8 @@ def _check_programs(config: Config, name: str) -> Iterator[Symptom]:
     server = load_server(config, name)
     assert server is not None, "the caller has loaded it"
     file = server.file
-    programs = [system.command[0] for system in file.base.systems.values() if system.command]
+    commands = [system.command for system in file.base.systems.values() if system.command]
+    programs = [current_program(command[0], os.pathsep.join(os.get_exec_path())) for command in commands]
     if programs and not (folder := Path(file.source).parent / file.directory).is_dir():
         detail = f"the folder {folder}, in which {name} runs, does not exist"
         fix = f"Create or restore it, or correct `directory` in {file.source}."

@@ -9,15 +9,18 @@ from __future__ import annotations
 import glob
 import shutil
 from collections.abc import Collection, Mapping, Sequence
+from contextlib import suppress
 from pathlib import Path
 from typing import Any
 
+from _remit._files import FileError
 from capabilities.keyfile import PRIVATE_MODE
 from server.admin._backup import _unused_path
 from server.admin._client_edits import AddedSetting, add_setting, is_present, remove_setting
-from server.admin._client_servers import ClientEntry, ClientFile
+from server.admin._client_servers import CLIENTS, ClientEntry, ClientFile
 from server.admin._moved_entries import ClientTable, MovedEntries, MovedEntry, wrap_lock
 from server.admin.client_config import SERVER, McpHost
+from server.admin.client_files import config_file_of
 from server.exits import CommandFailed
 
 
@@ -128,6 +131,19 @@ def files_with_entries_back(record: MovedEntries, servers: Collection[str], *, w
         if any((each.table, each.name) == (place.table, SERVER) for each in file_of(place).entries()):
             file_of(place).take_out(place.table, SERVER)
     return files.all()
+
+
+def entries_leading_to(home: Path, url: str | None) -> list[ClientTable]:
+    """Find Remit's entries for this home in the user's files, including those that `--install` added."""
+    found = []
+    for client in CLIENTS:
+        with suppress(CommandFailed, FileError, OSError):
+            file = ClientFile(config_file_of(client), client)
+            for entry in (each for each in file.entries() if each.name == SERVER):
+                uses_home = any(Path(word).is_relative_to(home) for word in entry.command[1:])
+                if uses_home or (url and not entry.command and repr(url) in str(entry.values)):
+                    found.append(ClientTable(client=client, file=file.path, table=entry.table))
+    return found
 
 
 def collect_own_backups(home: Path, file: Path) -> list[Path]:
