@@ -138,6 +138,7 @@ class Installation:
         """Build the MCP tools. `wake` notifies a worker, and `stop` ends all waits."""
         from capabilities.details import grant_action_named
         from execution.admission._reads import ReadQuotas
+        from execution.admission._withdrawals import Withdrawals
         from server.agent_api._plans import plan_offers
         from server.agent_api._reads import ReadService
         from server.agent_api._undo import UndoAuthorizer, undo_offers
@@ -180,7 +181,7 @@ class Installation:
             ids=self.ids,
             stop=stop,
             offers=(*offers, *plan_offers(offers), *undo_offers(offers)),
-            undos=UndoAuthorizer(gateway, self.store, self.catalog),
+            undos=UndoAuthorizer(gateway, self.store, self.catalog, Withdrawals(self.store, self.clock, wake)),
             outage=self.store.outage,
             queries=tuple(wrapped_queries(self.catalog)),
             is_running=self.status.is_running,

@@ -56,6 +56,7 @@ from execution.views._responses import step_results, system_messages
 from execution.views._tool_calls import with_media_apart, with_tool_error, with_tool_result, with_undeclared_arguments
 from execution.views._turns import with_turn
 from execution.views._undone import with_undo_status
+from execution.views._withdrawn import with_withdrawal
 from execution.views.deadline import approve_by_ms
 from execution.views.follow_ups import follow_ups
 from execution.views.messages import MessageFacts, next_action, poll_after_s, presenter_of, say_to_user
@@ -171,8 +172,8 @@ class StatusReader:
         if is_group(root):
             status_of = partial(self._load_status_view, conn)
             view = with_group_status(conn, view, saga, self._catalog, status_of, contents=whole)
-            return with_undo_status(conn, view, saga, self._catalog)
-        view = with_undo_status(conn, view, saga, self._catalog)
+            return with_withdrawal(with_undo_status(conn, view, saga, self._catalog), saga)
+        view = with_withdrawal(with_undo_status(conn, view, saga, self._catalog), saga)
         if view.state == Blocker.LOCKED and _lock_ends_soon(conn, root):
             return replace(view, next_action="wait", next_poll_after_s=poll_after_s(State.QUEUED, False, False))
         if presenter.suggests_version and (view.done or view.problems):

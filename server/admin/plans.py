@@ -19,6 +19,7 @@ from server.admin.proposals import (
     publication_to_withdraw,
 )
 from server.agent_api import request
+from server.agent_api._requests import ProposalCall
 from server.agent_api._wrapped import wrapped_offers
 from server.agent_api.errors import GatewayRefused
 from server.agent_api.offers import ProposeTool, propose_tools_for
@@ -38,7 +39,9 @@ async def preview_tool_call(at: Installation, grant: str, given: Mapping[str, An
     """Preview a call of an intent's tool. Raises CommandFailed."""
     offer = _find_tool(at, grant)
     try:
-        wanted = offer.request(offer.normalize(given)).proposal
+        call = offer.request(offer.normalize(given))
+        assert isinstance(call, ProposalCall), "the tool of an intent makes one proposal"
+        wanted = call.proposal
         payload = await request.find_payload(wanted, StoreRecords(at.store, at.clock))
     except GatewayRefused as error:
         found = error.refusal

@@ -4,7 +4,6 @@ from __future__ import annotations
 
 from collections.abc import Iterator, Mapping, Sequence
 from contextlib import contextmanager
-from dataclasses import replace
 from functools import partial
 from typing import Annotated, Any, Final
 
@@ -12,9 +11,10 @@ from pydantic import Field, ValidationError
 
 from capabilities.details import Details
 from execution.admission._groups import group_proposal
-from execution.core._groups import CALLS_MAX, GROUP_INTENT
+from execution.core._groups import CALLS_MAX
 from execution.core._references import Reference
-from execution.proposal import GroupCall, IntakeRefused, Proposal, Proposer
+from execution.proposal import GroupCall, IntakeRefused
+from server.agent_api._requests import ListedCall, PlanCall, ProposalCall
 from server.agent_api._wrapped import WrappedProposeTool
 from server.agent_api.arguments import (
     Preview,
@@ -28,7 +28,7 @@ from server.agent_api.arguments import (
 from server.agent_api.callers import Caller
 from server.agent_api.errors import GatewayRefused, about_call, intake_refusal, standard_refusal
 from server.agent_api.gateway import AuthorizedProposal, Gateway
-from server.agent_api.offers import PROPOSE, PROVISION, ProposalCall, ProposeTool, ToolText
+from server.agent_api.offers import PROPOSE, PROVISION, ProposeTool, ToolText
 
 NAME: Final = "propose_plan"
 USES_MAX: Final = 10
@@ -90,9 +90,6 @@ _SCHEMA: Final[Mapping[str, Any]] = {
     "required": ["title", "calls"],
     "additionalProperties": False,
 }
-_UNAUTHORIZED: Final = Proposer(
-    principal="", client_id="", tenant="", issuer="", token_id="", key_id="", decision_id=""
-)
 _Pointer = Annotated[str, Field(max_length=256, pattern=r"^(/.*)?$")]
 
 
@@ -153,45 +150,22 @@ def _allows_any(texts: Sequence[ToolText], details: Details) -> bool:
     return any(text.granted_by(details) if text.granted_by else text.name in actions for text in texts)
 
 
-def unsigned_group(
-    title: str, calls: Sequence[tuple[str, Proposal] | GroupCall], repeat_of: str | None = None
-) -> Proposal:
-    """Return a plan of calls, each a tool's name and its proposal, for `authorize_plan`."""
-    listed = tuple(
-        each if isinstance(each, GroupCall) else GroupCall(tool=each[0], proposal=each[1], proposer=_UNAUTHORIZED)
-        for each in calls
-    )
-    return Proposal(
-        intent=GROUP_INTENT,
-        site="",
-        object_id="",
-        version=1,
-        arguments={},
-        title=title,
-        calls=listed,
-        repeat_of=repeat_of,
-    )
-
-
-async def authorize_plan(gateway: Gateway, plan: Proposal, caller: Caller) -> AuthorizedProposal:
+async def authorize_plan(gateway: Gateway, plan: PlanCall, caller: Caller) -> AuthorizedProposal:
     """Check each call against one and the same token. Raises GatewayRefused."""
     capability = await gateway.identify_caller(caller, NAME, "")
-    calls, size = [], 0
+    calls = []
+    size = 0
     for position, call in enumerate(plan.calls, start=1):
         with _refusing_call(position):
             admitted = await gateway.authorize_identified(call.proposal, capability)
-        calls.append(replace(call, proposal=admitted.proposal, proposer=admitted.proposer))
+        calls.append(GroupCall(tool=call.tool, proposal=admitted.proposal, proposer=admitted.proposer, uses=call.uses))
         size += admitted.content_bytes
     try:
         proposal, proposer = group_proposal(plan.title, calls, plan.repeat_of)
     except IntakeRefused as error:
         raise await gateway.refuse(intake_refusal(error), capability, NAME, "") from None
     return AuthorizedProposal(
-        proposal=replace(proposal, correlation_id=plan.correlation_id, trace_id=plan.trace_id),
-        proposer=proposer,
-        capability=capability,
-        content_bytes=size,
-        target=proposal.object_id,
+        proposal=proposal, proposer=proposer, capability=capability, content_bytes=size, target=proposal.object_id
     )
 
 
@@ -226,7 +200,7 @@ def _normalize_call(tools: Mapping[str, ProposeTool], given: Any) -> Any:
     return {**call, "arguments": dict(offer.normalize(own))}
 
 
-def _plan_request(tools: Mapping[str, ProposeTool], given: Mapping[str, Any]) -> ProposalCall:
+def _plan_request(tools: Mapping[str, ProposeTool], given: Mapping[str, Any]) -> PlanCall:
     try:
         options = _Options.model_validate(given)
     except ValidationError as error:
@@ -239,10 +213,16 @@ def _plan_request(tools: Mapping[str, ProposeTool], given: Mapping[str, Any]) ->
     for position, each in enumerate(options.calls, start=1):
         with _refusing_call(position):
             calls.append(_parse_call(tools, each))
-    return ProposalCall(unsigned_group(options.title, calls, options.repeat_of), options.wait_seconds, options.preview)
+    return PlanCall(
+        title=options.title,
+        calls=tuple(calls),
+        repeat_of=options.repeat_of,
+        wait_s=options.wait_seconds,
+        preview=options.preview,
+    )
 
 
-def _parse_call(tools: Mapping[str, ProposeTool], given: Any) -> GroupCall:
+def _parse_call(tools: Mapping[str, ProposeTool], given: Any) -> ListedCall:
     if not isinstance(given, dict):
         raise GatewayRefused(
             standard_refusal("invalid_argument", fix="It must be an object with `tool` and `arguments`.")
@@ -257,6 +237,7 @@ def _parse_call(tools: Mapping[str, ProposeTool], given: Any) -> GroupCall:
     is_nested = _is_whole_call(offer, call.arguments)
     own = {"arguments": call.arguments} if isinstance(offer, WrappedProposeTool) and not is_nested else call.arguments
     request = offer.request(offer.normalize({**options, **own}))
+    assert isinstance(request, ProposalCall), "the tool of an intent makes one proposal"
     if request.preview:
         fix = "A single call cannot be a dry run. Set `preview` on the plan."
         raise GatewayRefused(standard_refusal("invalid_argument", field="preview", fix=fix))
@@ -264,7 +245,7 @@ def _parse_call(tools: Mapping[str, ProposeTool], given: Any) -> GroupCall:
         Reference(call=use.call, source=use.source, target=use.into.removeprefix("/arguments" * is_nested))
         for use in call.use
     )
-    return GroupCall(tool=offer.text.name, proposal=request.proposal, proposer=_UNAUTHORIZED, uses=uses)
+    return ListedCall(tool=offer.text.name, proposal=request.proposal, uses=uses)
 
 
 def _is_whole_call(offer: ProposeTool, arguments: Mapping[str, Any]) -> bool:

@@ -7,20 +7,17 @@ from dataclasses import replace
 from typing import Any, Final
 
 from capabilities.details import GrantAction
-from execution.proposal import Proposal
 from server.agent_api._edit_title import plan_title
-from server.agent_api._plans import unsigned_group
-from server.agent_api._undo import undo_request
+from server.agent_api._requests import ListedCall, PlanCall, ProposalCall, ToolRequest, UndoCall
 from server.agent_api.arguments import ProposePublish, PublishOptions, parse_arguments
 from server.agent_api.errors import GatewayRefused, standard_refusal
-from server.agent_api.offers import ProposalCall
 from server.agent_api.request import publish_proposal
 
 _OPTIONS: Final = frozenset(PublishOptions.model_fields)
 _NAMES_A_POST: Final = frozenset({"site", "article_id", "version", "base_version", "content_format", "post_type"})
 
 
-def publish_call(given: Mapping[str, Any]) -> ProposalCall:
+def publish_call(given: Mapping[str, Any]) -> ToolRequest:
     """Validate normalized arguments. Raises GatewayRefused."""
     if not given.get("more_edits") and not given.get("undo"):
         arguments = parse_arguments(ProposePublish, given)
@@ -29,20 +26,19 @@ def publish_call(given: Mapping[str, Any]) -> ProposalCall:
     first = {name: value for name, value in given.items() if name not in _OPTIONS}
     changes = [name for name, value in first.items() if value and name not in _NAMES_A_POST]
     if options.undo is None:
-        proposal = _several_edits([first] * bool(changes), options.more_edits or (), first.get("site"))
-        return ProposalCall(replace(proposal, repeat_of=options.repeat_of), options.wait_seconds, options.preview)
+        return _several_edits([first] if changes else [], options, first.get("site"))
     if extra := [*changes, *(name for name in ("more_edits", "repeat_of") if getattr(options, name))]:
         known = ", ".join(f"`{name}`" for name in extra if name in ProposePublish.model_fields)
         fix = f"`undo` only reverses that command. Remove {known or 'the other arguments'}."
         raise GatewayRefused(standard_refusal("invalid_argument", field="undo", fix=fix))
-    return ProposalCall(undo_request(options.undo), options.wait_seconds, options.preview)
+    return UndoCall(command_id=options.undo, wait_s=options.wait_seconds, preview=options.preview)
 
 
-def _several_edits(first: list[dict[str, Any]], more: tuple[dict[str, Any], ...], site: object) -> Proposal:
+def _several_edits(first: list[dict[str, Any]], options: PublishOptions, site: object) -> ProposalCall | PlanCall:
     """Models also put every edit in `more_edits`, and only name a post in the other arguments."""
     edits = [parse_arguments(ProposePublish, each) for each in first]
     proposals = list(map(publish_proposal, edits))
-    for index, given in enumerate(more):
+    for index, given in enumerate(options.more_edits or ()):
         try:
             edits.append(parse_arguments(ProposePublish, {**given, "site": given.get("site") or site}))
             proposals.append(publish_proposal(edits[-1]))
@@ -54,11 +50,17 @@ def _several_edits(first: list[dict[str, Any]], more: tuple[dict[str, Any], ...]
         fix = "A single edit cannot be a dry run. Set `preview` beside `more_edits`."
         raise GatewayRefused(standard_refusal("invalid_argument", field="preview", fix=fix))
     if len(proposals) == 1:
-        return proposals[0]
+        return ProposalCall(replace(proposals[0], repeat_of=options.repeat_of), options.wait_seconds, options.preview)
     if any(each.unpublish for each in edits):
         fix = (
             "`unpublish` needs its own approval, because Remit cannot roll a takedown back. Propose it by itself, and "
             "the edits in another call. The user can approve both from the inbox."
         )
         raise GatewayRefused(standard_refusal("invalid_argument", field="unpublish", fix=fix))
-    return unsigned_group(plan_title(edits), [(GrantAction.PUBLISH.action, each) for each in proposals])
+    return PlanCall(
+        title=plan_title(edits),
+        calls=tuple(ListedCall(tool=GrantAction.PUBLISH.action, proposal=each) for each in proposals),
+        repeat_of=options.repeat_of,
+        wait_s=options.wait_seconds,
+        preview=options.preview,
+    )

@@ -1,4 +1,7 @@
-"""The tool `propose_undo`. An agent may undo a command that it can see, if its token would allow that command now."""
+"""The tool `propose_undo`. An agent may undo a command that it can see, if its token would allow that command now.
+
+Its own proposal that has not been approved is withdrawn instead.
+"""
 
 from __future__ import annotations
 
@@ -9,32 +12,35 @@ from typing import Any, Final
 
 from pydantic import Field, ValidationError
 
+from capabilities.details import GrantAction
 from execution.admission._undo import undo_proposer
+from execution.admission._withdrawals import Withdrawals
 from execution.api._undo_requests import undo_request as build_request
 from execution.catalog import Catalog
 from execution.core._tools import required_token_action
 from execution.core.command import Command
-from execution.proposal import IntakeRefused, Proposal
+from execution.proposal import CommandView, IntakeRefused, Proposal
 from execution.store.writer import Store
 from server.agent_api._plans import _BUILT_IN_NAMES, _allows_any
+from server.agent_api._requests import UndoCall
 from server.agent_api.arguments import StrictArguments, WaitSeconds, explain_validation_error, normalize_arguments
 from server.agent_api.callers import Caller
 from server.agent_api.errors import GatewayRefused, intake_refusal, standard_refusal
 from server.agent_api.gateway import AuthorizedProposal, Gateway, may_see_command
-from server.agent_api.offers import ProposalCall, ProposeTool, ToolText
+from server.agent_api.offers import ProposeTool, ToolText
+from server.agent_api.results import Approval, Preview
 
 NAME: Final = "propose_undo"
-_REQUEST: Final = "remit:undo"
 _DESCRIPTION: Final = """\
 Undo, revert or put back an earlier change, also one from another conversation. Remit restores the values that it \
 saved, after the user approves, and refuses if someone has changed the object since. Prefer this to writing old values \
-back yourself.
+back yourself. If your proposal or plan still waits for approval, this withdraws it at once.
 To find the command_id, call query_command_status with no arguments, or with {"search": "a file or name"}. Give a \
 plan's ID to undo all its calls with one approval. Undo later changes to the same object first."""
 _SCHEMA: Final[Mapping[str, Any]] = {
     "type": "object",
     "properties": {
-        "command_id": {"type": "string", "description": "The finished command or plan to undo."},
+        "command_id": {"type": "string", "description": "The command or plan to undo or withdraw."},
         "wait_seconds": {"type": "integer", "description": "How long to wait for the result."},
     },
     "required": ["command_id"],
@@ -63,22 +69,31 @@ def undo_offers(offers: Sequence[ProposeTool]) -> tuple[ProposeTool, ...]:
     return (ProposeTool(text, partial(normalize_arguments, _Options), _parse_call),) if texts else ()
 
 
-def _parse_call(given: Mapping[str, Any]) -> ProposalCall:
+def _parse_call(given: Mapping[str, Any]) -> UndoCall:
     try:
         options = _Options.model_validate(given)
     except ValidationError as error:
         raise GatewayRefused(explain_validation_error(error, _SCHEMA["properties"])) from None
-    return ProposalCall(undo_request(options.command_id), options.wait_seconds, False)
+    return UndoCall(command_id=options.command_id, wait_s=options.wait_seconds)
 
 
-def undo_request(command_id: str) -> Proposal:
-    """Return a placeholder, which `UndoAuthorizer` replaces with the undo of that command."""
-    return Proposal(intent=_REQUEST, site="", object_id=command_id, version=1, arguments={})
+@dataclass(frozen=True, slots=True)
+class Withdrawn:
+    """The command was the agent's unapproved proposal, so there is nothing to undo. In a dry run, it still waits."""
+
+    command_id: str
 
 
-def is_undo_request(proposal: Proposal) -> bool:
-    """Whether `undo_request` made it."""
-    return proposal.intent == _REQUEST
+def withdrawal_preview(view: CommandView) -> Preview:
+    """Describe a withdrawal that a dry run did not make."""
+    return Preview(
+        accepted=False,
+        say_to_user="This is only a preview. The proposal has not been approved, so it would be withdrawn at once.",
+        command_id=view.command_id,
+        target=f"{view.site}: {view.object_id}, version {view.object_version}",
+        approval=Approval(required=False, state="NOT_REQUESTED"),
+        steps=[],
+    )
 
 
 @dataclass(frozen=True, slots=True)
@@ -88,17 +103,22 @@ class UndoAuthorizer:
     gateway: Gateway
     store: Store
     catalog: Catalog
+    withdrawals: Withdrawals
 
-    async def authorize(self, request: Proposal, caller: Caller) -> AuthorizedProposal:
-        """Return the undo. Raises GatewayRefused."""
+    async def withdraw_or_authorize(self, request: UndoCall, caller: Caller) -> Withdrawn | AuthorizedProposal:
+        """Withdraw the command if it is unapproved, and otherwise return its undo. Raises GatewayRefused."""
         gateway = self.gateway
         capability = await gateway.identify_caller(caller, NAME, "")
-        view = await gateway.statuses.view(request.object_id)
+        view = await gateway.statuses.view(request.command_id)
         if view is None or not may_see_command(capability, view):
             fix = "This token can see no such command. List your commands with query_command_status."
             unknown = standard_refusal("command_not_found", field="command_id", fix=fix)
             raise await gateway.refuse(unknown, capability, NAME, "command")
+        if all(detail.intent is GrantAction.QUERY for detail in capability.claims.details):
+            raise await gateway.refuse(standard_refusal("intent_not_granted"), capability, NAME, "command")
         try:
+            if await self.withdrawals.withdraw(view.command_id, capability.claims.sub, dry_run=request.preview):
+                return Withdrawn(view.command_id)
             found = await self.store.read(partial(build_request, catalog=self.catalog, root_id=view.command_id))
             calls = [await self._authorize_call(root, undo, lambda: capability) for root, undo in found.calls]
             pairs = zip(found.calls, calls, strict=True)
@@ -108,7 +128,6 @@ class UndoAuthorizer:
             )
         except IntakeRefused as error:
             raise await gateway.refuse(intake_refusal(error), capability, NAME, "command") from None
-        proposal = replace(proposal, correlation_id=request.correlation_id, trace_id=request.trace_id)
         size = sum(call.content_bytes for call in calls)
         return replace(calls[0], proposal=proposal, proposer=proposer, content_bytes=size)
 

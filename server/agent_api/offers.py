@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Callable, Iterable, Mapping, Sequence
 from dataclasses import dataclass, field, replace
 from functools import partial
-from typing import Any, Final, NamedTuple, TypeVar
+from typing import Any, Final, TypeVar
 
 from capabilities.details import GrantAction, grant_action_named
 from execution import catalog
@@ -14,6 +14,8 @@ from server.agent_api._editing import ArticleEditing, Editing
 from server.agent_api._instructions import GENERAL_INSTRUCTIONS as GENERAL_INSTRUCTIONS
 from server.agent_api._instructions import INSTRUCTIONS as INSTRUCTIONS
 from server.agent_api._instructions import SERVICES_TOO as SERVICES_TOO
+from server.agent_api._requests import ProposalCall as ProposalCall
+from server.agent_api._requests import ToolRequest
 from server.agent_api._tool_texts import PROPOSE as PROPOSE
 from server.agent_api._tool_texts import PROVISION as PROVISION
 from server.agent_api._tool_texts import QUERY as QUERY
@@ -32,21 +34,13 @@ from server.agent_api.request import provision_proposal, publish_proposal
 A = TypeVar("A", ProposePublish, ProposeProvisioning)
 
 
-class ProposalCall(NamedTuple):
-    """A validated call of a `propose_*` tool."""
-
-    proposal: Proposal
-    wait_s: int
-    preview: bool
-
-
 @dataclass(frozen=True, slots=True)
 class ProposeTool:
     """An intent's tool. `request` takes what `normalize` returned and raises GatewayRefused."""
 
     text: ToolText
     normalize: Callable[[Mapping[str, Any]], Mapping[str, Any]]
-    request: Callable[[Mapping[str, Any]], ProposalCall]
+    request: Callable[[Mapping[str, Any]], ToolRequest]
     revised_by: str = ""
     """The argument that takes `next_version`. Empty if another system sets the versions."""
     editing: Editing = field(default_factory=Editing, kw_only=True)

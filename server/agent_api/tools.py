@@ -1,6 +1,6 @@
 """Handles the agent's tool calls, independent of the MCP transport.
 
-    arguments -> Proposal -> Gateway.authorize -> Intake.propose -> saga
+    arguments -> one call, a plan or an undo -> Gateway.authorize -> Intake.propose -> saga
 
 Each call is first scanned for leaked tokens. Admission runs in its own task, so a client timeout cannot cancel it.
 Waiting for the result afterwards can be cancelled at any time without effect.
@@ -14,7 +14,7 @@ import logging
 from collections.abc import Awaitable, Callable, Mapping, Sequence
 from dataclasses import dataclass, replace
 from functools import partial
-from typing import Any, Final, Protocol
+from typing import Any, Final, Protocol, assert_never
 
 from capabilities.details import GrantAction
 from capabilities.errors import CredentialError, KeyFileError
@@ -30,8 +30,9 @@ from server.agent_api._plans import PlanTool, authorize_plan
 from server.agent_api._publish_call import publish_call
 from server.agent_api._reads import ReadService
 from server.agent_api._recurring_calls import RecurringCalls
+from server.agent_api._requests import PlanCall, ProposalCall, ToolRequest, UndoCall
 from server.agent_api._site_queries import SiteQueries
-from server.agent_api._undo import UndoAuthorizer, is_undo_request
+from server.agent_api._undo import UndoAuthorizer, Withdrawn, withdrawal_preview
 from server.agent_api._waiting import ContinueAsTask, DeliveredLinks, is_before_approval, next_wait_advice
 from server.agent_api._wrapped import (
     WRAPPED_TOO,
@@ -59,7 +60,6 @@ from server.agent_api.offers import (
     QUERY,
     QUERY_WITHOUT_SITES,
     SERVICES_TOO,
-    ProposalCall,
     ProposeTool,
     ToolText,
     instructions_for,
@@ -278,7 +278,7 @@ class GatewayTools:
         await self.gateway.refuse_leaked_tokens(call.name, decoded)
         return arguments
 
-    async def _validate_call(self, offer: ProposeTool, call: IncomingToolCall) -> ProposalCall:
+    async def _validate_call(self, offer: ProposeTool, call: IncomingToolCall) -> ToolRequest:
         """Validate the arguments. If a configured name is missing or malformed, list those that the token allows."""
         request = publish_call if offer.text.name == PROPOSE.name else offer.request
         try:
@@ -295,15 +295,40 @@ class GatewayTools:
             raise with_choices(error.refusal, allowed.get(field) or allowed.get(f"{action}.{field}", [])) from None
 
     async def _handle_proposal_call(self, offer: ProposeTool, call: IncomingToolCall) -> ResultModel:
-        proposal, wait_s, preview = await self._validate_call(offer, call)
-        proposal = await self._as_current_run(proposal, call)
-        proposal = replace(proposal, correlation_id=self._ids.new("req"), trace_id=call.trace_id)
-        authorize = partial(authorize_plan, self.gateway) if proposal.calls else self.gateway.authorize
-        if self._undos is not None and is_undo_request(proposal):
-            authorize = partial(self._undos.authorize)
-        admitted = await authorize(proposal, call.caller)
-        if preview:
+        request = await self._validate_call(offer, call)
+        admitted = await self._authorize(request, call)
+        if isinstance(admitted, Withdrawn):
+            return await self._report_withdrawal(admitted.command_id, request, call)
+        proposal = replace(admitted.proposal, correlation_id=self._ids.new("req"), trace_id=call.trace_id)
+        admitted = replace(admitted, proposal=proposal)
+        if request.preview:
             return await self._previewer.preview(admitted)
+        return await self._propose(admitted, request.wait_s, call)
+
+    async def _authorize(self, request: ToolRequest, call: IncomingToolCall) -> AuthorizedProposal | Withdrawn:
+        match request:
+            case ProposalCall(proposal=proposal):
+                return await self.gateway.authorize(await self._as_current_run(proposal, call), call.caller)
+            case PlanCall():
+                return await authorize_plan(self.gateway, request, call.caller)
+            case UndoCall():
+                if self._undos is None:
+                    raise refusal_error("intent_not_granted")
+                return await self._undos.withdraw_or_authorize(request, call.caller)
+            case _:
+                assert_never(request)
+
+    async def _report_withdrawal(self, command_id: str, request: ToolRequest, call: IncomingToolCall) -> ResultModel:
+        mark = self._signals.mark()
+        view = await self.gateway.statuses.view(command_id)
+        if view is None:
+            raise refusal_error("unavailable")
+        if request.preview:
+            return withdrawal_preview(view)
+        view = await self._wait_for_command(view, mark, self._clock.awake_s() + request.wait_s, lambda each: each.done)
+        return await self._finalize_result(status_result(view), view, call, is_own=True)
+
+    async def _propose(self, admitted: AuthorizedProposal, wait_s: int, call: IncomingToolCall) -> CommandStatus:
         mark = self._signals.mark()
         accepted = await self._submit_to_admission(admitted)
         self.deduplicated += accepted.deduplicated

@@ -1,0 +1,19 @@
+"""The status of a proposal that its agent has withdrawn. That holds at once, also before a worker has ended it."""
+
+from __future__ import annotations
+
+from dataclasses import replace
+
+from execution.core._agent_withdrawal import is_withdrawn_by_agent
+from execution.core.command import SagaState
+from execution.proposal import CommandView
+
+
+def with_withdrawal(view: CommandView, saga: SagaState) -> CommandView:
+    """Say that the command will not run. The usual message stays if removing its preparation needs a person."""
+    if not is_withdrawn_by_agent(saga.root) or view.reviews:
+        return view
+    said = f"{view.name} was withdrawn by the agent before it was approved, and will not run."
+    if not saga.attempts:
+        return replace(view, say_to_user=f"{said} Nothing was changed.", next_action="stop", problems=())
+    return replace(view, say_to_user=said, problems=())
