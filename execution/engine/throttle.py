@@ -13,6 +13,7 @@ from __future__ import annotations
 
 import asyncio
 import math
+import re
 from collections.abc import Mapping
 from dataclasses import dataclass, field
 from typing import Final
@@ -44,6 +45,10 @@ _ANSWERED: Final = frozenset({"not_authorised", "not_permitted", "table_missing"
 """Read errors that show the system to be up."""
 _ONE_REQUEST: Final = frozenset({"recipient_deferred", "raced", "not_yet_visible", "altered_on_the_way", "http_500"})
 """Failures that one command can cause again and again on a healthy system."""
+_ABOUT_THE_REQUEST: Final = re.compile(
+    r"not_authorised|tool_error|error_in_response|user_errors|result_id_missing|answer_too_large|http_4\d\d"
+)
+"""A system that is up gives these responses to a write that is wrong, or that concerns a forbidden object."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -68,6 +73,13 @@ class ThrottleRules:
             raise ValueError("pace limits (concurrent, burst, waiting, silent) must be at least 1")
         if self.per_minute is not None and not 0 < self.per_minute < math.inf:
             raise ValueError("the pace per_minute must be a positive, finite number")
+
+
+def _concerns_only_the_request(outcome: Refused | Lost) -> bool:
+    """Whether a failed write shows that the system is up."""
+    if isinstance(outcome, Refused) and outcome.code in _ONE_REQUEST:
+        return True
+    return _ABOUT_THE_REQUEST.fullmatch(outcome.code) is not None and not is_unavailable(outcome.code)
 
 
 class SystemPaused(Exception):
@@ -248,7 +260,7 @@ class Throttle:
                 pass  # no request was made
             case Unsent(code=code) if code in _NEVER_LEFT:
                 pass
-            case Refused(code=code) if code in _ONE_REQUEST:
+            case Refused() | Lost() if _concerns_only_the_request(seen):
                 self._record_response(at)
             case Unsent(code=code) | Lost(code=code) | Refused(failure=FailureClass.TRANSIENT, code=code):
                 at.writes_failing = code not in _ONE_REQUEST

@@ -30,6 +30,25 @@ def limited(retry_after_s: float | None) -> Refused:
     return Refused(failure=FailureClass.TRANSIENT, code="rate_limited", retry_after_s=retry_after_s)
 
 
+@pytest.mark.parametrize(
+    ("outcome", "is_paused"),
+    [
+        (Refused(failure=FailureClass.TRANSIENT, code="not_authorised"), False),
+        (Lost(code="tool_error"), False),
+        (Lost(code="error_in_response"), False),
+        (Lost(code="http_423"), False),
+        (Refused(failure=FailureClass.TRANSIENT, code="not_authenticated"), True),
+        (Lost(code="http_408"), True),
+        (Lost(code="http_502"), True),
+    ],
+)
+async def test_writes_that_a_healthy_system_rejects_do_not_pause_it(outcome, is_paused):
+    pace = Throttle(Clock())
+    for _ in range(10):
+        pace.record_result("cms", outcome)
+    assert bool(pace.paused_systems()) == is_paused
+
+
 async def waiting(pace: Throttle, names: list[str], name: str, *, tenant: str = "a", urgent: bool = False) -> None:
     await pace.wait("cms", tenant=tenant, urgent=urgent)
     names.append(name)
