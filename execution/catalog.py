@@ -13,7 +13,7 @@ from typing import TYPE_CHECKING, Any, Protocol
 
 from execution.core import _groups
 from execution.core._order import WriteOrder
-from execution.core.command import Command, SagaState, parse_params
+from execution.core.command import Command, SagaState, StepContext, parse_params
 from execution.core.definition import CheckFinding, SagaDefinition, UnsafeDefinition
 from execution.core.kinds import kind_of
 from execution.core.outcomes import CannotTell, Receipt
@@ -70,6 +70,8 @@ class Plan:
     """The types of the `artifacts` that are not HTML."""
     documents: tuple[str, ...] = ()
     """The erasable documents of a plan's calls."""
+    objects: tuple[str, ...] = ()
+    """Hashes of the external objects that it changes (`execution.core._objects`). Admission fills them in."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -145,6 +147,20 @@ class GroupSupport:
     needs_person: Callable[[Mapping[str, Any]], str | None]
 
 
+@dataclass(frozen=True, slots=True, kw_only=True)
+class RepeatSupport:
+    """Makes an identical call a new proposal once its object no longer shows the earlier one.
+
+    shows_write: `shows_write(ports, context)` reads that for a finished step, and returns None if it cannot tell.
+    has_key: the call succeeds only once for its business key, so only an undo lets it repeat.
+    depends_on_state: what the call does depends on more than its own objects, as with a commit of what is staged.
+    """
+
+    shows_write: Callable[[Ports, StepContext], Awaitable[bool | None]] | None
+    has_key: bool
+    depends_on_state: bool
+
+
 def _no_risk_minimum(params: Mapping[str, Any]) -> RiskMinimum:
     """Require nothing beyond the decision."""
     return NOTHING
@@ -195,6 +211,9 @@ class CatalogEntry:
     undo: UndoSupport | None = None
     runs_each_time: bool = False
     """Whether a plan may make a finished call again without `repeat_of`."""
+    repeats: RepeatSupport | None = None
+    objects: Callable[[Proposal], tuple[str, ...]] = lambda proposal: ()
+    """Returns the hashes of the external objects that a proposal changes, as far as they are known."""
     in_group: GroupSupport | None = None
     undo_entries: tuple[CatalogEntry, ...] = ()
     """The intents that `undo` proposes, one for each version."""

@@ -113,6 +113,8 @@ class GroupCall:
 
     strict: a check that fails in the preview ends the plan, unless an earlier call may change what it reads. Otherwise
     only the first call's checks do.
+    repeats: the command that it may repeat, because that one's effect will be gone. Unlike the proposal's `repeat_of`,
+    it is no part of the plan's key, so a retry finds the plan.
     """
 
     proposal: Proposal
@@ -120,6 +122,7 @@ class GroupCall:
     tool: str = ""
     uses: tuple[Reference, ...] = ()
     strict: bool = False
+    repeats: str | None = None
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)

@@ -103,7 +103,7 @@ class CallIntake:
         newest, previous, follows, high_risk = await self._store.hot(read_journal)
         repeat_of = follows or proposal.repeat_of
         if newest is not None and not follows:
-            if repeat_of is None and _groups.is_call_of(newest, repeated):
+            if repeat_of is None and (newest.command_id == call.repeats or _groups.is_call_of(newest, repeated)):
                 repeat_of = newest.command_id
             elif repeat_of in (None, newest.repeat_of):
                 return newest

@@ -26,10 +26,12 @@ from execution.core._groups import (
     link_of,
     outcome_of,
 )
+from execution.core._objects import object_hash
 from execution.core._references import VALUE_BYTES_MAX, Reference, is_usable, value_at
 from execution.core._tools import wrapped_tool_name
 from execution.core.command import Command, parse_params
 from execution.core.events import canonical
+from execution.core.identity import workflow_id
 from execution.proposal import GroupCall, IntakeRefused, Proposal, Proposer
 from execution.store import registry
 from execution.store.connection import Connection
@@ -212,7 +214,15 @@ def frozen_group(proposal: Proposal, planned: Sequence[PlannedProposal], salts: 
         "arguments": {},
         "calls": listed,
     }
-    return Plan(params=params, resources=(), erasable=True, documents=tuple(documents))
+    named = (each for call, each in zip(proposal.calls, planned, strict=True) if not call.uses)
+    objects = tuple(sorted({name for each in named for name in _objects_of_call(each)}))
+    return Plan(params=params, resources=(), erasable=True, documents=tuple(documents), objects=objects)
+
+
+def _objects_of_call(call: PlannedProposal) -> tuple[str, ...]:
+    """Return what `execution.core._objects.objects_of` will return for the call's command."""
+    workflow = workflow_id(call.key.tenant, call.intent.object_kind, call.key.site, call.key.object_id)
+    return (*call.plan.objects, object_hash(workflow), *filter(None, [call.plan.target]))
 
 
 def _call_document(call: GroupCall, incoming: PlannedProposal, salt: str) -> str:

@@ -20,10 +20,12 @@ from execution.admission.new_saga import (
 )
 from execution.admission.precedence import next_version
 from execution.catalog import Catalog, CatalogEntry, Plan, PreviousVersion
+from execution.core._objects import stored_objects
+from execution.core._undo import UNDOES
 from execution.core.identity import BusinessKey, workflow_id
 from execution.ports import Clock
 from execution.proposal import IntakeRefused, Proposal, Proposer
-from execution.store import _object_history, artifacts
+from execution.store import _object_history, artifacts, registry
 from execution.store._jobs import PrefetchingWork
 from execution.store.connection import Connection
 from execution.store.writer import Store
@@ -97,7 +99,11 @@ class Planner:
         """Load the files and the base version that the proposal names, and freeze its parameters."""
         proposal = await with_stored_files(self._store, proposal, intent.stored)
         proposal = await with_base_version(self._store, proposal, proposer, self._clock.now_ms())
-        return proposal, await self._run_planner(intent, proposal, sha256, previous, proposer.principal)
+        plan = await self._run_planner(intent, proposal, sha256, previous, proposer.principal)
+        if original_id := plan.params.get(UNDOES):
+            original = await self._store.hot(lambda conn: registry.find(conn, original_id))
+            return proposal, replace(plan, objects=stored_objects(original) if original else ())
+        return proposal, replace(plan, objects=intent.objects(proposal))
 
     async def _run_planner(
         self, intent: CatalogEntry, proposal: Proposal, sha256: str, previous: PreviousVersion, principal: str

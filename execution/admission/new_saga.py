@@ -10,6 +10,7 @@ from capabilities.token import EFFECT_S_MAX
 from execution.catalog import CatalogEntry, Plan, PreviousVersion
 from execution.core._attachments import document_digest, split_off_erasable_params
 from execution.core._groups import LINK, GroupLink
+from execution.core._objects import OBJECTS
 from execution.core._schedules import PARAMETER, LongSchedule
 from execution.core.command import Command, SagaState, fast_replace, parse_params
 from execution.core.definition import StepDefinition
@@ -108,6 +109,8 @@ def _root_command(incoming: PlannedProposal, key: BusinessKey, policy: str, now:
     }
     if (schedule := long_schedule(incoming, now)) is not None:
         params[PARAMETER] = asdict(schedule)
+    if plan.objects:
+        params[OBJECTS] = list(plan.objects)
     if incoming.link is not None:
         params[LINK] = asdict(incoming.link)
     return Command(

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from execution.api._compare import DIFF_FIELD
+from execution.api._write_checks import run_write_check
 from execution.core._attachments import full_receipt
 from execution.core._groups import is_group, progress_of
 from execution.core.apply import throttle_name
@@ -17,12 +18,15 @@ from execution.engine.throttle import SystemPaused
 from execution.store import registry
 from execution.store._reads import ReadRecord
 from execution.store._rechecks import CHANGED, UNCHANGED, changed_call, rechecked_command
+from execution.store._write_checks import commands_to_check
 
 _UNKNOWN = {"error_code": "read_failed", "result": "{}"}
 
 
 async def run_recheck(env: WorkerContext, request: ReadRecord) -> dict[str, str]:
     """Run the checks that made the diffs again, and return the request's outcome."""
+    if commands_to_check(request):
+        return await run_write_check(env, request)
     command_id = rechecked_command(request)
     saga = await env.store.read(lambda conn: registry.find(conn, command_id) and registry.load_saga(conn, command_id))
     if not isinstance(saga, SagaState) or saga.root.is_terminal or saga.root.ending is not None:

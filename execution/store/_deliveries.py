@@ -1,6 +1,7 @@
 """Records that a finished command's result was sent to its agent, and finds the next run of a recurring call.
 
-Only tools that run each time need this. The record is an attachment, so every gateway sees it and a restart keeps it.
+Only calls that can be repeated without `repeat_of` need this. The record is an attachment, so every gateway sees it and
+a restart keeps it.
 """
 
 from __future__ import annotations

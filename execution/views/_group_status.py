@@ -17,9 +17,11 @@ from execution.core.states import ApprovalState, Blocker, RejectionReason, State
 from execution.proposal import CallView, CommandView, GroupView
 from execution.store import registry
 from execution.store.connection import Connection
+from execution.views._group_effects import GroupEffects, group_effects
 from execution.views._groups import CallState, load_group
 from execution.views._responses import step_results
 from execution.views.messages import WORKING
+from execution.views.titles import command_title
 
 _RESULTS_CHARS_MAX: Final = 16_000
 _NAME: Final = "The plan"
@@ -96,11 +98,10 @@ def with_group_status(
     view = replace(view, answers=replace(view.answers, executed=executed))
     if not saga.root.is_terminal:
         return _while_running(view, group, status_of(progress.current) if progress.current else None)
-    view = replace(view, results=_results(conn, group)) if contents else view
+    standing = _standing_calls(conn, group) if contents or view.ending == "completed" else {}
+    view = replace(view, results=_results(conn, standing)) if contents else view
     if view.ending == "completed":
-        undone = calls_by_state(group).get(CallState.UNDONE)
-        since = f" {_clause(undone, ('was undone since', 'were undone since'))}" if undone else ""
-        return replace(view, say_to_user=f"{_NAME} is done: {_all_calls(group)} ran.{since}")
+        return _after_completion(view, group, group_effects(conn, catalog, standing))
     faulty = [call for call in group.calls if call.error_code]
     messages = tuple(
         replace(message, step=f"call_{call.position}")
@@ -176,6 +177,26 @@ def _while_running(view: CommandView, group: GroupView, current: CommandView | N
     )
 
 
+def _after_completion(view: CommandView, group: GroupView, effects: GroupEffects) -> CommandView:
+    undone = calls_by_state(group).get(CallState.UNDONE)
+    sentences = [f"{_NAME} is done: {_all_calls(group)} ran."]
+    if undone:
+        sentences.append(_clause(undone, ("was undone since", "were undone since")))
+    if effects.changed:
+        wording = ("wrote something that a later command has changed",) * 2
+        sentences.append(_clause(_ranges(effects.changed), wording))
+    if not (undone or effects.changed or effects.unverified):
+        sentences.append("Remit verified the outcome.")
+    live = effects.live and not undone
+    return replace(
+        view,
+        say_to_user=" ".join(sentences),
+        live=live,
+        verified=not effects.unverified,
+        verified_at_ms=effects.verified_at_ms if live else None,
+    )
+
+
 def _after_stop(view: CommandView, saga: SagaState, group: GroupView, problems: list[str]) -> CommandView:
     is_partial = saga.root.state is State.SUCCESS
     failed = next((call for call in group.calls if call.state == CallState.FAILED), None)
@@ -222,16 +243,25 @@ def _problem(call: CallView, catalog: Catalog) -> str:
     return f"{subject} {call.position} ({call.tool}) ended with {code}. {explained}".strip()
 
 
-def _results(conn: Connection, group: GroupView) -> dict[str, Mapping[str, Any]]:
-    """Return the command and the results of each call whose effect stands. A call of one step has that step's."""
+def _standing_calls(conn: Connection, group: GroupView) -> dict[int, SagaState]:
+    """Load the calls that ran and were not undone, by position."""
+    return {
+        call.position: registry.load_saga(conn, call.command_id)
+        for call in group.calls
+        if call.command_id and call.state in (CallState.DONE, CallState.UNDO_FAILED)
+    }
+
+
+def _results(conn: Connection, calls: Mapping[int, SagaState]) -> dict[str, Mapping[str, Any]]:
+    """Return the title, command and results of each call. A call of one step has that step's results."""
     found: dict[str, Mapping[str, Any]] = {}
     room = _RESULTS_CHARS_MAX
-    for call in group.calls:
-        if call.command_id and call.state in (CallState.DONE, CallState.UNDO_FAILED):
-            results = step_results(conn, registry.load_saga(conn, call.command_id))
-            only = next(iter(results.values())) if len(results) == 1 else results
-            if (size := len(canonical(only))) > room or split_media(only.get("output"))[1]:
-                only, size = {"omitted": "query this command_id for its result"}, 0
-            room -= size
-            found[f"call_{call.position}"] = {**only, "command_id": call.command_id}
+    for position, saga in calls.items():
+        results = step_results(conn, saga)
+        only = next(iter(results.values())) if len(results) == 1 else results
+        if (size := len(canonical(only))) > room or split_media(only.get("output"))[1]:
+            only, size = {"omitted": "query this command_id for its result"}, 0
+        room -= size
+        title = {"call_title" if "title" in only else "title": command_title(saga)}  # a result's own field stays
+        found[f"call_{position}"] = {**title, **only, "command_id": saga.root.command_id}
     return found

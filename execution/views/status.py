@@ -53,6 +53,7 @@ from execution.tracing import trace_id
 from execution.views._change_requests import with_change_request
 from execution.views._group_status import with_group_status
 from execution.views._responses import step_results, system_messages
+from execution.views._same_object import with_later_write
 from execution.views._tool_calls import with_media_apart, with_tool_error, with_tool_result, with_undeclared_arguments
 from execution.views._turns import with_turn
 from execution.views._undone import with_undo_status
@@ -174,6 +175,7 @@ class StatusReader:
             view = with_group_status(conn, view, saga, self._catalog, status_of, contents=whole)
             return with_withdrawal(with_undo_status(conn, view, saga, self._catalog), saga)
         view = with_withdrawal(with_undo_status(conn, view, saga, self._catalog), saga)
+        view = with_later_write(conn, view, saga)
         if view.state == Blocker.LOCKED and _lock_ends_soon(conn, root):
             return replace(view, next_action="wait", next_poll_after_s=poll_after_s(State.QUEUED, False, False))
         if presenter.suggests_version and (view.done or view.problems):

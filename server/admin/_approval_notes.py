@@ -13,6 +13,7 @@ from execution.core.states import ApprovalState
 from execution.store import _attention, registry, workers
 from execution.store._rechecks import find_recheck, found_change
 from execution.store.connection import Connection
+from execution.views._same_object import notes_for_approver
 from execution.views.titles import command_title
 
 _ASKED_AGAIN: Final = {
@@ -28,6 +29,7 @@ def approval_notes(conn: Connection, saga: SagaState, now_ms: int) -> tuple[str,
     """Say why the request has returned, and what may have changed the state of a wrapped server."""
     notes, root = _why_held(conn, saga) or _why_asked_again(saga), saga.root
     notes += _outdated_diff(conn, saga, now_ms)
+    notes += notes_for_approver(conn, root)
     if not wrapped_tool_name(root.command_type):
         return tuple(notes)
     if others := _attention.calls_by_others(conn, root):

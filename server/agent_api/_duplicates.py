@@ -5,17 +5,21 @@ from __future__ import annotations
 from typing import Any, Final
 
 from execution.proposal import AcceptedProposal, CommandView
+from server.agent_api._repeated_calls import Duplicate
 from server.agent_api.results import CommandStatus
 
 RETRY_MS: Final = 300_000
 """For this long after an article or service was verified, a duplicate gets the response that its first call missed."""
 
 
-def as_duplicate(answer: CommandStatus, view: CommandView, accepted: AcceptedProposal, now_ms: int) -> CommandStatus:
+def as_duplicate(
+    answer: CommandStatus, view: CommandView, accepted: AcceptedProposal, now_ms: int, known: Duplicate | None = None
+) -> CommandStatus:
     """Say that this call started nothing, and how to ask again.
 
     An effect may have been removed since it was verified, so only a prompt retry of a built-in intent claims `live`.
-    A custom intent never does, because even Remit's next command can undo it under another key.
+    A custom intent never does, because even Remit's next command can undo it under another key, unless `known` has a
+    new reading.
     """
     if not view.done:
         opening = "This was already proposed, so nothing new was started."
@@ -43,7 +47,32 @@ def as_duplicate(answer: CommandStatus, view: CommandView, accepted: AcceptedPro
             changes["say_to_user"] = f"{opening} It ran then, and the result shown is from that time. {caveat}"
     elif view.done and view.live:  # "nothing was done" could be taken to deny the effect that the status confirms
         changes["say_to_user"] = f"Nothing changed now. {answer.say_to_user}"
+    if known is not None and known.earlier.command_id == view.command_id:
+        changes |= _after_reading(known, view, opening)
     if view.done and answer.untrusted:
         note = f"{answer.untrusted['note']} It is from the earlier call and may be out of date."
         changes["untrusted"] = {**answer.untrusted, "note": note}
     return answer.model_copy(update=changes)
+
+
+def _after_reading(known: Duplicate, view: CommandView, opening: str) -> dict[str, Any]:
+    """Unless the write still shows or this looks like a plain retry, the agent must not take it for a success."""
+    earlier = known.earlier
+    if known.is_shown:
+        said = f"{opening} It ran then, and the result shown is from that time. Remit has checked that it is in effect."
+        return {"say_to_user": said, "live": True}
+    if known.is_shown is None and not (earlier.is_delivered or earlier.has_moved_on):
+        return {}
+    if known.is_shown is None:
+        problem = "Nothing was done now, and Remit cannot read whether the earlier call is still in effect."
+        return {"next_action": "fix_input", "problems": [problem], "fix": "Follow `to_repeat`."}
+    gone = "was undone later" if view.undone_by else "is no longer in effect"
+    changes = {
+        "say_to_user": f"{opening} It ran then, but {gone}.",
+        "live": False,
+        "next_action": "fix_input",
+        "problems": ["Nothing was done now, and the object no longer shows the earlier call."],
+        "fix": "Follow `to_repeat`.",
+    }
+    again = "If the user wants it again, send the same call once more. That needs a new approval."
+    return changes | {"to_repeat": again} if known.may_repeat else changes

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import json
 from dataclasses import replace
+from itertools import islice
 from typing import Any, Final
 
 from capabilities.token import Capability
@@ -16,9 +17,12 @@ from server.agent_api.results import CommandStatus, ReadResult, untrusted_fields
 _STEP: Final = "call"
 _WHOLE_BYTES_MAX: Final = 65_536
 """A longer result of a wrapped tool comes in pages, like that of a read."""
+_CALLS_LISTED_MAX: Final = 50
+_CALLS_SAMPLED: Final = 3
+"""The concise status of a plan with more results than `_CALLS_LISTED_MAX` shows only this many."""
 
 
-def with_results(answer: CommandStatus, view: CommandView) -> CommandStatus:
+def with_results(answer: CommandStatus, view: CommandView, *, detailed: bool = False) -> CommandStatus:
     """Name the change in `say_to_user`, and add the results or their first page."""
     said = answer.say_to_user.replace(view.name, view.titled_name, 1) if view.name else answer.say_to_user
     changes: dict[str, Any] = {"say_to_user": said, "media": view.media}
@@ -26,6 +30,10 @@ def with_results(answer: CommandStatus, view: CommandView) -> CommandStatus:
         first = CompletedRead(view.command_id, view.intent, output).page()
         view = replace(view, results={**view.results, _STEP: {**view.results[_STEP], "output": first.untrusted}})
         changes |= {"cursor": first.cursor, "note": "The result continues: call query_command_status with `cursor`."}
+    if view.group and len(view.results) > _CALLS_LISTED_MAX and not detailed:
+        note = f"Only the first {_CALLS_SAMPLED} of {len(view.results)} results are shown. detail=detailed lists all."
+        view = replace(view, results=dict(islice(view.results.items(), _CALLS_SAMPLED)))
+        changes["note"] = note
     return answer.model_copy(update={**changes, "untrusted": untrusted_fields(view)})
 
 

@@ -43,11 +43,16 @@ class RecurringCalls:
 
     async def note_delivery(self, view: CommandView) -> None:
         """Call this before the command's status is sent to the agent that proposed it."""
-        if not (view.done and self.includes(view.intent)):
+        if not (view.done and self._needs_record(view)):
             return
         if not await self.store.read(lambda conn: _deliveries.is_delivered(conn, view.command_id)):
             record = partial(_deliveries.record_delivery, root_id=view.command_id, now_ms=self.clock.now_ms())
             await self.store.transact(record, locks=_deliveries.LOCKS)
+
+    def _needs_record(self, view: CommandView) -> bool:
+        """`_repeated_calls` asks about the delivery of plans, and of calls that repeat when they no longer show."""
+        intent = self.catalog.intents.get(f"propose_{view.intent.lower()}")
+        return view.group is not None or self.includes(view.intent) or (intent is not None and bool(intent.repeats))
 
     def _current_object_id(self, proposal: Proposal, claims: Claims, conn: Connection) -> str:
         kind = self.catalog.intents[proposal.intent].object_kind

@@ -24,12 +24,14 @@ from execution.ports import Clock, IdGenerator
 from execution.proposal import AcceptedProposal, CommandView, Proposal
 from execution.store._outage_log import OutageLog
 from execution.store.errors import StoreError
+from execution.views._same_object import warnings_for_agent
 from server.agent_api._duplicates import as_duplicate
 from server.agent_api._own_results import later_page, with_results
 from server.agent_api._plans import PlanTool, authorize_plan
 from server.agent_api._publish_call import publish_call
 from server.agent_api._reads import ReadService
 from server.agent_api._recurring_calls import RecurringCalls
+from server.agent_api._repeated_calls import Duplicate, RepeatedCalls
 from server.agent_api._requests import PlanCall, ProposalCall, ToolRequest, UndoCall
 from server.agent_api._site_queries import SiteQueries
 from server.agent_api._undo import UndoAuthorizer, Withdrawn, withdrawal_preview
@@ -164,6 +166,7 @@ class GatewayTools:
         self.reads = reads
         self._sites = SiteQueries(reads, settings) if reads else None
         self._recurring = RecurringCalls(reads.store, reads.catalog, clock) if reads else None
+        self._repeated = RepeatedCalls(reads) if reads else None
         self._is_running = is_running
         self._signals = signals or Signals()
         self.deduplicated = 0
@@ -300,10 +303,13 @@ class GatewayTools:
         if isinstance(admitted, Withdrawn):
             return await self._report_withdrawal(admitted.command_id, request, call)
         proposal = replace(admitted.proposal, correlation_id=self._ids.new("req"), trace_id=call.trace_id)
+        duplicate = None
+        if self._repeated and not isinstance(request, UndoCall):
+            proposal, duplicate = await self._repeated.review(proposal, admitted.proposer)
         admitted = replace(admitted, proposal=proposal)
         if request.preview:
             return await self._previewer.preview(admitted)
-        return await self._propose(admitted, request.wait_s, call)
+        return await self._propose(admitted, request.wait_s, call, duplicate)
 
     async def _authorize(self, request: ToolRequest, call: IncomingToolCall) -> AuthorizedProposal | Withdrawn:
         match request:
@@ -328,7 +334,9 @@ class GatewayTools:
         view = await self._wait_for_command(view, mark, self._clock.awake_s() + request.wait_s, lambda each: each.done)
         return await self._finalize_result(status_result(view), view, call, is_own=True)
 
-    async def _propose(self, admitted: AuthorizedProposal, wait_s: int, call: IncomingToolCall) -> CommandStatus:
+    async def _propose(
+        self, admitted: AuthorizedProposal, wait_s: int, call: IncomingToolCall, duplicate: Duplicate | None
+    ) -> CommandStatus:
         mark = self._signals.mark()
         accepted = await self._submit_to_admission(admitted)
         self.deduplicated += accepted.deduplicated
@@ -342,7 +350,17 @@ class GatewayTools:
         self._links.add(admitted.capability.claims.sub, answer.console_url)
         if accepted.repeat_advice and self._recurring and self._recurring.includes(view.intent):
             accepted = replace(accepted, repeat_advice="This result had not been delivered. Call again for a new one.")
-        return as_duplicate(answer, view, accepted, self._clock.now_ms()) if accepted.deduplicated else answer
+        if not accepted.deduplicated:
+            return answer
+        answer = await self._with_waiting_writes(answer) if view.done and duplicate else answer
+        return as_duplicate(answer, view, accepted, self._clock.now_ms(), duplicate)
+
+    async def _with_waiting_writes(self, answer: CommandStatus) -> CommandStatus:
+        """Warn about the unfinished commands that would change the same object."""
+        found = (
+            await self.reads.store.read(partial(warnings_for_agent, command_id=answer.command_id)) if self.reads else []
+        )
+        return answer.model_copy(update={"warnings": [*(answer.warnings or ()), *found]}) if found else answer
 
     async def _as_current_run(self, proposal: Proposal, call: IncomingToolCall) -> Proposal:
         if self._recurring is None or not self._recurring.includes(proposal.intent):
@@ -412,7 +430,9 @@ class GatewayTools:
         """Add advice about the token and limit the size. The results, requested changes and link are never cut."""
         answer = fit_to_size_limit(await self._with_token_advice(answer, view, call), detailed=detailed)
         if is_own:
-            answer = with_results(answer, view)
+            answer = with_results(answer, view, detailed=detailed)
+            if view.approval.state == ApprovalState.PENDING and view.ending is None:
+                answer = await self._with_waiting_writes(answer)
             if self._recurring:
                 await self._recurring.note_delivery(view)
         comment = view.approval.rejection

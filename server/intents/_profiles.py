@@ -24,7 +24,7 @@ _NEED_READS: Final = ("current", "watch", "lookup", "undo", "lag_s", "max_run_s"
 _BEHAVIOUR: Final = ("rejected", *_NEED_READS)
 """These work only together, so a table that has one of its own gets none of them."""
 _DEFINE_OUTCOME: Final = ("key", "target", "steps", "success", "unknown", "compensation")
-_OPTIONAL: Final = ("title", "paths", "free")
+_OPTIONAL: Final = ("title", "paths", "free", "repeat_when")
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -150,7 +150,7 @@ def _usable_keys(
     if unread := off_tools([keys.get("current"), keys.get("watch")]):
         notes.append(f"{name} has no diff, recovery or undo, because {' and '.join(unread)} is off.")
     for key, value in keys.items():
-        if unread and key in _NEED_READS:
+        if (unread and key in _NEED_READS) or (key == "repeat_when" and off_tools(value)):
             continue
         if key == "undo":
             value = [_refusal(entry) if off_tools(entry) else entry for entry in value]

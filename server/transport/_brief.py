@@ -64,8 +64,8 @@ def _refusal_of_system(document: Mapping[str, Any]) -> Mapping[str, Any] | None:
 
 
 def _status_line(document: Mapping[str, Any]) -> dict[str, Any]:
-    """Only an article's status has no `object`, and only there does `live` tell the agent anything."""
-    omitted = _BOOKKEEPING | _ONLY_FOR_ARTICLES if "object" in document else _BOOKKEEPING
+    """Only an article's status has no `object`. There and in a plan, which can edit articles, agents need `live`."""
+    omitted = _BOOKKEEPING | _ONLY_FOR_ARTICLES if "object" in document and "calls" not in document else _BOOKKEEPING
     line = {name: value for name, value in document.items() if name not in omitted}
     if not document.get("done") and not document.get("problems"):
         line.setdefault("note", _HOW_TO_WAIT)  # some clients do not show a model the server's instructions

@@ -26,12 +26,16 @@ _HEADER: Final = """\
 # mask_credentials hides private keys, kubeconfig credentials and authorization values in results.
 # To show them in one tool's results, add mask_credentials = false to its table.
 #
+# With repeat_when_changed, the same call is a new proposal once its object no longer shows the earlier one.
+#
 # A tool that asks can have the keys of a declared intent and its step, for example:
 #   run_each_time = true                           # the same call is a new one once its result was delivered
 #   key = "name"                                   # it can succeed only once for each name
 #   lookup = {{ tool = "get_item", arguments = {{ name = "${{args.name}}" }}, match = "item.name == args.name" }}
 #   rejected = "contains(text, 'not found')"       # errors that prove that nothing changed
 """
+_DEFAULTS: Final = {"repeat_when_changed": True}
+"""Every file that `remit wrap` writes gets these keys, unless the operator has set them."""
 _CONNECTION_KEYS: Final = (
     "command",
     "env",
@@ -50,7 +54,7 @@ def new_text(name: str, source: ToolSource, found: Sequence[ToolChoice], keys: M
     """Return a whole file. `keys` are further top-level keys."""
     head = {"name": name, "erasable": True, "mask_credentials": True}
     head |= {"directory": str(source.directory)} if source.directory else {}
-    lines = (_toml_line(*each) for each in {**head, **keys}.items())
+    lines = (_toml_line(*each) for each in {**head, **_DEFAULTS, **keys}.items())
     parts = [_HEADER.format(name=name), *lines, "", f"[systems.{name}]", *toml_lines(source.system), ""]
     return "\n".join(parts) + "".join(map(_tool_table, found))
 
@@ -58,7 +62,7 @@ def new_text(name: str, source: ToolSource, found: Sequence[ToolChoice], keys: M
 def updated_text(text: str, name: str, source: ToolSource, found: Sequence[ToolChoice], keys: Mapping[str, Any]) -> str:
     """Return the file with the new modes, the parts that the server changed, and its new tools."""
     document: Any = tomlkit.parse(text)
-    _replace_keys(document, keys, list(keys))
+    _replace_keys(document, {**_DEFAULTS, **keys}, list(keys))
     if source.system:
         system = document["systems"][name if name in document["systems"] else next(iter(document["systems"]))]
         _replace_keys(system, source.system, _CONNECTION_KEYS)

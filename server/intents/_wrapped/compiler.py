@@ -24,6 +24,7 @@ from execution.catalog import Place, Plan, PreviousVersion, ServerTool, ToolServ
 from execution.core._order import WriteOrder
 from execution.core.events import canonical
 from execution.proposal import IntakeRefused, Proposal
+from server.intents._wrapped._repeats import with_repeats
 from server.intents._wrapped.file import STEP, WrappedFile, WrappedTool, locate_errors
 from server.intents._wrapped.reads import read_operation
 from server.intents._wrapped.refusals import check_call
@@ -119,22 +120,17 @@ class WrappedServer:
             }
             for tool in file.tools
         }
+
+        def tool_entry(name: str, intent: Intent) -> catalog.CatalogEntry:
+            tool = current.get(name)
+            compiled = compile_intent(intent, places_for(name), **limits)
+            entry = _name_after_tool(compiled, file, name, tool, allowed.get(name, {}))
+            return with_undo(with_repeats(entry, intent, tool, is_on=file.repeat_when_changed), intent)
+
         return ToolServer(
             grant=self.name,
             systems=tuple(file.base.systems),
-            intents=tuple(
-                with_undo(
-                    _name_after_tool(
-                        compile_intent(intent, places_for(name), **limits),
-                        file,
-                        name,
-                        current.get(name),
-                        allowed.get(name, {}),
-                    ),
-                    intent,
-                )
-                for name, intent in self.intents(retired=True).items()
-            ),
+            intents=tuple(tool_entry(name, intent) for name, intent in self.intents(retired=True).items()),
             reads=tuple(read_operation(tool, allowed[tool.name]) for tool in file.tools if tool.is_read),
             tools={tool.name: _server_tool(tool, allowed[tool.name]) for tool in file.tools if allowed[tool.name]},
             ports=partial(_SharedClients, connectors),

@@ -38,12 +38,22 @@ _FILE_KEYS: Final = (
     "instructions",
     "parallel_writes",
     "mask_credentials",
+    "repeat_when_changed",
     "upstream",
     "settings",
     "systems",
     "tools",
 )
-_UNVERSIONED_KEYS: Final = ("run_each_time", "paths", "free", "profile", "upstream", "mask_credentials", "allow_masks")
+_UNVERSIONED_KEYS: Final = (
+    "run_each_time",
+    "repeat_when",
+    "paths",
+    "free",
+    "profile",
+    "upstream",
+    "mask_credentials",
+    "allow_masks",
+)
 _OWN_KEYS: Final = ("mode", "description", "input_schema", "read_only_hint", *_UNVERSIONED_KEYS)
 _LOG: Final = logging.getLogger("remit.intents")
 
@@ -68,6 +78,7 @@ class WrappedTool:
     directory: where its server runs, relative to the file.
     used: the settings and secrets that it refers to.
     runs_each_time: the same call is a new command once the previous result was delivered.
+    repeat_when: a read whose value is true if the same call would now have another effect.
     paths, free: see `ServerTool`.
     masks_credentials: its results lose the credentials that are recognized by their form.
     allows_masks: its arguments may contain Remit's masks.
@@ -83,6 +94,7 @@ class WrappedTool:
     directory: str
     used: Collection[Reference]
     runs_each_time: bool = False
+    repeat_when: schema.CurrentValueTable | None = None
     paths: tuple[str, ...] = ()
     free: tuple[str, ...] = ()
     masks_credentials: bool = False
@@ -110,6 +122,7 @@ class WrappedFile:
     parallel_writes: bool = False
     masks_credentials: bool = False
     """The default for its tools."""
+    repeat_when_changed: bool = False
 
 
 def parse_wrapped_file(text: str, source: str) -> WrappedFile:
@@ -128,6 +141,8 @@ def parse_wrapped_file(text: str, source: str) -> WrappedFile:
         require(isinstance(parallel_writes, bool), "parallel_writes", "must be true or false", "Remove any quotes.")
         masks_credentials = _switch(data, "mask_credentials")
         data.pop("mask_credentials", None)
+        repeats = _switch(data, "repeat_when_changed")
+        data.pop("repeat_when_changed", None)
         directory = data.get("directory", "")
         require(isinstance(directory, str), "directory", "must be a path", "Put it in quotes.")
         validate_declaration(base := _without_steps(_without_directory(data)))
@@ -153,6 +168,7 @@ def parse_wrapped_file(text: str, source: str) -> WrappedFile:
         instructions=instructions.strip(),
         parallel_writes=parallel_writes,
         masks_credentials=masks_credentials,
+        repeat_when_changed=repeats,
     )
 
 
@@ -250,6 +266,7 @@ def _parse_tool(head: Mapping[str, Any], name: str, table: Mapping[str, Any]) ->
         runs_each_time=each_time,
         masks_credentials=_switch(table, "mask_credentials"),
         allows_masks=_switch(table, "allow_masks"),
+        repeat_when=_repeat_condition(own, call, table),
         paths=_argument_names(table, "paths", own["arguments"]),
         free=_argument_names(table, "free", own["arguments"]),
         input_schema=input_schema,
@@ -265,6 +282,24 @@ def _switch(table: Mapping[str, Any], key: str) -> bool:
     value = table.get(key, False)
     require(isinstance(value, bool), key, "must be true or false", "Write it without quotes.")
     return bool(value)
+
+
+def _repeat_condition(
+    own: Mapping[str, Any], call: Mapping[str, Any], table: Mapping[str, Any]
+) -> schema.CurrentValueTable | None:
+    """Validate `repeat_when` like the `current` read of a tool that has no other."""
+    if "repeat_when" not in table or table["mode"] == "read":
+        return None
+    read = table["repeat_when"]
+    fix = 'Write repeat_when = { tool = "NAME", arguments = { ... }, value = "CONDITION" }.'
+    require(isinstance(read, dict) and "value" in read, "repeat_when", "must be a read with a value", fix)
+    write = {key: value for key, value in call.items() if key in (*CALL_KEYS, "name")}
+    try:
+        declaration = _write_declaration(own, write, {"current": read})
+        validate_declaration(declaration)
+    except InvalidDeclaration as error:
+        raise InvalidDeclaration(error.key.replace("current", "repeat_when", 1), error.problem, error.fix) from None
+    return declaration.current
 
 
 def _argument_names(table: Mapping[str, Any], key: str, known: Collection[str]) -> tuple[str, ...]:

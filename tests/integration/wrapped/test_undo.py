@@ -100,7 +100,7 @@ async def test_a_new_conversation_finds_its_change_undoes_it_once_and_is_told_so
             undone["command_id"],
             "Rent 2190\n",
         )
-        retried = await agent.propose(*write(file, "Rent 2190\n"))
+        retried = await agent.settled(done)
         assert (retried["undone_by"], retried["live"], "undone" in retried["say_to_user"]) == (
             undone["command_id"],
             False,

@@ -1,0 +1,44 @@
+"""The external objects that a command changes, by which Remit relates commands that have different keys.
+
+A root's parameters hold their hashes outside the frozen plan, so no signature or key depends on them.
+"""
+
+from __future__ import annotations
+
+import hashlib
+from typing import Final
+
+from execution.core.command import Command, parse_params
+from execution.core.events import canonical
+
+OBJECTS: Final = "objects"
+_TITLE: Final = "title--"
+
+
+def object_hash(*names: object) -> str:
+    """Return what the journal stores for the object with these names."""
+    return f"object--{_digest(names)}"
+
+
+def title_hash(*names: object) -> str:
+    """Return a substitute for a call whose object is unknown. It suggests the same object, but does not prove it."""
+    return f"{_TITLE}{_digest(names)}"
+
+
+def is_title_hash(stored: str) -> bool:
+    """Whether `title_hash` made it."""
+    return stored.startswith(_TITLE)
+
+
+def stored_objects(root: Command) -> tuple[str, ...]:
+    """Return the hashes that admission stored with the command."""
+    return tuple(parse_params(root.params).get(OBJECTS, ())) if root.params else ()
+
+
+def objects_of(root: Command) -> set[str]:
+    """Return the stored hashes, with those of the command's business object and of its declared target."""
+    return {*stored_objects(root), object_hash(root.workflow_id), *filter(None, [root.external_resource_id])}
+
+
+def _digest(names: object) -> str:
+    return hashlib.sha256(canonical(names).encode()).hexdigest()[:20]

@@ -1,0 +1,54 @@
+"""Whether the calls of a finished plan were verified, and whether their effects still stand."""
+
+from __future__ import annotations
+
+from collections.abc import Mapping
+from dataclasses import dataclass
+
+from execution.admission.history import load_object_state
+from execution.catalog import Catalog
+from execution.core.command import SagaState
+from execution.store._same_object import overwritten_among
+from execution.store._targets import replaced_by
+from execution.store.connection import Connection
+from execution.views.messages import presenter_of
+from execution.views.summary import summarize_saga
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class GroupEffects:
+    """The positions of the calls that no lookup confirmed, and of those whose objects a later command changed.
+
+    live: every call was verified, is public if it can be, and has been changed only by the plan's own later calls.
+    """
+
+    unverified: tuple[int, ...]
+    changed: tuple[int, ...]
+    live: bool
+    verified_at_ms: int | None
+
+
+def group_effects(conn: Connection, catalog: Catalog, calls: Mapping[int, SagaState]) -> GroupEffects:
+    """Judge the successful calls of one plan, given by position."""
+    own = {saga.root.command_id for saga in calls.values()}
+    overwritten = overwritten_among(conn, [saga.root for saga in calls.values()])
+    unverified = []
+    changed = []
+    times = []
+    are_public = True
+    for position, saga in calls.items():
+        root = saga.root
+        summary = summarize_saga(saga, catalog.find_or_newest(root.command_type, root.definition_version), None)
+        are_public = are_public and summary.live
+        if summary.proven and summary.pivot and not presenter_of(saga).is_only_accepted():
+            times.append(summary.pivot.verified_at_ms or 0)
+        else:
+            unverified.append(position)
+        standing = load_object_state(conn, root.tenant, root.workflow_id)
+        newest = replaced_by(conn, saga) or (standing.root_id if standing else root.command_id)
+        if newest not in own or root.command_id in overwritten:
+            changed.append(position)
+    live = bool(calls) and are_public and not unverified and not changed
+    return GroupEffects(
+        unverified=tuple(unverified), changed=tuple(changed), live=live, verified_at_ms=min(times) if live else None
+    )

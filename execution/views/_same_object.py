@@ -1,0 +1,68 @@
+"""What a status and an approval screen say about other commands on the same object."""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+from dataclasses import replace
+from typing import Final
+
+from execution.core._groups import is_group
+from execution.core._objects import is_title_hash, objects_of
+from execution.core.command import Command, SagaState
+from execution.proposal import CommandView
+from execution.store import registry
+from execution.store._same_object import overwritten_among, unfinished_on_same_object
+from execution.store.connection import Connection
+from execution.views.titles import command_title
+
+_NAMED_MAX: Final = 3
+
+
+def with_later_write(conn: Connection, view: CommandView, saga: SagaState) -> CommandView:
+    """A write is no longer `live` once a command with another key has changed its object."""
+    if not (view.live and view.done and overwritten_among(conn, [saga.root])):
+        return view
+    said = f"{view.name} was carried out. A later command has changed the same object."
+    return replace(view, live=False, verified_at_ms=None, external_version=None, say_to_user=said)
+
+
+def warnings_for_agent(conn: Connection, command_id: str) -> list[str]:
+    """Name the unfinished commands on the same object. Those of other agents are mentioned without their IDs."""
+    root = registry.find(conn, command_id)
+    others = unfinished_on_same_object(conn, root) if root else []
+    if root is None or not others:
+        return []
+    own = [each for each in others if each.principal == root.principal]
+    warnings = []
+    if own:
+        names = ", ".join(each.command_id for each in own[-_NAMED_MAX:])
+        more = f" and {len(own) - _NAMED_MAX} more" if len(own) > _NAMED_MAX else ""
+        warnings.append(
+            f"Also waiting {_relation(root, own)}: {names}{more}. Each runs if it is approved. If the user no longer "
+            "wants one of them, withdraw it by undoing its command_id."
+        )
+    if foreign := [each for each in others if each.principal != root.principal]:
+        warnings.append(f"A proposal of another agent is also waiting {_relation(root, foreign)}.")
+    return warnings
+
+
+def notes_for_approver(conn: Connection, root: Command) -> list[str]:
+    """Name the unfinished commands on the same object, and say whether they were proposed earlier or later."""
+    others = unfinished_on_same_object(conn, root)
+    notes = []
+    for other in others[-_NAMED_MAX:]:
+        is_later = (other.created_at_ms, other.command_id) > (root.created_at_ms, root.command_id)
+        kind = f"{'A later' if is_later else 'An earlier'} {'plan' if is_group(other) else 'proposal'}"
+        title = command_title(registry.load_saga(conn, other.command_id))
+        notes.append(
+            f"{kind} is also waiting {_relation(root, [other])}: “{title}” ({other.command_id}). "
+            "If only one of them is wanted, reject the other."
+        )
+    if len(others) > _NAMED_MAX:
+        notes.append(f"In all, {len(others)} other proposals are waiting {_relation(root, others)}.")
+    return notes
+
+
+def _relation(root: Command, others: Sequence[Command]) -> str:
+    shared = objects_of(root) & set().union(*map(objects_of, others))
+    return "under the same title" if all(map(is_title_hash, shared)) else "to change the same object"

@@ -1,0 +1,113 @@
+"""Tells a retry from a change of mind when an agent makes a call that it has made before.
+
+The call is a new proposal if the agent has had the first result and the object no longer shows that write, or if the
+agent withdrew the first. It then becomes a repeat, as if it had named the earlier command in `repeat_of`. Its own
+retries find that repeat, which is unfinished or undelivered, and are duplicates.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+from dataclasses import dataclass, replace
+from functools import partial
+
+from execution.admission._repeats import EarlierCommand, EarlierWrite, earlier_command, newest_with_key
+from execution.core._objects import is_title_hash
+from execution.core.command import Command
+from execution.proposal import GroupCall, Proposal, Proposer
+from execution.store.connection import Connection
+from server.agent_api._reads import ReadService
+from server.agent_api._write_checks import read_writes
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class Duplicate:
+    """What is known about the command that a proposal duplicates. `is_shown` is None if Remit cannot tell."""
+
+    earlier: EarlierCommand
+    is_shown: bool | None
+    may_repeat: bool
+
+
+@dataclass(frozen=True, slots=True)
+class RepeatedCalls:
+    """Reviews authorized proposals before their admission, which checks every repeat again."""
+
+    reads: ReadService
+
+    async def review(self, proposal: Proposal, proposer: Proposer) -> tuple[Proposal, Duplicate | None]:
+        """Return the proposal to admit, and what to tell the agent if it remains a duplicate."""
+        catalog = self.reads.catalog
+        if not proposal.calls and (proposal.repeat_of is not None or catalog.intents[proposal.intent].tool is None):
+            return proposal, None
+        newest, earlier = await self.reads.store.read(partial(self._find_earlier, proposal, proposer))
+        duplicate = None
+        if earlier is not None and proposal.repeat_of is None:
+            may_repeat = all(each.may_repeat for each in (proposer, *(call.proposer for call in proposal.calls)))
+            if earlier.writes:
+                is_shown = await self._is_shown(earlier.writes, proposer)
+                duplicate = Duplicate(earlier=earlier, is_shown=is_shown, may_repeat=may_repeat)
+            is_gone = duplicate is not None and duplicate.is_shown is False and earlier.is_delivered
+            if (earlier.is_withdrawn and proposer.may_repeat) or (is_gone and may_repeat):
+                proposal = replace(proposal, repeat_of=earlier.command_id)
+        if proposal.calls and (newest is None or proposal.repeat_of == newest.command_id):
+            proposal = replace(proposal, calls=await self._with_repeated_calls(proposal.calls, proposer))
+        return proposal, duplicate
+
+    def _find_earlier(
+        self, proposal: Proposal, proposer: Proposer, conn: Connection
+    ) -> tuple[Command | None, EarlierCommand | None]:
+        catalog = self.reads.catalog
+        newest = newest_with_key(conn, catalog, proposal, proposer)
+        return newest, earlier_command(conn, catalog, newest, proposal, proposer) if newest else None
+
+    async def _is_shown(self, writes: Sequence[EarlierWrite], proposer: Proposer) -> bool | None:
+        """A plan is gone if one of its writes is, unless another cannot be read and so might be made twice."""
+        final = [each for each in writes if each.is_undone or each.support.depends_on_state or not each.is_intermediate]
+        shown = await self._read(final, proposer)
+        return None if None in shown.values() else all(shown.values())
+
+    async def _with_repeated_calls(self, calls: Sequence[GroupCall], proposer: Proposer) -> tuple[GroupCall, ...]:
+        """Let the calls of a new plan repeat the agent's earlier ones that will no longer show at their turn."""
+        made = await self.reads.store.read(partial(self._delivered_writes, calls))
+        if not made:
+            return tuple(calls)
+        affected = self._affected_by_earlier_calls(calls)
+        unaffected = [write for index, write in made.items() if index not in affected]
+        shown = await self._read(unaffected, proposer)
+        gone = {index for index, write in made.items() if index in affected or shown[write.command_id] is False}
+        return tuple(
+            replace(call, repeats=made[index].command_id) if index in gone else call for index, call in enumerate(calls)
+        )
+
+    def _delivered_writes(self, calls: Sequence[GroupCall], conn: Connection) -> dict[int, EarlierWrite]:
+        made = {}
+        for index, call in enumerate(calls):
+            is_eligible = call.proposer.may_repeat and not call.uses and call.proposal.repeat_of is None
+            if is_eligible and self.reads.catalog.intents[call.proposal.intent].repeats is not None:
+                _, earlier = self._find_earlier(call.proposal, call.proposer, conn)
+                if earlier is not None and earlier.is_delivered and earlier.writes:
+                    made[index] = earlier.writes[0]
+        return made
+
+    def _affected_by_earlier_calls(self, calls: Sequence[GroupCall]) -> set[int]:
+        """Return the indexes of the calls whose state at their turn cannot be read now."""
+        written: set[str] = set()
+        affected = set()
+        for index, call in enumerate(calls):
+            intent = self.reads.catalog.intents[call.proposal.intent]
+            objects = {each for each in intent.objects(call.proposal) if not is_title_hash(each)}
+            if not objects.isdisjoint(written) or (index and intent.repeats and intent.repeats.depends_on_state):
+                affected.add(index)
+            written |= objects
+        return affected
+
+    async def _read(self, writes: Sequence[EarlierWrite], proposer: Proposer) -> dict[str, bool | None]:
+        """Return whether each write still shows. Where nothing can be read, the journal may know that it does not."""
+        readable = [each.command_id for each in writes if each.support.shows_write and not each.is_undone]
+        read = await read_writes(self.reads, readable, proposer) if readable else {}
+        shown = {each.command_id: read.get(each.command_id) for each in writes}
+        for each in writes:
+            if shown[each.command_id] is None and (each.is_undone or each.is_overwritten):
+                shown[each.command_id] = False
+        return shown

@@ -1,0 +1,136 @@
+"""Names the objects that a wrapped tool's call changes, and reads whether they still show a finished call."""
+
+from __future__ import annotations
+
+import posixpath
+from collections.abc import Iterator, Mapping
+from contextlib import suppress
+from dataclasses import dataclass, replace
+from functools import partial
+from typing import Any, Final
+
+from execution.api._watched_calls import saved_values
+from execution.api.calls import BoundIntent, Hooks
+from execution.api.model import Intent
+from execution.catalog import CatalogEntry, RepeatSupport
+from execution.core._objects import object_hash, title_hash
+from execution.core._readings import CURRENT, Readings, from_document, is_same_state
+from execution.core.command import StepContext
+from execution.core.outcomes import Absent, Present
+from execution.ports import Ports
+from execution.proposal import Proposal
+from server.intents._wrapped.file import STEP, WrappedTool
+from server.intents.declared._watch import DeclaredWatch, comparable, keep_written_fields, missing_value
+from server.intents.declared.expressions import BadValue, evaluate, render_templates, template_references
+from server.intents.declared.models import ToolArguments
+from server.intents.declared.operations import DeclaredContext, _expression_scope
+
+_UPDATES: Final = ("PUT", "PATCH", "DELETE")
+
+
+def with_repeats(entry: CatalogEntry, intent: Intent, tool: WrappedTool | None, *, is_on: bool) -> CatalogEntry:
+    """Let the entry name its objects and, if the server's file asks for that, repeat a call that no longer shows."""
+    if tool is None:
+        return entry
+    entry = replace(entry, objects=partial(_call_objects, intent, tool))
+    if not is_on or tool.runs_each_time:
+        return entry
+    declaration = tool.declaration
+    reader = _WriteReader(
+        tool, BoundIntent(intent=intent, places=entry.places, hooks=Hooks()), entry.definition.version
+    )
+    can_read = bool(tool.repeat_when or declaration.reads or declaration.steps[0].lookup)
+    support = RepeatSupport(
+        shows_write=reader.shows_write if can_read else None,
+        has_key=bool(declaration.key),
+        depends_on_state=tool.repeat_when is not None,
+    )
+    return replace(entry, repeats=support)
+
+
+def _call_objects(intent: Intent, tool: WrappedTool, proposal: Proposal) -> tuple[str, ...]:
+    arguments = proposal.arguments.get("arguments", {})
+    names = _object_names(tool, arguments)
+    if hashes := sorted({object_hash(intent.name, proposal.site, name) for name in names}):
+        return tuple(hashes)
+    if intent.title is None or not arguments or tool.runs_each_time:
+        return ()
+    return (title_hash(proposal.intent, proposal.site, intent.title(ToolArguments(arguments=arguments))),)
+
+
+def _object_names(tool: WrappedTool, arguments: Mapping[str, Any]) -> Iterator[Any]:
+    """Yield what the tool's table says about its objects: their names, their URL, or the read that fetches them."""
+    declaration = tool.declaration
+    call = declaration.steps[0]
+    templates: list[Any] = [table.object for table in declaration.reads.values() if table.object]
+    method, _, path = (call.request or "").partition(" ")
+    if method in _UPDATES:
+        templates.append({"path": path, "query": call.query})
+    if declaration.current and not templates:
+        templates.append([declaration.current.tool, declaration.current.templates()])
+    for template in templates:
+        if all(reference[0] == "args" for reference in template_references(template)):
+            with suppress(BadValue):
+                yield _normalized(render_templates(template, {"args": arguments}))
+    yield from (_normalized(arguments[name]) for name in tool.paths if name in arguments)
+
+
+def _normalized(name: Any) -> Any:
+    return posixpath.normpath(name) if isinstance(name, str) and name.startswith("/") else name
+
+
+@dataclass(frozen=True)
+class _WriteReader:
+    """Reads with the tool's current table. `version` is that of its definition."""
+
+    tool: WrappedTool
+    binding: BoundIntent
+    version: int
+
+    async def shows_write(self, ports: Ports, context: StepContext) -> bool | None:
+        """Return whether the objects show the finished call, or None if that cannot be told. Raises Unprepared."""
+        declaration = self.tool.declaration
+        watch = DeclaredWatch(declaration)
+        ctx = await self.binding.context(STEP, ports, context)
+        with suppress(BadValue):
+            if self.tool.repeat_when is not None:
+                reading = await watch.read_object(self.tool.repeat_when, ctx, _expression_scope(declaration, ctx))
+                return None if reading.missing else not reading.value
+            if declaration.reads:
+                return await self._compare(await watch.read(ctx), ctx, ports, context)
+            found = await self.binding.lookup(STEP, self.binding.intent.all_steps[0], ports, context)
+            return isinstance(found, Present) if isinstance(found, Present | Absent) else None
+        return None
+
+    async def _compare(self, now: Readings, ctx: DeclaredContext, ports: Ports, context: StepContext) -> bool | None:
+        if missing_value(now):
+            return None
+        if self._creates_object():  # an edited object was still created
+            return any(each.value is not None for each in now.values())
+        watch = DeclaredWatch(self.tool.declaration)
+        is_as_proposed = self._is_as_proposed(now, ctx)
+        if is_as_proposed or watch.shows_write(ctx, now, now):
+            return True
+        if context.params["definition"] != self.version:  # another version may have read other things
+            return is_as_proposed
+        saved = await saved_values(ports, context.root_id)
+        before = from_document(saved.before)
+        after = from_document(saved.after)
+        if before and watch.shows_write(ctx, before, now):
+            return True
+        return is_same_state(after, now) if after and all(each.digest for each in after.values()) else is_as_proposed
+
+    def _creates_object(self) -> bool:
+        """Such a read needs an ID from the call's result."""
+        tables = self.tool.declaration.reads.values()
+        return any(path[0] == "results" for table in tables for path in template_references(table.templates()))
+
+    def _is_as_proposed(self, now: Readings, ctx: DeclaredContext) -> bool | None:
+        """Compare the object with what `current` proposes, if that follows from the arguments alone."""
+        declaration = self.tool.declaration
+        current = declaration.current
+        if current is None or (current.proposed and current.proposes_from_state):
+            return None
+        proposed = evaluate(current.proposed, _expression_scope(declaration, ctx)) if current.proposed else None
+        found = keep_written_fields(proposed, now[CURRENT].value)
+        return bool(comparable(current, found) == comparable(current, proposed))
