@@ -26,7 +26,7 @@ GROUP: Final = "REMIT-PLAN"
 GROUP_INTENT: Final = "propose_remit-plan"
 GROUP_KIND: Final = "plan"
 PREVIEW_GATE, APPROVAL_GATE, CALLS_GATE = "PLAN_PREVIEW", "PLAN_APPROVAL", "PLAN_CALLS"
-CALLS_MAX: Final = 50
+CALLS_MAX: Final = 200
 BYTES_MAX: Final = 4 * 1024 * 1024
 LINK: Final = "group"
 """The key in a root's parameters that names the group which admitted it."""

@@ -17,6 +17,7 @@ from capabilities.details import IntentName, grant_action_named
 from capabilities.errors import CapabilityError, IssueCode, IssueError
 from capabilities.issuer import DecisionRecord, TokenRequest
 from capabilities.keyfile import PRIVATE_MODE, replace_file
+from execution.core._groups import CALLS_MAX
 from execution.ports._reads import DEFAULT_SCOPE, UNPUBLISHED_SCOPE
 from execution.store import authority, token_replays
 from execution.store.connection import Connection
@@ -33,13 +34,16 @@ from server.cli.token import check_agent, renewal_delay_s
 from server.configuration.loader import ConfigError
 from server.exits import CommandFailed
 
-USES_PER_TOKEN: Final = 20
+USES_PER_TOKEN: Final = 150
+"""Three times the edits that one approval can cover."""
 OPEN_COMMANDS_MAX: Final = 20
 USES_PER_DAY: Final = 100
 _WRAPPED_FACTOR: Final = 10
-"""Multiplies both limits on uses for a wrapped server, where one task takes many small calls."""
-_SPENT_SHARE: Final = 0.9
-"""A token is replaced a little early, so that a busy agent is rarely refused."""
+"""Multiplies the uses per day for a wrapped server, where one task takes many small calls."""
+_PLAN_FACTOR: Final = 3 * CALLS_MAX // USES_PER_TOKEN
+"""Multiplies the uses per token for an agent that has `propose_plan`."""
+_SPENT_SHARE: Final = 2 / 3
+"""A token is replaced early, so that the largest plan always fits."""
 RETRY_MS: Final = 30_000
 _ENDED: Final = {
     IssueCode.DECISION_CLOSED: "was closed",
@@ -108,9 +112,10 @@ class TokenRenewal:
             check_approvers(at, replace(wanted, intents=intents, risk=decision.risk_class), (decision.who, self.who.by))
         elif new or not self._decision_file.exists():
             check_approvers(at, wanted, (self.who.by,))
-            early = int(max(days, 1) * USES_PER_DAY / USES_PER_TOKEN / _SPENT_SHARE)  # spent before they are due
+            per_token = self._uses_per_token(wanted.intents)
+            uses = max(int(max(days, 1) * USES_PER_DAY) * self._budget_factor(wanted.intents), per_token)
+            early = int(uses / per_token / _SPENT_SHARE)  # spent before they are due
             budget = tokens.TOKENS_DEFAULT + int(days * 86_400 / renewal_delay_s(self.ttl_s)) + early
-            uses = int(max(days, 1) * USES_PER_DAY) * self._budget_factor(wanted.intents)
             opened = await sign_and_record_decision(
                 self.who, replace(wanted, evidence=EVIDENCE, unpublish=True), tokens=budget, uses=uses, days=days
             )
@@ -188,12 +193,16 @@ class TokenRenewal:
 
     def _token_request(self, decision: DecisionRecord) -> TokenRequest:
         settings, client = self.who.at.config.settings, f"mcp-host:{self.agent}"
-        uses = USES_PER_TOKEN * self._budget_factor(each.intent for each in decision.permissions)
+        uses = self._uses_per_token(each.intent for each in decision.permissions)
         request = tokens.renewal_request(
             settings, decision, client, ttl_s=self.ttl_s, uses=uses, open_commands_max=OPEN_COMMANDS_MAX
         )
         request = replace(request, allow_short_rules=self.allow_short_rules and bool(settings.intent))
         return replace(request, allow_rules=self.allow_rules, reads=request.reads if self.read_scopes else ())
+
+    def _uses_per_token(self, intents: Iterable[IntentName]) -> int:
+        has_plans = any(str(each) in self.who.at.config.settings.intent for each in intents)
+        return USES_PER_TOKEN * (_PLAN_FACTOR if has_plans else 1)
 
     def _budget_factor(self, intents: Iterable[IntentName]) -> int:
         return _WRAPPED_FACTOR if any(str(each) in self.who.at.catalog.servers for each in intents) else 1

@@ -9,7 +9,7 @@ from execution.bus.memory import MemoryBus
 from execution.engine.orchestrator import run_saga
 from server.app import open_installation
 from server.cli.options import acting_operator
-from server.cli.renewal import USES_PER_TOKEN, TokenRenewal
+from server.cli.renewal import TokenRenewal
 from server.configuration.loader import load_config
 from server.configuration.roles import OperatorVerb
 from server.console.app import console_app
@@ -82,8 +82,10 @@ async def test_the_command_that_an_expired_token_names_restores_access(home):
     assert "command_id" in await home.propose()
 
 
-async def test_exhausted_token_error_says_how_long_to_wait_for_renewal(home):
-    for number in range(USES_PER_TOKEN):
+async def test_exhausted_token_error_says_how_long_to_wait_for_renewal(home, monkeypatch):
+    monkeypatch.setattr("server.cli.renewal.USES_PER_TOKEN", 20)
+    await home.start(new=True)
+    for number in range(20):
         command_id = (await home.propose(f"a{number}"))["command_id"]
     await home.remit("cancel", command_id)  # the limit of open commands is also 20
     async with contextlib.aclosing(build_adapters(home.at)) as outside:

@@ -99,7 +99,7 @@ async def test_a_bad_call_refuses_the_whole_plan_and_spends_nothing(shelf):
         ([call("item", name="b", use=[use]), a], "invalid_argument", "calls[0].use"),
         ([a, call("item", name="b", use=[use | {"into": "/nowhere"}])], "invalid_argument", "calls[1].use"),
         ([], "invalid_argument", "calls"),
-        (items(map(str, range(51))), "limit_exceeded", "calls"),
+        (items(map(str, range(201))), "limit_exceeded", "calls"),
         (items("abcd"), "token_exhausted", None),
     ]
     async with planning(shelf.desk) as agent:

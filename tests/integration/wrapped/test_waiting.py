@@ -127,7 +127,7 @@ async def test_a_task_is_hidden_from_other_agents_and_from_clients_without_the_e
 
 async def test_a_spent_token_is_replaced_while_the_call_waits(desk, upstream, monkeypatch):
     monkeypatch.setattr(renewals, "USES_PER_TOKEN", 2)
-    monkeypatch.setattr(renewals, "_WRAPPED_FACTOR", 1)
+    monkeypatch.setattr(renewals, "_PLAN_FACTOR", 1)
     async with desk.serving() as agent, open_installation(load_config(desk.home)) as at:
         who = acting_operator(at, None, OperatorVerb.TOKEN_ISSUE)
         renewal = renewals.TokenRenewal(who=who, agent="writer", ttl_s=900)

@@ -1,0 +1,47 @@
+"""Long plans and their undos, with the token that `remit up` issues."""
+
+import json
+
+import pytest
+
+from execution.core._groups import CALLS_MAX
+from server.app import open_installation
+from server.cli.options import acting_operator
+from server.cli.renewal import TokenRenewal
+from server.configuration.loader import load_config
+from server.configuration.roles import OperatorVerb
+from tests.integration.plans.conftest import Planner
+
+pytestmark = [pytest.mark.slow, pytest.mark.services]
+RUN = 51
+"""The fewest calls that get a short result. Running more only takes longer."""
+
+
+async def test_the_largest_plan_fits_in_a_token_and_a_long_one_has_short_results(desk, notes):
+    for number in range(CALLS_MAX):
+        (notes.folder / f"IMG_{number}.txt").write_text(str(number))
+    before = notes.files()
+    moves = [notes.move(f"IMG_{number}.txt", f"holiday-{number}.txt") for number in range(CALLS_MAX)]
+    await desk.wrapped("files", command=notes.server)
+    async with desk.serving() as served, open_installation(load_config(desk.home)) as at:
+        agent = Planner(desk, served.send, served.tools)
+        renewal = TokenRenewal(who=acting_operator(at, None, OperatorVerb.TOKEN_ISSUE), agent="writer", ttl_s=900)
+        await renewal.choose_decision(None, new=True, days=30)
+        await renewal.check()
+        assert (await agent.plan(*moves, moves[0]))["code"] == "limit_exceeded"
+        largest = await agent.plan(*moves)
+        assert (largest["state"], largest["calls"]) == ("AWAITING_APPROVAL", {"PENDING": f"1-{CALLS_MAX}"})
+        await agent.send("propose_undo", {"command_id": largest["command_id"]})
+        assert (await agent.plan(*moves[::-1], preview=True))["accepted"] is False  # the token has room for its undo
+
+        done = await agent.run_plan(*moves[:RUN])
+        assert (done["calls"], done["live"]) == ({"DONE": f"1-{RUN}"}, True)
+        assert notes.files().keys() >= {f"holiday-{number}.txt" for number in range(RUN)}
+        whole = await agent.send("query_command_status", {"command_id": done["command_id"], "detail": "detailed"})
+        assert whole["untrusted"]["results"][f"call_{RUN}"]["title"].startswith("Rename IMG_")
+
+        undo = await agent.settled(await agent.send("propose_undo", {"command_id": done["command_id"]}))
+        await desk.approve(undo)
+        undone = await agent.settled(undo)
+    assert (undone["state"], notes.files()) == ("SUCCESS", before)
+    assert max(len(json.dumps(each)) for each in (done, undone)) < 4_000
