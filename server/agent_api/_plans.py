@@ -40,8 +40,7 @@ Read what you need first, then list all the writes. Each call names another prop
 arguments. A later call can work on what an earlier one creates or moves.
 Example: {"title": "Archive the March notes", "calls": [{"tool": "TOOL", "arguments": {...}}, {"tool": ...}]}"""
 _INSTRUCTIONS: Final = """
-If a job needs two or more writes, do not propose them one by one: read what you need, then send all of them in one \
-call of {name}. The user then approves once, and a failure undoes the finished writes, where it can."""
+For two or more writes, read what you need, then send them all in one call of {name}: the user approves once."""
 _SCHEMA: Final[Mapping[str, Any]] = {
     "type": "object",
     "properties": {

@@ -32,7 +32,7 @@ _OPTIONS: Final[Mapping[str, Any]] = {
     "wait_seconds": {"type": "integer", "description": "How long to wait for the result."},
 }
 """These are shorter than in other tools, because a model reads them once for every tool of the server."""
-_PROPOSES: Final = "This only proposes the call, which runs once after approval. The status then has its result."
+PROPOSES: Final = "This only proposes the call, which runs once after approval. The status then has its result."
 _RUNS_EACH_TIME: Final = "Once you have that result, the same call runs again."
 
 
@@ -84,14 +84,13 @@ def wrapped_queries(known: catalog.Catalog) -> Iterator[WrappedQueryTool]:
                 yield WrappedQueryTool(_tool_text(grant, name, tool, ()), grant, name, tool)
 
 
-def server_instructions(known: catalog.Catalog, tool_names: Collection[str]) -> str:
-    """Return the reviewed instructions of the servers that offer any of these tools."""
-    return "".join(
-        f"\n\nInstructions of the server {grant}, whose tools are named query_{grant}_* and propose_{grant}_* here:\n"
-        f"{server.instructions}"
+def server_instructions(known: catalog.Catalog, tool_names: Collection[str]) -> dict[str, str]:
+    """Return the reviewed instructions, by server, of the servers that offer any of these tools."""
+    return {
+        grant: server.instructions
         for grant, server in known.servers.items()
-        if server.instructions and any(tool.name in tool_names for tool in server.tools.values())
-    )
+        if any(tool.name in tool_names for tool in server.tools.values())
+    }
 
 
 def normalize_options(given: Mapping[str, Any]) -> dict[str, Any]:
@@ -111,7 +110,7 @@ def _tool_text(grant: str, name: str, tool: ServerTool, options: tuple[str, ...]
     return ToolText(
         name=tool.name,
         title=f"{grant}: {name.replace('_', ' ')}",
-        description=tool.description if tool.read_only else f"{tool.description}\n{_PROPOSES}",
+        description=tool.description if tool.read_only else f"{tool.description}\n{PROPOSES}",
         input_schema={
             "type": "object",
             "properties": {"arguments": own, **{option: _OPTIONS[option] for option in (*place, *options) if option}},

@@ -18,6 +18,7 @@ from typing import Any, Final, Protocol, assert_never
 
 from capabilities.details import GrantAction
 from capabilities.errors import CredentialError, KeyFileError
+from capabilities.token import Capability
 from execution.bus._signals import PAUSES_S, Signals
 from execution.core.states import ApprovalState, Blocker
 from execution.ports import Clock, IdGenerator
@@ -25,6 +26,7 @@ from execution.proposal import AcceptedProposal, CommandView, Proposal
 from execution.store._outage_log import OutageLog
 from execution.store.errors import StoreError
 from execution.views._same_object import warnings_for_agent
+from server.agent_api._brief_tools import brief_texts
 from server.agent_api._duplicates import as_duplicate
 from server.agent_api._own_results import later_page, with_results
 from server.agent_api._plans import PlanTool, authorize_plan
@@ -33,6 +35,7 @@ from server.agent_api._reads import ReadService
 from server.agent_api._recurring_calls import RecurringCalls
 from server.agent_api._repeated_calls import Duplicate, RepeatedCalls
 from server.agent_api._requests import PlanCall, ProposalCall, ToolRequest, UndoCall
+from server.agent_api._server_instructions import instructions_left_out, joined_instructions
 from server.agent_api._site_queries import SiteQueries
 from server.agent_api._undo import UndoAuthorizer, Withdrawn, withdrawal_preview
 from server.agent_api._waiting import ContinueAsTask, DeliveredLinks, is_before_approval, next_wait_advice
@@ -224,6 +227,10 @@ class GatewayTools:
             if text.name not in unreadable and (text.granted_by(details) if text.granted_by else text.name in actions)
         )
 
+    def brief_texts_for(self, caller: Caller) -> list[ToolText]:
+        """The same tools as `texts_for`, with shorter definitions."""
+        return brief_texts(self.texts_for(caller), self._offers, self._queries)
+
     @property
     def instructions(self) -> str:
         """The server instructions sent to the model."""
@@ -232,7 +239,11 @@ class GatewayTools:
     def instructions_for(self, caller: Caller) -> str:
         """The instructions about the tools that the caller gets, followed by those of their wrapped servers."""
         names = {text.name for text in self.texts_for(caller)}
-        return self._instructions_about(names) + (server_instructions(self.reads.catalog, names) if self.reads else "")
+        return joined_instructions(self._instructions_about(names), self._servers_of(caller))
+
+    def _servers_of(self, caller: Caller) -> dict[str, str]:
+        names = {text.name for text in self.texts_for(caller)}
+        return server_instructions(self.reads.catalog, names) if self.reads else {}
 
     def _instructions_about(self, names: set[str]) -> str:
         general = instructions_for(self._offers) if self._offers else GENERAL_INSTRUCTIONS
@@ -389,7 +400,7 @@ class GatewayTools:
         if self._sites and (result := await self._sites.answer(arguments, capability)):
             return result
         if not ids:
-            found = await discovery.commands(arguments, capability)
+            found = await self._list_commands(arguments, capability)
             return await self._sites.with_matches(found, arguments, capability) if self._sites else found
         mark = self._signals.mark()
         if by_object := arguments.article_id or arguments.object_id:
@@ -420,6 +431,13 @@ class GatewayTools:
             answer = answer.model_copy(update=await discovery.fields_for_revising(view, arguments, capability))
         answer = await self._sites.with_changes(answer, view, capability) if self._sites else answer
         return await self._sites.with_post(answer, view, capability) if self._sites and arguments.for_edit else answer
+
+    async def _list_commands(self, arguments: QueryCommandStatus, capability: Capability) -> CommandList:
+        """The first detailed page also has the servers' instructions for which a client has no room."""
+        found = await self._discovery.commands(arguments, capability)
+        if arguments.detail != "detailed" or arguments.cursor:
+            return found
+        return found.model_copy(update={"note": instructions_left_out(self._servers_of(lambda: capability))})
 
     def _ends_wait(self, agent: str, view: CommandView) -> bool:
         return has_outcome(view) or self._links.is_new(agent, self._discovery.console_url(view))

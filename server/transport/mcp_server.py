@@ -67,7 +67,8 @@ def build_mcp_server(tools: GatewayTools, version: str, caller_of: Callable[[Con
     from server.agent_api.tools import IncomingToolCall, ToolResponse, has_outcome  # not for `remit connect`
 
     async def list_offered_tools(context: Context) -> Sequence[mcp_types.Tool]:
-        return [listed_tool(tool) for tool in tools.texts_for(caller_of(context))]
+        texts_for = tools.brief_texts_for if _asks_for_brief(context) else tools.texts_for
+        return [listed_tool(tool) for tool in texts_for(caller_of(context))]
 
     async def call_offered_tool(
         context: Context, params: mcp_types.CallToolRequestParams
@@ -121,6 +122,10 @@ def build_mcp_server(tools: GatewayTools, version: str, caller_of: Callable[[Con
     return server
 
 
+def _asks_for_brief(context: Context) -> bool:
+    return context.request is not None and context.request.headers.get(BRIEF_HEADER) in ("1", "true")
+
+
 def _asks_for_plain_wait(name: str, arguments: Mapping[str, Any]) -> bool:
     """A task stores no options, so it can only end with the concise status."""
     is_concise = arguments.get("detail") != "detailed" and not arguments.get("for_edit")
@@ -140,7 +145,7 @@ def _new_server(
     """`instructions_for` replaces `instructions` for one client. Over HTTP, a header can ask for `brief` results."""
 
     def is_brief(context: Context) -> bool:
-        return brief or (context.request is not None and context.request.headers.get(BRIEF_HEADER) in ("1", "true"))
+        return brief or _asks_for_brief(context)
 
     def for_client(context: Context, result: mcp_types.CallToolResult, *, detailed: bool) -> mcp_types.CallToolResult:
         shortened = brief_result(result) if is_brief(context) and not detailed else result

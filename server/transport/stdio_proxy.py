@@ -33,6 +33,7 @@ from server.agent_api.arguments import QUERY_TOOL, UNTIL_DONE_S, WAIT_S_MAX
 from server.agent_api.callers import read_token
 from server.agent_api.errors import GatewayRefused, Refusal, credential_refusal, standard_refusal, token_file_refusal
 from server.agent_api.results import Problem
+from server.transport._brief import BRIEF_HEADER
 from server.transport._saved_tools import built_in_tools, save_instructions, save_tools, saved_instructions, saved_tools
 from server.transport._slow_reads import READ_S_MAX, is_wrapped_read
 from server.transport._tasks import EXTENSION, GET_TASK, Task, accepts_tasks, is_temporary, task_error, waiting_task
@@ -84,10 +85,12 @@ class RemoteGateway:
         self._sent = 0
         self._recovery: asyncio.Task[None] | None = None
         self._tasks: dict[str, Task] = {}
+        self._is_brief = False
         self._changes = InMemorySubscriptionBus()
 
     def as_server(self, *, brief: bool = False) -> Server[Any]:
         """Return the MCP server that forwards to this gateway."""
+        self._is_brief = brief
         server = _new_server(
             self._info["version"],
             self.list_tools,
@@ -258,6 +261,8 @@ class RemoteGateway:
             MCP_PROTOCOL_VERSION_HEADER: LATEST_MODERN_VERSION,
             MCP_METHOD_HEADER: method,
         }
+        if self._is_brief and method == LIST_TOOLS:  # results are shortened here, which works with any gateway
+            headers[BRIEF_HEADER] = "1"
         if (name := params.get("name", params.get("taskId"))) is not None:
             headers[MCP_NAME_HEADER] = encode_header_value(name)
         return self._client.build_request("POST", self._url, headers=headers, content=json.dumps(message).encode())

@@ -1,0 +1,85 @@
+"""Shorter tool definitions for brief mode. A model reads every definition in each request.
+
+They leave out options and explanations that a model seldom needs. The tools still accept every option.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Collection, Mapping, Sequence
+from dataclasses import replace
+from typing import Any, Final
+
+from server.agent_api import _undo
+from server.agent_api._plans import PlanTool
+from server.agent_api._wrapped import PROPOSES, WrappedProposeTool, WrappedQueryTool
+from server.agent_api.offers import QUERY, ProposeTool, ToolText
+
+_PLAN: Final = (
+    "Use this for two or more writes: one approval, run in order, undone on failure where possible. Each call gives a "
+    "propose_* tool and its inner `arguments`. `use` copies from an earlier call's result (from 1) by JSON pointer."
+)
+_UNDO: Final = (
+    "Undo an earlier command or plan after approval, or withdraw an unapproved one. Prefer this to writing old values "
+    f"back. {QUERY.name} finds the ID."
+)
+_STATUS: Final = "Get a command's status, or list commands. until=done waits through the approval; count up `attempt`."
+_STATUS_OPTIONS: Final = ("command_id", "until", "attempt", "cursor", "search", "detail")
+_SELDOM_NEEDED: Final = ("preview", "wait_seconds")
+_STRUCTURE: Final = ("type", "enum", "required", "additionalProperties")
+
+
+def brief_texts(
+    texts: Sequence[ToolText], offers: Sequence[ProposeTool], queries: Sequence[WrappedQueryTool]
+) -> list[ToolText]:
+    """Shorten the tools of wrapped servers, plans and undo. Other intents need the whole status tool."""
+    wrapped = [*(offer.text for offer in offers if isinstance(offer, WrappedProposeTool)), *(q.text for q in queries)]
+    short = {text.name: _wrapped_tool(text) for text in wrapped}
+    undo_name = _undo_name({offer.text.name for offer in offers})
+    for offer in offers:
+        if isinstance(offer, PlanTool):
+            short[offer.text.name] = _own_tool(offer.text, _PLAN, _usual_options(offer.text))
+        elif offer.text.name == undo_name:
+            short[offer.text.name] = _own_tool(offer.text, _UNDO, _usual_options(offer.text))
+    others = [text for text in texts if text.name not in short]
+    if len(others) == 1 and "post" not in others[0].input_schema["properties"]:
+        short[QUERY.name] = _own_tool(others[0], _STATUS, _STATUS_OPTIONS)
+    return [short.get(text.name, text) for text in texts]
+
+
+def _undo_name(names: Collection[str]) -> str:
+    """Remit's tool takes a prefix if an intent has its name."""
+    prefixed = f"remit_{_undo.NAME}"
+    return prefixed if prefixed in names else _undo.NAME
+
+
+def _usual_options(text: ToolText) -> list[str]:
+    return [name for name in text.input_schema["properties"] if name not in _SELDOM_NEEDED]
+
+
+def _wrapped_tool(text: ToolText) -> ToolText:
+    """The server's own description and schema stay as they are."""
+    properties = {name: text.input_schema["properties"][name] for name in _usual_options(text)}
+    if "repeat_of" in properties:
+        properties["repeat_of"] = {"type": "string"}  # a duplicate's result explains it
+    schema = {"type": "object", "properties": properties, "required": text.input_schema["required"]}
+    return replace(text, description=text.description.replace(PROPOSES, "Needs approval."), input_schema=schema)
+
+
+def _own_tool(text: ToolText, description: str, options: Sequence[str]) -> ToolText:
+    properties = {name: _structure_of(text.input_schema["properties"][name]) for name in options}
+    schema = {"type": "object", "properties": properties}
+    if required := text.input_schema.get("required"):
+        schema["required"] = required
+    return replace(text, description=description, input_schema=schema)
+
+
+def _structure_of(schema: Mapping[str, Any]) -> dict[str, Any]:
+    """Return the schema without its explanations and limits. A refusal names the limit that a value breaks."""
+    bare = {key: schema[key] for key in _STRUCTURE if key in schema}
+    if "const" in schema:
+        bare["enum"] = [schema["const"]]
+    if "items" in schema:
+        bare["items"] = _structure_of(schema["items"])
+    if "properties" in schema:
+        bare["properties"] = {name: _structure_of(each) for name, each in schema["properties"].items()}
+    return bare
