@@ -154,6 +154,17 @@ def terminate_with_parent() -> None:
         prctl(_PR_SET_PDEATHSIG, signal.SIGTERM, 0, 0, 0)
 
 
+def terminate_at_end_of_input() -> None:
+    """Send this process SIGTERM when stdin closes, so that it cannot outlive a killed parent."""
+    import threading
+
+    def wait_and_terminate() -> None:
+        os.read(0, 1)
+        os.kill(os.getpid(), signal.SIGTERM)
+
+    threading.Thread(target=wait_and_terminate, daemon=True).start()
+
+
 def birth_time_ns(descriptor: int) -> int | None:
     """Return when a file was created, or None if the file system does not record it."""
     if (seconds := getattr(os.fstat(descriptor), "st_birthtime", 0)) > 0:

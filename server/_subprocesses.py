@@ -7,12 +7,23 @@ from asyncio.subprocess import PIPE, Process
 from collections.abc import Callable, Mapping, Sequence
 from contextlib import suppress
 from pathlib import Path
-from typing import IO, Any, Final
+from typing import IO, Any, Final, Protocol
 
 from _remit._timeouts import timeout
 
 LINE_BYTES_MAX: Final = 1_048_576
 POLL_S: Final = 0.02
+
+
+class Stoppable(Protocol):
+    """A child process, or a fork that stands in for one."""
+
+    @property
+    def returncode(self) -> int | None: ...
+    def terminate(self) -> None: ...
+    def kill(self) -> None: ...
+    async def wait(self) -> int: ...
+    async def communicate(self) -> object: ...
 
 
 async def start(
@@ -59,7 +70,7 @@ def describe_exit(status: int) -> str:
     return f"was killed by signal {-status}" if status < 0 else f"exited with status {status}"
 
 
-async def terminate(process: Process, within_s: float, *, discard_output: bool = False) -> None:
+async def terminate(process: Stoppable, within_s: float, *, discard_output: bool = False) -> None:
     """Send SIGTERM, and SIGKILL if the process is still running after `within_s`.
 
     `discard_output` keeps a full pipe that nobody reads any more from blocking its exit.
@@ -75,7 +86,7 @@ async def terminate(process: Process, within_s: float, *, discard_output: bool =
         kill(process)
 
 
-def kill(process: Process) -> None:
+def kill(process: Stoppable) -> None:
     """Send SIGKILL unless the process has exited."""
     if process.returncode is None:
         with suppress(ProcessLookupError):

@@ -12,6 +12,7 @@ from typing import Final
 
 from _remit._import_path import RUN_MODULE
 from server import _subprocesses, sandbox_process
+from server._fork_server import ForkedProcess, ForkServer, Role
 from server.configuration.loader import Config, child_environment, service_environment
 from server.exits import CommandFailed
 
@@ -31,9 +32,11 @@ class SupervisedChild:
     name: str
     command: Sequence[str]
     environment: Mapping[str, str]
-    process: asyncio.subprocess.Process | None = None
+    process: asyncio.subprocess.Process | ForkedProcess | None = None
     ready: bool = False
     last_error: str = ""
+    role: Role | None = None
+    """The same command for the fork server."""
 
 
 @dataclass(slots=True)
@@ -45,6 +48,7 @@ class ChildSupervisor:
     _running: list[tuple[SupervisedChild, asyncio.Task[None]]] = field(default_factory=list)
     _startup_warnings: set[str] = field(default_factory=set)
     _started: bool = False
+    forks: ForkServer | None = field(default=None, kw_only=True)
 
     async def start(self) -> dict[str, int]:
         """Return the process IDs once all are ready. Raises CommandFailed if one exits first."""
@@ -56,13 +60,7 @@ class ChildSupervisor:
         commands = {"gateway": ["serve", "--http", "--no-worker"], "worker": ["worker"]}
         commands |= {"console": ["console"]} if settings.console.enabled else {}
         commands |= {"issuer": ["issuer"]} if settings.token_endpoint.enabled else {}
-        run, home = (*RUN_MODULE, "remit._supervised"), ("--home", str(config.home))
-        await self._start_and_wait_until_ready(
-            *(
-                SupervisedChild(name, [*run, *words, *home], service_environment(config, credentials=name == "worker"))
-                for name, words in commands.items()
-            )
-        )
+        await self._start_and_wait_until_ready(*(self._child_for(name, words) for name, words in commands.items()))
         self._started = True
         return {child.name: child.process.pid for child, _ in self._running if child.process}
 
@@ -77,12 +75,20 @@ class ChildSupervisor:
             await asyncio.gather(
                 *(_subprocesses.terminate(each, limit_s, discard_output=True) for each in processes if each)
             )
+        for child, _ in self._running:
+            _release(child)
 
     def kill(self) -> None:
         """Stop at once. The next start reconciles any request that was in flight."""
         for child, _ in self._running:
             if child.process is not None:
                 _subprocesses.kill(child.process)
+
+    def _child_for(self, name: str, words: Sequence[str]) -> SupervisedChild:
+        arguments = [*words, "--home", str(self.config.home)]
+        environment = service_environment(self.config, credentials=name == "worker")
+        command = [*RUN_MODULE, "remit._supervised", *arguments]
+        return SupervisedChild(name, command, environment, role=Role(name, arguments, environment))
 
     async def _start_and_wait_until_ready(self, *children: SupervisedChild) -> None:
         self._running += [
@@ -110,9 +116,7 @@ class ChildSupervisor:
         """Run the process until it exits, and say how it ended."""
         child.ready = False
         try:
-            child.process = process = await _subprocesses.start(
-                child.command, child.environment, stdout=DEVNULL, stderr=PIPE
-            )
+            child.process = process = await self._start_process(child)
         except OSError as error:
             return str(error)
         while process.stderr is not None and not process.stderr.at_eof():
@@ -124,6 +128,11 @@ class ChildSupervisor:
                     break
         status = await process.wait() if process.returncode is None else process.returncode
         return f"it {_subprocesses.describe_exit(status)}"
+
+    async def _start_process(self, child: SupervisedChild) -> asyncio.subprocess.Process | ForkedProcess:
+        _release(child)
+        forked = await self.forks.start(child.role) if self.forks and child.role else None
+        return forked or await _subprocesses.start(child.command, child.environment, stdout=DEVNULL, stderr=PIPE)
 
     def _relay_log_line(self, child: SupervisedChild, line: str) -> None:
         try:
@@ -147,3 +156,8 @@ class ChildSupervisor:
             self._startup_warnings.add(message)
         if self.verbose or level > logging.INFO:
             log.log(level, "%s: %s", child.name, message)
+
+
+def _release(child: SupervisedChild) -> None:
+    if isinstance(child.process, ForkedProcess):
+        child.process.close()

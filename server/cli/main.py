@@ -39,12 +39,25 @@ UNREADABLE: Final = re.compile("[\ud800-\udfff]")
 def main(arguments: Sequence[str] | None = None) -> None:
     """The console script."""
     gc.set_threshold(*GC_THRESHOLDS)
-    code = run(sys.argv[1:] if arguments is None else list(arguments))
+    code = run(_prepare_process(sys.argv[1:]) if arguments is None else list(arguments))
     try:
         sys.stdout.flush()
     except BrokenPipeError:
         code = Output(as_json=False).exit_on_closed_pipe()
     sys.exit(code)
+
+
+def _prepare_process(arguments: Sequence[str]) -> Sequence[str]:
+    """Return the command that this process runs. The roles that `remit up` forks continue from here with their own."""
+    words = _normalize_arguments(list(arguments))
+    if words[:1] != ["up"] or {"-h", "--help"} & set(words) or any(map(UNREADABLE.search, words)):
+        return arguments
+    try:
+        from server.cli._up_forks import prepare
+
+        return prepare(arguments, _home_from_arguments(words))
+    except KeyboardInterrupt:
+        sys.exit(130)
 
 
 def run(arguments: Sequence[str]) -> int:

@@ -225,9 +225,10 @@ class UpSession:
     async def run(self, verbose: bool) -> bool:
         """Serve until Ctrl-C or SIGTERM. Returns True if another `remit up` asked for a restart instead."""
         from server.child_processes import ChildSupervisor
+        from server.cli._up_forks import fork_server
 
         log.setLevel(logging.DEBUG)
-        children = ChildSupervisor(self.at.config, verbose)
+        children = ChildSupervisor(self.at.config, verbose, forks=fork_server())
         serving = asyncio.create_task(self._serve_until_restart(children), name="up")
 
         stopped = asyncio.Event()
