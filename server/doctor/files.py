@@ -81,10 +81,11 @@ def _check_home_owner(home: Path) -> Symptom:
 
 
 def _check_permissions(config: Config) -> Iterator[Symptom]:
-    private = [path for path in _private_paths(config) if path.exists() and not is_mounted_secret(path.stat())]
+    statuses = {path: status for path in _private_paths(config) if (status := _status(path))}
+    private = [path for path, status in statuses.items() if not is_mounted_secret(status)]
     opened = [path for path in private if _file_mode(path) & _OTHERS]
     linked = [path for path in _credential_files(config) if _is_unusable_link(path)]
-    foreign = [path for path in private if path.stat().st_uid != config.home.stat().st_uid]
+    foreign = [path for path in private if statuses[path].st_uid != config.home.stat().st_uid]
     writable = [path for path in _paths_writable_by_others(config) if path not in opened]
     if opened:
         fix = f"chmod go= {' '.join(map(str, opened[:LISTED_MAX]))}"
@@ -157,7 +158,16 @@ def _format_paths(paths: list[Path], config: Config) -> str:
 
 def _file_mode(path: Path) -> int:
     """Return the permissions of a file or a link's target, or 0 if it does not exist."""
-    return stat.S_IMODE(path.stat().st_mode) if path.exists() else 0
+    status = _status(path)
+    return stat.S_IMODE(status.st_mode) if status else 0
+
+
+def _status(path: Path) -> os.stat_result | None:
+    """Return None if the file does not exist. Another process may remove a temporary file at any moment."""
+    try:
+        return path.stat() if path.exists() else None
+    except FileNotFoundError:
+        return None
 
 
 def _is_unusable_link(path: Path) -> bool:

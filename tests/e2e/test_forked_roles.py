@@ -47,7 +47,9 @@ def desk(tmp_path):
 @contextmanager
 def running(desk, **variables):
     environment = {"PATH": os.defpath, "HOME": str(desk.home.parent), **variables}
-    up = Child([*REMIT, "up", "--json", "--home", desk.home], desk.home.parent / "log", env=environment)
+    up = Child(
+        [*REMIT, "up", "--json", "--home", desk.home], desk.home.parent / "log", env=environment, stop_signal="TERM"
+    )
     try:
         up.wait_for(lambda: "\n}\n" in up.log.read_text())
         log = up.log.read_text()
