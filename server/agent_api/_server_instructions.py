@@ -12,7 +12,7 @@ from typing import Final
 
 SERVERS_CHARS_MAX: Final = 2_700
 """The room for all servers' instructions, with their headings."""
-_NAMES_CHARS_MAX: Final = 160
+_NAMES_CHARS_MAX: Final = 120
 _ASK_FOR_THE_REST: Final = (
     '\n\nFirst call query_command_status with detail="detailed" for other servers\' instructions.'
 )
