@@ -48,6 +48,8 @@ class ConnectionMode(StrEnum):
 
 HEADERLESS: Final = frozenset({McpHost.CLAUDE_DESKTOP})
 """Clients that cannot send a custom header."""
+_CALL_S_MAX: Final = 630
+"""Remit ends every call itself, a slow server's read after at most 600 seconds. Some clients would give up earlier."""
 VARIABLE_TOKEN: Final = frozenset({McpHost.CURSOR, McpHost.CODEX, McpHost.GEMINI, McpHost.OPENCODE})
 """Clients that take the token for HTTP from TOKEN_VARIABLE."""
 FILES: Final[Mapping[McpHost, str]] = {
@@ -107,9 +109,10 @@ def _stdio_configuration(host: McpHost, words: tuple[str, ...]) -> Mapping[str, 
     if host is McpHost.VSCODE:
         return {"servers": {SERVER: {"type": "stdio", **entry}}}
     if host is McpHost.OPENCODE:
-        return {"mcp": {SERVER: {"type": "local", "command": [command, *arguments]}}}
+        return {"mcp": {SERVER: {"type": "local", "command": [command, *arguments], "timeout": _CALL_S_MAX * 1000}}}
     if host is McpHost.CODEX:  # unless a server is required, Codex starts the first turn without waiting for its tools
-        return {"mcp_servers": {SERVER: {**entry, "required": True, "startup_timeout_sec": 60}}}
+        timeouts = {"startup_timeout_sec": 60, "tool_timeout_sec": _CALL_S_MAX}
+        return {"mcp_servers": {SERVER: {**entry, "required": True, **timeouts}}}
     return {"mcpServers": {SERVER: entry}}
 
 
