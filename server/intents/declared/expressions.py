@@ -19,6 +19,7 @@ from jmespath.parser import ParsedResult
 
 from execution.core.outcomes import FailureClass, Unprepared
 from server.intents.declared._state_functions import StateFunctions
+from server.intents.declared._undo_functions import UndoFunctions
 
 Scope = Mapping[str, Any]
 Reference = tuple[str, ...]
@@ -45,7 +46,7 @@ def decode_slashes(text: str) -> str:
     return unquote(text) if "%2f" in text.lower() and "/" not in text else text
 
 
-class _ExpressionFunctions(StateFunctions):
+class _ExpressionFunctions(StateFunctions, UndoFunctions):
     def call_function(self, function_name: str, resolved_args: Any) -> Any:
         """Pass nulls through, so that one record without a description does not fail a whole search."""
         subject = -1 if function_name == "join" else 0

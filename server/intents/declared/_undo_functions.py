@@ -1,0 +1,111 @@
+"""The expression functions that decide what an undo compares, and whether a Git command can be undone.
+
+Digests of their results are stored, so a function must keep returning the same value for the same input.
+"""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Collection
+from typing import Any, Final
+
+from jmespath.functions import Functions, signature
+
+_COLOR: Final = re.compile(r"\x1b\[[0-9;]*m")
+_TEMPORARY_FILE: Final = re.compile(r"(?<=[/\\])(git-blob-\w{6}(?=[/\\])|[A-Za-z0-9]{6}_)")
+_LONG_STATUS: Final = re.compile(r"^(On branch |HEAD detached |Not currently on any branch|.*rebase in progress)", re.M)
+_IN_PROGRESS: Final = re.compile(
+    r"^(All conflicts fixed|You have unmerged paths|Unmerged paths:|You are currently (?!bisecting)"
+    r"|You are in the middle of|.*(rebase|Cherry-pick currently|Revert currently) in progress)",
+    re.M,
+)
+_ERRORS_BEFORE_ANY_CHANGE: Final = (
+    r"validation errors? for",
+    r"outside the (allowed )?repository",
+    r"index\.lock",
+    r"cannot start with",
+    # git_add and git_commit
+    r"No files provided",
+    r"did not match any file",
+    r"cmdline: git ls-files --stage",
+    r"No changes staged for commit",
+    # git_create_branch
+    r"Invalid reference 'refs/heads/",
+    r"already exists",
+    r"(Is a directory|Not a directory|File exists|File name too long|Lock at).*[/\\]refs[/\\]+heads[/\\]",
+    r"HEAD is detached, so",
+    r"No item found with id",
+    # git_checkout
+    r"did not resolve to an object",
+    r"would be (overwritten|removed) by checkout",
+    r"you need to resolve your current index first",
+    r"fatal: (reference is not a tree|Cannot switch branch to a non-commit)",
+    r"fatal: '.*' is already (checked out|used by worktree) at",
+)
+
+
+class UndoFunctions(Functions):
+    """Functions for the inverses of HTTP APIs and for the Git profile."""
+
+    @signature({"types": ["object"]}, {"types": ["array-string"]}, {"types": ["array-string"]})
+    def _func_own_fields(self, item: dict[str, Any], ignored: list[str], references: list[str]) -> dict[str, Any]:
+        """Return what a deletion would lose: no ignored field at any depth, and only the IDs of other objects."""
+        return {
+            name: _ids_of(value) if name in references else _without_fields(value, ignored)
+            for name, value in item.items()
+            if name not in ignored
+        }
+
+    @signature({"types": ["string"]})
+    def _func_git_changed_nothing(self, error: str) -> bool:
+        """Other errors can follow a change: a hook that fails after a commit, or one ignored file among others."""
+        return any(re.search(pattern, error) for pattern in _ERRORS_BEFORE_ANY_CHANGE)
+
+    @signature({"types": ["string"]})
+    def _func_git_staged(self, text: str) -> str | None:
+        """Return the output of `git diff --cached`, or null if there is none.
+
+        An external diff program prints any text, which may name the temporary files that Git gave it.
+        """
+        diff = text.removeprefix("Staged changes:").strip("\n")
+        return (diff if "diff --git" in diff else _TEMPORARY_FILE.sub("", diff)) or None
+
+    @signature({"types": ["string"]})
+    def _func_git_index(self, text: str) -> dict[str, Any]:
+        """Return what the output of `git status` says about the index. Edits of the working tree do not change it."""
+        status = _COLOR.sub("", text)
+        unstaged = _section(status, "Changes not staged for commit")
+        return {
+            "is_understood": bool(_LONG_STATUS.search(status)),
+            "has_commit": not re.search(r"^No commits yet", status, re.M),
+            "is_sparse": bool(re.search(r"^You are in a sparse checkout", status, re.M)),
+            "staged": _section(status, "Changes to be committed"),
+            "unmerged": _section(status, "Unmerged paths"),
+            "intended": [line for line in unstaged if line.startswith(("new file:", "renamed:", "copied:"))],
+        }
+
+    @signature({"types": ["string"]})
+    def _func_git_head(self, text: str) -> dict[str, Any]:
+        """Return the branch or commit in the output of `git status`, and whether a merge or the like is unfinished."""
+        status = _COLOR.sub("", text)
+        found = re.search(r"^(?:On branch|HEAD detached at) (.+)$", status, re.M)
+        return {"name": found and found[1], "is_busy": bool(_IN_PROGRESS.search(status))}
+
+
+def _ids_of(value: Any) -> Any:
+    if isinstance(value, list):
+        return list(map(_ids_of, value))
+    return value.get("id", value) if isinstance(value, dict) else value
+
+
+def _without_fields(value: Any, names: Collection[str]) -> Any:
+    if isinstance(value, list):
+        return [_without_fields(member, names) for member in value]
+    if isinstance(value, dict):
+        return {name: _without_fields(member, names) for name, member in value.items() if name not in names}
+    return value
+
+
+def _section(status: str, heading: str) -> list[str]:
+    found = re.search(rf"^{heading}:\n((?:[ \t].*\n?)*)", status, re.M)
+    return [line.strip() for line in found[1].split("\n") if line.startswith("\t")] if found else []
