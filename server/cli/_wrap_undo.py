@@ -35,6 +35,7 @@ def confirm_inverses(
         raise usage_error("Remit has no guess at how to undo those tools.", fix)
     document: Any = tomlkit.parse(text)
     is_new, unconfirmed = {choice.name for choice in found if choice.tool}, []
+    outdated: list[str] = []
     for name, guess in guesses.items():
         question = escape_invisible(f"To undo {name}, Remit would {guess.summary}. Is that right for this API?")
         if name in named or (ask and name in is_new and confirm(question, default=False)):
@@ -42,9 +43,11 @@ def confirm_inverses(
             if guess.lookup and "lookup" not in tables[name]:
                 add_keys(document["tools"][name], {"lookup": {"match": guess.lookup}})
         else:
-            unconfirmed.append(name)
+            (outdated if "undo" in tables[name] else unconfirmed).append(name)
     note = f"Remit could undo {name_list(unconfirmed)}. To confirm its guess, run this again with --undo TOOL."
     added = [f"To undo {name}, Remit will {guesses[name].summary}." for name in guesses if name in named]
+    if outdated:
+        added.append(f"Remit has a better undo for {name_list(outdated)}. To use it, run this again with --undo TOOL.")
     return tomlkit.dumps(document), [*added, *([note] if unconfirmed else [])]
 
 
@@ -57,7 +60,10 @@ def _usable_guesses(
     usable: dict[str, GuessedInverse] = {}
     for choice in (choice for choice in found if choice.mode == "ask" and choice.upstream_name in tools):
         guess, table = tools[choice.upstream_name].inverse, tables[choice.name]
-        if guess is None or not table.keys().isdisjoint((*guess.keys, "steps", "compensation")):
+        if guess is None or not table.keys().isdisjoint(("steps", "compensation")):
+            continue
+        own = {key: table[key] for key in guess.keys if key in table}
+        if own and (own == guess.keys or own != guess.former_keys):
             continue
         is_deletion = bool(guess.calls)  # any other guess restores what `current` has read
         if (guess.calls not in off and "current" not in table) if is_deletion else "current" in table:

@@ -9,17 +9,18 @@ from typing import Any, Final
 
 from server.wrapping._openapi.document import UnsupportedOperation
 from server.wrapping._openapi.operations import JSON, PLACEHOLDER, ApiOperation
+from server.wrapping._openapi.owned_fields import changing_fields, referring_fields
 from server.wrapping._openapi.schemas import fields_of
 from server.wrapping._source import GuessedInverse
 
-_CHANGES_BY_ITSELF: Final = re.compile(r"(?i).*(updated|modified|changed|accessed|etag|revision|version|views|_seen).*")
+_FORMERLY_OMITTED: Final = re.compile(r"(?i).*(updated|modified|changed|accessed|etag|revision|version|views|_seen).*")
 
 
 def guess_inverse(operation: ApiOperation, call: Mapping[str, Any], body: Any) -> GuessedInverse | None:
     """`call` has the keys of the tool's table, and `body` is the schema of its request body."""
     try:
         if operation.method == "POST":
-            return _delete_created(operation, call)
+            return _delete_created(operation, call, body)
         return _send_saved_fields(operation, call, body) if "current" in call else None
     except (UnsupportedOperation, AttributeError, LookupError, TypeError):  # a malformed response only costs the guess
         return None
@@ -59,19 +60,38 @@ def _send_saved_fields(operation: ApiOperation, call: Mapping[str, Any], body: A
         {**restore, "json": "${before}" if operation.method == "PATCH" else "${without_nulls(before)}"},
     ]
     summary = f"{operation.method} the earlier values, which GET returns"
-    return GuessedInverse(summary, {"undo": entries}, lookup="after == args.body")
+    former = {"undo": list(entries)}
+    takes_null = operation.method == "PUT" or "merge-patch" in call.get("headers", {}).get("Content-Type", "")
+    required = [name for name in sent if name not in lost and not _is_nullable(operation, sent[name])]
+    if required and not takes_null:
+        emptied = "without(keys(before), keys(without_nulls(before)))"
+        when = f"within(within({emptied}, keys(without_nulls(args.body))), {_literal(required)})"
+        entries.insert(2, {"when": when, "refuse": "A field was null, and the API does not accept null for it."})
+    return GuessedInverse(summary, {"undo": entries}, lookup="after == args.body", former_keys=former)
 
 
-def _delete_created(operation: ApiOperation, call: Mapping[str, Any]) -> GuessedInverse | None:
+def _is_nullable(operation: ApiOperation, schema: Any) -> bool:
+    own = operation.document.resolve(schema)
+    variants = [schema, own, *(each for name in ("anyOf", "oneOf") for each in own.get(name) or ())]
+    return any(
+        each.get("nullable") is True or each.get("x-nullable") is True or "null" in str(each.get("type", ""))
+        for each in variants
+        if isinstance(each, dict)
+    )
+
+
+def _delete_created(operation: ApiOperation, call: Mapping[str, Any], body: Any) -> GuessedInverse | None:
+    if {"200", "201"} <= (operation.data.get("responses") or {}).keys():
+        return None  # it may return an item that existed before, which an undo must not delete
     document, parent = operation.document, operation.path.rstrip("/")
     for path, described in document.resolve(document.data.get("paths")).items():
         above, _, last = path.rpartition("/")
         name, item = PLACEHOLDER.fullmatch(last), document.resolve(described) if path.startswith("/") else {}
         if name and "delete" in item and PLACEHOLDER.sub("{}", above) == PLACEHOLDER.sub("{}", parent):
             delete = ApiOperation(document, "DELETE", path, item)
-            needs_more = any(each.get("required") for each in delete.parameters("query", "header", "body"))
+            needs_more = _needs_more_than_its_path(delete)
             if not needs_more and (field := _identifying_field(name[1], _response_fields(operation))):
-                return _delete_by_field(delete, call, field, has_id="id" in _response_fields(operation))
+                return _delete_by_field(delete, call, field, body, has_id="id" in _response_fields(operation))
     return None
 
 
@@ -82,17 +102,41 @@ def _identifying_field(placeholder: str, fields: Mapping[str, Any]) -> str | Non
     return next((name for name in candidates if name in fields and name.isascii() and name.isidentifier()), None)
 
 
-def _delete_by_field(delete: ApiOperation, call: Mapping[str, Any], field: str, *, has_id: bool) -> GuessedInverse:
+def _delete_by_field(
+    delete: ApiOperation, call: Mapping[str, Any], field: str, body: Any, *, has_id: bool
+) -> GuessedInverse:
     path = f"{call['request'].partition(' ')[2].rstrip('/')}/${{results.call.created}}"
     keys: dict[str, Any] = {"result": {"created": f"item.{field}"}}
-    if isinstance(delete.item.get("get"), dict):
-        fields = _response_fields(ApiOperation(delete.document, "GET", delete.path, delete.item))
-        value = f"omit(body, {_literal([name for name in fields if _CHANGES_BY_ITSELF.fullmatch(name)])})"
+    keys["undo"] = [{"request": f"DELETE {path}"}]
+    summary = f"{delete.line}, with the `{field}` that it returns"
+    read = ApiOperation(delete.document, "GET", delete.path, delete.item)
+    if not isinstance(delete.item.get("get"), dict) or _needs_more_than_its_path(read):
+        return GuessedInverse(summary, keys, calls=delete.line)
+
+    def with_watch(value: str) -> dict[str, Any]:
         if has_id and field != "id":  # a wrong guess must not lead to another object
             value = f"body.id == results.call.id && {value} || `null`"
-        keys["watch"] = {"created": {"request": f"GET {path}", "value": value, "save": False}}
-    keys["undo"] = [{"request": f"DELETE {path}"}]
-    return GuessedInverse(f"{delete.line}, with the `{field}` that it returns", keys, calls=delete.line)
+        return keys | {"watch": {"created": {"request": f"GET {path}", "value": value, "save": False}}}
+
+    fields = _response_fields(read)
+    former = with_watch(f"omit(body, {_literal([name for name in fields if _FORMERLY_OMITTED.fullmatch(name)])})")
+    return GuessedInverse(summary, with_watch(_lost_by_deletion(read, body)), calls=delete.line, former_keys=former)
+
+
+def _needs_more_than_its_path(operation: ApiOperation) -> bool:
+    return any(each.get("required") for each in operation.parameters("query", "header", "body"))
+
+
+def _lost_by_deletion(read: ApiOperation, body: Any) -> str:
+    """Return the expression that selects the fields which the call wrote, and those that a deletion would lose."""
+    document = read.document
+    fields = _response_fields(read)
+    references = referring_fields(document, fields, read.path)
+    changing = changing_fields(document, {name: {} if name in references else each for name, each in fields.items()})
+    ignored = _literal(changing)
+    if not fields_of(document, body)[0].keys().isdisjoint(changing):
+        ignored = f"without({ignored}, keys(args.body))"
+    return f"own_fields(body, {ignored}, {_literal(references)})"
 
 
 def _literal(names: list[str]) -> str:
