@@ -9,12 +9,13 @@ import json
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, fields, replace
 from functools import partial
-from typing import Any, Final
+from typing import Any, Final, Protocol, runtime_checkable
 
 from pydantic import BaseModel
 
 from execution.api import planning
 from execution.api._undo_calls import CALLS, UndoBinding, chosen_call, slot_name
+from execution.api._undo_guard import context_of, load_call_readings
 from execution.api._watch import InversePlan, WatchedIntent
 from execution.api.calls import AnyContext, BoundIntent, Hooks
 from execution.api.compiler import _compile_definition
@@ -35,9 +36,11 @@ from execution.core._undo import (
 )
 from execution.core.command import Command, SagaState
 from execution.core.events import canonical
-from execution.core.outcomes import Receipt
+from execution.core.outcomes import CannotTell, Receipt
 from execution.core.request import Prepared
 from execution.core.states import AttemptSettlement, CompensationState, State
+from execution.engine._rollback_promises import Footprint
+from execution.ports import Ports
 from execution.proposal import IntakeRefused, Proposal
 from execution.store._saved_values import load_saved_values
 from execution.store._undone import undone_by, undos_of
@@ -48,6 +51,16 @@ OUTLOOK_FIELD: Final = "remit_undo"
 """In the result of a check, an `UndoOutlook` as JSON, for the value that the check read."""
 _CHANGED: Final = "The object was changed after this command, and undoing it would overwrite that change."
 _UNGUARDED: Final = "Remit cannot tell whether the object was changed since."
+
+
+@runtime_checkable
+class InverseOfObjects(Protocol):
+    """An `Inverse` that knows which objects a call concerns."""
+
+    @property
+    def reads_created_objects(self) -> bool: ...
+
+    def footprint(self, args: Any) -> Footprint: ...
 
 
 class _UndoArguments(BaseModel):
@@ -205,10 +218,30 @@ class _UndoSupport:
         binding = known[1]
         args = planning.frozen_arguments(binding.original.intent, params["arguments"])
         plan = binding.inverse.plan(args, None) if binding.inverse else InversePlan(calls=(0,))
-        return outlook_of(plan, is_guarded=_is_guarded(binding))
+        return outlook_of(plan, is_guarded=_is_guarded(binding, params))
+
+    def footprint(self, params: Mapping[str, Any]) -> Footprint:
+        if (known := self.versions.get(params.get("definition", self.current))) is None:
+            return Footprint()
+        binding = known[1]
+        args = planning.frozen_arguments(binding.original.intent, params["arguments"])
+        found = Footprint()
+        if isinstance(binding.inverse, InverseOfObjects) and args is not None:
+            found = binding.inverse.footprint(args)
+        return replace(found, uses_target=binding.watch is None)
 
     def is_undone(self, conn: Connection, root: Command) -> bool:
         return undone_by(conn, root) is not None
+
+    def needs_snapshot(self, conn: Connection, call: Command) -> bool:
+        known = self.versions.get(call.definition_version)
+        if known is None or call.state is not State.SUCCESS or (known[1].inverse and not known[1].inverse.calls):
+            return False
+        return not load_call_readings(conn, call).names_its_objects and not self.is_undone(conn, call)
+
+    async def read_state(self, ports: Ports, call: SagaState, installation: str) -> str | CannotTell:
+        binding = self.versions[call.root.definition_version][1]
+        return await binding.guard(ports, context_of(call, installation)).state()
 
     def proposal(self, conn: Connection, original: SagaState) -> Proposal:
         root = original.root
@@ -231,13 +264,16 @@ class _UndoSupport:
         _require_finished(original)
         plan = _plan_calls(conn, binding, original)
         steps = list(map(slot_name, range(len(plan.calls)))) if binding.inverse else _steps_to_reverse(original)
-        note = " ".join(filter(None, (plan.note, "" if _is_guarded(binding) else _UNGUARDED)))
+        note = " ".join(filter(None, (plan.note, "" if _is_guarded(binding, unsealed_plan(original)) else _UNGUARDED)))
         frozen = {"title": f"Undo: {command_title(original)}", "steps": steps, "calls": plan.calls, "note": note}
         return replace(proposal, content=canonical(frozen).encode())
 
 
-def _is_guarded(binding: UndoBinding) -> bool:
-    return binding.watch is not None or binding.original.intent.all_steps[-1].lookup is not None
+def _is_guarded(binding: UndoBinding, params: Mapping[str, Any]) -> bool:
+    """Without readings, the last step that this call runs needs a lookup."""
+    steps = binding.original.intent.all_steps
+    planned = [step for step in steps if step.name in params.get("steps", ())] or steps
+    return binding.watch is not None or planned[-1].lookup is not None
 
 
 def _refusal(detail: str, code: str = NOT_UNDOABLE) -> IntakeRefused:
@@ -270,6 +306,8 @@ def _plan_calls(conn: Connection, binding: UndoBinding, saga: SagaState) -> Inve
                 "Remit could not read the object after the write, so it cannot tell if it has changed since."
             )
         if binding.inverse and is_same_state(before, after):
+            if isinstance(binding.inverse, InverseOfObjects) and binding.inverse.reads_created_objects:
+                raise _refusal("Remit did not find the new object after the write, so it cannot check it for changes.")
             raise _refusal("The command changed nothing, so there is nothing to undo.", NOTHING_TO_UNDO)
     if binding.inverse is None:
         return InversePlan()

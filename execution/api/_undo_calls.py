@@ -9,32 +9,29 @@ from functools import partial
 from typing import Any, Final
 
 from execution.api._compare import compare
+from execution.api._undo_guard import UndoGuard, context_of, restored_versions
 from execution.api._watch import Inverse, UndoContext, Watch
 from execution.api.calls import AnyContext, BoundIntent, _failed_lookup, _seal_if_erasable
 from execution.api.model import Check, Compensation, Result, Step
 from execution.api.redaction import mask_secrets, secrets_of
-from execution.core._attachments import full_receipt, unsealed_plan
-from execution.core._projection import STATE_FIELD, Projection, active_projection
+from execution.core._projection import STATE_FIELD
 from execution.core._readings import (
     CURRENT,
     STATE_UNCLEAR,
-    Reading,
     Readings,
     from_document,
     is_same_state,
     to_document,
 )
-from execution.core._root_context import root_context
 from execution.core._undo import CHANGED_SINCE, UNDOES
-from execution.core.command import SagaState, StepContext, parse_receipt
+from execution.core._undo_projection import active_undo_projection
+from execution.core.command import SagaState, StepContext
 from execution.core.definition import Action, CheckFinding
 from execution.core.events import canonical
-from execution.core.nested import failed_names
 from execution.core.outcomes import (
     Absent,
     CannotTell,
     FailureClass,
-    Foreign,
     LookupResult,
     Present,
     Receipt,
@@ -44,12 +41,12 @@ from execution.core.outcomes import (
 from execution.ports import Ports
 from execution.store import registry
 from execution.store._saved_values import SavedValues, load_saved_values
-from execution.store._undone import later_successes, undone_by
 from execution.store.connection import Connection
 
 CALLS: Final = "undo_calls"
 """The key of the frozen plan that lists the chosen calls of an `Inverse`."""
 SHOWN_CHARS_MAX: Final = 2_000
+_UNCERTAIN: Final = "The object has changed, perhaps by a later call. If someone else changed it, the undo stops here."
 _Finding = tuple[CheckFinding, ...] | Receipt | CannotTell
 
 
@@ -93,10 +90,13 @@ class UndoBinding(BoundIntent):
         if self.watch is not None and (saved.before is None or saved.after is None):
             raise Unprepared(FailureClass.PERMANENT, "artifact_missing")
         left = ctx.results.get(name.removeprefix("undo_"))
+        version = left and left.version
+        if left and version:
+            version = (await journal.read(partial(restored_versions, saga.root))).get(left.id, version)
         own: dict[str, Any] = {
             "results": {**ctx.results, **self.results(context)},
             "attempt": context.attempt_number,
-            "expected_version": context.expected_version or (left and left.version) or None,
+            "expected_version": context.expected_version or version or None,
             "is_resend": context.unproven > 0,
         }
         before, calls = from_document(saved.before) or {}, tuple(context.params.get(CALLS, ()))
@@ -105,34 +105,24 @@ class UndoBinding(BoundIntent):
     async def _run_check(self, check: Check, ports: Ports, context: StepContext) -> _Finding:
         if check.name != CHANGED_SINCE:
             return await super()._run_check(check, ports, context)
-        ctx, earlier, after = await self._load(check.name, ports, context)
-        projection, system = active_projection(), (self.intent.name, context.site)
+        ctx, earlier, _ = await self._load(check.name, ports, context)
         try:
-            now = await self._read_or_project(ctx, projection)
+            verdict = await self.guard(ports, earlier).check(active_undo_projection())
         except Unprepared as error:
             return _failed_lookup(error)
-        verdict = await self._is_unchanged(ports, earlier) if now is None else is_same_state(after, now)
         if isinstance(verdict, CannotTell):
             return verdict
-        names = [each.object for each in (now or {}).values()] or [""]
-        is_early = projection is not None and any(
-            projection.may_be_changed(system, name) or projection.is_unknown(system, name) for name in names
-        )
-        if projection is not None:
-            for each in ctx.before.values() or [Reading()]:
-                projection.expect(system, each.object, each if verdict else None)
-        if not verdict and not is_early:
+        if not verdict.is_unchanged:
             return (CheckFinding(code=CHANGED_SINCE, where=earlier.params["object_id"], detail=check.message),)
-        shown = self._describe_change(ctx, now if verdict else None)
+        shown = self._describe_change(ctx, verdict.expected)
+        if not verdict.is_certain:
+            shown = replace(shown, data={**shown.data, "warning": _UNCERTAIN})
         state = hashlib.sha256(canonical([to_document(ctx.before), context.params.get(CALLS)]).encode()).hexdigest()
         return replace(shown, data={**shown.data, STATE_FIELD: state}).receipt()
 
-    async def _read_or_project(self, ctx: UndoContext, projection: Projection | None) -> Readings | None:
-        """In the preview of a plan, an object is as the earlier undos will leave it."""
-        if self.watch is None:
-            return None
-        now, system = await self.watch.read(ctx), (self.intent.name, ctx.place)
-        return {name: (projection and projection.expected(system, each.object)) or each for name, each in now.items()}
+    def guard(self, ports: Ports, earlier: StepContext) -> UndoGuard:
+        """Return the guard of the original command that has this context."""
+        return UndoGuard(original=self.original, watch=self.watch, ports=ports, context=earlier)
 
     def _describe_change(self, ctx: UndoContext, now: Readings | None) -> Result:
         current = now.get(CURRENT) if now and self.inverse else None
@@ -148,27 +138,6 @@ class UndoBinding(BoundIntent):
             text = mask_secrets(json.dumps(values, ensure_ascii=False), secrets)
             shown[f"{position}. {name}"] = text if len(text) <= SHOWN_CHARS_MAX else f"{text[:SHOWN_CHARS_MAX]}…"
         return Result(ctx.step, data=shown)
-
-    async def _is_unchanged(self, ports: Ports, earlier: StepContext) -> bool | CannotTell:
-        """Without readings, ask the journal, and compare each object with the version that its last step left.
-
-        A later step can move an object out of an earlier step's lookup, so only the last step must still be found.
-        """
-        if await require_value(ports.journal, "artifact_missing").read(partial(_was_replaced, earlier.root_id)):
-            return False
-        results, seen = self.original.results(earlier), set[str]()
-        for step in (step for step in reversed(self.original.intent.all_steps) if step.name in results):
-            left, is_last = results[step.name], not seen
-            if step.lookup is not None and left.id not in seen:
-                found = await self.original._run_lookup(step.name, step, ports, earlier)
-                if isinstance(found, CannotTell):
-                    return found
-                if isinstance(found, Foreign) or (is_last and isinstance(found, Absent)):
-                    return False
-                if isinstance(found, Present) and left.version and found.receipt.version not in ("", left.version):
-                    return False
-            seen.add(left.id)
-        return True
 
     async def _recover(self, name: str, ports: Ports, context: StepContext) -> LookupResult:
         if (known := context.receipts.get(name.upper())) is not None:
@@ -198,18 +167,10 @@ class UndoBinding(BoundIntent):
         return now, self.inverse.shows_call(chosen_call(ctx), ctx, ctx.before, now)
 
 
-def _was_replaced(root_id: str, conn: Connection) -> bool:
-    """Whether a later command on the same target, or a later version of the object, still stands."""
-    later = later_successes(conn, registry.load_saga(conn, root_id).root)
-    return any(undone_by(conn, each) is None for each in later)
-
-
 def _load_original(root_id: str, conn: Connection) -> tuple[SagaState, SavedValues]:
     return registry.load_saga(conn, root_id), load_saved_values(conn, root_id)
 
 
 def _context_of_original(saga: SagaState, own: StepContext) -> StepContext:
-    receipts = {row.command_type: full_receipt(saga, parse_receipt(row.receipt)) for row in saga.members if row.receipt}
-    original = root_context(saga.root, own.installation, unsealed_plan(saga), receipts)
     step: dict[str, Any] = {name: getattr(own, name) for name in ("key", "marker", "command_id", "correlation_id")}
-    return replace(original, **step, failed_sagas=failed_names(saga))
+    return replace(context_of(saga, own.installation), **step)

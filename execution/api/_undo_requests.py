@@ -2,15 +2,19 @@
 
 from __future__ import annotations
 
-from collections.abc import Sequence
+import math
+from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, replace
+from typing import Any
 
 from execution.admission._groups import group_proposal
+from execution.api._undo_obstacles import StandingCall, find_obstacle
 from execution.catalog import Catalog
-from execution.core._groups import GROUP_KIND, is_group, link_of, progress_of
+from execution.core._groups import GROUP_KIND, Outcome, Progress, is_group, link_of, outcome_of, progress_of
 from execution.core._undo import ALREADY_UNDONE, NOT_UNDOABLE, NOT_YET, NOTHING_TO_UNDO, UNDER_WAY, undoes
-from execution.core.command import Command, SagaState
+from execution.core.command import Command, SagaState, parse_params
 from execution.core.identity import ARTICLE, workflow_id
+from execution.engine._group_snapshots import pivot_of
 from execution.proposal import GroupCall, IntakeRefused, Proposal, Proposer
 from execution.store import _object_history, registry
 from execution.store._undone import undone_by, undos_of
@@ -69,13 +73,20 @@ def _undo_of_command(conn: Connection, catalog: Catalog, saga: SagaState) -> Pro
 def _undo_of_plan(conn: Connection, catalog: Catalog, plan: SagaState) -> UndoRequest:
     if not plan.root.is_terminal:
         raise _refusal(NOT_YET, "The plan is unfinished. Cancel it, or wait for it.")
-    calls, left, undone, fixed = [], [], [], 0
-    for position, call_id in reversed(list(enumerate(progress_of(plan).calls, start=1))):
+    progress = progress_of(plan)
+    pivot = pivot_of(_signed_steps(plan, progress)) or math.inf
+    calls: list[tuple[Command, Proposal]] = []
+    standing: list[StandingCall] = []
+    left: list[str] = []
+    undone: list[str] = []
+    fixed = 0
+    for position, call_id in reversed(list(enumerate(progress.calls, start=1))):
         call = registry.load_saga(conn, call_id)
         _require_no_running_undo(conn, call.root)
         if undo_id := undone_by(conn, call.root):
             undone.append(undo_id)
         elif call.root.ending == "completed" or call.attempts:
+            found = StandingCall(position=position, saga=call, has_undo=True, is_past_pivot=position >= pivot)
             try:
                 calls.append((call.root, _undo_of_command(conn, catalog, call)))
             except IntakeRefused as error:
@@ -85,13 +96,23 @@ def _undo_of_plan(conn: Connection, catalog: Catalog, plan: SagaState) -> UndoRe
                 fixed += error.code == NOT_UNDOABLE
                 if call.root.ending == "completed":
                     left.append(f"Call {position} ({command_title(call)}) is not undone. {error.detail}")
+                found = replace(found, has_undo=False, is_harmless=error.code == NOTHING_TO_UNDO)
+            if outcome_of(call) is not Outcome.FAILED:
+                standing.append(found)
     if not calls and undone:
         raise _refusal(ALREADY_UNDONE, "Everything in this plan that can be undone has been undone.", undone[-1])
     if not calls:
         detail = " ".join(reversed(left[-3:])) or "The plan has left nothing to undo."
         raise _refusal(NOT_UNDOABLE if fixed else NOTHING_TO_UNDO, detail)
+    if obstacle := find_obstacle(conn, standing):
+        raise _refusal(NOT_UNDOABLE, obstacle)
     share = f" {len(calls)} of {len(calls) + fixed} calls" if fixed else ""
     return UndoRequest(calls=calls, title=f"Undo{share}: {command_title(plan)}", left=left[::-1])
+
+
+def _signed_steps(plan: SagaState, progress: Progress) -> Sequence[Mapping[str, Any]]:
+    started = (each for each in plan.approvals if each.approval_id == progress.approval_id)
+    return next((parse_params(each.subject)["steps"] for each in started), ())
 
 
 def _require_no_running_undo(conn: Connection, root: Command) -> None:

@@ -18,7 +18,7 @@ from execution.admission._insertion import locks_to_admit
 from execution.admission._undo import undo_proposer
 from execution.catalog import Catalog
 from execution.core import _groups
-from execution.core._attachments import document_digest
+from execution.core._attachments import AttachmentKind, document_digest
 from execution.core._group_ending import end_group
 from execution.core._groups import (
     AdmitCall,
@@ -32,6 +32,7 @@ from execution.core._groups import (
     Reversibility,
     StopCall,
 )
+from execution.core._readings import Readings
 from execution.core._references import is_usable, like_sample, value_at, with_value
 from execution.core._undo import NOT_UNDOABLE, NOTHING_TO_UNDO
 from execution.core.apply import record_receipt, void_approvals
@@ -44,6 +45,7 @@ from execution.core.states import Blocker, Phase
 from execution.core.transitions import Trigger
 from execution.core.unit_of_work import UnitOfWork
 from execution.engine._group_preview import DAMAGED, CallRefusal, find_change, preview_calls, salt_of
+from execution.engine._group_snapshots import pivot_of, save_snapshot, take_snapshot
 from execution.engine.gates import _retry_unread_gate
 from execution.engine.leased_saga import LeasedSaga
 from execution.policy.approvers import approval_problem, is_withdrawn
@@ -148,7 +150,8 @@ async def _make_move(drive: LeasedSaga, progress: Progress) -> Next:
                 drive.env.wake(DueSaga(current_id, saga.root.tenant))
             return await drive.commit(partial(_pause, _poll_s(drive, current)))
         case End():
-            return await drive.commit(partial(_end, drive, now, move))
+            snapshot = await take_snapshot(drive, () if move is End.ROLLED_BACK else progress.calls[:-1])
+            return await drive.commit(partial(_end, drive, now, move, snapshot))
         case _:
             assert_never(move)
 
@@ -187,7 +190,8 @@ def _with_failure(draft: UnitOfWork, now: _Situation) -> Progress:
     return replace(progress, failed_at=len(progress.calls)) if outcome is Outcome.FAILED else progress
 
 
-def _end(drive: LeasedSaga, now: _Situation, end: End, draft: UnitOfWork) -> None:
+def _end(drive: LeasedSaga, now: _Situation, end: End, snapshot: Readings, draft: UnitOfWork) -> None:
+    save_snapshot(draft, AttachmentKind.AFTER, snapshot)
     _save(draft, _with_failure(draft, now))
     end_group(draft, end, drive.decision_context(draft.saga))
 
@@ -226,12 +230,14 @@ async def _cancel_call(drive: LeasedSaga, call: SagaState | None) -> None:
 async def _admit(drive: LeasedSaga, now: _Situation, link: GroupLink) -> Next:
     env = drive.env
     intake = CallIntake(env.store, env.catalog, env.clock, env.ids, env.settings)
+    is_pivot = not link.rollback and link.position == pivot_of(now.signed["steps"])
+    snapshot = await take_snapshot(drive, now.progress.calls if is_pivot else ())
     try:
         call, proposal = await env.store.hot(partial(_next_proposal, env.catalog, now, link))
         proposer = undo_proposer(call.proposer, proposal) if link.rollback else call.proposer
         incoming = await intake.plan_call_at_turn(proposal, proposer, link)
         following = await drive.commit(
-            partial(_list_command, drive, now, link, incoming.command_id),
+            partial(_list_command, drive, now, link, incoming.command_id, snapshot),
             guard=lambda conn, unit: intake.admit_call(conn, incoming),
             locks=locks_to_admit(incoming),
         )
@@ -245,7 +251,9 @@ async def _admit(drive: LeasedSaga, now: _Situation, link: GroupLink) -> Next:
     return following
 
 
-def _list_command(drive: LeasedSaga, now: _Situation, link: GroupLink, command_id: str, draft: UnitOfWork) -> None:
+def _list_command(
+    drive: LeasedSaga, now: _Situation, link: GroupLink, command_id: str, snapshot: Readings, draft: UnitOfWork
+) -> None:
     gate_id, body = _groups.calls_gate(draft.saga).command_id, {"call": link.position, "command_id": command_id}
     if link.rollback:
         progress = _with_failure(draft, now)
@@ -256,6 +264,7 @@ def _list_command(drive: LeasedSaga, now: _Situation, link: GroupLink, command_i
     else:
         _save(draft, replace(now.progress, calls=(*now.progress.calls, command_id)))
         draft.note(gate_id, FactType.PLANNED, body)
+        save_snapshot(draft, AttachmentKind.BEFORE, snapshot)
     draft.set(gate_id, error_class=None, error_code=None)
     draft.end_outage(gate_id)
     _pause(drive.env.settings.lock_poll_s, draft)

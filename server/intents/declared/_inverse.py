@@ -3,18 +3,24 @@
 from __future__ import annotations
 
 from collections.abc import Sequence
-from dataclasses import dataclass
+from contextlib import suppress
+from dataclasses import dataclass, replace
 from typing import Any, Final
 
 from execution.api._watch import InversePlan
 from execution.api.model import Compensation
-from execution.core._readings import Readings, is_same_state
+from execution.core._readings import Reading, Readings, is_same_state
+from execution.engine._rollback_promises import Footprint
 from server.intents.declared._watch import DeclaredWatch, missing_value
 from server.intents.declared.expressions import (
     BadValue,
+    Scope,
     condition_holds,
+    evaluate,
+    nested_strings,
     reads_any_name,
     render_templates,
+    render_text,
     root_names,
 )
 from server.intents.declared.models import arguments_scope
@@ -22,6 +28,7 @@ from server.intents.declared.operations import DeclaredContext, DeclaredOperatio
 from server.intents.declared.schema import Declaration, UndoTable
 
 _INHERITED: Final = ("system", "timeout_s", "max_run_s", "lag_s")
+_NOT_READ: Final = "Remit could not read the object in advance, so it cannot promise an undo."
 
 
 @dataclass(frozen=True)
@@ -49,16 +56,26 @@ class DeclaredInverse:
     def system(self) -> str:
         return self.declaration.system_of(*self.tables[:1], self.declaration.steps[0])
 
+    @property
+    def reads_created_objects(self) -> bool:
+        """Whether every read names its object by a result of the write, so that none exists before."""
+        reads = self.declaration.reads.values()
+        return bool(reads) and all("results" in root_names(read.templates()) for read in reads)
+
     def plan(self, args: Any, before: Readings | None) -> InversePlan:
         entries = self.declaration.undo or []
         remote = [entry for entry in entries if entry.is_remote]
         if before is None:
-            certain = [entry for entry in entries if entry.when is None or not remote]
-            return InversePlan(
-                calls=tuple(range(len(remote))),
-                note=" ".join(entry.note for entry in certain if entry.note),
-                refusal=next((entry.refuse for entry in certain if entry.refuse), ""),
-            )
+            if not remote:
+                return _outcome_without_calls(entries)
+            if args is None or (self.declaration.reads and not self.reads_created_objects):
+                certain = (entry.refuse for entry in entries if entry.refuse and entry.when is None)
+                return InversePlan(
+                    calls=tuple(range(len(remote))),
+                    note=_outcome_without_calls([e for e in entries if e.when is None]).note,
+                    refusal=next(certain, ""),
+                )
+            before = dict.fromkeys(self.declaration.reads, Reading.of(None))
         if (why := missing_value(before)) and any(map(_reads_before, entries)):
             return InversePlan(refusal=f"The earlier value was not saved, because {why}.")
         scope = {**arguments_scope(args), "before": self.declaration.state_value(before)}
@@ -66,11 +83,31 @@ class DeclaredInverse:
             chosen = [entry for entry in entries if entry.when is None or condition_holds(entry.when, scope)]
         except BadValue:
             return InversePlan(refusal="A condition of its undo does not fit the earlier value.")
-        return InversePlan(
-            calls=tuple(index for index, entry in enumerate(remote) if any(entry is each for each in chosen)),
-            note=" ".join(entry.note for entry in chosen if entry.note),
-            refusal=next((entry.refuse for entry in chosen if entry.refuse), ""),
-        )
+        if entries and not chosen and not self._changes_nothing(scope):
+            return InversePlan(refusal="Its tool declares no undo for such a call.")
+        calls = tuple(index for index, entry in enumerate(remote) if any(entry is each for each in chosen))
+        return replace(_outcome_without_calls(chosen), calls=calls)
+
+    def _changes_nothing(self, scope: Scope) -> bool:
+        current = self.declaration.current
+        try:
+            return current is not None and evaluate(current.proposed or "`null`", scope) == scope["before"]
+        except BadValue:
+            return False
+
+    def footprint(self, args: Any) -> Footprint:
+        entries = self.declaration.undo or []
+        stays = not any(entry.is_remote for entry in entries)
+        scope = arguments_scope(args)
+        objects = {}
+        for table in self.declaration.reads.values():
+            with suppress(BadValue):
+                objects[render_text(table.object or "", scope)] = table.proposed == "`null`"
+        objects.pop("", None)
+        if stays and not objects:  # any argument may be the name of its object
+            objects = {text: False for _, text in nested_strings(scope["args"])}
+        has_conditions = any(reads_any_name(entry.when or "@", "args") for entry in entries)
+        return Footprint(objects=objects, always_stays=stays, has_conditions=has_conditions)
 
     def describe(self, index: int, ctx: DeclaredContext) -> tuple[str, Any]:
         table, scope = self.tables[index], _expression_scope(self.declaration, ctx)
@@ -87,3 +124,10 @@ class DeclaredInverse:
 
 def _reads_before(entry: UndoTable) -> bool:
     return "before" in root_names(entry.templates()) or reads_any_name(entry.when or "@", "before")
+
+
+def _outcome_without_calls(entries: Sequence[UndoTable]) -> InversePlan:
+    return InversePlan(
+        note=" ".join(entry.note for entry in entries if entry.note),
+        refusal=next((entry.refuse for entry in entries if entry.refuse), ""),
+    )

@@ -1,0 +1,173 @@
+"""Decides whether the objects of a command are still as it left them, or will be once the earlier undos have run."""
+
+from __future__ import annotations
+
+from collections.abc import Mapping
+from dataclasses import dataclass, replace
+from functools import partial
+from typing import Any
+
+from execution.api._watch import Watch
+from execution.api.calls import BoundIntent
+from execution.core._attachments import full_receipt, unsealed_plan
+from execution.core._groups import link_of, progress_of
+from execution.core._readings import Reading, Readings, from_document, is_same_state
+from execution.core._root_context import root_context
+from execution.core._undo import CHANGED_SINCE
+from execution.core._undo_projection import CallReadings, UndoProjection
+from execution.core.command import Command, SagaState, StepContext, parse_params, parse_receipt
+from execution.core.nested import failed_names
+from execution.core.outcomes import Absent, CannotTell, Foreign, Present, Receipt, require_value
+from execution.engine._group_snapshots import AS_LEFT, load_snapshots
+from execution.ports import Ports
+from execution.store import registry
+from execution.store._saved_values import load_saved_values
+from execution.store._undone import later_successes, undone_by
+from execution.store.connection import Connection
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class Verdict:
+    """`expected` has the readings that the undo will find, if they are known. `is_certain` is false for a guess."""
+
+    is_unchanged: bool
+    expected: Readings | None = None
+    is_certain: bool = True
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class UndoGuard:
+    """Checks one finished command. `context` is the context of that command, and not of its undo."""
+
+    original: BoundIntent
+    watch: Watch | None
+    ports: Ports
+    context: StepContext
+
+    async def check(self, projection: UndoProjection) -> Verdict | CannotTell:
+        """Judge the command, and add it to the projection. Raises Unprepared."""
+        journal = require_value(self.ports.journal, "artifact_missing")
+        root, call = await journal.read(self._load)
+        if self.watch is None and await journal.read(partial(_was_replaced, root, projection)):
+            return Verdict(is_unchanged=False)
+        now = await self._read(self.context)
+        if isinstance(state := await self._state(root, call, now), CannotTell):
+            return state
+        if now is None:
+            verdict = Verdict(is_unchanged=state == AS_LEFT)
+        else:
+            expected = await self._project(call, now, projection)
+            is_unchanged = is_same_state(call.after, expected)
+            verdict = Verdict(is_unchanged=is_unchanged, expected=expected if is_unchanged else None)
+        if not verdict.is_unchanged and projection.undone:
+            at_end = (await journal.read(partial(load_snapshots, call=root))).at_end
+            is_own_change = state == at_end != AS_LEFT if at_end else projection.may_affect(call)
+            verdict = Verdict(is_unchanged=is_own_change, is_certain=bool(at_end))
+        projection.undone.append(call)
+        return verdict
+
+    async def state(self) -> str | CannotTell:
+        """Return a digest of the objects' present state, or `AS_LEFT`. Raises Unprepared."""
+        root, call = await require_value(self.ports.journal, "artifact_missing").read(self._load)
+        return await self._state(root, call, await self._read(self.context))
+
+    def _load(self, conn: Connection) -> tuple[Command, CallReadings]:
+        root = require_value(registry.find(conn, self.context.root_id), "artifact_missing")
+        return root, load_call_readings(conn, root)
+
+    async def _read(self, context: StepContext) -> Readings | None:
+        if self.watch is None:
+            return None
+        return await self.watch.read(await self.original.context(CHANGED_SINCE, self.ports, context))
+
+    async def _state(self, root: Command, call: CallReadings, now: Readings | None) -> str | CannotTell:
+        if now is None:
+            return await self._state_by_lookups(root)
+        digests = {key: each.digest for key, each in now.items()}
+        return AS_LEFT if is_same_state(call.after, now) else Reading.of(digests).digest
+
+    async def _state_by_lookups(self, root: Command) -> str | CannotTell:
+        """Compare each object with the version that its last step left, or that the undo of a later call gave it.
+
+        A later step can move an object out of an earlier step's lookup, so only the last step must still be found.
+        """
+        restored = await require_value(self.ports.journal, "artifact_missing").read(partial(restored_versions, root))
+        results = self.original.results(self.context)
+        seen: set[str] = set()
+        differences: dict[str, str] = {}
+        for step in (step for step in reversed(self.original.intent.all_steps) if step.name in results):
+            left = results[step.name]
+            if step.lookup is not None and left.id not in seen:
+                found = await self.original._run_lookup(step.name, step, self.ports, self.context)
+                if isinstance(found, CannotTell):
+                    return found
+                if isinstance(found, Foreign) or (not seen and isinstance(found, Absent)):
+                    differences[step.name] = type(found).__name__
+                own_versions = ("", left.version, restored.get(left.id))
+                if isinstance(found, Present) and left.version and found.receipt.version not in own_versions:
+                    differences[step.name] = found.receipt.version
+            seen.add(left.id)
+        return Reading.of(differences).digest if differences else AS_LEFT
+
+    async def _project(self, call: CallReadings, now: Readings, projection: UndoProjection) -> Readings:
+        """Return the readings as the earlier undos will leave them. An object in a moved folder is read there."""
+        names = {key: each.object for key, each in call.after.items() if key in now}
+        located = {key: projection.locate(call.system, name) for key, name in names.items()}
+        moved = {names[key]: at for key, at in located.items() if isinstance(at, str) and at != names[key]}
+        if moved:
+            params = {**self.context.params, "arguments": _with_replaced(self.context.params["arguments"], moved)}
+            now = await self._read(replace(self.context, params=params)) or {}
+        expected = {key: at if isinstance(at, Reading) else now[key] for key, at in located.items()}
+        if is_same_state(call.after, expected):
+            return expected
+        return {key: projection.through_other_spellings(each) for key, each in now.items()}
+
+
+def context_of(saga: SagaState, installation: str) -> StepContext:
+    """Return the context of a finished command, with the results of all its steps."""
+    root = root_context(saga.root, installation, unsealed_plan(saga), _receipts_of(saga))
+    return replace(root, failed_sagas=failed_names(saga))
+
+
+def load_call_readings(conn: Connection, root: Command) -> CallReadings:
+    """Return what the command read around its write."""
+    saved = load_saved_values(conn, root.command_id)
+    return CallReadings(
+        command_id=root.command_id,
+        system=(str(parse_params(root.params)["plan"].get("intent", root.object_kind)), root.site),
+        before=from_document(saved.before) or {},
+        after=from_document(saved.after) or {},
+    )
+
+
+def restored_versions(root: Command, conn: Connection) -> dict[str, str]:
+    """Return the versions that the undos of the plan's later calls reported, by the ID of the object."""
+    link = link_of(root)
+    if link is None or link.rollback or registry.find(conn, link.group_id) is None:
+        return {}
+    versions = {}
+    for call_id in reversed(progress_of(registry.load_saga(conn, link.group_id)).calls[link.position :]):
+        call = registry.find(conn, call_id)
+        if call and call.object_kind == root.object_kind and (undo_id := undone_by(conn, call)):
+            receipts = _receipts_of(registry.load_saga(conn, undo_id)).values()
+            versions |= {each.resource_id: each.version for each in receipts if each.version}
+    return versions
+
+
+def _receipts_of(saga: SagaState) -> dict[str, Receipt]:
+    return {row.command_type: full_receipt(saga, parse_receipt(row.receipt)) for row in saga.members if row.receipt}
+
+
+def _was_replaced(root: Command, projection: UndoProjection, conn: Connection) -> bool:
+    """Whether a later command on the same target, or a later version of the object, will still stand."""
+    undone_first = {call.command_id for call in projection.undone}
+    later = (each for each in later_successes(conn, root) if each.command_id not in undone_first)
+    return any(undone_by(conn, each) is None for each in later)
+
+
+def _with_replaced(value: Any, names: Mapping[str, str]) -> Any:
+    if isinstance(value, dict):
+        return {key: _with_replaced(member, names) for key, member in value.items()}
+    if isinstance(value, list):
+        return [_with_replaced(member, names) for member in value]
+    return names.get(value, value) if isinstance(value, str) else value

@@ -1,0 +1,130 @@
+"""Predicts what each undo of a plan will find at its turn, from the readings of the calls that are undone before it."""
+
+from __future__ import annotations
+
+import unicodedata
+from collections.abc import Iterator
+from dataclasses import dataclass
+from typing import Final
+from weakref import WeakKeyDictionary
+
+from execution.core._projection import Projection, active_projection
+from execution.core._readings import Reading, Readings
+
+System = tuple[str, str]
+"""The name of an intent or wrapped server, and a place."""
+_ABSENT: Final = Reading.of(None).digest
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class CallReadings:
+    """What a finished call read just before and just after its write. Both are empty if it reads nothing."""
+
+    command_id: str
+    system: System
+    before: Readings
+    after: Readings
+
+    @property
+    def names_its_objects(self) -> bool:
+        return bool(self.after) and all(each.object for each in self.after.values())
+
+    def changes(self) -> Iterator[tuple[Reading, Reading]]:
+        """Yield the earlier and the later state of each named object that the call may have changed."""
+        for key, before in self.before.items():
+            after = self.after.get(key)
+            if after and before.object and not (before.digest and before.digest == after.digest):
+                yield before, after
+
+    def destination_of(self, source: Reading) -> str | None:
+        """Return the name under which the call left an object that it moved."""
+        moved = (after for before, after in self.changes() if is_absent(before) and after.digest == source.digest)
+        return next((after.object for after in moved), None)
+
+    def displaces(self, left: Reading) -> bool:
+        """Whether the call changed an object that an earlier call had left in this state."""
+        return any(
+            (is_same_name(before.object, left.object) and before.digest == left.digest)
+            or (is_inside(before.object, left.object) and is_absent(left))
+            or (is_inside(left.object, before.object) and is_absent(after))
+            for before, after in self.changes()
+        )
+
+
+class UndoProjection:
+    """The calls whose undos the preview has checked so far, in the order in which those will run."""
+
+    def __init__(self) -> None:
+        self.undone: list[CallReadings] = []
+
+    def locate(self, system: System, name: str) -> Reading | str:
+        """Return the state that the earlier undos will give the object, or else the name that it has now."""
+        for call in reversed(self.undone if name else ()):
+            if call.system != system:
+                continue
+            for before, _ in call.changes():
+                if is_same_name(before.object, name):
+                    return before
+                if not is_inside(name, before.object):
+                    continue
+                if is_absent(before):
+                    return Reading.of(None, name)
+                if destination := call.destination_of(before):
+                    name = destination.rstrip("/") + name.removeprefix(before.object.rstrip("/"))
+                    break
+        return name
+
+    def through_other_spellings(self, now: Reading) -> Reading:
+        """Return what the undos make of an object that calls may have named differently, as by a relative path."""
+        for call in self.undone:
+            for before, after in call.changes():
+                if after.digest == now.digest and may_be_same_name(after.object, now.object):
+                    now = before
+                    break
+        return now
+
+    def may_affect(self, call: CallReadings) -> bool:
+        """Whether an earlier undo may change the call's objects in a way that their names do not show."""
+        others = (each for each in self.undone if each.system == call.system)
+        return any(not (call.names_its_objects and each.names_its_objects) for each in others)
+
+
+_BY_PREVIEW: Final = WeakKeyDictionary[Projection, UndoProjection]()
+
+
+def active_undo_projection() -> UndoProjection:
+    """Return the projection of the preview that is running. Outside of a preview, it is a new and empty one."""
+    preview = active_projection()
+    return UndoProjection() if preview is None else _BY_PREVIEW.setdefault(preview, UndoProjection())
+
+
+def is_absent(reading: Reading) -> bool:
+    """Whether the object did not exist. The digest tells that also where the value was not kept."""
+    return reading.digest == _ABSENT
+
+
+def is_same_name(first: str, second: str) -> bool:
+    """Whether two names are equal, apart from a final slash."""
+    return bool(first) and first.rstrip("/") == second.rstrip("/")
+
+
+def is_inside(name: str, folder: str) -> bool:
+    """Whether `name` is a path below `folder`."""
+    return bool(folder) and name.rstrip("/").startswith(folder.rstrip("/") + "/")
+
+
+def may_be_same_name(first: str, second: str) -> bool:
+    """Whether two paths may be spellings of one: relative and absolute, or with another case or normal form."""
+    shorter, longer = sorted(map(_segments, (first, second)), key=len)
+    return bool(shorter) and longer[-len(shorter) :] == shorter
+
+
+def may_be_within(name: str, folder: str) -> bool:
+    """Whether the path, or a folder above it, may be a spelling of `folder`."""
+    parts = _segments(name)
+    return any(may_be_same_name("/".join(parts[:length]), folder) for length in range(1, len(parts) + 1))
+
+
+def _segments(name: str) -> list[str]:
+    folded = unicodedata.normalize("NFC", name).casefold()
+    return [part for part in folded.split("/") if part not in ("", ".", "..", "~")]

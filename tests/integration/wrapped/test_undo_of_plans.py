@@ -1,0 +1,77 @@
+"""The undo of a plan either finishes or writes nothing, and a plan promises only the rollback that it can make."""
+
+import json
+
+import pytest
+
+from tests.integration.wrapped.profiled import FILES, approved, graph, move, plan, serving, undo, write
+from tests.integration.wrapped.test_undo import contents
+from tests.testbeds.third_party import servers
+
+pytestmark = [pytest.mark.slow, pytest.mark.services]
+
+
+@pytest.fixture
+async def notes(desk, tmp_path):
+    (folder := tmp_path / "notes").mkdir()
+    await desk.wrapped("files", command=[FILES(), folder])
+    return folder
+
+
+def promises(agent):
+    """What the last approval page said about the undo of each call."""
+    return [call.undo for call in agent.desk.shown.group.calls]
+
+
+def is_refused_as_changed(status):
+    return status["state"] == "FAILED" and "changed_since" in json.dumps(status["problems"])
+
+
+async def test_an_edit_of_any_file_refuses_the_whole_undo(desk, notes):
+    for folder in ("x", "y", "p"):
+        (notes / folder).mkdir()
+        (notes / folder / "index.md").write_text("old")
+    start = contents(notes)
+    calls = [
+        *(write(notes / folder / "index.md", "new") for folder in ("x", "y", "p")),
+        move(notes / "p", notes / "q"),
+        move(notes / "q", notes / "y/r"),
+    ]
+    async with serving(desk) as agent:
+        done = await plan(agent, "Indexes", calls)
+        for edited in (notes / "x/index.md", notes / "y/r/index.md"):
+            edited.write_text("mine")
+            before = contents(notes)
+            assert is_refused_as_changed(await undo(agent, done))
+            assert contents(notes) == before
+            edited.write_text("new")
+
+        waiting = await agent.settled(await agent.send("propose_undo", {"command_id": done["command_id"]}))
+        (notes / "x/index.md").write_text("mine")
+        assert is_refused_as_changed(await approved(agent, waiting))
+        (notes / "x/index.md").write_text("new")
+        assert (await undo(agent, done))["state"] == "SUCCESS"
+    assert contents(notes) == start
+
+
+async def test_the_changes_of_later_calls_are_told_from_a_persons_edit(desk, tmp_path):
+    def create(name):
+        return "memory_create_entities", {"entities": [{"name": name, "entityType": "person", "observations": []}]}
+
+    file = tmp_path / "memory.jsonl"
+    await desk.wrapped("memory", command=servers.memory_server(file))
+    calls = [
+        create("Ann"),
+        create("Bo"),
+        ("memory_add_observations", {"observations": [{"entityName": "Ann", "contents": ["tea"]}]}),
+        ("memory_create_relations", {"relations": [{"from": "Ann", "to": "Bo", "relationType": "knows"}]}),
+    ]
+    async with serving(desk) as agent:
+        done = await plan(agent, "People", calls)
+        left = file.read_text()
+        file.write_text(edited := left.replace('["tea"]', '["tea","chess"]'))
+        assert is_refused_as_changed(await undo(agent, done))
+        assert file.read_text() == edited != left
+        file.write_text(left)
+        assert (await undo(agent, done))["state"] == "SUCCESS"
+    assert graph(file) == []
