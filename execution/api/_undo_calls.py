@@ -9,6 +9,7 @@ from functools import partial
 from typing import Any, Final
 
 from execution.api._compare import compare
+from execution.api._restored_calls import read_for_restore
 from execution.api._undo_guard import UndoGuard, context_of, restored_versions
 from execution.api._watch import Inverse, UndoContext, Watch
 from execution.api.calls import AnyContext, BoundIntent, _failed_lookup, _seal_if_erasable
@@ -75,6 +76,7 @@ class UndoBinding(BoundIntent):
     def adapt(self, action: Action[Ports], name: str, operation: Step | Compensation) -> Action[Ports]:
         if self.inverse is None or self.watch is None:
             return action
+        action = replace(action, read_state=partial(read_for_restore, self, self.watch, name))
         observe, verify = partial(self._recover, name), partial(self._verify, name)
         return replace(action, observe=observe, verify=verify, looks_first=False, rechecked=False, trusts_refusals=True)
 

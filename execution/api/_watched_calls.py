@@ -13,6 +13,7 @@ from dataclasses import dataclass, field, replace
 from functools import partial
 from typing import Final
 
+from execution.api._restored_calls import find_restored_write, has_only_placeholders, read_for_restore
 from execution.api._watch import Watch, for_journal
 from execution.api.calls import AnyContext, BoundIntent, WrappedRequest, _failed_lookup, _seal_if_erasable
 from execution.api.model import Check, Compensation, Result, Step
@@ -77,6 +78,7 @@ class WatchedBinding(BoundIntent):
     def adapt(self, action: Action[Ports], name: str, operation: Step | Compensation) -> Action[Ports]:
         if not (self.watch.recovers and isinstance(operation, Step)):
             return action
+        action = replace(action, read_state=partial(read_for_restore, self, self.watch, name))
         observe, verify = partial(self._recover, name), partial(self._verify, name)
         return replace(action, observe=observe, verify=verify, looks_first=False, rechecked=False, trusts_refusals=True)
 
@@ -145,6 +147,9 @@ class WatchedBinding(BoundIntent):
         if not context.unproven:
             return Absent()
         ctx = await self.context(name, ports, context)
+        if has_only_placeholders(context):
+            look_up = partial(find_restored_write, self, self.watch, ctx, ports, context)
+            return _seal_if_erasable(await self.hooks.lookup(ctx, look_up), context)
         before = from_document((await saved_values(ports, context.root_id)).before)
         return _seal_if_erasable(await self.hooks.lookup(ctx, partial(self._compare_readings, ctx, before)), context)
 

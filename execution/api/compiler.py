@@ -24,6 +24,7 @@ from execution.core import definition as saga
 from execution.core import nested
 from execution.core._attachments import SEALED
 from execution.core._readings import STATE_UNCLEAR
+from execution.core._restored_steps import STATE_CHANGED, STATE_NOT_RECORDED
 from execution.core.command import StepContext
 from execution.core.states import EffectClass, ResendPolicy
 from execution.ports import Ports
@@ -48,6 +49,8 @@ _MESSAGES: Final = {
     "lookup_result_invalid": "The lookup must return None, a boolean, a Result, an object with an id, or a list.",
     "check_result_invalid": "The check must return True, False or a Result.",
     STATE_UNCLEAR: "The response was lost, and the object is neither as it was before nor as the write would leave it.",
+    STATE_CHANGED: "After a restore, the object is neither as the approver saw it nor as the write would leave it.",
+    STATE_NOT_RECORDED: "After a restore, Remit has no readings of the object that show whether the write was made.",
     "arguments_model_changed": "The intent's model no longer accepts this command's arguments unchanged.",
 }
 

@@ -38,7 +38,8 @@ _ECHO_CHARS_MIN: Final = 4  # a shorter argument occurs in IDs by chance
 
 class AttachmentKind(StrEnum):
     """SEALED documents are loaded with the saga. CALL documents describe a plan's calls, and BEFORE and AFTER serve
-    an undo. The others are only displayed.
+    an undo. PROPOSED holds the readings at the approval request, which serve a restore. The others are only
+    displayed.
     """
 
     SEALED = "sealed"
@@ -49,6 +50,7 @@ class AttachmentKind(StrEnum):
     DELIVERED = "delivered"
     BEFORE = "before"
     AFTER = "after"
+    PROPOSED = "proposed"
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)

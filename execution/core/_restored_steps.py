@@ -2,18 +2,40 @@
 
 Such a step has only placeholder attempts (`execution.engine.after_restore`), which never become quiescent. Waiting
 would prove nothing, so its review opens after one lookup, and an operator can rule on a restore's reviews together.
+A step that compares readings of its objects needs no review if they show that it has not run.
 """
 
 from __future__ import annotations
 
 from dataclasses import replace
-from typing import Any
+from typing import Any, Final
 
+from execution.core._readings import STATE_UNCLEAR
 from execution.core.apply import RULED_ABSENT, action_of
-from execution.core.command import Command, SagaState
+from execution.core.command import Attempt, Command, SagaState
 from execution.core.definition import SagaDefinition
 from execution.core.states import IN_DOUBT, AttemptCause, AttemptSettlement, CommandKind, EffectClass, ResendPolicy
 from execution.core.unit_of_work import UnitOfWork
+
+STATE_CHANGED: Final = "state_changed"
+"""The code of a lookup that finds the objects neither as the approver saw them nor as the write would leave them."""
+STATE_NOT_RECORDED: Final = "state_not_recorded"
+"""The code of a lookup that has no earlier reading, or no present one, to compare."""
+INCONCLUSIVE_READINGS: Final = frozenset({STATE_UNCLEAR, STATE_CHANGED, STATE_NOT_RECORDED})
+"""The codes of lookups that have read the objects, and leave the decision to an operator."""
+_READ_UNCHANGED: Final = "read_unchanged"
+
+
+def open_placeholders(saga: SagaState, command_id: str) -> list[Attempt]:
+    """Return the step's placeholder attempts that are not settled."""
+    return [attempt for attempt in saga.open_attempts(command_id) if attempt.cause is AttemptCause.RECOVERY]
+
+
+def settle_placeholders(draft: UnitOfWork, command_id: str) -> None:
+    """Settle the placeholders of a step whose objects show no write that the journal lacks."""
+    for attempt in open_placeholders(draft.saga, command_id):
+        settled = replace(attempt, settlement=AttemptSettlement.QUIET, settled_at_ms=draft.now_ms, code=_READ_UNCHANGED)
+        draft.put_attempt(settled)
 
 
 def is_restored(saga: SagaState, command_id: str) -> bool:

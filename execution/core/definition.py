@@ -18,6 +18,7 @@ from dataclasses import dataclass, field
 from enum import StrEnum
 from typing import Any, Final, Generic, TypeVar
 
+from execution.core._readings import Readings
 from execution.core.command import StepContext
 from execution.core.follow_up import FollowUp
 from execution.core.outcomes import CannotTell, LookupResult, Receipt
@@ -121,6 +122,8 @@ class Action(Generic[P]):
     """How long after the first attempt `repeat` applies. Afterwards the write counts as `ResendPolicy.NEVER`."""
     probe: Callable[[P, StepContext], Awaitable[None]] | None = None
     """A harmless read that raises Unprepared while the system is down. It precedes the write after a lost one."""
+    read_state: Callable[[P, StepContext], Awaitable[Readings]] | None = None
+    """Reads the objects that the write changes, if its lookup compares their state. A restore relies on it."""
 
     def read_back(self, ports: P, context: StepContext, receipt: Receipt) -> Awaitable[LookupResult]:
         """Run the lookup that verifies the receipt."""

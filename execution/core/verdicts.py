@@ -6,11 +6,14 @@
 from __future__ import annotations
 
 import json
-from collections.abc import Mapping
+from collections.abc import Mapping, Sequence
 from types import MappingProxyType
-from typing import Final, assert_never
+from typing import Any, Final, assert_never
 
 from execution.core import nested
+from execution.core._groups import RESTORED
+from execution.core._readings import STATE_UNCLEAR
+from execution.core._restored_steps import INCONCLUSIVE_READINGS, STATE_CHANGED, STATE_NOT_RECORDED
 from execution.core.command import Command, Review, SagaState
 from execution.core.duplicates import must_keep_own_object, removable_duplicates
 from execution.core.next_action import steps_to_compensate
@@ -118,6 +121,19 @@ _ASKS_ABOUT: Final[Mapping[tuple[ReviewKind, str], str]] = MappingProxyType(
             "{source} reported that the result of step {step} exists, although the journal says it should not. "
             "Check the target system, then acknowledge."
         ),
+        (ReviewKind.OUTCOME_UNKNOWN, STATE_UNCLEAR): (
+            "Remit read the object of step {step}, and it is neither as it was before nor as the write would leave it. "
+            "Check the target system, then record what you found."
+        ),
+        (ReviewKind.OUTCOME_UNKNOWN, STATE_CHANGED): (
+            "After the restore, Remit read the object of step {step}, and it is neither as the approver saw it nor as "
+            "the write would leave it. If the write was made, record that. Otherwise abandon it, and have the agent "
+            "propose it again."
+        ),
+        (ReviewKind.OUTCOME_UNKNOWN, STATE_NOT_RECORDED): (
+            "After the restore, Remit has no exact readings of the object of step {step} to compare. Check the target "
+            "system, then record what you found."
+        ),
         (ReviewKind.OUTCOME_UNKNOWN, "resend_blocked"): (
             'The response to step {step} was lost, and the check "{check}" now fails, so the step was not sent again. '
             "The lost write may be why the check fails. Check the target system, then record what you found."
@@ -153,6 +169,8 @@ def describe_review(saga: SagaState, review: Review) -> str:
             "The article is stored as approved, but its public page does not show it correctly. Check the site's "
             "theme, plugins and cache."
         )
+    if review.cause == RESTORED:
+        return _describe_restored_plan(facts)
     cause, source = str(facts.get("code")), str(facts.get("source", "Someone")).removeprefix(PERSON)
     words = _ASKS_ABOUT.get((review.kind, cause)) or _ASKS[review.kind]
     return words.format(
@@ -163,11 +181,35 @@ def describe_review(saga: SagaState, review: Review) -> str:
     )
 
 
+def _describe_restored_plan(facts: Mapping[str, Any]) -> str:
+    restored = "The journal was restored, and calls of this plan may have run after the backup"
+    if changed := facts.get("changed_calls"):
+        return (
+            f"{restored}: Remit read the objects of {_name_calls(changed)}, and they have changed. Check what was "
+            "done, abandon the plan, and have the agent propose what is missing."
+        )
+    unread = facts.get("unread_calls")
+    limit = f", and its readings prove nothing about {_name_calls(unread)}" if unread else ""
+    return f"{restored}{limit}. Check the target systems, and continue only if none of the remaining calls has run."
+
+
+def _name_calls(positions: Sequence[int]) -> str:
+    return f"{'call' if len(positions) == 1 else 'calls'} {', '.join(map(str, positions))}"
+
+
 def describe_verdict(saga: SagaState, review: Review, verdict: Verdict, *, has_lookup: bool = True) -> str:
     """Describe the effect of a verdict. A worker first checks the verdict against the target system."""
     row = saga.member(review.command_id)
     if is_untried_compensation(review, row):
         return _describe_untried_verdict(row, verdict)
+    is_inconclusive = row.error_code in INCONCLUSIVE_READINGS
+    if is_inconclusive and verdict in (Verdict.PRESENT, Verdict.ABSENT):
+        return _describe_unconfirmed_verdict(row, verdict)
+    return _describe_step_verdict(saga, review, verdict, has_lookup=has_lookup and not is_inconclusive)
+
+
+def _describe_step_verdict(saga: SagaState, review: Review, verdict: Verdict, *, has_lookup: bool) -> str:
+    row = saga.member(review.command_id)
     match verdict:
         case Verdict.PRESENT:
             return _describe_present(row, has_lookup=has_lookup)
@@ -224,6 +266,18 @@ def _describe_untried_verdict(row: Command, verdict: Verdict) -> str:
     return f"Confirm that no earlier request is still running, and roll back {row.command_type} now."
 
 
+def _describe_unconfirmed_verdict(row: Command, verdict: Verdict) -> str:
+    """Describe a ruling on a step whose objects Remit has read without learning its outcome."""
+    if verdict is Verdict.PRESENT:
+        return f"Mark {row.command_type} as done. Remit's reading cannot confirm that. Nothing is sent."
+    if row.error_code == STATE_CHANGED:
+        return "Refused while the object differs from what the approver saw, because the write could be applied twice."
+    return (
+        f"Mark {row.command_type} as not done and send it again. Remit's reading cannot confirm that, so if it did "
+        "happen, it happens twice."
+    )
+
+
 def _describe_present(row: Command, *, has_lookup: bool) -> str:
     done = "rolled back" if row.kind is CommandKind.COMPENSATION else "done"
     if row.effect_class is EffectClass.IRREVERSIBLE or not has_lookup:
@@ -268,6 +322,8 @@ def _describe_rollback(saga: SagaState) -> str:
 
 
 def _describe_continue(review: Review, row: Command) -> str:
+    if review.cause == RESTORED:
+        return "Run the plan's remaining calls. Refused if Remit reads that one of their objects has changed."
     if review.kind is ReviewKind.NESTED_SAGA_FAILED:
         return "Run the remaining steps without the nested saga. It is not retried."
     if review.kind is ReviewKind.STUCK and not row.is_root and row.state is not State.NEEDS_REVIEW:

@@ -25,6 +25,7 @@ from execution.core.states import ApprovalState, Blocker, CommandKind, Phase, Re
 from execution.core.transitions import Trigger
 from execution.core.unit_of_work import UnitOfWork
 from execution.engine._group_approval import approve_by_group
+from execution.engine._restored_state import ask_person
 from execution.engine._revisions import read_revision
 from execution.engine.conflict_diff import TEXT_BYTES_MAX, store_comparison
 from execution.engine.leased_saga import LeasedSaga
@@ -169,7 +170,7 @@ async def _create_approval_request(drive: LeasedSaga, command_id: str) -> Next:
         return await approve_by_group(drive, request, _record_request)
     if gate.covers and not is_group(drive.saga.root):
         return await request_approval(drive, request, _record_request)
-    return await drive.commit(lambda draft: _record_request(draft, request))
+    return await ask_person(drive, request, _record_request)
 
 
 async def _store_attached_texts(drive: LeasedSaga, subject: dict[str, Any]) -> None:

@@ -38,6 +38,7 @@ from execution.core.states import IN_DOUBT, ApprovalState, Blocker, CommandKind,
 from execution.core.transitions import Trigger
 from execution.core.unit_of_work import UnitOfWork
 from execution.engine._groups import run_group_gate
+from execution.engine._restored_state import settle_restored_plan
 from execution.engine._turns import check_turn, next_poll_ms, resume_after_turn, wake_next_in_line
 from execution.engine.attempts import execute
 from execution.engine.gates import ask_approval, check_gate
@@ -99,6 +100,10 @@ async def run_saga(
         env.doubts.forget(drive.saga)
     for draft in await closing_obsolete_reviews(env, drive.saga):
         await _commit_unless_stale(env, draft)
+    if (settled := await settle_restored_plan(env, drive.saga)) is not None:
+        await _commit_unless_stale(env, settled)
+        env.signals.send(root_id)
+        return settled.root.next_check_at_ms
     return following.until_ms
 
 

@@ -7,7 +7,7 @@ from dataclasses import replace
 from typing import Any, Final
 
 from execution.core import decide
-from execution.core._restored_steps import awaits_earlier_lookup, is_restored
+from execution.core._restored_steps import awaits_earlier_lookup, is_restored, open_placeholders, settle_placeholders
 from execution.core.apply import apply_decision, landed_receipt, lookup_event_body, record_message, settle_found_attempt
 from execution.core.command import Command, SagaState
 from execution.core.decide import StepDecision, StepState
@@ -16,7 +16,7 @@ from execution.core.events import FactType
 from execution.core.next_action import Next, open_review
 from execution.core.outcomes import Absent, CannotTell, FailureClass, Foreign, LookupResult, Pending, Present
 from execution.core.recheck import next_recheck_ms, settle_quiescent_attempts
-from execution.core.states import Blocker, CompensationState, ResendPolicy, ReviewKind, State
+from execution.core.states import AttemptCause, Blocker, CompensationState, ResendPolicy, ReviewKind, State
 from execution.core.transitions import Trigger
 from execution.core.unit_of_work import UnitOfWork
 from execution.engine.conflict_diff import conflict_facts, with_facts
@@ -25,6 +25,7 @@ from execution.engine.leased_saga import LeasedSaga
 ANSWERED: Final = StepDecision(
     moves=(Trigger.STILL_UNKNOWN,), failure=FailureClass.UNKNOWN, code="answered_meanwhile", retry_in_s=0.0
 )
+_NEXT_LOOKUP_S: Final = 0.001
 
 
 async def verify(drive: LeasedSaga, command_id: str) -> Next:
@@ -66,12 +67,15 @@ async def reconcile(drive: LeasedSaga, command_id: str) -> Next:
     known = landed_receipt(drive.saga, drive.saga.member(command_id))
     decision = with_facts(decision, await conflict_facts(drive, command_id, sighting))
     system = drive.action(command_id).system
+    is_settled = _settles_placeholders(drive, command_id, sighting, asked)
 
     def journal_lookup(draft: UnitOfWork) -> None:
         answered = landed_receipt(draft.saga, draft.row(command_id)) != known
         if sighting is not None:
             draft.note(command_id, FactType.OBSERVED, _lookup_event_body(sighting, system, asked, "reconcile"))
             record_message(draft, command_id, sighting)
+            if is_settled:
+                settle_placeholders(draft, command_id)
             if isinstance(sighting, Pending) or {Trigger.FOUND_PRESENT, Trigger.REPEATABLE} & set(decision.moves):
                 settle_found_attempt(draft, command_id, sighting)
         apply_decision(draft, command_id, ANSWERED if answered else decision, drive.decision_context(draft.saga))
@@ -108,9 +112,25 @@ async def _look_up_outcome_once(
     at = replace(at, lag_in_s=_remaining_lag_s(drive, command_id, asked))
     if isinstance(sighting, CannotTell) and sighting.unasked and _earlier_steps_have_ended(drive.saga, command_id):
         at, sighting = replace(at, repeat=ResendPolicy.NEVER), replace(sighting, hopeless=True)
+    elif _settles_placeholders(drive, command_id, sighting, asked):
+        sent = [each for each in drive.saga.open_attempts(command_id) if each.cause is not AttemptCause.RECOVERY]
+        # The real attempts are quiescent only as of the read's start, so they are judged by the next lookup.
+        at = replace(at, unproven=len(sent), quiet_in_s=_NEXT_LOOKUP_S if sent else 0.0)
     elif is_restored(drive.saga, command_id) and at.landed is None:
         at = _exhaust_restored_lookups(drive, command_id, at, sighting)
     return decide.after_lookup(at, sighting, drive.jitter(), second=second), asked, sighting
+
+
+def _settles_placeholders(drive: LeasedSaga, command_id: str, sighting: LookupResult | None, asked_ms: int) -> bool:
+    """Whether a reading accounts for whatever the history that a restore lost may have sent.
+
+    Writes stay frozen until an operator has stopped the old processes, and the write then reads its objects again.
+    """
+    if drive.action(command_id).read_state is None or not open_placeholders(drive.saga, command_id):
+        return False
+    if isinstance(sighting, Present):  # a placeholder that stands alone is recorded as the write that landed
+        return not is_restored(drive.saga, command_id)
+    return isinstance(sighting, Absent) and _remaining_lag_s(drive, command_id, asked_ms) <= 0
 
 
 def _exhaust_restored_lookups(

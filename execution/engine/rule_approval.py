@@ -27,6 +27,7 @@ from execution.core.events import FactType, canonical
 from execution.core.next_action import Next
 from execution.core.states import ApprovalState
 from execution.core.unit_of_work import CommitUnit, UnitOfWork
+from execution.engine._restored_state import ask_person
 from execution.engine.leased_saga import Guard, LeasedSaga
 from execution.policy.approval_rules import ADD, REASONS, REVOKE, RULE_AMOUNT, ApprovalRule, RuleState, parse_rules
 from execution.policy.approvers import (
@@ -77,7 +78,7 @@ async def request_approval(drive: LeasedSaga, request: Approval, record: Record)
             reasons[:0] = refused.scopes
             # The refusal also rolled back any update of the totals, which a spent rule would then repeat on every call.
             await drive.env.store.transact(partial(rule.is_within_budget, now_ms=drive.env.clock.now_ms()), locks=())
-    return await drive.commit(lambda draft: record(draft, replace(request, reason=" ".join(reasons) or None)))
+    return await ask_person(drive, replace(request, reason=" ".join(reasons) or None), record)
 
 
 def _request_with_rule_amount(drive: LeasedSaga, rule: ApprovalRule, request: Approval) -> Approval:

@@ -12,8 +12,7 @@ from dataclasses import replace
 from typing import Any, Final
 
 from execution.core import nested
-from execution.core._readings import STATE_UNCLEAR
-from execution.core._restored_steps import settle_followers
+from execution.core._restored_steps import INCONCLUSIVE_READINGS, STATE_CHANGED, settle_followers
 from execution.core.apply import (
     REBASED,
     RULED_ABSENT,
@@ -53,6 +52,7 @@ from execution.core.states import (
 from execution.core.transitions import Trigger
 from execution.core.unit_of_work import UnitOfWork
 from execution.core.verdicts import FINDINGS, is_untried_compensation
+from execution.engine._restored_state import objection_to_continuing
 from execution.engine.leased_saga import LeasedSaga
 from execution.policy import signed_acts
 from execution.store.errors import FenceRefusalReason, FenceRefused
@@ -67,13 +67,15 @@ async def apply_ruling(drive: LeasedSaga, review_id: str) -> Next:
     row = drive.saga.member(review.command_id)
     unproven = _signature_problem(drive, review)
     sighting, quiet = await _lookup_for_ruling(drive, review) if unproven is None else (None, None)
-    is_unclear = isinstance(sighting, CannotTell) and sighting.code == STATE_UNCLEAR
+    is_unclear = isinstance(sighting, CannotTell) and sighting.code in INCONCLUSIVE_READINGS
+    contradiction = await objection_to_continuing(drive, review) if unproven is None else None
 
     def journal_verdict(draft: UnitOfWork) -> None:
         known = draft.saga.review(review_id)
         refusal = (
             unproven
             or _signature_problem(drive, known)
+            or contradiction
             or ruling_objection(draft, known, sighting, quiet, observable=_has_lookup(drive, review) and not is_unclear)
         )
         if refusal == NOT_QUIESCENT and quiet and not _ruled_before_quiescence(draft, known):
@@ -218,6 +220,8 @@ def _refusal_for_unknown_outcome(
         return "seen_there"
     if isinstance(sighting, Foreign) and not (left and review.verdict == Verdict.ABANDON):
         return "still_in_the_way"
+    if isinstance(sighting, CannotTell) and sighting.code == STATE_CHANGED and review.verdict != Verdict.ABANDON:
+        return STATE_CHANGED  # the change may be this write, and sending it again could apply it twice
     nobody_reads = not observable or _is_lookup_impossible(sighting, row)
     if isinstance(sighting, CannotTell) and sighting.unasked and not sent and review.verdict == Verdict.ABSENT:
         nobody_reads = True  # a restored pivot is looked up before it is sent, once the steps before it have run

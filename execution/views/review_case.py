@@ -13,7 +13,6 @@ from typing import Any, Final
 
 from execution.catalog import Catalog
 from execution.core._attachments import unsealed_saga
-from execution.core._readings import STATE_UNCLEAR
 from execution.core.apply import action_of, lookup_event_body, resend_policy
 from execution.core.command import Attempt, Command, Review, SagaState
 from execution.core.definition import SagaDefinition
@@ -246,8 +245,6 @@ def _group_equal_versions(versions: Mapping[str, str]) -> tuple[tuple[str, ...],
 
 def _has_lookup(saga: SagaState, review: Review, definition: SagaDefinition[Ports] | None) -> bool:
     row = saga.member(review.command_id)
-    if row.error_code == STATE_UNCLEAR:
-        return False
     return definition is None or not _has_effect(row) or action_of(definition, saga, row).observe is not None
 
 

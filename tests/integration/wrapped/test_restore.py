@@ -1,0 +1,235 @@
+"""After a restore, Remit reads the reference servers to find out which writes happened after the backup."""
+
+import asyncio
+import contextlib
+import json
+import shutil
+import sqlite3
+
+import pytest
+
+from tests.integration.wrapped.profiled import FILES, approved, edit, graph, move, serving, undo, until, write
+from tests.testbeds.third_party.servers import memory_server
+
+pytestmark = [pytest.mark.slow, pytest.mark.services]
+
+
+@pytest.fixture
+async def notes(desk, tmp_path):
+    folder = tmp_path / "notes"
+    folder.mkdir()
+    await desk.wrapped("files", command=[FILES(), folder])
+    return folder
+
+
+def contents(folder):
+    return {path.name: path.read_text() for path in folder.iterdir() if path.is_file()}
+
+
+def back_up(desk):
+    with (
+        contextlib.closing(sqlite3.connect(desk.home / "remit.db")) as journal,
+        contextlib.closing(sqlite3.connect(desk.home.parent / "backup.db")) as copy,
+    ):
+        journal.backup(copy)
+
+
+async def operator(desk, *words):
+    done = await desk.asks(*words)
+    assert done.code == 0, done.stdout
+    return done.document
+
+
+@contextlib.asynccontextmanager
+async def restored(desk):
+    """Put the backup in the journal's place, and yield an agent while writes are still frozen."""
+    for file in desk.home.glob("remit.db-*"):
+        file.unlink()
+    shutil.move(desk.home.parent / "backup.db", desk.home / "remit.db")
+    await operator(desk, "ls")
+    async with serving(desk) as agent:
+        yield agent
+
+
+async def reaches(agent, status, state):
+    async with asyncio.timeout(60):
+        while True:
+            found = await agent.send("query_command_status", {"command_id": status["command_id"], "wait_seconds": 1})
+            if found["state"] == state:
+                return found
+            await asyncio.sleep(0.02)  # a status that needs a person returns at once
+
+
+async def reviews(desk):
+    return {each["command_id"]: each for each in (await operator(desk, "review", "ls"))["reviews"]}
+
+
+async def rule(desk, status, verdict):
+    """Return why a worker refused the ruling, or None."""
+    review_id = (await reviews(desk))[status["command_id"]]["review_id"]
+    await operator(desk, "review", "rule", review_id, "--as", verdict, "--reason", "checked")
+    await until(lambda: all(each["ruling"] is None for each in desk.remit("review", "ls").document["reviews"]))
+    return (await reviews(desk)).get(status["command_id"], {}).get("last")
+
+
+async def propose_plan(agent, *calls):
+    listed = [{"tool": f"propose_{tool}", "arguments": arguments} for tool, arguments in calls]
+    return await agent.settled(await agent.send("propose_plan", {"title": "Tidy up", "calls": listed}))
+
+
+def file_calls(notes, name):
+    for kind in ("edit", "write", "move"):
+        (notes / f"{name}-{kind}").write_text("budget\n")
+    return [
+        edit(notes / f"{name}-edit", "budget", "budget for 2027"),
+        write(notes / f"{name}-write", "plan\n"),
+        write(notes / f"{name}-new", "new\n"),
+        move(notes / f"{name}-move", notes / f"{name}-moved"),
+    ]
+
+
+def memory_calls(name):
+    entity = {"name": name, "entityType": "note", "observations": ["new"]}
+    return [
+        ("memory_create_entities", {"entities": [entity]}),
+        ("memory_add_observations", {"observations": [{"entityName": "old", "contents": [name]}]}),
+    ]
+
+
+async def test_writes_that_ran_are_adopted_and_the_others_continue_without_a_review(desk, notes, tmp_path):
+    memory = tmp_path / "graph.jsonl"
+    memory.write_text(json.dumps({"type": "entity", "name": "old", "entityType": "note", "observations": []}))
+    await desk.wrapped("memory", command=memory_server(memory))
+    async with serving(desk) as agent:
+        ran, waiting = [
+            [await agent.propose(*call) for call in (*file_calls(notes, name), *memory_calls(name))]
+            for name in ("ran", "waiting")
+        ]
+        back_up(desk)
+        for status in ran:
+            assert (await approved(agent, status))["state"] == "SUCCESS"
+    before = (contents(notes), graph(memory))
+    async with restored(desk) as agent:
+        for status in ran:
+            await reaches(agent, status, "SUCCESS")
+        waiting = [await reaches(agent, status, "AWAITING_APPROVAL") for status in waiting]
+        assert (contents(notes), graph(memory)) == before
+        await operator(desk, "freeze", "off")
+        for status in waiting:
+            assert (await approved(agent, status))["state"] == "SUCCESS"
+        assert await reviews(desk) == {}
+        texts = {"edit": "budget for 2027\n", "write": "plan\n", "new": "new\n", "moved": "budget\n"}
+        assert contents(notes) == {f"{name}-{kind}": texts[kind] for name in ("ran", "waiting") for kind in texts}
+        assert [json.loads(each)["observations"] for each in graph(memory)] == [["ran", "waiting"], ["new"], ["new"]]
+
+        assert (await undo(agent, ran[0]))["code"] == "not_undoable"  # the value that it replaced is lost
+        assert (await undo(agent, waiting[0]))["state"] == "SUCCESS"
+    await operator(desk, "verify")
+
+
+async def test_an_approved_edit_is_applied_once_whether_or_not_it_ran_after_the_backup(desk, notes):
+    statuses = {}
+    async with serving(desk) as agent:
+        for name in ("kept", "reverted"):
+            (notes / name).write_text("budget\n")
+            statuses[name] = await agent.propose(*edit(notes / name, "budget", "budget for 2027"))
+    for status in statuses.values():
+        await desk.approve(status)
+    back_up(desk)
+    async with serving(desk) as agent:
+        await reaches(agent, statuses["reverted"], "SUCCESS")
+    (notes / "reverted").write_text("budget\n")  # as if it had not run
+    async with restored(desk) as agent:
+        await reaches(agent, statuses["kept"], "SUCCESS")
+        await reaches(agent, statuses["reverted"], "HELD")
+        assert (notes / "reverted").read_text() == "budget\n"
+        await operator(desk, "freeze", "off")
+        await reaches(agent, statuses["reverted"], "SUCCESS")
+        assert await reviews(desk) == {}
+    assert contents(notes) == dict.fromkeys(statuses, "budget for 2027\n")
+
+
+@pytest.mark.parametrize("has_readings", [True, False], ids=["with_readings", "with_only_the_preview"])
+async def test_an_edit_that_was_changed_again_cannot_be_ruled_absent(desk, notes, has_readings):
+    calls = file_calls(notes, "a")[:2]
+    (notes / "untouched").write_text("budget\n")
+    async with serving(desk) as agent:
+        edited, written = [await agent.propose(*call) for call in calls]
+        untouched = await agent.propose(*edit(notes / "untouched", "budget", "budget for 2027"))
+        back_up(desk)
+        for status in (edited, written):
+            assert (await approved(agent, status))["state"] == "SUCCESS"
+    if not has_readings:  # as in a backup of 0.3.0
+        with contextlib.closing(sqlite3.connect(desk.home.parent / "backup.db")) as copy, copy:
+            assert copy.execute("DELETE FROM attachments WHERE kind = 'proposed'").rowcount == 3
+    (notes / "a-edit").write_text("budget for 2027\nby a person\n")
+    async with restored(desk) as agent:
+        await reaches(agent, written, "SUCCESS")
+        await reaches(agent, untouched, "AWAITING_APPROVAL")
+        await reaches(agent, edited, "NEEDS_REVIEW")
+        (review,) = (await reviews(desk)).values()
+        assert review["cause"] == "state_changed"
+        shown = await desk.asks("review", "show", review["review_id"], as_json=False)
+        assert "cannot check" not in " ".join(shown.stdout.split())
+        await operator(desk, "freeze", "off")
+        assert await rule(desk, edited, "absent") == "refused: state_changed"
+        assert await rule(desk, edited, "present") is None
+        await reaches(agent, edited, "SUCCESS")
+    assert (notes / "a-edit").read_text() == "budget for 2027\nby a person\n"
+
+
+async def test_a_call_that_would_change_nothing_or_follows_a_known_write_still_waits_for_approval(desk, notes):
+    (notes / "same").write_text("same\n")
+    (notes / "twice").write_text("first\n")
+    async with serving(desk) as agent:
+        calls = (write(notes / "same", "same\n"), write(notes / "twice", "2nd\n"), write(notes / "twice", "3rd\n"))
+        unchanged, second, third = [await agent.propose(*call) for call in calls]
+        assert (await approved(agent, second))["state"] == "SUCCESS"
+        back_up(desk)
+    async with restored(desk) as agent:
+        await reaches(agent, unchanged, "AWAITING_APPROVAL")
+        third = await reaches(agent, third, "AWAITING_APPROVAL")
+        await operator(desk, "freeze", "off")
+        assert (await approved(agent, third))["state"] == "SUCCESS"
+    assert (notes / "twice").read_text() == "3rd\n"
+
+
+async def test_an_undo_that_ran_is_adopted_and_another_still_waits(desk, notes):
+    async with serving(desk) as agent:
+        done = [await agent.run(*call) for call in file_calls(notes, "a")[:2]]
+        asked = [await agent.send("propose_undo", {"command_id": each["command_id"]}) for each in done]
+        ran, waiting = [await agent.settled(each) for each in asked]
+        back_up(desk)
+        assert (await approved(agent, ran))["state"] == "SUCCESS"
+    async with restored(desk) as agent:
+        await reaches(agent, ran, "SUCCESS")
+        waiting = await reaches(agent, waiting, "AWAITING_APPROVAL")
+        await operator(desk, "freeze", "off")
+        assert (await approved(agent, waiting))["state"] == "SUCCESS"
+        assert await reviews(desk) == {}
+    assert set(contents(notes).values()) == {"budget\n"}
+
+
+async def test_a_plan_continues_if_nothing_has_changed_and_cannot_if_its_calls_ran(desk, notes):
+    async with serving(desk) as agent:
+        ran, waiting, held = [await propose_plan(agent, *file_calls(notes, name)[::-1]) for name in "abc"]
+        await operator(desk, "freeze", "on", "--reason", "backup")
+        await desk.approve(held)
+        await reaches(agent, held, "HELD")
+        back_up(desk)
+        await operator(desk, "cancel", held["command_id"])
+        await operator(desk, "freeze", "off")
+        assert (await approved(agent, ran))["state"] == "SUCCESS"
+    async with restored(desk) as agent:
+        waiting = await reaches(agent, waiting, "AWAITING_APPROVAL")
+        await reaches(agent, held, "HELD")
+        await operator(desk, "freeze", "off")
+        await reaches(agent, held, "SUCCESS")
+        assert (await approved(agent, waiting))["state"] == "SUCCESS"
+        (review,) = (await reviews(desk)).values()
+        shown = await desk.asks("review", "show", review["review_id"], as_json=False)
+        assert "calls 1, 2, 3, 4" in " ".join(shown.stdout.split())
+        assert await rule(desk, ran, "continue") == "refused: state_changed"
+        assert await rule(desk, ran, "abandon") is None
+        await reaches(agent, ran, "PARTLY_DONE")
+    assert [(notes / f"{name}-edit").read_text() for name in "abc"] == ["budget for 2027\n"] * 3
