@@ -28,7 +28,8 @@ from execution.core.request import Prepared
 REDIRECTS_MAX: Final = 5
 _REDIRECTS: Final = (301, 302, 303, *METHOD_KEEPING_REDIRECTS)
 _READ_S_MAX: Final = 300.0
-_DOWN: Final = frozenset({502, 503, 504, *range(520, 531)})
+_DOWN: Final = frozenset(range(500, 600)) - {501}
+"""A server that is up answers 501 to a method that it does not implement, such as OPTIONS."""
 
 
 class HttpUpstream:

@@ -156,9 +156,12 @@ async def test_a_key_that_is_still_in_use_does_not_use_up_attempts(api):
     assert len({request.headers["Idempotency-Key"] for request in api.requests}) == 1
 
 
-@pytest.mark.parametrize(("system", "probe"), [("", "GET /.remit-probe"), ('probe.request = "GET /up"', "GET /up")])
-async def test_writes_without_a_lookup_are_held_back_during_an_outage(api, system, probe):
-    api.routes |= dict.fromkeys(("POST /things", probe), (503, "<html>Down"))
+@pytest.mark.parametrize(
+    ("system", "probe", "status"),
+    [("", "GET /.remit-probe", 503), ("", "GET /.remit-probe", 500), ('probe.request = "GET /up"', "GET /up", 503)],
+)
+async def test_writes_without_a_lookup_are_held_back_during_an_outage(api, system, probe, status):
+    api.routes |= dict.fromkeys(("POST /things", probe), (status, "<html>Down"))
     async with one_step(api, POST_KEY, system=system) as h:
         first, *others = [await h.run(ref=str(number)) for number in range(4)]
         assert (first.reviews, len(api.sent("POST /things"))) == (("OUTCOME_UNKNOWN",), 1)
