@@ -22,6 +22,7 @@ from execution.store.opening import (
     HEAD,
     NEWER,
     REVISIONS,
+    VERSION_TABLE,
     check_database_file,
     lock_schema,
     read_without_migrating,
@@ -29,6 +30,8 @@ from execution.store.opening import (
 )
 
 SCRIPTS: Final = Path(__file__).with_name("migrations")
+_FIRST_MISSING_TABLE: Final = {"0013": "reads", "0014": "rule_totals", "0015": "ended_counts"}
+"""For each older schema that a release can have moved to PostgreSQL, a table that the next migration adds."""
 
 
 def migrate(target: str | Path) -> tuple[str | None, str]:
@@ -43,6 +46,8 @@ def migrate(target: str | Path) -> tuple[str | None, str]:
         with engine.begin() as conn:
             lock_schema(conn)
             before = _migratable_version(conn)
+            if before == HEAD and conn.dialect.name == "postgresql":  # 0.3.0 marks an older move as current
+                before = record_version_of_tables(conn)
             upgrade(conn)
     except DatabaseError as error:
         raise to_store_error(error, display_name(url)) from error
@@ -62,6 +67,15 @@ def upgrade(conn: Connection, revision: str = HEAD) -> None:
     config.set_main_option("script_location", str(SCRIPTS).replace("%", "%%"))
     config.attributes["connection"] = conn
     command.upgrade(config, revision)
+
+
+def record_version_of_tables(conn: Connection) -> str:
+    """Store and return the schema version that the tables have. A copy made by a move does not record its own."""
+    tables = set(inspect(conn).get_table_names())
+    version = next((each for each, table in _FIRST_MISSING_TABLE.items() if table not in tables), HEAD)
+    if version != stored_version(conn):
+        conn.execute(VERSION_TABLE.update().values(version_num=version))
+    return version
 
 
 def _migratable_version(conn: Connection) -> str | None:

@@ -4,7 +4,7 @@ There are three commits, and at no point can both journals be opened:
 
 1. The target gets a verified copy under the schema version `STAGED`, which no release opens.
 2. The source gets the version `RETIRED`, and triggers that reject every write.
-3. The target gets the real version.
+3. The target gets the real version, and is migrated if an earlier release made the copy.
 
 After an interruption before the second commit, the source may have been used, so the copy is made again.
 """
@@ -29,6 +29,7 @@ from execution.store._exclusive import lock_out_others
 from execution.store.driver_errors import from_driver_error, to_store_error
 from execution.store.engine import OURS, database_url, display_name, writer_engine
 from execution.store.errors import StoreUnusable
+from execution.store.migrate import record_version_of_tables, upgrade
 from execution.store.opening import HEAD, RETIRED, STAGED, VERSION_TABLE, lock_schema, prepare_schema, stored_version
 from execution.store.postgresql import without_timeouts
 
@@ -88,8 +89,9 @@ class JournalTransfer:
         """Make the copy usable, and return the number of rows that each table had."""
         with self.source.begin(), self.target.begin():
             if not self._needs_copy() and stored_version(self.target) == STAGED:
+                if record_version_of_tables(self.target) != HEAD:
+                    upgrade(self.target)
                 history.accept_server(self.target)
-                self.target.execute(update(VERSION_TABLE).values(version_num=HEAD))
             present = set(inspect(self.source).get_table_names())
             return {table.name: _count_rows(self.source, table) for table in TABLES if table.name in present}
 
