@@ -10,11 +10,20 @@ from __future__ import annotations
 from dataclasses import replace
 from typing import Any, Final
 
+from execution.core._groups import RESTORED
 from execution.core._readings import STATE_UNCLEAR
 from execution.core.apply import RULED_ABSENT, action_of
-from execution.core.command import Attempt, Command, SagaState
+from execution.core.command import Attempt, Command, Review, SagaState
 from execution.core.definition import SagaDefinition
-from execution.core.states import IN_DOUBT, AttemptCause, AttemptSettlement, CommandKind, EffectClass, ResendPolicy
+from execution.core.states import (
+    IN_DOUBT,
+    AttemptCause,
+    AttemptSettlement,
+    CommandKind,
+    EffectClass,
+    ResendPolicy,
+    ReviewKind,
+)
 from execution.core.unit_of_work import UnitOfWork
 
 STATE_CHANGED: Final = "state_changed"
@@ -24,6 +33,11 @@ STATE_NOT_RECORDED: Final = "state_not_recorded"
 INCONCLUSIVE_READINGS: Final = frozenset({STATE_UNCLEAR, STATE_CHANGED, STATE_NOT_RECORDED})
 """The codes of lookups that have read the objects, and leave the decision to an operator."""
 _READ_UNCHANGED: Final = "read_unchanged"
+
+
+def asks_whether_it_ran(review: Review) -> bool:
+    """Whether the review is open, and is about a write or a plan that may have taken effect."""
+    return review.closed_at_ms is None and (review.kind is ReviewKind.OUTCOME_UNKNOWN or review.cause == RESTORED)
 
 
 def open_placeholders(saga: SagaState, command_id: str) -> list[Attempt]:

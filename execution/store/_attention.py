@@ -6,11 +6,13 @@ from typing import Final, NamedTuple
 
 from sqlalchemy import ColumnElement, Connection, exists, func, select
 
+from execution.core._restored_steps import asks_whether_it_ran
 from execution.core._tools import TOOL_ERROR
 from execution.core.command import Command
-from execution.core.states import ApprovalState, State
+from execution.core.states import ApprovalState, ReviewKind, State
 from execution.store import schema
 from execution.store.registry import C
+from execution.store.rows import REVIEW
 
 RECENT_COMMANDS: Final = 200
 _ENDED_ON_PURPOSE: Final = (
@@ -26,6 +28,9 @@ _A: Final = schema.APPROVALS.c
 _STEPS: Final = schema.COMMANDS.alias("steps").c
 HAS_TOOL_ERROR: Final = exists().where(_STEPS.root_id == C.command_id, _STEPS.external_resource_id == TOOL_ERROR)
 """Whether a row of `commands` is a call whose tool returned an error."""
+_HAS_PENDING_APPROVAL: Final = schema.REVIEWS.c.root_id.in_(
+    select(_A.root_id).where(_A.state == ApprovalState.PENDING.value)
+)
 
 
 class WaitingRequest(NamedTuple):
@@ -49,6 +54,14 @@ def waiting_requests(conn: Connection, tenant: str, now_ms: int) -> list[Waiting
         .where(_A.expires_at_ms > now_ms)
     )
     return [WaitingRequest(*row) for row in conn.execute(wanted.order_by(C.created_at_ms + 0, C.command_id))]
+
+
+def roots_that_may_have_run(conn: Connection) -> set[str]:
+    """Return the commands with an open review that asks whether they have already taken effect."""
+    wanted = select(schema.REVIEWS).where(schema.REVIEWS.c.closed_at_ms.is_(None))
+    wanted = wanted.where(schema.REVIEWS.c.kind.in_((ReviewKind.OUTCOME_UNKNOWN.value, ReviewKind.STUCK.value)))
+    reviews = (REVIEW.load(tuple(row)) for row in conn.execute(wanted.where(_HAS_PENDING_APPROVAL)))
+    return {review.root_id for review in reviews if asks_whether_it_ran(review)}
 
 
 def failed_after_approval(conn: Connection, tenant: str, since_ms: int) -> list[str]:

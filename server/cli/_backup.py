@@ -65,13 +65,16 @@ def restore(
     folder, check = _existing_home(home), _JournalCheck("Nothing was restored. Use another backup.")
     manifest, previous = _backup.restore(file.expanduser(), folder, check, replace=replace)
     missing = [path for path in manifest.to_provide if not os.path.exists(path)]
-    steps = (
+    steps = [
         "\nWrites are frozen, because Remit cannot know what was sent after the backup.",
         "If Remit did not run after it, run `remit confirm-move`. Otherwise:",
         "  1. Run `remit checkpoint --restart`, then `remit up`.",
-        "  2. Check each item of `remit review ls` in its system, and rule on it.",
-        "  3. Run `remit freeze off`, and add your approval rules again (`remit rule ls` lists them).",
-    )
+        "  2. Remit settles what it can read. Check each item left in `remit review ls` in its system, and rule on it.",
+        "  3. Approved commands in `remit ls` will run, so cancel any that you stopped after the backup.",
+        "  4. Run `remit freeze off`, and add your approval rules again (`remit rule ls` lists them).",
+    ]
+    if previous is None:
+        steps.append("If this folder is new, also run `remit up --for CLIENT --install` for each MCP client.")
     data = {"home": folder, "created_at": manifest.created_at, "commands": check.commands}
     Output(as_json).show(
         data | {"previous_home": previous, "to_provide": missing},

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import AsyncIterator
+from collections.abc import AsyncIterator, Sequence
 from contextlib import asynccontextmanager
 from typing import TYPE_CHECKING, Annotated, Any
 
@@ -29,6 +29,7 @@ if TYPE_CHECKING:
     from execution.core.orphan import Orphan
     from execution.core.states import ReviewKind, Verdict
     from execution.ports import Ports
+    from execution.store.connection import Connection
     from execution.store.pending import ReviewItem
     from execution.views.review_case import ReviewCase
     from server.admin.signing import ActingOperator
@@ -59,13 +60,17 @@ def list_reviews(
     async def run_list_reviews(at: Installation) -> None:
         now_ms = at.clock.now_ms()
         found = await at.operations().reviews(ReviewFilter(tenant=at.tenant, kind=chosen, owner=owner))
-        documents = [_review_summary_json(question, now_ms) for question in found.questions]
+        titles = await at.store.read(lambda conn: _titles_of(conn, found.questions))
+        documents = [
+            _review_summary_json(question, now_ms) | {"title": titles.get(question.review.root_id)}
+            for question in found.questions
+        ]
         rows = [
             (
                 d["review_id"],
                 d["kind"],
                 d["step"],
-                d["object"],
+                d["title"] or d["object"],
                 d["owner"],
                 format_age(d["age_s"]),
                 ", ".join(d["verdicts"]),
@@ -293,6 +298,15 @@ async def _open_ports(at: Installation) -> AsyncIterator[Ports]:
         yield outside.ports
     finally:
         await outside.aclose()
+
+
+def _titles_of(conn: Connection, reviews: Sequence[ReviewItem]) -> dict[str, str]:
+    """Return the title of each reviewed command. The object of a wrapped call is only a hash."""
+    from execution.store.registry import load_saga
+    from execution.views.titles import command_title
+
+    sagas = (load_saga(conn, root_id) for root_id in {each.review.root_id for each in reviews} if root_id)
+    return {saga.root.command_id: command_title(saga) for saga in sagas}
 
 
 def _review_summary_json(question: ReviewItem, now_ms: int) -> dict[str, Any]:

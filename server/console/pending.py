@@ -2,13 +2,13 @@
 
 from __future__ import annotations
 
-from collections.abc import Sized
+from collections.abc import Sequence, Sized
 from dataclasses import dataclass
 from functools import cache, partial
 from typing import Final
 
 from execution.core._groups import link_of
-from execution.core.states import Blocker
+from execution.core.states import Blocker, ReviewKind
 from execution.policy.approvers import is_proposer
 from execution.store import _attention, pending, registry
 from execution.store._attention import WaitingRequest
@@ -78,11 +78,15 @@ def _read_attention(visit: OperatorRequest, conn: Connection) -> Attention:
         return repairs or (root is not None and visit.operator in approvers_for(at.config.settings, root))
 
     waiting = _attention.waiting_requests(conn, at.tenant, now_ms)
+    in_review = _attention.roots_that_may_have_run(conn)  # their approval is listed once the review is closed
+    waiting = [each for each in waiting if each.command_id not in in_review]
     unheld = [each for each in waiting if Blocker.HELD not in each.blockers.split(",")]
     proposals = _approvable(visit, conn, unheld)
     page = pending.sample_open_reviews(conn, at.tenant, ALIKE_SHOWN)
-    reviews = [each for each in page.questions if concerns_operator(each.review.root_id)]
-    more_reviews = page.count - len(page.questions) if repairs else 0
+    sampled = _one_per_command(page.questions)
+    reviews = [each for each in sampled if concerns_operator(each.review.root_id)]
+    unsampled = page.count - len(page.questions)
+    more_reviews = unsampled if repairs else 0
     listed = {*(each.command_id for each in unheld), *(each.review.root_id for each in page.questions)}
 
     def unlisted(command_ids: list[str]) -> list[str]:
@@ -105,8 +109,18 @@ def _read_attention(visit: OperatorRequest, conn: Connection) -> Attention:
         held=unlisted([root.command_id for root in stopped]),
         stalled=unlisted([due.root_id for due in overdue]),
         failed=unlisted([root.command_id for root in failed if root and link_of(root) is None]),  # its plan is listed
-        for_others=len(unheld) - len(proposals) + page.count - len(reviews) - more_reviews,
+        for_others=len(unheld) - len(proposals) + len(sampled) - len(reviews) + unsampled - more_reviews,
     )
+
+
+def _one_per_command(reviews: Sequence[ReviewItem]) -> list[ReviewItem]:
+    """Of a command's unknown outcomes, keep the oldest that still needs a ruling. A restore opens one for each step."""
+    chosen: dict[str, ReviewItem] = {}
+    for each in sorted(reviews, key=lambda item: item.review.verdict is not None):
+        is_unknown = each.review.kind is ReviewKind.OUTCOME_UNKNOWN
+        chosen.setdefault(each.review.root_id if is_unknown else each.review.review_id, each)
+    kept = {each.review.review_id for each in chosen.values()}
+    return [each for each in reviews if each.review.review_id in kept]
 
 
 def _approvable(visit: OperatorRequest, conn: Connection, waiting: list[WaitingRequest]) -> list[WaitingRequest]:

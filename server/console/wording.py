@@ -13,6 +13,8 @@ from typing import Final
 
 from markupsafe import Markup, escape
 
+from execution.core._groups import RESTORED
+from execution.core._restored_steps import STATE_CHANGED
 from execution.core.command import Review
 from execution.core.identity import ARTICLE
 from execution.core.states import RejectionReason, ReviewKind
@@ -102,6 +104,7 @@ _TITLES_BY_CAUSE: Final = {
     ("LATE_FACT", "reported_there"): "Reported to exist unexpectedly",
     ("LATE_FACT", "quiescence_unknown"): "An earlier request may still complete",
     ("LATE_FACT", "approval_withdrawn"): "Approval withdrawn after the change started",
+    ("STUCK", RESTORED): "Calls may have run after the backup",
     ("STUCK", "too_late"): "Scheduled time was missed",
     ("LATE_FACT", "schedule_approval_invalid"): "Scheduled article needs a new approval",
     ("LATE_FACT", "schedule_policy_changed"): "Scheduled article needs reauthorization",
@@ -191,7 +194,8 @@ def review_summary(case: ReviewCase) -> tuple[str, str]:
     happened, _, action = case.asks.partition(". ")
     if only_page_differs(case.facts):
         action += " Then choose Continue."
-    elif case.row.compensates is None:  # the verdicts mean something else for a compensation
+    elif case.row.compensates is None and review.cause not in (RESTORED, STATE_CHANGED):
+        # The verdicts mean something else for a compensation, and a restore's advice follows from what was read.
         offered = {(str(review.kind), verdict) for verdict in review.verdicts.split(",")}
         action = next((advice for key, advice in _RECOMMENDED.items() if key in offered), action)
     return f"{happened}.", action.replace("then acknowledge", "then choose Continue to acknowledge")

@@ -68,7 +68,8 @@ async def test_a_write_is_verified_by_the_one_read_that_follows_it(desk, notes, 
     async with serving(desk) as agent:
         done = await agent.run(*write(notes / "new.md", "x"))
     calls = [json.loads(line)[0] for line in (relay / "calls").read_text().splitlines()]
-    assert (done["verified"], calls) == (True, ["read_text_file", "read_text_file", "write_file", "read_text_file"])
+    before = ["read_text_file"] * 3  # for the diff, for a restore, and just before the write
+    assert (done["verified"], calls) == (True, [*before, "write_file", "read_text_file"])
 
 
 async def test_calls_on_one_file_that_are_approved_together_all_succeed_in_order(desk, notes):

@@ -8,8 +8,10 @@ import sqlite3
 
 import pytest
 
+from tests.integration.wrapped.console import count_of, operating
 from tests.integration.wrapped.profiled import FILES, approved, edit, graph, move, serving, undo, until, write
 from tests.testbeds.third_party.servers import memory_server
+from tests.testbeds.tools_mcp import Upstream, tool
 
 pytestmark = [pytest.mark.slow, pytest.mark.services]
 
@@ -73,7 +75,7 @@ async def rule(desk, status, verdict):
 
 
 async def propose_plan(agent, *calls):
-    listed = [{"tool": f"propose_{tool}", "arguments": arguments} for tool, arguments in calls]
+    listed = [{"tool": f"propose_{name}", "arguments": arguments} for name, arguments in calls]
     return await agent.settled(await agent.send("propose_plan", {"title": "Tidy up", "calls": listed}))
 
 
@@ -233,3 +235,21 @@ async def test_a_plan_continues_if_nothing_has_changed_and_cannot_if_its_calls_r
         assert await rule(desk, ran, "abandon") is None
         await reaches(agent, ran, "PARTLY_DONE")
     assert [(notes / f"{name}-edit").read_text() for name in "abc"] == ["budget for 2027\n"] * 3
+
+
+async def test_a_call_that_cannot_be_read_is_listed_once_under_its_title(desk, tmp_path):
+    await desk.wrapped("chat", command=Upstream(tmp_path / "server", tool("send_message")).command)
+    async with serving(desk) as agent:
+        status = await agent.propose("chat_send_message", {"text": "hello"})
+        back_up(desk)
+    async with restored(desk) as agent, operating(desk) as console:
+        await reaches(agent, status, "NEEDS_REVIEW")
+        review = (await reviews(desk))[status["command_id"]]
+        assert review["title"].startswith("Send message")
+        assert "Send" in (await desk.asks("review", "ls", as_json=False)).stdout
+        inbox = await console.get("/")
+        assert (count_of(inbox), review["review_id"] in inbox.text, "/approvals/" in inbox.text) == (1, True, False)
+
+        assert await rule(desk, status, "absent") is None
+        inbox = await console.get("/")
+        assert (count_of(inbox), f"/approvals/{status['command_id']}" in inbox.text) == (1, True)
