@@ -37,6 +37,7 @@ class EarlierWrite:
 class EarlierCommand:
     """The agent's finished command or plan with the same key and arguments.
 
+    is_withdrawn: the agent withdrew it, and had not made the call before.
     writes: its calls, if they all succeeded and their servers repeat what no longer shows. Otherwise empty.
     is_delivered: the agent was sent its final status. has_moved_on: the agent has proposed something since it ended.
     """
@@ -66,7 +67,7 @@ def earlier_command(
     if not (is_same and root.is_terminal):
         return None
     if is_withdrawn_by_agent(root):
-        return EarlierCommand(command_id=root.command_id, is_withdrawn=True)
+        return _before_withdrawal(conn, catalog, root, proposal, proposer)
     link = link_of(root)
     plan = registry.find(conn, link.group_id) if link else None
     if root.ending != "completed" or (plan is not None and not plan.is_terminal):
@@ -84,6 +85,18 @@ def earlier_command(
         or any(_deliveries.is_delivered(conn, each.command_id) for each in filter(None, (root, plan))),
         has_moved_on=any(each.created_at_ms > (root.completed_at_ms or 0) for each in newest),
     )
+
+
+def _before_withdrawal(
+    conn: Connection, catalog: Catalog, withdrawn: Command, proposal: Proposal, proposer: Proposer
+) -> EarlierCommand | None:
+    """If the withdrawn command was a repeat, the call may be a late retry of the original, whose effect decides."""
+    original: Command | None = withdrawn
+    while original is not None and is_withdrawn_by_agent(original):
+        if original.repeat_of is None:
+            return EarlierCommand(command_id=withdrawn.command_id, is_withdrawn=True)
+        original = registry.find(conn, original.repeat_of)
+    return earlier_command(conn, catalog, original, proposal, proposer) if original else None
 
 
 def _writes(conn: Connection, catalog: Catalog, calls: list[SagaState]) -> tuple[EarlierWrite, ...]:

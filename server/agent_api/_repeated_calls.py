@@ -42,16 +42,18 @@ class RepeatedCalls:
             return proposal, None
         newest, earlier = await self.reads.store.read(partial(self._find_earlier, proposal, proposer))
         duplicate = None
-        if earlier is not None and proposal.repeat_of is None:
-            may_repeat = all(each.may_repeat for each in (proposer, *(call.proposer for call in proposal.calls)))
+        is_gone = False
+        if newest is not None and earlier is not None and proposal.repeat_of is None:
             if earlier.writes:
+                may_repeat = all(each.may_repeat for each in (proposer, *(call.proposer for call in proposal.calls)))
                 is_shown = await self._is_shown(earlier.writes, proposer)
                 duplicate = Duplicate(earlier=earlier, is_shown=is_shown, may_repeat=may_repeat)
-            is_gone = duplicate is not None and duplicate.is_shown is False and earlier.is_delivered
-            if (earlier.is_withdrawn and proposer.may_repeat) or (is_gone and may_repeat):
-                proposal = replace(proposal, repeat_of=earlier.command_id)
+                is_gone = is_shown is False and earlier.is_delivered and may_repeat
+            if is_gone or (earlier.is_withdrawn and proposer.may_repeat):
+                proposal = replace(proposal, repeat_of=newest.command_id)
         if proposal.calls and (newest is None or proposal.repeat_of == newest.command_id):
-            proposal = replace(proposal, calls=await self._with_repeated_calls(proposal.calls, proposer))
+            calls = await self._with_repeated_calls(proposal.calls, proposer, is_repeated_plan=is_gone)
+            proposal = replace(proposal, calls=calls)
         return proposal, duplicate
 
     def _find_earlier(
@@ -67,12 +69,14 @@ class RepeatedCalls:
         shown = await self._read(final, proposer)
         return None if None in shown.values() else all(shown.values())
 
-    async def _with_repeated_calls(self, calls: Sequence[GroupCall], proposer: Proposer) -> tuple[GroupCall, ...]:
+    async def _with_repeated_calls(
+        self, calls: Sequence[GroupCall], proposer: Proposer, *, is_repeated_plan: bool
+    ) -> tuple[GroupCall, ...]:
         """Let the calls of a new plan repeat the agent's earlier ones that will no longer show at their turn."""
         made = await self.reads.store.read(partial(self._delivered_writes, calls))
         if not made:
             return tuple(calls)
-        affected = self._affected_by_earlier_calls(calls)
+        affected = set(made) if is_repeated_plan else self._affected_by_earlier_calls(calls)
         unaffected = [write for index, write in made.items() if index not in affected]
         shown = await self._read(unaffected, proposer)
         gone = {index for index, write in made.items() if index in affected or shown[write.command_id] is False}

@@ -108,6 +108,7 @@ async def test_plans_and_their_calls_run_again_once_they_no_longer_show(desk, no
         await agent.run(*write(notes.folder / "b.md", "off"))
         assert not (await agent.settled(first))["live"]
 
+        await undo(agent, await agent.plan(*on))
         again = await agent.plan(*on)
         assert (await agent.plan(*on))["command_id"] == again["command_id"] != first["command_id"]
         await agent.desk.approve(again)

@@ -35,6 +35,20 @@ async def test_a_waiting_call_plan_or_undo_is_withdrawn_and_can_no_longer_be_app
     assert shelf.effects() == ["add d"]
 
 
+async def test_a_withdrawn_call_can_be_proposed_again_unless_it_had_run_before(shelf):
+    async with planning(shelf.desk) as agent:
+        await withdraw(agent, await propose_item(agent, "a"))
+        await shelf.desk.approve(again := await propose_item(agent, "a"))
+        await agent.settled(again)
+        repeat = await agent.settled(await agent.send("propose_item", {"name": "a", "repeat_of": again["command_id"]}))
+        await withdraw(agent, repeat)
+        assert (await propose_item(agent, "a"))["command_id"] == repeat["command_id"]
+
+        await withdraw(agent, await agent.plan(*items("bc")))
+        await agent.run_plan(*items("bc"))
+    assert shelf.effects() == ["add a", "add b", "add c"]
+
+
 async def test_another_agent_cannot_withdraw_it(shelf):
     async with planning(shelf.desk) as agent, open_installation(load_config(shelf.desk.home)) as at:
         waiting = await propose_item(agent, "a")
