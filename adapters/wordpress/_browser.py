@@ -42,6 +42,7 @@ PATTERNS_MAX: Final = 10
 _SUMMARY: Final = "id,type,status,password,slug,link,title,date_gmt,categories"
 _MEDIA: Final = "id,post,title,alt_text,source_url,mime_type,media_details,date_gmt"
 _STATUSES: Final = ("publish", "future", "draft", "pending", "private")
+_TAXONOMIES: Final = {"category": "categories", "tag": "tags"}
 _SPELLED_VARIOUSLY: Final = re.compile(r"""[&<>"'\u2018\u2019\u201c\u201d]""")
 _ID: Final = re.compile(r"[0-9]{1,18}")
 _PATTERN: Final = re.compile(r'<!-- wp:block \{[^>]*?"ref":([0-9]{1,18})')
@@ -123,6 +124,28 @@ class WordPressBrowser:
         rows = await self._fetch_rows(taxonomy, {**query, "_fields": "id"})
         names = await self._term_names(taxonomy, (row["id"] for row in rows))
         return {taxonomy: sorted(names.values()), "more": len(rows) >= PER_PAGE}
+
+    async def posts_with_terms(
+        self, terms: Mapping[str, str], search: str, page: int, *, unpublished: bool
+    ) -> Mapping[str, Any]:
+        query = {_TAXONOMIES[kind]: await self._term_id(kind, reference) for kind, reference in terms.items()}
+        wanted = TextSearch.of(search) if search else None
+        query |= {"search": wanted.terms} if wanted else {}
+        start = (page - 1) * POSTS_PER_PAGE
+        end = page * POSTS_PER_PAGE
+        rows = await self._visible_rows("posts", query, end + 1, unpublished, wanted)
+        return {"posts": await self._post_summaries(rows[start:end]), "more": len(rows) > end} | self._account_limit
+
+    async def _term_id(self, kind: str, reference: str) -> str:
+        """A name comes first, because a term may be named after a year."""
+        taxonomy = _TAXONOMIES[kind]
+        name = reference.strip().removeprefix(f"{kind}:")
+        (found,) = _raise_if_read_failed(await TermLookup(self.read.list_objects, taxonomy).find((name,)))
+        if found.term_id is not None:
+            return str(found.term_id)
+        if _ID.fullmatch(name) and await self._term_names(taxonomy, (int(name),)):
+            return name
+        raise ReadFailed("unknown_term", f'No single {kind} has that name or ID. List them with read="{taxonomy}".')
 
     @property
     def _account_limit(self) -> Row:

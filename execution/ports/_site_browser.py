@@ -27,3 +27,9 @@ class SiteBrowser(Protocol):
     ) -> Mapping[str, Any]:
         """Return one page of posts, pages, parts, categories, tags, authors or media, and `more` if another follows."""
         ...
+
+    async def posts_with_terms(
+        self, terms: Mapping[str, str], search: str, page: int, *, unpublished: bool
+    ) -> Mapping[str, Any]:
+        """Return one page of the posts that have a `category` and a `tag`, each given by its name or ID."""
+        ...

@@ -26,7 +26,7 @@ from execution.core.identity import ARTICLE, workflow_id
 from execution.core.states import State
 from execution.ports._post_fields import parse_footnotes
 from execution.ports._reads import BASE_VERSION, PARTS_SCOPE, UNPUBLISHED_SCOPE
-from execution.ports._site_parts import PART_NAMES, part_kind, writable_fields
+from execution.ports._site_parts import PART_NAMES, TERM_KINDS, part_kind, writable_fields
 from execution.proposal import CommandView
 from execution.sagas.publishing._site_reads import GET_POST, LIST
 from execution.sagas.publishing.slugs import slugify
@@ -54,6 +54,7 @@ _SCHEDULED: Final = " It is scheduled. To move it, send `date`. To stop it, send
 _EARLIER: Final = " `earlier_edits` lists your own changes. To reverse one, send its ID as `undo`."
 _CHOOSE: Final = "To read or edit one, call again with its post_id as `post`."
 _RENAME: Final = 'To rename one, call again with post="{}:NAME".'
+_LIST_POSTS: Final = 'To list its posts, call again with only {}="{}".'
 _HIDDEN_LEFT_OUT: Final = "Drafts and scheduled, private or protected posts are left out."
 _NO_PARTS: Final = (
     "This token does not cover the footer, templates, synced patterns, menus or terms. The user can allow them with "
@@ -102,7 +103,7 @@ class SiteQueries:
                 raise GatewayRefused(
                     standard_refusal("invalid_argument", field="cursor", fix="Unknown `cursor`. Remove it.")
                 )
-        if not (query.post or query.read):
+        if not (query.post or query.read or query.category or query.tag):
             return None
         if query.command_id or query.idempotency_key or query.article_id or query.object_id:
             fix = "`post` and `read` ask the live site. Send them without the ID of a command or article."
@@ -170,12 +171,16 @@ class SiteQueries:
     async def _query_live_site(self, query: QueryCommandStatus, capability: Capability) -> ReadResult:
         site, kind, search = self._choose_site(query, capability), query.read or "posts", (query.search or "").strip()
         is_address = kind in ("posts", "pages") and "/" in search and " " not in search and not is_number(search)
-        if query.post or is_address:
+        terms = {name: value for name, value in (("category", query.category), ("tag", query.tag)) if value}
+        if terms and kind != "posts" and not query.post:
+            fix = "`category` and `tag` list posts. Remove `read`."
+            raise GatewayRefused(standard_refusal("invalid_argument", field="read", fix=fix))
+        if query.post or (is_address and not terms):
             return await self._build_site_query_result(
                 await self._get_post(query.post or search, site, capability), site, capability
             )
         page = max(1, int(query.cursor)) if query.cursor and query.cursor.isdecimal() else 1
-        arguments = {"kind": kind, "search": search, "page": page}
+        arguments = {"kind": kind, "search": search, "page": page, **terms}
         done = await self.reads.run(capability, GrantAction.PUBLISH, site, LIST, arguments)
         result = await self._build_site_query_result(done, site, capability, searched=True)
         return (
@@ -220,9 +225,10 @@ class SiteQueries:
         result, found = _visible_post_fields(done).page(), done.result
         if BASE_VERSION in found:
             left_out = _left_out_note(site, capability, _HIDDEN_LEFT_OUT) if searched else ""
-            return await self._with_edit(
-                result.model_copy(update={"note": f"{result.note} {left_out}".strip()}), found, site, capability
-            )
+            kind, _, key = found["post_id"].partition(":")
+            posts = _LIST_POSTS.format(kind, key) if kind in TERM_KINDS else ""
+            note = " ".join(filter(None, (result.note, posts, left_out)))
+            return await self._with_edit(result.model_copy(update={"note": note}), found, site, capability)
         advice = ""
         if found.get("posts") or found.get("parts"):
             advice = f"{_CHOOSE} {_left_out_note(site, capability, _HIDDEN_LEFT_OUT * ('posts' in found))}"

@@ -36,11 +36,12 @@ PROPOSE: Final = ToolText(
         "same values return the same command, so retry after a timeout. Any change needs the next version.\n"
         "For an existing post, read it with query_command_status, then send its `edit.arguments` with only "
         "`replacements`, `append`, `unpublish` or the changed fields; the rest stays. Put further posts in "
-        "`more_edits`. Otherwise a version replaces the whole article, and omitted fields are removed.\n"
+        "`more_edits`. Otherwise a version replaces the whole article, and omitted fields are removed. Send "
+        "site, article_id and version, except with `undo`. Comments cannot be read, approved or answered.\n"
         'Example: {"article_id": "article-0028", "version": 1, "site": "blog", "title": "How to brew coffee", '
         '"content": "Use fresh water."}'
     ),
-    input_schema=input_schema(ProposePublish),
+    input_schema=input_schema(ProposePublish) | {"required": []},
     output_schema=output_schema(CommandStatus, Preview),
     read_only=False,
     idempotent=True,
@@ -96,7 +97,7 @@ QUERY_WITHOUT_SITES: Final = replace(
         "properties": {
             key: {**each, "description": _GENERAL_DESCRIPTIONS[key]} if key in _GENERAL_DESCRIPTIONS else each
             for key, each in QUERY.input_schema["properties"].items()
-            if key not in ("post", "read")
+            if key not in ("post", "read", "category", "tag")
         },
     },
     open_world=False,

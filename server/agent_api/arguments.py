@@ -190,7 +190,7 @@ MoreEdits = Annotated[
     | None,
     Field(description="More edits for the same approval, each with these arguments."),
 ]
-Undo = Annotated[CommandId | None, Field(description="ID of an applied edit to reverse.")]
+Undo = Annotated[CommandId | None, Field(description="ID of an applied edit to reverse. Send nothing else.")]
 
 
 class PublishOptions(StrictArguments):
@@ -222,7 +222,9 @@ class ProposePublish(StrictArguments):
     clear: Annotated[tuple[Clearable, ...], Field(strict=False, max_length=5)] | None = Field(
         default=None, description="Edit: fields to empty."
     )
-    unpublish: bool = Field(default=False, description="Take down or unschedule. Send no changes.")
+    unpublish: bool = Field(
+        default=False, description="Take down or unschedule. Send no changes. It has no rollback, so no more_edits."
+    )
     more_edits: MoreEdits = None
     undo: Undo = None
     title: Annotated[Title | None, AfterValidator(_required_title)] = Field(
@@ -327,6 +329,8 @@ class QueryCommandStatus(StrictArguments):
     read: Literal["posts", "pages", "parts", "categories", "tags", "authors", "media"] | None = Field(
         default=None, description="List these. parts: footer, patterns, menus."
     )
+    category: Reference | None = Field(default=None, description="List only posts in this category (name or ID).")
+    tag: Reference | None = Field(default=None, description="The same for a tag.")
 
 
 A = TypeVar("A", bound=StrictArguments)

@@ -8,6 +8,7 @@ from typing import Any, Final
 from execution.core.outcomes import require_value
 from execution.ports import Ports
 from execution.ports._reads import PARTS_SCOPE, UNPUBLISHED_SCOPE, ReadOperation, ReadRequest
+from execution.ports._site_parts import TERM_KINDS
 
 GET_POST: Final = "get_post"
 LIST: Final = "list"
@@ -34,6 +35,8 @@ async def _list_site_content(ports: Ports, request: ReadRequest) -> Mapping[str,
     site, given = require_value(ports.browsers.get(request.place), "unknown_site"), request.arguments
     search, page, unpublished = given.get("search", ""), given.get("page", 1), UNPUBLISHED_SCOPE in request.scopes
     parts = PARTS_SCOPE in request.scopes
+    if terms := {kind: given[kind] for kind in TERM_KINDS if kind in given}:
+        return await site.posts_with_terms(terms, search, page, unpublished=unpublished)
     found = await site.listing(given["kind"], search, page, unpublished=unpublished, parts=parts)
     matches = [*found.get("posts", ()), *found.get("parts", ())]
     if search and page == 1 and len(matches) == 1:
