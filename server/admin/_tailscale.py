@@ -28,14 +28,7 @@ class Tailscale:
         """Return None unless Tailscale is installed and connected."""
         if not (program := shutil.which("tailscale") or shutil.which(_MAC_APP)):
             return None
-        try:
-            printed = subprocess.check_output(  # noqa: S603 (a fixed program, and no shell)
-                [program, "status", "--json"], stdin=subprocess.DEVNULL, stderr=subprocess.DEVNULL, timeout=_STATUS_S
-            )
-            status = json.loads(printed)
-        except (OSError, ValueError, subprocess.SubprocessError):
-            return None
-        match status:
+        match _read_json(program, "status"):
             case {"BackendState": "Running", "Self": {"DNSName": str(name)}} if name:
                 return cls(program, name.rstrip(".").lower())
         return None
@@ -52,4 +45,31 @@ class Tailscale:
         except (OSError, subprocess.SubprocessError):
             fix = f"Run `sudo tailscale {' '.join(words)}`, then this command with --url https://{self.host}:{port}."
             raise CommandFailed("tailscale_failed", "Tailscale did not publish the console.", fix) from None
+        if not self.is_serving(port):  # Tailscale exits with 0 when it only explains how to turn on HTTPS
+            fix = "Turn on HTTPS certificates on the DNS page of Tailscale's admin console, and run this again."
+            raise CommandFailed("tailscale_failed", "Tailscale did not publish the console.", fix)
+        return self.url(port)
+
+    def url(self, port: int) -> str:
+        """Return the address at which `serve` publishes the port."""
         return f"https://{self.host}:{port}"
+
+    def is_serving(self, port: int) -> bool:
+        """Whether Tailscale forwards `url(port)` to that local port."""
+        match _read_json(self.program, "serve", "status"):
+            case {"Web": dict(sites)}:
+                match sites.get(f"{self.host}:{port}"):
+                    case {"Handlers": {"/": {"Proxy": str(target)}}}:
+                        return target.rstrip("/").rpartition(":")[2] == str(port)
+        return False
+
+
+def _read_json(program: str, *words: str) -> object:
+    """Return None if the command fails."""
+    try:
+        printed = subprocess.check_output(  # noqa: S603 (a fixed program, and no shell)
+            [program, *words, "--json"], stdin=subprocess.DEVNULL, stderr=subprocess.DEVNULL, timeout=_STATUS_S
+        )
+        return json.loads(printed)
+    except (OSError, ValueError, subprocess.SubprocessError):
+        return None

@@ -16,7 +16,7 @@ from pathlib import Path
 from typing import Final
 
 from capabilities.keyfile import PUBLIC_MODE, replace_file
-from server.configuration.loader import folder_from_environment
+from server.configuration.loader import environment_variable, folder_from_environment
 from server.exits import CommandFailed
 
 RESTART_DELAY_S: Final = 10
@@ -44,6 +44,7 @@ class SystemdService:
             "\n[Service]",
             f"ExecStart={program} {' '.join(arguments).replace('$', '$$')}",
             f"Environment={_systemd_quoted(f'PATH={path}')}",
+            *_wsl_environment(),
             "Restart=always",
             f"RestartSec={RESTART_DELAY_S}",
             "KillMode=mixed",
@@ -139,6 +140,12 @@ def service_name(home: Path) -> str:
 
 def _is_macos() -> bool:
     return sys.platform == "darwin"
+
+
+def _wsl_environment() -> list[str]:
+    """WSL sets this variable only in a shell, and desktop notifications depend on it."""
+    distribution = environment_variable("WSL_DISTRO_NAME")
+    return [f"Environment={_systemd_quoted(f'WSL_DISTRO_NAME={distribution}')}"] if distribution else []
 
 
 def _systemd_quoted(word: str) -> str:

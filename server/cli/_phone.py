@@ -85,15 +85,21 @@ def _console_address(config: Config, given: str | None, *, ask: bool) -> str:
     from server.admin._tailscale import Tailscale
 
     console = config.settings.console
-    if url := (given or "").strip().rstrip("/").lower() or console.public_url:
-        if not re.fullmatch(r"https://[a-z0-9.-]*[a-z][a-z0-9.-]*(:[0-9]{1,5})?", url):
-            fix = "Write it like https://remit.example.org. Passkeys need a host name, and the console has no path."
-            raise CommandFailed("usage", "--url is not an HTTPS address with a host name.", fix, ExitCode.USAGE)
+    chosen = (given or "").strip().rstrip("/").lower()
+    url = chosen or console.public_url
+    if url and not re.fullmatch(r"https://[a-z0-9.-]*[a-z][a-z0-9.-]*(:[0-9]{1,5})?", url):
+        fix = "Write it like https://remit.example.org. Passkeys need a host name, and the console has no path."
+        raise CommandFailed("usage", "--url is not an HTTPS address with a host name.", fix, ExitCode.USAGE)
+    tailscale = Tailscale.find() if console.port and not chosen else None
+    if url and (tailscale is None or url != tailscale.url(console.port) or tailscale.is_serving(console.port)):
         return url
-    if ask and console.port and (tailscale := Tailscale.find()):
+    if tailscale:
         command = " ".join(["tailscale", *tailscale.serve_words(console.port)])
-        if typer.confirm(f"Make the console reachable in your Tailscale network with `{command}`?", default=True):
+        question = f"Make the console reachable in your Tailscale network with `{command}`?"
+        if ask and typer.confirm(question, default=True):
             return tailscale.serve(console.port)
+        if url:
+            raise CommandFailed("tailscale_failed", f"Tailscale does not publish {url}.", f"Run `{command}`.")
     problem = "A phone needs an HTTPS address for the console."
     raise CommandFailed("no_address", problem, _NEEDS_ADDRESS.format(port=console.port))
 
@@ -170,6 +176,8 @@ def _show_subscription(topic_url: str, home: Path | None) -> None:
     print("\nFor alerts, install the ntfy app. On Android, scan this:\n")
     _print_qr_code(f"ntfy://{parts.netloc}{parts.path}" + "?secure=false" * (parts.scheme == "http"))
     print(f"On an iPhone, subscribe to the topic {parts.path.lstrip('/')} at {parts.netloc}. Keep its name private.")
+    if not topic_url.startswith(f"{NTFY_URL}/"):
+        print(f'For prompt alerts on an iPhone, your server needs upstream-base-url: "{NTFY_URL}".')
     print(with_home("Then run `remit notify test`.", home))
 
 

@@ -51,7 +51,8 @@ def install(
     ] = False,
 ) -> None:
     """Run `remit up` now and at every login, with systemd or launchd. Run it again to restart."""
-    from server.admin._user_service import service_for
+    from server.admin._protected_folders import protected_folder_warnings
+    from server.admin._user_service import LaunchdService, service_for
     from server.admin.tokens import issuer_of
     from server.configuration.loader import OPERATOR_KEY_VARIABLE, _lasting_folder, environment_variable, own_command
 
@@ -82,12 +83,20 @@ def install(
         return
     if not print_only:
         service.install(definition)
+    is_launchd = isinstance(service, LaunchdService)
+    warnings = list(protected_folder_warnings(config)) if is_launchd else []
     Output(as_json).show(
-        {"file": str(service.file), "definition": definition.decode(), "installed": not print_only},
+        {
+            "file": str(service.file),
+            "definition": definition.decode(),
+            "installed": not print_only,
+            "warnings": warnings,
+        },
         text_line("Remit starts now and at every login. If `remit up` is running in a terminal, stop it there."),
         render_fields(
             [("file", str(service.file)), ("logs", service.logs), ("check", advice_with_home("`remit service status`"))]
         ),
+        *map(text_line, warnings),
     )
 
 
