@@ -36,12 +36,20 @@ def obstacles(config: Config) -> Iterator[str]:
     for path in (*named_paths(config), *links):
         if path.is_symlink() or not path.resolve().is_relative_to(config.home.resolve()):
             yield f"{path} is outside the home or is a link. Copy the file into the home, and name it there."
-    for name, connection in wrapped_connections(config):
-        for path in dict.fromkeys(filter(None, map(_changeable_part, _code_paths(connection)))):
-            yield (
-                f"The server {name} runs code from {path}, which you can change. Install it as root, for example "
-                f"under /usr/local, and run `remit wrap {name}` with that command."
-            )
+    servers = changeable_servers(config)
+    for name, paths in servers.items():
+        yield f"The server {name} runs code from {', '.join(paths)}, which you can change."
+    if servers:
+        yield "Install each such program as root, for example under /usr/local, and run `remit wrap NAME` with it."
+
+
+def changeable_servers(config: Config) -> dict[str, list[str]]:
+    """Return the servers that run code which this account can change, each with the paths to that code."""
+    found = {
+        name: list(dict.fromkeys(str(path) for path in map(_changeable_part, _code_paths(connection)) if path))
+        for name, connection in wrapped_connections(config)
+    }
+    return {name: paths for name, paths in found.items() if paths}
 
 
 def unreachable_paths(config: Config) -> Iterator[str]:

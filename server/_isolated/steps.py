@@ -59,7 +59,7 @@ def inspect_home(home: Path) -> dict[str, str]:
         fix = "Stop `remit up`, or run `remit service uninstall` without sudo."
         raise CommandFailed("already_running", f"Remit is running in {home}.", fix)
     if problems := list(checks.obstacles(config)):
-        raise CommandFailed("cannot_isolate", " ".join(problems))
+        raise CommandFailed("cannot_isolate", "\n".join(problems))
     _check_idle(home)
     return {
         name: str(file.get("directory", "")) for name, file, system in wrapped_systems(config) if "command" in system
@@ -97,7 +97,7 @@ def idle_servers(home: Path) -> list[str]:
 def adopt_home(home: Path, isolation: Mapping[str, Any]) -> dict[str, Any]:
     """Replace the keys and drop the tokens, which the person could read. Return the fields of `Installed`."""
     if problems := list(checks.unreachable_paths(load_config(home))):
-        raise CommandFailed("cannot_isolate", " ".join(problems))
+        raise CommandFailed("cannot_isolate", "\n".join(problems))
     names = _operators_with_key_files(home)
     for name in names:
         key, file = generate_operator_key(name), home / KEYS_FOLDER / f"{name}{KEY_SUFFIX}"

@@ -24,6 +24,7 @@ from execution.policy.approval_rules import (
 from execution.store import acts
 from execution.store.connection import Connection
 from execution.store.errors import StoreError
+from server.admin._loosening import record_rule
 from server.admin._rule_fields import _usage_error, currency_warnings
 from server.admin._rule_scope import combined_terms, fitted_terms, intents_by_name, named_intents, star_warnings
 from server.admin.signing import OPERATOR, ActingOperator
@@ -204,6 +205,7 @@ async def store_rule(at: Installation, act: acts.OperatorAct) -> RuleView:
             fix = f"To replace it, first run `remit rule revoke {rule.terms.name}`."
             raise CommandFailed("rule_exists", f'Rule "{rule.terms.name}" already exists.', fix)
         acts.record(conn, act)
+        record_rule(conn, rule)
         return _rule_view(conn, at, rule)
 
     return await at.store.transact(store)

@@ -41,6 +41,7 @@ from execution.store import authority
 from execution.store.acts import OperatorAct, acts_on_subject, find
 from execution.store.connection import Connection
 from execution.store.incarnation import expiry_clock_ms
+from server.admin._loosening import record_token
 from server.admin._read_grants import DEFAULT_SCOPES, as_decision_resources, listed_reads, offered_reads, reads_within
 from server.agent_api.request import TARGETS, target_of
 from server.configuration.loader import ConfigError, load_config
@@ -309,6 +310,8 @@ async def issue(
         raise CredentialReused
     if not spent:
         raise IssueError(IssueCode.BUDGET_EXHAUSTED)  # the decision was spent or closed concurrently
+    if request.allow_rules:
+        await record_token(at, decision.agent, decision.dec, by)
     log_issued_token(issued_log_file(at), claims, issuer.key.kid, by)
     return raw, claims
 

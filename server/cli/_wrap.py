@@ -23,6 +23,7 @@ from server.cli._wrap_profile import apply_profile
 from server.cli._wrap_undo import confirm_inverses
 from server.cli.options import HomeOption, JsonOption, with_home
 from server.cli.output import Output, render_table, text_line
+from server.configuration._tool_modes import loosening_notes
 from server.configuration.loader import CONFIG_NAME, Config, _existing_home, load_config
 from server.exits import CommandFailed
 
@@ -246,6 +247,7 @@ def _wrap_server(
     warnings = [
         *offers,
         *guesses,
+        *loosening_notes(saved, tomllib.loads(text)),
         *_warnings.file_warnings(name, text, found, None if source.directory else (folder, file)),
     ]
     notes = [*source.notes, *(note if "\n" in note else with_home(note, home) for note in (*notes, *warnings))]

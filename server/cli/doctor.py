@@ -58,9 +58,9 @@ def doctor(
     codes = [checked.symptom.code for checked in report.checked]
     ways = {"ways_around": [code for code in WAYS if code in codes]}
     is_checked = "configuration_understood" in codes or "service_isolated" in codes
-    *details, verdict = _render_report(report)
-    bypasses = [text_line(f"\n{summarize(codes)}", "bold")] * is_checked
-    Output(as_json).show(report.document() | ways, *details, *bypasses, verdict)
+    verdict = f"{report.verdict} {summarize(codes)}" if is_checked else report.verdict
+    document = report.document() | ways | {"verdict": verdict}
+    Output(as_json).show(document, *_render_report(report), text_line(f"\n{verdict}", "bold"))
     raise typer.Exit(ExitCode.OK if report.ok else ExitCode.FAILED)
 
 
@@ -184,9 +184,11 @@ def _render_report(report: DoctorReport) -> list[RenderableType]:
         told = f"{symptom.severity:8} {checked.subject}: {title_of(symptom.code)}"
         shown.append(text_line(told + (f": {symptom.detail}" if symptom.detail else ""), _STYLES[symptom.severity]))
         shown += [text_line(f"         → {advice_with_home(symptom.fix)}")] if symptom.fix else []
-    shown.append(text_line(f"{_FINE:8} {len(fine)} checks: {', '.join(dict.fromkeys(fine))}", _STYLES[_FINE]))
+    if fine:
+        passed = f"{_FINE:8} {len(fine)} checks: {', '.join(dict.fromkeys(fine))}. --json lists each."
+        shown.append(text_line(passed, _STYLES[_FINE]))
     asked = {c.subject: c.symptom.detail for c in reversed(report.checked) if c.symptom.severity == _FINE}
     bounds = [(b.name, asked.get(b.name), b.max_run_s, b.max_run_source, b.in_doubt) for b in report.bounds]
     columns = ["system", "status", "request time limit (s)", "enforced by", "if a response is lost"]
     shown += [text_line(""), render_table(columns, bounds)] if bounds else []
-    return [*shown, text_line(f"\n{report.verdict} Use --json for the details of every check.", "bold")]
+    return shown

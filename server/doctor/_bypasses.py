@@ -6,14 +6,15 @@ import os
 import shlex
 import shutil
 import subprocess
-from collections.abc import Iterator, Sequence
+from collections.abc import Iterator, Mapping, Sequence
 from contextlib import suppress
+from itertools import islice, product
 from pathlib import Path
 from typing import Final
 
 from _remit import _files, _hide_home
 from execution.ports import Severity, Symptom
-from server.admin._client_servers import CLIENTS, PROJECT_FILES, ClientEntry, ClientFile, files_with_secrets
+from server.admin._client_servers import CLIENTS, ClientEntry, ClientFile, files_with_secrets, project_files
 from server.admin._moved_entries import Connection, MovedEntries, wrapped_connections, wrapped_systems
 from server.admin.client_config import McpHost
 from server.admin.client_files import config_file_of
@@ -30,12 +31,19 @@ WAYS: Final = {
     "secret_beside_client": "a secret in the client's files",
     "server_sees_home": "a wrapped server that can read the home",
     "key_can_approve": "a key file that can approve",
+    "key_can_loosen": "rules that a key file can add or allow",
+    "modes_writable": "a write that it turns into a read",
     "credentials_readable": "secrets that your account can read",
     "account_has_root": "your account's access to root",
 }
 """The codes of the symptoms that are a way around Remit."""
+_WITHOUT_SHELL: Final = ("direct_entry", "unwrapped_server", "server_sees_home")
 _ROOT_GROUPS: Final = frozenset({"docker", "lxd", "incus-admin", "libvirt", "disk"})
 _SUDO_TIMEOUT_S: Final = 10
+PROJECTS_MAX: Final = 500
+_ONLY_REPORTED: Final = (
+    'The console and your alerts report each such change. To prevent it, follow the guide "Isolate Remit".'
+)
 
 
 def summarize(codes: Sequence[str]) -> str:
@@ -43,9 +51,16 @@ def summarize(codes: Sequence[str]) -> str:
     ways = [text for code, text in WAYS.items() if code in codes]
     if not ways:
         return "No way around Remit was found."
-    needs_shell = not {"direct_entry", "unwrapped_server", "server_sees_home"} & set(codes)
-    listed = " and ".join(filter(None, (", ".join(ways[:-1]), ways[-1])))
-    return f"{'An agent with a shell' if needs_shell else 'The agent'} can get around Remit through {listed}."
+    by_tools = [WAYS[code] for code in _WITHOUT_SHELL if code in codes]
+    by_shell = [text for text in ways if text not in by_tools]
+    if not by_tools:
+        return f"An agent with a shell can get around Remit through {_join(by_shell)}."
+    more = f", and with a shell through {_join(by_shell)}" if by_shell else ""
+    return f"The agent can get around Remit through {_join(by_tools)}{more}."
+
+
+def _join(texts: Sequence[str]) -> str:
+    return " and ".join(filter(None, (", ".join(texts[:-1]), texts[-1])))
 
 
 def check_bypasses(config: Config) -> Iterator[Symptom]:
@@ -54,6 +69,7 @@ def check_bypasses(config: Config) -> Iterator[Symptom]:
     if not isolated_home(config.home):
         yield from _check_clients(config)
         yield from _check_key_files(config)
+        yield from _check_modes(config)
 
 
 def check_isolated_account(isolation: Isolation) -> Iterator[Symptom]:
@@ -66,13 +82,11 @@ def check_isolated_account(isolation: Isolation) -> Iterator[Symptom]:
         yield Symptom(code="credentials_readable", severity=Severity.WARNING, detail=detail, fix=fix)
     for detail, fix in _ways_to_root(isolation.person):
         yield Symptom(code="account_has_root", severity=Severity.WARNING, detail=detail, fix=fix)
-    for file in _client_files([]):
-        entries = [entry for entry in file.entries() if entry.is_enabled]
-        if any(_leads_to(entry, isolation.origin, isolation.tokens) for entry in entries):
-            for entry in (entry for entry in entries if not entry.is_remit):
-                fix = f"Wrap it with `sudo {isolation.admin} wrap`, and delete the entry."
-                detail = f'"{entry.name}" in {file.path}'
-                yield Symptom(code="unwrapped_server", severity=Severity.NOTE, detail=detail, fix=fix)
+    for file, is_connected in _client_files([], isolation.origin, isolation.tokens):
+        for entry in _other_servers(file) if is_connected else ():
+            fix = f"Wrap it with `sudo {isolation.admin} wrap`, and delete the entry."
+            detail = f'"{entry.name}" in {file.path}'
+            yield Symptom(code="unwrapped_server", severity=Severity.NOTE, detail=detail, fix=fix)
 
 
 def _ways_to_root(person: str) -> Iterator[tuple[str, str]]:
@@ -117,10 +131,33 @@ def _check_key_files(config: Config) -> Iterator[Symptom]:
     severity = Severity.NOTE if config.settings.sandbox.start else Severity.WARNING
     for name, section in config.settings.operator.items():
         key = config.home / KEYS_FOLDER / f"{name}{KEY_SUFFIX}"
-        if section.key and section.key_approves and OperatorRole.APPROVE in section.roles and os.access(key, os.R_OK):
-            first = "Run" if section.passkeys else "Create a passkey after `remit login`, then run"
-            fix, detail = f"{first} `remit operator passkey-only {name}`.", f"whoever can read {key} can approve"
+        if not (section.key and os.access(key, os.R_OK)):
+            continue
+        first = "Run" if section.passkeys else "Create a passkey after `remit login`, then run"
+        fix = f"{first} `remit operator passkey-only {name}`."
+        approves = section.key_approves and OperatorRole.APPROVE in section.roles
+        if approves:
+            detail = f"whoever can read {key} can approve"
             yield Symptom(code="key_can_approve", severity=severity, detail=detail, fix=fix)
+        commands = ["`remit rule add`"] if approves else []
+        commands += ["`remit token issue --allow-rules`"] if OperatorRole.ISSUE in section.roles else []
+        if commands and config.settings.intent:  # rules apply only to these intents
+            detail = f"whoever can read {key} can run {' and '.join(commands)}, without a passkey or a terminal"
+            yield Symptom(code="key_can_loosen", severity=Severity.NOTE, detail=detail, fix=_ONLY_REPORTED)
+
+
+def _check_modes(config: Config) -> Iterator[Symptom]:
+    """Someone who has chosen passkey-only expects it to cover every write, so for them this is a warning."""
+    files = {name: config.path(config.settings.intent[name].file or "") for name, _, _ in wrapped_systems(config)}
+    writable = [name for name, path in files.items() if os.access(path, os.W_OK) or os.access(path.parent, os.W_OK)]
+    if writable:
+        is_passkey_only = any(not section.key_approves for section in config.settings.operator.values())
+        detail = (
+            f"`remit wrap NAME --read TOOL`, or an edit of the server's file, lets a write of {', '.join(writable)} "
+            "run without approval, and needs no passkey"
+        )
+        severity = Severity.WARNING if is_passkey_only else Severity.NOTE
+        yield Symptom(code="modes_writable", severity=severity, detail=detail, fix=_ONLY_REPORTED)
 
 
 def _check_clients(config: Config) -> Iterator[Symptom]:
@@ -128,13 +165,9 @@ def _check_clients(config: Config) -> Iterator[Symptom]:
     recorded: list[tuple[Path, McpHost]] = []
     with suppress(CommandFailed):
         recorded = [(each.place.file, each.place.client) for each in MovedEntries.of(config.home).entries]
-    for file in _client_files(recorded):
-        entries = [entry for entry in file.entries() if entry.is_enabled]
-        is_connected = any(
-            _leads_to(entry, config.home, config.settings.http.url() or config.home) for entry in entries
-        )
+    for file, is_connected in _client_files(recorded, config.home, config.settings.http.url() or config.home):
         others, has_direct = [], False
-        for entry in (entry for entry in entries if not entry.is_remit and isinstance(entry.values, dict)):
+        for entry in _other_servers(file):
             if name := next((name for name, each in wrapped if _as_written(entry).reaches_same_server(each)), None):
                 detail, has_direct = f'"{entry.name}" in {file.path} reaches {name} without approval', True
                 fix = f"Run `remit wrap --from {shlex.join((str(file.path), entry.name))}`"
@@ -159,16 +192,45 @@ def _secret_values(config: Config) -> Iterator[str]:
             yield source.read().value
 
 
-def _client_files(recorded: Sequence[tuple[Path, McpHost]]) -> Iterator[ClientFile]:
-    """Yield the files of this user and this project. One that cannot be read gives the client no servers either."""
-    paths = {Path(name).absolute(): client for client, name in PROJECT_FILES.items()} | dict(recorded)
-    for known in CLIENTS:
+def _client_files(recorded: Sequence[tuple[Path, McpHost]], *places: Path | str) -> Iterator[tuple[ClientFile, bool]]:
+    """Yield each client file, and whether an agent that gets its servers also gets the Remit at one of `places`.
+
+    A client combines the user's file with the files of the project in which it runs.
+    """
+    users: dict[Path, McpHost] = {}
+    for client in CLIENTS:
         with suppress(CommandFailed, RuntimeError):  # an account without a home directory has no such files
-            paths[config_file_of(known)] = known
+            users[config_file_of(client)] = client
+    files = list(_read_files(users))
+    projects = {folder / name: client for folder, client in _projects(files) for name in project_files(client)}
+    files += _read_files({path: client for path, client in (projects | dict(recorded)).items() if path not in users})
+    connected = [file for file in files if any(each.is_enabled and _leads_to(each, *places) for each in file.entries())]
+    for file in files:
+        same_client = [other.path for other in connected if other.client is file.client]
+        yield file, any(path == file.path or path in users or file.path in users for path in same_client)
+
+
+def _projects(user_files: Sequence[ClientFile]) -> Iterator[tuple[Path, McpHost]]:
+    """Yield the current folder and those above it, and the projects that a client's own file lists."""
+    with suppress(OSError):  # the current folder was deleted
+        yield from product((Path.cwd(), *Path.cwd().parents), CLIENTS)
+    for file in user_files:
+        listed = file.document.get("projects")
+        for folder in islice(listed if isinstance(listed, dict) else (), PROJECTS_MAX):
+            if os.path.isabs(folder):
+                yield Path(folder), file.client
+
+
+def _read_files(paths: Mapping[Path, McpHost]) -> Iterator[ClientFile]:
+    """A file that cannot be read gives the client no servers either."""
     for path, client in paths.items():
         with suppress(CommandFailed, _files.FileError, OSError):
             if path.is_file():
                 yield ClientFile(path, client)
+
+
+def _other_servers(file: ClientFile) -> list[ClientEntry]:
+    return [each for each in file.entries() if each.is_enabled and not each.is_remit and isinstance(each.values, dict)]
 
 
 def _leads_to(entry: ClientEntry, *places: Path | str) -> bool:

@@ -92,16 +92,23 @@ class DoctorReport:
     @property
     def verdict(self) -> str:
         """A one-sentence summary."""
-        if not self.ok:
-            return "Problems were found."
         codes = {checked.symptom.code for checked in self.checked}
+        warnings = _count_of(self.count(Severity.WARNING), "warning")
+        if not self.ok:
+            problems = _count_of(self.count(Severity.PROBLEM), "problem")
+            return f"Remit is not ready: {problems}{f' and {warnings}' if warnings else ''}."
         if WAITING in codes:
             return "Commands are waiting for a system that is unavailable or rejects Remit's credentials."
+        if "service_isolated" in codes:
+            return f"Remit is isolated, so only your own account was checked{f', with {warnings}' if warnings else ''}."
+        if not self.count(Severity.FINE):
+            return "No checks were run."
+        works = f"Remit works, with {warnings}" if warnings else "Remit works"
         if FROZEN in codes:
-            return "No problems found, but a freeze is stopping writes."
+            return f"{works}, but a freeze is stopping writes."
         if UNTESTED in codes:
-            return "No problems found, but the credentials of custom intents were not tested."
-        return "No problems found." if self.count(Severity.FINE) else "No checks were run."
+            return f"{works}, but the credentials of custom intents were not tested."
+        return f"{works}."
 
     @property
     def worst_first(self) -> tuple[CheckResult, ...]:
@@ -117,6 +124,13 @@ class DoctorReport:
             "lookups": [asdict(lookup) for lookup in self.lookups],
             "bounds": [asdict(bound) for bound in self.bounds],
         }
+
+
+def _count_of(number: int, noun: str) -> str:
+    """Return an empty string for none."""
+    if not number:
+        return ""
+    return f"1 {noun}" if number == 1 else f"{number} {noun}s"
 
 
 _TITLES: Final = {

@@ -27,6 +27,7 @@ from server.configuration.policy import lowest_risk_minimum
 from server.configuration.settings import Settings
 from server.installation import Installation
 from server.jobs import schedule
+from server.jobs._loosening import ModeWatch, loosening_alerts
 from server.jobs.outages import outage_alerts
 from server.jobs.waiting import describe_change
 
@@ -53,8 +54,10 @@ Topic: TypeAlias = Callable[[Connection, Settings, int, int], tuple[Alert, int] 
 async def send_digests_periodically(at: Installation, notifier: Notifier) -> None:
     """Run until cancelled. Only one worker sends each alert, except about the journal through which they agree."""
     down_since_s, has_alerted = None, False
+    modes = ModeWatch(at)
     while True:
         try:
+            await modes.check()
             alerts = await claim_due_alerts(at, at.clock.now_ms())
             at.store.outage.succeeded("alerts")
             if has_alerted:
@@ -80,6 +83,7 @@ async def claim_due_alerts(at: Installation, now_ms: int) -> tuple[Alert, ...]:
     """Return the alerts that this worker should send now, and record them as sent."""
     found = [await _claim_alert(at, name, topic, now_ms) for name, topic in _TOPICS.items()]
     found += await outage_alerts(at.store, at.catalog, now_ms)
+    found += await loosening_alerts(at, now_ms)
     return tuple(alert for alert in found if alert is not None)
 
 

@@ -76,7 +76,7 @@ def test_doctor_lists_issues_and_summarizes_passing_checks(desk: Desk) -> None:
     (fine,) = [line for line in lines if line.startswith("fine ")]
     assert fine.startswith(f"fine     {len(symptoms) - len(others)} checks: ")
     assert len([line for line in lines if line[:1] not in (" ", "")]) < len(symptoms)
-    assert lines[-1].startswith("No problems found. ")
+    assert " ".join(lines).endswith(desk.remit("doctor", "--offline").document["verdict"])
 
 
 def test_doctor_warns_when_the_agent_user_can_read_real_credentials(desk: Desk) -> None:

@@ -142,7 +142,7 @@ async def test_an_outage_of_the_journal_raises_one_alert_and_its_end_another(off
     clock = SimpleNamespace(passed_s=0, now_ms=lambda: 0, awake_s=lambda: clock.passed_s)
     monkeypatch.setattr(digest, "claim_due_alerts", claim)
     monkeypatch.setattr(digest, "TURN_S", 0)
-    at = SimpleNamespace(clock=clock, store=SimpleNamespace(outage=OutageLog()))
+    at = SimpleNamespace(clock=clock, catalog=SimpleNamespace(servers={}), store=SimpleNamespace(outage=OutageLog()))
     with suppress(asyncio.CancelledError):
         await digest.send_digests_periodically(at, SimpleNamespace(alert=alert))
     assert kinds == ["journal.unavailable", "journal.available"]
@@ -160,11 +160,15 @@ async def test_a_full_disk_is_a_store_error_for_the_alert_job(office, monkeypatc
 
 
 STATUS = {"BackendState": "Running", "Self": {"DNSName": "Laptop.tail1.ts.net."}}
+SERVING = {"Web": {"laptop.tail1.ts.net:8767": {"Handlers": {"/": {"Proxy": "http://127.0.0.1:8767"}}}}}
 
 
 @pytest.mark.parametrize("is_confirmed", [True, False])
 async def test_one_command_adds_a_phone(office, program, monkeypatch, is_confirmed):
-    tailscale, origin = program("tailscale", f"print({json.dumps(STATUS)!r})"), "https://laptop.tail1.ts.net:8767"
+    tailscale, origin = (
+        program("tailscale", f"print({json.dumps(STATUS | SERVING)!r})"),
+        "https://laptop.tail1.ts.net:8767",
+    )
     scanned, questions, make_qr = [], [], segno.make_qr
     monkeypatch.setattr(segno, "make_qr", lambda text, **options: scanned.append(text) or make_qr(text, **options))
     monkeypatch.setattr("typer.confirm", lambda text, default=is_confirmed: questions.append(text) or default)
@@ -190,6 +194,19 @@ async def test_one_command_adds_a_phone(office, program, monkeypatch, is_confirm
     topic = load_config(office.home).webhook_url("phone-olivia").value
     assert scanned[1:] == [f"{topic.replace('http', 'ntfy', 1)}?secure=false"] * is_confirmed
     assert (await office.asks(*words)).document["ntfy_url"] == topic
+
+
+async def test_an_address_that_tailscale_does_not_publish_is_not_used(office, program, monkeypatch):
+    tailscale = program("tailscale", f"print({json.dumps(STATUS)!r})")
+    monkeypatch.setattr("typer.confirm", lambda text, default: default)
+    configure(office, "[console]\nenabled = true")
+    for saved in ("", 'public_url = "https://laptop.tail1.ts.net:8767"'):
+        configure(office, saved)
+        before = office.settings.read_text()
+        done = await office.asks("operator", "add-phone", as_json=False)
+        assert (done.code, office.settings.read_text()) == (1, before)
+    assert [words[1] for words in tailscale.calls()].count("--bg") == 2
+    assert (await office.asks("operator", "add-phone")).error == "tailscale_failed"
 
 
 async def test_adding_a_phone_without_a_usable_address_changes_nothing(office, program):

@@ -95,8 +95,8 @@ byId("arrived").addEventListener("click", () => {
 });
 
 document.addEventListener("click", ({ target }) => {
-  if (target.id !== "clear-failures") return;
-  document.cookie = `${target.dataset.cookie}; max-age=86400; path=/; samesite=strict`;
+  if (!target.dataset?.cookie) return;
+  document.cookie = `${target.dataset.cookie}; max-age=604800; path=/; samesite=strict`;
   location.reload();
 });
 

@@ -1,0 +1,56 @@
+"""Records a notice when a rule is added, or an agent's token starts to accept rules."""
+
+from __future__ import annotations
+
+from typing import Final
+
+from execution.policy.approval_rules import ApprovalRule
+from execution.store import _loosening_log
+from execution.store._loosening_log import Loosening
+from execution.store.connection import Connection
+from execution.text.timestamps import format_timestamp
+from server.installation import Installation
+
+SAME_AGENT_MS: Final = 86_400_000
+"""A script may open a decision for each job, so one agent's tokens get at most one notice in this time."""
+
+
+def record_rule(conn: Connection, rule: ApprovalRule) -> None:
+    """Call this in the transaction that stores the rule."""
+    act = rule.act
+    terms = rule.terms
+    signed_with = "a passkey" if act.signature.startswith("passkey.") else "the key file"
+    agents = ", ".join(agent.removeprefix("agent:") for agent in terms.agents) or "any agent"
+    text = (
+        f'The rule "{terms.name}" was added with {signed_with} of {act.by.removeprefix("operator:")}. It approves '
+        f"{act.subject} for {agents} until {format_timestamp(terms.until_ms)}."
+    )
+    advice = f"To end it, run `remit rule revoke {terms.name}`."
+    _loosening_log.add(conn, Loosening(kind="rule", subject=act.act_id, at_ms=act.at_ms, text=text, advice=advice))
+
+
+async def record_token(at: Installation, agent: str, decision_id: str, by: str) -> None:
+    """Record a token that accepts all rules. Renewals under the same decision get no further notice."""
+    now_ms = at.clock.now_ms()
+    notice = Loosening(
+        kind="token",
+        subject=agent,
+        decision_id=decision_id,
+        at_ms=now_ms,
+        text=(
+            f"The agent {agent.removeprefix('agent:')} got a token from {by.removeprefix('operator:')} under which "
+            "rules can approve its proposals (--allow-rules)."
+        ),
+        advice=f"To end that, run `remit decision close {decision_id}`.",
+    )
+
+    def is_reported(conn: Connection) -> bool:
+        earlier = (each for each in _loosening_log.load(conn) if (each.kind, each.subject) == ("token", agent))
+        return any(each.decision_id == decision_id or 0 <= now_ms - each.at_ms < SAME_AGENT_MS for each in earlier)
+
+    def record(conn: Connection) -> None:
+        if not is_reported(conn):
+            _loosening_log.add(conn, notice)
+
+    if not await at.store.read(is_reported):
+        await at.store.transact(record, locks=_loosening_log.LOCKS)

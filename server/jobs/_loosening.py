@@ -1,0 +1,69 @@
+"""Notices when the wrapped servers' files become less strict, and alerts operators to every such change."""
+
+from __future__ import annotations
+
+from contextlib import suppress
+from functools import partial
+from typing import Final
+
+from execution.ports.alerts import Alert
+from execution.store import _loosening_log
+from execution.store._loosening_log import Loosening
+from execution.store.connection import Connection
+from server.configuration._tool_modes import ToolMode, describe_loosening, tool_modes
+from server.configuration.loader import ConfigError
+from server.installation import Installation
+from server.intents._wrapped.file import read_toml
+from server.intents.loading import server_text
+
+KIND: Final = "approval.loosened"
+
+
+class ModeWatch:
+    """Compares each server's file with the modes in the journal, once for each version of the file.
+
+    Workers on different hosts may have different files for a while. Comparing only after a change keeps them from
+    reporting each other's modes again and again.
+    """
+
+    def __init__(self, at: Installation) -> None:
+        self._at = at
+        self._seen: dict[str, tuple[int, ...]] = {}
+
+    async def check(self) -> None:
+        """Record a notice for each server with a tool that became less restricted. Raises StoreError."""
+        for name in self._at.catalog.servers:
+            config = self._at.config
+            path = config.path(config.settings.intent[name].file or "")
+            with suppress(OSError, ConfigError):  # a broken file takes no effect
+                status = path.stat()
+                version = (status.st_ino, status.st_size, status.st_mtime_ns, status.st_ctime_ns)
+                if self._seen.get(name) == version:
+                    continue
+                tools = tool_modes(read_toml(server_text(config, name, path) or "", str(path)))
+                await self._at.store.transact(partial(self._record, name, tools), locks=_loosening_log.LOCKS)
+                self._seen[name] = version
+
+    def _record(self, server: str, tools: dict[str, ToolMode], conn: Connection) -> None:
+        now_ms = self._at.clock.now_ms()
+        known = _loosening_log.load_modes(conn)
+        before = known.get(server, {})
+        if change := describe_loosening(before, tools):
+            text = f"The tools of {server} are less restricted. {change}"
+            advice = f"To reverse it, run `remit wrap {server}` with --ask TOOL or --off TOOL, and then `remit up`."
+            _loosening_log.add(conn, Loosening(kind="mode", subject=server, at_ms=now_ms, text=text, advice=advice))
+        removed = dict.fromkeys(before, "off")
+        modes = removed | {call: tool.mode for call, tool in tools.items()}
+        if modes != before:
+            _loosening_log.save_modes(conn, known | {server: modes}, now_ms)
+
+
+async def loosening_alerts(at: Installation, now_ms: int) -> list[Alert]:
+    """Return one alert for the notices that no worker has sent yet, and record them as sent."""
+    if all(each.is_alerted for each in await at.store.read(_loosening_log.load)):
+        return []
+    claim = partial(_loosening_log.claim_unalerted, now_ms=now_ms)
+    notices = await at.store.transact(claim, locks=_loosening_log.LOCKS)
+    changes = "a change lets" if len(notices) == 1 else f"{len(notices)} changes let"
+    lines = tuple(f"{each.text} {each.advice}" for each in notices)
+    return [Alert(kind=KIND, summary=f"{changes} agents do more", lines=lines)] if notices else []
