@@ -93,10 +93,10 @@ _KEPT_STYLES: Final = re.compile(
     r"|clear|cursor|direction|float|list-style-type|opacity|overflow|vertical-align|writing-mode|position|z-index"
     r"|box-shadow|aspect-ratio"
 )
-_ARGUMENTS: Final = r"\((?:[^()]|\([^()]*+\))*+\)"
+_ARGUMENTS: Final = r"\((?>[^()]|\([^()]*+\))*+\)"
 _KEPT_FUNCTION: Final = re.compile(rf"\b(?:var|calc|min|max|minmax|clamp|repeat){_ARGUMENTS}")
 _KEPT_IMAGE: Final = re.compile(
-    r"""url\(['"]?(?:https?:|/)[^)]*+\)|^(?:linear|radial|conic)-gradient\((?:rgba?\([^()]*+\)|[^()])*+\)$"""
+    r"""url\(['"]?(?:https?:|/)[^()]*+\)|^(?:linear|radial|conic)-gradient\((?>rgba?\([^()]*+\)|[^()])*+\)$"""
 )
 _LOOKS_LIKE_A_TAG: Final = re.compile(r"<[^<>]*+>")
 _NESTING_MAX: Final = 5
