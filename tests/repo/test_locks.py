@@ -8,7 +8,7 @@ import pytest
 from tests.repo.tree import text
 
 LOCKS: Final = ("requirements.lock", "requirements-dev.lock")
-NODE_LOCK: Final = "tests/testbeds/github/package-lock.json"
+NODE_LOCKS: Final = ("tests/testbeds/github/package-lock.json", "tests/testbeds/agents/package-lock.json")
 
 
 @pytest.mark.behaviour("threat.48")
@@ -19,9 +19,10 @@ def test_lock_file_pins_by_hash_and_contains_no_urls(path: str) -> None:
     assert [line for line in pins if "==" not in line or not line.endswith("\\")] == []
 
 
-def test_emulator_lock_file_pins_by_hash_and_contains_no_urls() -> None:
-    assert "://" not in text(NODE_LOCK)
-    pins = {name: pin for name, pin in json.loads(text(NODE_LOCK))["packages"].items() if name}
+@pytest.mark.parametrize("path", NODE_LOCKS)
+def test_node_lock_file_pins_by_hash_and_contains_no_urls(path: str) -> None:
+    assert "://" not in text(path)
+    pins = {name: pin for name, pin in json.loads(text(path))["packages"].items() if name}
     assert [
         name for name, pin in pins.items() if not pin["integrity"].startswith("sha512-") or "version" not in pin
     ] == []

@@ -33,6 +33,7 @@ class ScriptedModel(ThreadingHTTPServer):
         self.script: Script | None = None
         self.request: Json = {}
         self._pending: ToolUse | None = None
+        self._loading: Call | None = None
         self._calls = 0
         self._lock = threading.Lock()
         threading.Thread(target=self.serve_forever, daemon=True).start()
@@ -52,12 +53,16 @@ class ScriptedModel(ThreadingHTTPServer):
                 return "Done."
             self.request = request
             try:
-                call = self.script.send(self._pending and self.api.result(request, self._pending))
+                call = self._loading or self.script.send(self._pending and self.api.result(request, self._pending))
             except StopIteration as end:
                 self.script = None
                 return end.value or "Done."
             self._calls += 1
             tool = self.find(call.tool) or OfferedTool(call.tool)
+            if tool.is_deferred and self._loading is None:
+                self._loading = call
+                return ToolUse(f"call_{self._calls}", OfferedTool("ToolSearch"), {"query": f"select:{tool.name}"})
+            self._loading = None
             self._pending = ToolUse(f"call_{self._calls}", tool, call.arguments)
             return self._pending
 

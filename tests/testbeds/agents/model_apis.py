@@ -1,6 +1,7 @@
 """The parts of four model APIs that a scripted model needs: offered tools, a tool's result, and a streamed reply."""
 
 import json
+import re
 from collections.abc import Iterator
 from dataclasses import dataclass
 from typing import Any, Protocol
@@ -12,6 +13,8 @@ Json = dict[str, Any]
 class OfferedTool:
     name: str
     namespace: str | None = None
+    is_deferred: bool = False
+    """Claude Code only announces a server's tool until the model loads it with ToolSearch."""
 
 
 @dataclass(frozen=True)
@@ -34,7 +37,10 @@ class ModelApi(Protocol):
 
 class AnthropicMessages:
     def tools(self, request):
-        return [OfferedTool(tool["name"]) for tool in request.get("tools", [])]
+        loaded = [tool["name"] for tool in request.get("tools", [])]
+        announced = re.findall(r"^mcp__\w+$", _text(request["messages"]), re.MULTILINE)
+        deferred = [OfferedTool(name, is_deferred=True) for name in dict.fromkeys(announced) if name not in loaded]
+        return [*map(OfferedTool, loaded), *deferred]
 
     def result(self, request, use):
         return _text([each.get("content") for each in _objects(request) if each.get("tool_use_id") == use.id])
@@ -138,5 +144,5 @@ def _objects(value: Any) -> Iterator[Json]:
 def _text(parts: list[Any]) -> str:
     texts = [part for part in parts if isinstance(part, str)]
     for each in _objects(parts):
-        texts += [each[key] for key in ("text", "output", "error") if isinstance(each.get(key), str)]
+        texts += [each[key] for key in ("text", "content", "output", "error") if isinstance(each.get(key), str)]
     return "\n".join(texts)

@@ -32,6 +32,7 @@ class AgentProgram:
     api: ClassVar[ModelApi]
     config_name: ClassVar[str]
     turn_command: ClassVar[Sequence[str]]
+    follows_tool_changes: ClassVar[bool] = True
 
     def __init__(self, folder: Path, path: str) -> None:
         require_isolation()
@@ -115,6 +116,7 @@ class Codex(AgentProgram):
     api = OpenAiResponses()
     config_name = ".codex/config.toml"
     turn_command = ("codex", "exec", "--skip-git-repo-check")
+    follows_tool_changes = False  # it ignores notifications/tools/list_changed
 
     def use_scripted_model(self):
         self.environment["SCRIPTED_KEY"] = _NO_KEY
@@ -174,7 +176,7 @@ class Opencode(AgentProgram):
     name = "opencode"
     api = OpenAiChat()
     config_name = ".config/opencode/opencode.json"
-    turn_command = ("opencode", "run")
+    turn_command = ("opencode", "run", "--title", "Job")
 
     def use_scripted_model(self):
         self.environment |= {
