@@ -890,6 +890,7 @@ RENAMED: Final[Mapping[str, Mapping[str, str]]] = {
         "wanted_again": "refresh_timestamp",
     },
     "execution.store.authority": {
+        "Grant.revocable_by": "remit._compat.journal:revocable_by",
         "Decision": "StoredDecision",
         "decisions": "list_decisions",
         "in_force": "restricted_scopes",
@@ -1043,6 +1044,7 @@ RENAMED: Final[Mapping[str, Mapping[str, str]]] = {
     "execution.store.readers": {"Readers": "ReaderPool"},
     "execution.store.refusals": {"Refused": "RefusedProposal", "recent": "remit._compat.journal:recent_refusals"},
     "execution.store.registry": {
+        "lock_workflow_roots": "remit._compat.journal:lock_workflow_roots",
         "Cursor": "PageCursor",
         "Filter": "RootFilter",
         "Lock": "ResourceLock",
@@ -1064,7 +1066,8 @@ RENAMED: Final[Mapping[str, Mapping[str, str]]] = {
     "execution.store.rule_usage": {
         "lifetime": "rule_lifetime_facts",
         "lifetime_query": "rule_lifetime_query",
-        "lock": "lock_rule",
+        "lock": "remit._compat.journal:lock_rule",
+        "lock_rule": "remit._compat.journal:lock_rule",
     },
     "execution.store.search": {"Candidate": "SearchCandidate", "exact": "exact_matches"},
     "execution.store.spacing": {"take": "claim_publication_slot"},
@@ -1295,7 +1298,8 @@ RENAMED: Final[Mapping[str, Mapping[str, str]]] = {
         "Admitted": "AuthorizedProposal",
         "Gateway.admit": "remit._compat.proposals:admit",
         "Gateway.identify": "identify_caller",
-        "Gateway.latest": "recent_commands",
+        "Gateway.latest": "remit._compat.proposals:recent_commands",
+        "Gateway.recent_commands": "remit._compat.proposals:recent_commands",
         "Gateway.refreshed": "reload_status",
         "Proposals": "ProposalIntake",
         "Records": "GatewayRecords",

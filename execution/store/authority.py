@@ -133,19 +133,6 @@ class Grant:
     operator: bool
     created_at_ms: int
 
-    def revocable_by(self) -> tuple[str, ...]:
-        """The scopes whose restriction revokes this grant for every step."""
-        return (
-            FROZEN_ALL,
-            f"freeze:tenant:{self.tenant}",
-            f"revoked:token:{self.iss} {self.jti}",
-            f"revoked:decision:{self.decision_id}",
-            f"revoked:agent:{self.sub}",
-            f"revoked:client:{self.client_id}",
-            f"revoked:key:{self.kid}",
-            f"revoked:tenant:{self.tenant}",
-        )
-
 
 def put_grant(conn: Connection, grant: Grant) -> None:
     """Record the authority of a new root, in the transaction that accepts it."""

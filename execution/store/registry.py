@@ -45,13 +45,6 @@ GENERATIONS_MAX: Final = 1_000
 """How many repeats are followed beyond the one with the latest time, which is the newest unless a clock went back."""
 
 _COMMAND: Final = CompiledQuery(select(schema.COMMANDS).where(C.command_id == bindparam("command_id_")), "command_id_")
-_LOCKED_ROOTS: Final = CompiledQuery(
-    select(schema.COMMANDS)
-    .where(C.tenant == bindparam("tenant_"), C.workflow_id == bindparam("workflow_"), ROOTS)
-    .with_for_update(key_share=True),
-    "tenant_",
-    "workflow_",
-)
 _STEPS: Final = schema.COMMANDS.alias("steps")
 _LANDED_PIVOTS: Final = CompiledQuery(
     select(_STEPS)
@@ -131,11 +124,6 @@ def workflow_roots(conn: Connection, tenant: str, workflow_id: str) -> tuple[Com
     """Every saga about one business object, in no order."""
     found = statements.fetch(conn, statements.for_connection(conn).workflow_roots, (tenant, workflow_id))
     return tuple(COMMAND.load(row) for row in found)
-
-
-def lock_workflow_roots(conn: Connection, tenant: str, workflow_id: str) -> tuple[Command, ...]:
-    """Like `workflow_roots`, and no other process can change these sagas until the transaction ends."""
-    return tuple(COMMAND.load(row) for row in _LOCKED_ROOTS.rows(conn, tenant, workflow_id))
 
 
 def landed_pivots(conn: Connection, tenant: str, workflow_id: str) -> tuple[Command, ...]:

@@ -23,7 +23,6 @@ from sqlalchemy import (
     literal_column,
     or_,
     select,
-    update,
 )
 
 from execution.core.states import TERMINAL, AttemptSettlement, CommandKind, CompensationState, State
@@ -124,11 +123,6 @@ def rule_lifetime_facts(conn: Connection, rule_id: str, revoking_verb: str) -> t
     """Return whether the rule was revoked, the clock's high-water mark, and when the last restore was detected."""
     revoked, high_ms, restored_ms = _LIFETIME.first(conn, rule_id, revoking_verb)
     return bool(revoked), high_ms or 0, restored_ms or 0
-
-
-def lock_rule(conn: Connection, rule_id: str) -> None:
-    """Lock the rule's row until this transaction ends. Kept for compatibility: Remit itself uses a named lock."""
-    conn.execute(update(schema.ACTS).where(schema.ACTS.c.act_id == rule_id).values(at_ms=schema.ACTS.c.at_ms))
 
 
 def reservations(conn: Connection, rule_id: str, since_ms: int) -> list[Reservation]:

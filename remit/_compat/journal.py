@@ -5,20 +5,29 @@ from __future__ import annotations
 import json
 from typing import Final
 
-from sqlalchemy import and_, insert, select, text
+from sqlalchemy import and_, bindparam, insert, select, text, update
 
 from execution.core.command import Attempt, Command, SagaState
 from execution.core.events import JournalEvent
 from execution.core.states import TERMINAL, AttemptSettlement
 from execution.store import schema
+from execution.store.authority import FROZEN_ALL, Grant
 from execution.store.connection import Connection
 from execution.store.journal import E, _select_events, last_position
 from execution.store.refusals import RefusedProposal
-from execution.store.registry import PAGE_MAX, C, ResourceLock, _select_locks, _select_rows
+from execution.store.registry import PAGE_MAX, ROOTS, C, ResourceLock, _select_locks, _select_rows
 from execution.store.rows import ATTEMPT, COMMAND, load_event
 from execution.store.schema import ERASURES, HOST_MARKS, INTENT_FILES, METADATA, RATE_LIMITS, REFRESH_TOKENS, WORKERS
+from execution.store.statements import CompiledQuery
 
 INDEXES: Final[dict[str, str]] = {}
+_LOCKED_ROOTS: Final = CompiledQuery(
+    select(schema.COMMANDS)
+    .where(C.tenant == bindparam("tenant_"), C.workflow_id == bindparam("workflow_"), ROOTS)
+    .with_for_update(key_share=True),
+    "tenant_",
+    "workflow_",
+)
 
 
 def create_missing(conn: Connection) -> None:
@@ -85,3 +94,27 @@ def plan_of(saga: SagaState) -> dict[str, object]:
 
 ADMISSION_BATCH_S: Final = 0.2
 ADMISSIONS_MIN: Final = 2
+
+
+def lock_workflow_roots(conn: Connection, tenant: str, workflow_id: str) -> tuple[Command, ...]:
+    """Like `workflow_roots`, and no other process can change these sagas until the transaction ends."""
+    return tuple(COMMAND.load(row) for row in _LOCKED_ROOTS.rows(conn, tenant, workflow_id))
+
+
+def lock_rule(conn: Connection, rule_id: str) -> None:
+    """Lock the rule's row until this transaction ends."""
+    conn.execute(update(schema.ACTS).where(schema.ACTS.c.act_id == rule_id).values(at_ms=schema.ACTS.c.at_ms))
+
+
+def revocable_by(grant: Grant) -> tuple[str, ...]:
+    """The scopes whose restriction revokes this grant for every step."""
+    return (
+        FROZEN_ALL,
+        f"freeze:tenant:{grant.tenant}",
+        f"revoked:token:{grant.iss} {grant.jti}",
+        f"revoked:decision:{grant.decision_id}",
+        f"revoked:agent:{grant.sub}",
+        f"revoked:client:{grant.client_id}",
+        f"revoked:key:{grant.kid}",
+        f"revoked:tenant:{grant.tenant}",
+    )

@@ -7,19 +7,21 @@ from dataclasses import dataclass, field, replace
 from typing import Any
 
 from capabilities.details import IntentName
+from capabilities.resources import QueryScope
+from capabilities.scope import query_scopes
 from execution.admission.intake import Intake
 from execution.admission.new_saga import PlannedProposal
 from execution.catalog import Catalog
 from execution.core.command import Command
 from execution.core.identity import BusinessKey, resource_name
 from execution.core.windows import ActiveFreeze
-from execution.proposal import Proposal, Proposer
+from execution.proposal import CommandView, Proposal, Proposer
 from execution.store.authority import StoredDecision
 from execution.store.usage import QuotaUsage
 from server.agent_api import request
 from server.agent_api.arguments import ProposeProvisioning, ProposePublish
 from server.agent_api.callers import Caller
-from server.agent_api.gateway import AuthorizedProposal, Gateway
+from server.agent_api.gateway import AuthorizedProposal, Gateway, may_see_command
 from server.agent_api.preview import PlanSummary, plan_of_proposal
 
 
@@ -155,3 +157,12 @@ async def admit(
 ) -> AuthorizedProposal:
     """`Gateway.authorize` with the request type of release 0.1.0."""
     return await self.authorize(asked.proposal(correlation_id, trace_id), caller)
+
+
+async def recent_commands(gateway: Gateway, caller: Caller) -> tuple[CommandView, ...]:
+    """The caller's last ten commands; the tenant's for a caller who may ask about all of them."""
+    capability = await gateway.authorize_query(caller)
+    claims = capability.claims
+    everything = QueryScope() in query_scopes(claims.details)
+    views = await gateway.statuses.recent(claims.tenant, None if everything else claims.sub)
+    return tuple(view for view in views if may_see_command(capability, view))

@@ -16,7 +16,6 @@ from typing import Any, Final, Protocol
 from capabilities.credential import tokens_in
 from capabilities.details import DETAILS_MAX, AuthorizationDetail, GrantAction, IntentName
 from capabilities.errors import CredentialError, KeyFileError, ScopeCode, ScopeError
-from capabilities.resources import QueryScope
 from capabilities.revocation import RevocationScope, scopes_of, token_scope
 from capabilities.scope import find_detail, may_query, permits, query_scopes
 from capabilities.token import Capability, Claims, TokenVerifier
@@ -259,14 +258,6 @@ class Gateway:
         if view is None:
             raise refusal_error("unavailable")
         return view
-
-    async def recent_commands(self, caller: Caller) -> tuple[CommandView, ...]:
-        """The caller's last ten commands; the tenant's for a caller who may ask about all of them."""
-        capability = await self.authorize_query(caller)
-        claims = capability.claims
-        everything = QueryScope() in query_scopes(claims.details)
-        views = await self.statuses.recent(claims.tenant, None if everything else claims.sub)
-        return tuple(view for view in views if may_see_command(capability, view))
 
     def allowed_names(self, capability: Capability) -> dict[str, list[str]]:
         """Return the values of `site`, `service`, `notify` and each `TOOL.place` that the caller can propose."""
