@@ -9,6 +9,7 @@ import tempfile
 from pathlib import Path
 
 from tests.benchmarks import (
+    daily,
     governed,
     history,
     large_registry,
@@ -29,6 +30,7 @@ from tests.benchmarks.baselines import Unavailable
 from tests.benchmarks.measure import fsync_ms
 
 SECTIONS = {
+    "daily": daily.report,
     "publication": publication.report,
     "governed": governed.report,
     "plans": plans.report,
