@@ -9,6 +9,7 @@ from __future__ import annotations
 
 from collections.abc import Awaitable, Callable, Collection, Iterable, Mapping
 from dataclasses import dataclass, field, replace
+from functools import cache
 from typing import TYPE_CHECKING, Any, Protocol
 
 from execution.core import _groups
@@ -256,11 +257,28 @@ class ToolServer:
     instructions: str = ""
 
 
+@dataclass(frozen=True, slots=True, kw_only=True)
+class DeferredIntent:
+    """An intent that the home does not offer. `load` imports it once something needs it, such as an old command.
+
+    The other fields repeat what the catalog must know before that.
+    """
+
+    name: str
+    definition: str
+    version: int
+    """The newest version. Every earlier one exists too."""
+    systems: frozenset[str]
+    approval_ttl_s: float
+    deadline_s: float
+    load: Callable[[], CatalogEntry]
+
+
 def _refuse_group_without_calls(proposal: Proposal, sha256: str, previous: PreviousVersion) -> Plan:
     raise IntakeRefused("invalid_arguments", field="calls", detail="Only the agent that made a plan can repeat it.")
 
 
-def _group_entry(intents: Mapping[str, CatalogEntry]) -> CatalogEntry:
+def _group_entry(intents: Mapping[str, CatalogEntry], deferred: Collection[DeferredIntent]) -> CatalogEntry:
     """Return the entry of plans, which are as strict as their strictest call. Admission freezes their calls."""
 
     def strictest(params: Mapping[str, Any]) -> RiskMinimum:
@@ -271,8 +289,9 @@ def _group_entry(intents: Mapping[str, CatalogEntry]) -> CatalogEntry:
         ]
         return max(known, key=lambda each: (each.risk == "high", each.approvers_min), default=NOTHING)
 
+    limited = (*(intent.definition for intent in intents.values()), *deferred)
     limits: dict[str, Any] = {
-        name: min((getattr(each.definition, name) for each in intents.values()), default=default)
+        name: min((getattr(each, name) for each in limited), default=default)
         for name, default in (("approval_ttl_s", 72 * 3_600.0), ("deadline_s", 7 * 86_400.0))
     }
     return CatalogEntry(
@@ -288,37 +307,46 @@ def _group_entry(intents: Mapping[str, CatalogEntry]) -> CatalogEntry:
 
 
 class _Intents(dict[str, CatalogEntry]):
-    """Intents by name. An undo is found by its name too, but is not listed, because nobody configures or offers it."""
+    """Intents by name. Undos and deferred intents are found too, but are not listed, because nobody offers them."""
 
-    def __init__(self, listed: Mapping[str, CatalogEntry]) -> None:
+    def __init__(self, listed: Mapping[str, CatalogEntry], deferred: Iterable[DeferredIntent] = ()) -> None:
         super().__init__(listed)
         self.undos = {undo.name: undo for intent in listed.values() for undo in intent.undo_entries}
+        self._loaders = {intent.name: cache(intent.load) for intent in deferred}
 
     def __contains__(self, name: object) -> bool:
-        return super().__contains__(name) or name in self.undos
+        return super().__contains__(name) or name in self.undos or name in self._loaders
 
     def __missing__(self, name: str) -> CatalogEntry:
-        return self.undos[name]
+        return self._loaders[name]() if name in self._loaders else self.undos[name]
 
     def get(self, name: str, default: Any = None) -> CatalogEntry | Any:
-        return super().get(name) or self.undos.get(name, default)
+        return self[name] if name in self else default  # noqa: SIM401 (this is `get`)
 
 
 class Catalog:
     """Definitions by (name, version) and intents by name. Raises UnsafeDefinition when two share name and version."""
 
-    def __init__(self, intents: Iterable[CatalogEntry], servers: Collection[ToolServer] = ()) -> None:
+    def __init__(
+        self,
+        intents: Iterable[CatalogEntry],
+        servers: Collection[ToolServer] = (),
+        deferred: Collection[DeferredIntent] = (),
+    ) -> None:
         self.servers = {server.grant: server for server in servers}
         listed = (*intents, *(intent for server in servers for intent in server.intents))
-        self.intents = known = _Intents({intent.name: intent for intent in listed})
-        self.intents[_groups.GROUP_INTENT] = _group_entry(self.intents)
+        self.intents = known = _Intents({intent.name: intent for intent in listed}, deferred)
+        self.deferred = {intent.definition: intent for intent in deferred}
+        self.intents[_groups.GROUP_INTENT] = _group_entry(self.intents, deferred)
         self.reads = {(intent.grant, read.name): read for intent in self.intents.values() for read in intent.reads}
         self.reads |= {(server.grant, read.name): read for server in servers for read in server.reads}
         every = [
             made for intent in (*known.values(), *known.undos.values()) for made in (*intent.older, intent.definition)
         ]
         self._definitions = {(definition.name, definition.version): definition for definition in every}
-        if len(self._definitions) < len(every):
+        later = [(each.definition, version) for each in deferred for version in range(1, each.version + 1)]
+        self._known = frozenset((*self._definitions, *later))
+        if len(self._known) < len(every) + len(later):
             raise UnsafeDefinition(
                 "two different definitions share a name and version; give the changed one a version of its own"
             )
@@ -331,23 +359,38 @@ class Catalog:
     @property
     def known_definitions(self) -> frozenset[tuple[str, int]]:
         """The definitions that this process can execute."""
-        return frozenset(self._definitions)
+        return self._known
+
+    def all_intents(self) -> list[CatalogEntry]:
+        """Return the listed intents and the deferred ones, which this loads."""
+        return [*(self.intents[intent.name] for intent in self.deferred.values()), *self.intents.values()]
+
+    def newest_versions(self) -> dict[str, int]:
+        """Return the version of each intent's current definition, without loading any."""
+        deferred = {intent.name: intent.version for intent in self.deferred.values()}
+        return deferred | {name: intent.definition.version for name, intent in self.intents.items()}
 
     def find(self, name: str, version: int) -> SagaDefinition[Ports] | None:
         """The definition, None when this process does not have it."""
-        return self._definitions.get((name, version))
+        if (deferred := self.deferred.get(name)) is None:
+            return self._definitions.get((name, version))
+        intent = self.intents[deferred.name]
+        return next((each for each in (*intent.older, intent.definition) if each.version == version), None)
 
     def find_or_newest(self, name: str, version: int) -> SagaDefinition[Ports] | None:
         """Return the definition, or its newest version. That is enough to describe a command, but not to run it."""
-        others = [known for known in self._definitions.values() if known.name == name]
-        return self.find(name, version) or max(others, key=lambda known: known.version, default=None)
+        newest = max((number for known, number in self._known if known == name), default=version)
+        return self.find(name, version) or self.find(name, newest)
 
     @property
     def systems(self) -> frozenset[str]:
         """The external systems that some definition writes to, and those of wrapped servers."""
         definitions = self._definitions.values()
         written = frozenset(action.system for definition in definitions for action in definition.actions)
-        return written.union(*(server.systems for server in self.servers.values()))
+        return written.union(
+            *(server.systems for server in self.servers.values()),
+            *(intent.systems for intent in self.deferred.values()),
+        )
 
     def policy_hash(self, root: Command) -> str:
         """Hash the part of this process's configuration that affects the command."""
@@ -375,4 +418,6 @@ class Catalog:
 
     def definition(self, name: str, version: int) -> SagaDefinition[Ports]:
         """The definition; KeyError when this process does not have it (the command is left to one that does)."""
-        return self._definitions[name, version]
+        if (found := self.find(name, version)) is None:
+            raise KeyError((name, version))
+        return found

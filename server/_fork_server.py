@@ -27,6 +27,8 @@ from server._subprocesses import LINE_BYTES_MAX
 REQUEST_BYTES_MAX: Final = 131_072
 UNKNOWN_STATUS: Final = 255
 """Reported for a process that outlived the fork server, which alone could learn its exit status."""
+LAST_OUTPUT_S: Final = 1.0
+"""How long the output is read after the exit. A child of the process may keep the pipe open for ever."""
 _NOT_SECRET: Final = frozenset({"PYTHONPATH"})
 
 
@@ -77,6 +79,7 @@ class ForkedProcess:
 
     async def _read_status(self, reports: asyncio.StreamReader) -> int:
         self.returncode = int(await reports.readline() or UNKNOWN_STATUS)
+        asyncio.get_running_loop().call_later(LAST_OUTPUT_S, self.close)
         return self.returncode
 
 

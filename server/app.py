@@ -11,6 +11,7 @@ from contextlib import AsyncExitStack, asynccontextmanager, nullcontext
 from dataclasses import replace
 from typing import Final
 
+from _remit._collector import end_start_up
 from execution.settings import EngineSettings, TenantQuotas
 from execution.store.errors import StoreUnusable
 from execution.store.incarnation import (
@@ -99,6 +100,7 @@ async def _open_installation(
         )
         sender = OccasionalSender(at)
         cleanup.push_async_callback(sender.close)
+        end_start_up()
         yield replace(at, wake=sender.publish)
 
 

@@ -119,9 +119,10 @@ class ChildSupervisor:
             child.process = process = await self._start_process(child)
         except OSError as error:
             return str(error)
+        check_s = None if isinstance(process, ForkedProcess) else 1  # a fork's pipe is closed after its exit
         while process.stderr is not None and not process.stderr.at_eof():
             try:
-                async with asyncio.timeout(1):
+                async with asyncio.timeout(check_s):
                     self._relay_log_line(child, (await process.stderr.readline()).decode(errors="replace").rstrip())
             except (TimeoutError, ValueError):  # no line, or one over the limit
                 if process.returncode is not None:  # a child of its own keeps the pipe open

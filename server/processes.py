@@ -24,6 +24,7 @@ from server._worker_health import WorkerHealth
 from server.bus import open_bus
 from server.configuration.loader import TOKEN_FILE_VARIABLE, Config
 from server.installation import Installation
+from server.jobs._idle import idle_poll
 from server.jobs.heartbeat import tick_periodically
 from server.jobs.supervisor import Duty, restart_on_failure
 from server.observability.logs import JsonFormatter, tracing
@@ -225,10 +226,12 @@ async def _run_worker_and_jobs(
     async with running_sandbox(at.config, stop), health.serving(health_listener):
         outside = worker_systems(at)
         worker = at.worker(outside.ports, bus)
+        worker.idle_sweep = idle_poll(at)
+        worker.idle_relay = idle_poll(at)
         if isinstance(bus, NetworkBus):
             bus.is_busy = lambda: worker.draining or worker.is_busy()
         duties: dict[str, Duty] = {"tick": partial(tick_periodically, at)}
-        duties["reads"] = partial(ReadRunner(worker.env, outside.ports).run, stop)
+        duties["reads"] = partial(ReadRunner(worker.env, outside.ports, idle_poll(at)).run, stop)
         first_heartbeat = asyncio.Event()
         duties["presence"] = partial(report_presence, at, worker, stop, health.reached_journal, first_heartbeat.set)
         if at.config.uses_postgresql and at.config.settings.intent:
@@ -258,12 +261,10 @@ def _background_jobs(at: Installation, ports: Ports, pace: Throttle) -> dict[str
     configured.
     """
     from server.admin.upgrade import alert_about_stranded
-    from server.jobs._waiting_drafts import watch_waiting_drafts
     from server.jobs.alerts import AlertSender
     from server.jobs.archive import archive_periodically
     from server.jobs.audit import audit_periodically
     from server.jobs.digest import send_digests_periodically
-    from server.jobs.page_checks import check_pages_periodically
 
     section = at.config.settings.audit
     people = AlertSender(
@@ -282,17 +283,23 @@ def _background_jobs(at: Installation, ports: Ports, pace: Throttle) -> dict[str
     if section.every_h is not None:
         watching["audit"] = partial(audit_periodically, at, ports, pace, auditors)
     if (monitoring := at.config.settings.monitoring) is not None and monitoring.check_pages:
+        from server.jobs.page_checks import check_pages_periodically
+
         watching["pages"] = partial(check_pages_periodically, at, ports, people, monitoring.every_min)
     if any(site.keep_draft_edits for site in at.config.settings.site.values()):
+        from server.jobs._waiting_drafts import watch_waiting_drafts
+
         watching["drafts"] = partial(watch_waiting_drafts, at, ports, pace)
     return watching
 
 
 def _schedule_check_jobs(at: Installation, ports: Ports, worker: WorkerContext) -> dict[str, Duty]:
     """Return the daily check of scheduled articles, if a site is configured."""
+    if not at.config.settings.site:
+        return {}
     from server.jobs._schedule_checks import check_schedules_daily
 
-    return {"schedules": partial(check_schedules_daily, at, ports, worker)} if at.config.settings.site else {}
+    return {"schedules": partial(check_schedules_daily, at, ports, worker)}
 
 
 def _checkpoint_jobs(at: Installation) -> dict[str, Duty]:

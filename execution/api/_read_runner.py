@@ -28,6 +28,7 @@ from execution.engine.throttle import SystemPaused
 from execution.ports import Ports
 from execution.ports._reads import BASE_VERSION, RESULT_BYTES_MAX, ReadFailed, ReadOperation, ReadRequest
 from execution.store import _reads
+from execution.store._idle_poll import IdlePoll
 from execution.store._reads import ReadRecord
 from execution.store.errors import StoreError
 
@@ -41,8 +42,9 @@ DEPTH_MAX: Final = 64
 class ReadRunner:
     """One worker's executor of reads."""
 
-    def __init__(self, env: WorkerContext, ports: Ports) -> None:
+    def __init__(self, env: WorkerContext, ports: Ports, idle: IdlePoll | None = None) -> None:
         self._env = env
+        self._idle = idle or IdlePoll((), env.clock.now_ms)
         self._ports = ports
         has_checks = any(intent.tool or (intent.in_group and intent.reads) for intent in env.catalog.intents.values())
         self._known = {*env.catalog.reads, *([_reads.RECHECK] if has_checks else [])}
@@ -90,8 +92,11 @@ class ReadRunner:
         if not known or not limit:
             return []
         if not signalled:
+            if self._idle.can_skip():
+                return []
             waiting = await env.store.hot(lambda conn: _reads.queued_read_ids(conn, now_ms, known))
             if not waiting:
+                self._idle.found_nothing()
                 return []
         return await env.store.transact(
             lambda conn: _reads.claim(conn, now_ms, known, env.owner, limit), locks=_reads.LOCKS

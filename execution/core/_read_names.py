@@ -1,6 +1,8 @@
-"""How a proposal names the read that it is based on."""
+"""Names of reads that the gateway needs without loading the code that runs them."""
 
 from typing import Final
 
 BASE_PREFIX: Final = "read-"
 """A result whose `base_version` member has this prefix can be named as the base of a proposal."""
+GET_POST: Final = "get_post"
+LIST: Final = "list"

@@ -33,6 +33,7 @@ from execution.policy.restrictions import RestrictionCache, RestrictionSnapshot
 from execution.ports import Clock, IdGenerator, Ports, RandomSource
 from execution.settings import EngineSettings
 from execution.store import outbox, pauses
+from execution.store._idle_poll import IdlePoll
 from execution.store._jobs import PrefetchingWork
 from execution.store.connection import Connection
 from execution.store.errors import StoreError
@@ -54,7 +55,10 @@ run.
 
 
 class Worker:
-    """Runs sagas until it is told to stop. `peers` is the number of other workers, if known."""
+    """Runs sagas until it is told to stop. `peers` is the number of other workers, if known.
+
+    Replace `idle_sweep` and `idle_relay` to let these polls pause while the journal does not change.
+    """
 
     def __init__(
         self,
@@ -86,6 +90,8 @@ class Worker:
         self._timers: dict[str, asyncio.TimerHandle] = {}
         self.draining = False
         self.peers = 0
+        self.idle_sweep = IdlePoll((), clock.now_ms)
+        self.idle_relay = IdlePoll((), clock.now_ms)
         self.env = WorkerContext(
             store=store,
             catalog=catalog,
@@ -242,6 +248,8 @@ class Worker:
 
         Whoever writes a row also wakes a worker, so most of these sagas have already run.
         """
+        if self.idle_relay.can_skip():
+            return
         while messages := await self._store.hot(
             PrefetchingWork(lambda conn: outbox.unsent_messages(conn, RELAY_BATCH))
         ):
@@ -254,6 +262,7 @@ class Worker:
             await self._store.transact(partial(outbox.mark_sent, outbox_ids=numbers, now_ms=now_ms), locks=("outbox",))
             if len(messages) < RELAY_BATCH:
                 return
+        self.idle_relay.found_nothing()
 
     async def wake_unfrozen(self) -> None:
         """Wake the sagas that wait for a freeze window whose configuration has changed."""
@@ -273,11 +282,12 @@ class Worker:
         self._announced = {due: at for due, at in self._announced.items() if at > lost_at}
         batch, waiting = self._settings.sweep_batch, Counter(due.tenant for due in self._announced)
         busy = [tenant for tenant, count in waiting.items() if count > batch // 2]
-        now, known = self._clock.now_ms(), self.env.catalog.known_definitions
         news = self.env.pace.take_new_pauses()
         if news:
             await self._store.transact(lambda conn: pauses.record_pauses(conn, news), locks=("pauses",))
-
+        if self.idle_sweep.can_skip():
+            return
+        now, known = self._clock.now_ms(), self.env.catalog.known_definitions
         restraints = self.env.restraints
 
         def read_due_work(conn: Connection) -> tuple[tuple[DueSaga, ...], dict[str, Pause], RestrictionSnapshot]:
@@ -294,6 +304,15 @@ class Worker:
             if due.root_id not in self._driving and due not in self._announced:
                 self._announced[due] = self._clock.awake_s()
                 self._bus.enqueue(due)
+        if self.idle_sweep.files and not (found or closed or self._driving):
+            await self._look_ahead(now)
+
+    async def _look_ahead(self, now_ms: int) -> None:
+        """Let the sweep pause unless a schedule, retry or lease ends meanwhile. Those end without a write."""
+        until_ms = now_ms + self.idle_sweep.pause_ms
+        known = self.env.catalog.known_definitions
+        if not await self._store.hot(lambda conn: due_roots(conn, until_ms, 1, known)):
+            self.idle_sweep.found_nothing()
 
 
 def _report_crash(ended: asyncio.Task[None]) -> None:

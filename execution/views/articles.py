@@ -16,7 +16,6 @@ from execution.core.command import Command, SagaState, parse_params, parse_recei
 from execution.core.events import FactType
 from execution.core.states import IN_DOUBT, CommandKind, EffectClass, Phase, State
 from execution.proposal import IntakeRefused
-from execution.sagas.publishing.take_over import check_take_over
 from execution.store import journal
 from execution.store.connection import Connection
 from execution.text._article_advice import NOT_A_DRAFT
@@ -227,6 +226,8 @@ def ending_findings(conn: Connection, saga: SagaState) -> Findings:
 
 def _slug_advice(conn: Connection, saga: SagaState, finding: Mapping[str, str]) -> Mapping[str, str]:
     """Do not suggest a take-over that admission would refuse."""
+    from execution.sagas.publishing.take_over import check_take_over
+
     plan = _frozen_plan(saga)
     try:
         for post_type in ("post", "page"):

@@ -6,7 +6,6 @@ from collections.abc import Mapping
 from dataclasses import dataclass
 from typing import Any
 
-from execution.sagas.publishing._picture_markup import image_sources
 from execution.text.lint import ARTIFACT
 
 
@@ -26,6 +25,8 @@ def shown_pictures(subject: Mapping[str, Any], proposed: str, live: str) -> tupl
 
     Subjects of saga versions 1 and 2 list none, and refer to stored files only.
     """
+    from execution.sagas.publishing._picture_markup import image_sources
+
     found = [ShownPicture(**fields) for fields in subject.get("pictures", ())]
     # An editor may have replaced the featured image of the waiting draft.
     found = [one for one in found if one.use != "featured" or one.source == subject.get("featured_image")]

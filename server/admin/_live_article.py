@@ -10,8 +10,6 @@ from execution.core.command import SagaState
 from execution.core.identity import ARTICLE
 from execution.core.states import Verdict
 from execution.engine.gates import approval_subject
-from execution.sagas.publishing._draft_revision import revised_subject
-from execution.sagas.publishing.params import artifact_ref
 from server.admin._approval_request import LiveArticle
 from server.admin.diff import read_text
 from server.installation import Installation
@@ -46,10 +44,21 @@ async def live_article(at: Installation, saga: SagaState, subject: Mapping[str, 
     )
 
 
+def with_revision(subject: dict[str, Any]) -> dict[str, Any]:
+    """Return an article's subject with an editor's changes to its draft. Any other subject is returned as it is."""
+    if "arguments" in subject:
+        return subject
+    from execution.sagas.publishing._draft_revision import revised_subject
+
+    return revised_subject(subject)
+
+
 def _approved_fields(saga: SagaState) -> dict[str, Any]:
     """Return a saga's approved fields, or its plan if it has no approval."""
+    from execution.sagas.publishing.params import artifact_ref
+
     if saga.approvals:
-        return revised_subject(approval_subject(saga.approvals[-1]))
+        return with_revision(approval_subject(saga.approvals[-1]))
     plan: dict[str, Any] = json.loads(saga.root.params)["plan"]
     return {**plan, "content_ref": artifact_ref(plan["content_sha256"])}
 

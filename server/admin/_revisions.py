@@ -12,10 +12,10 @@ from execution.core._attachments import full_subject
 from execution.core._tools import wrapped_tool_name
 from execution.core.command import Approval, Command, SagaState
 from execution.core.states import RejectionReason, State
-from execution.sagas.publishing._draft_revision import revised_subject
 from execution.store import _object_history, registry
 from execution.store.connection import Connection
 from server.admin._approval_request import FOR_MACHINES, SHOWN_SEPARATELY, ApprovalScreen, _fact_rows
+from server.admin._live_article import with_revision
 from server.admin.diff import read_text, unified_diff
 from server.installation import Installation
 
@@ -78,7 +78,7 @@ async def compare_with_rejected(at: Installation, shown: ApprovalScreen) -> Revi
     for saga in candidates:
         rejection, changes = saga.approvals[-1], None
         if (subject := full_subject(saga, rejection)) is not None:
-            old = await _comparable_texts(at, root, subject if "arguments" in subject else revised_subject(subject))
+            old = await _comparable_texts(at, root, with_revision(subject))
             pairs = {name: (old.get(name, ""), new.get(name, "")) for name in new | old}
             changes = {name: pair for name, pair in pairs.items() if pair[0] != pair[1]}
         same_object = saga.root.workflow_id == root.workflow_id

@@ -21,7 +21,6 @@ from execution.core.command import Approval, SagaState
 from execution.core.states import ApprovalState
 from execution.policy.approvers import approval_statement
 from execution.proposal import ApprovalView, CommandView
-from execution.sagas.publishing._draft_revision import revised_subject
 from execution.views._groups import load_group
 from execution.views._kept_drafts import earlier_kept_drafts
 from execution.views.deadline import approve_by_ms
@@ -35,7 +34,7 @@ from server.admin._approval_request import (
     LiveArticle,
     field_label,
 )
-from server.admin._live_article import live_article, referenced_text
+from server.admin._live_article import live_article, referenced_text, with_revision
 from server.admin._operation_errors import explain_refusals
 from server.admin._plan_screen import PlanApprovalScreen
 from server.admin.blockers import authorization_problem, blockers_of
@@ -126,7 +125,7 @@ async def load_last_request(at: Installation, saga: SagaState) -> ApprovalScreen
 async def _signed_content(
     at: Installation, saga: SagaState, approval: Approval, subject: dict[str, Any]
 ) -> ApprovalScreen:
-    subject = subject if "arguments" in subject else revised_subject(subject)
+    subject = with_revision(subject)
     is_pending = approval.state is ApprovalState.PENDING
     group = await at.store.read(lambda conn: load_group(conn, saga)) if is_group(saga.root) else None
     screen = CustomApprovalScreen if "arguments" in subject else ApprovalScreen

@@ -13,7 +13,6 @@ from execution.core.events import canonical
 from execution.core.identity import ARTICLE
 from execution.policy.approvers import approvers_needed, proposers
 from execution.proposal import AcceptedProposal, IntakeRefused, Proposal, Proposer
-from execution.sagas.withdrawal.saga import WITHDRAW, withdrawal_proposal
 from execution.store import authority
 from execution.store.connection import Connection
 from server.admin.lookup import find_status, saga_of
@@ -66,6 +65,8 @@ async def withdraw(at: Installation, command_id: str, *, operator: str, reason: 
 
     A decision that allows no tokens is recorded first. If there are other operators, one of them must approve.
     """
+    from execution.sagas.withdrawal.saga import withdrawal_proposal
+
     publication, now_ms = await publication_to_withdraw(at, command_id), at.clock.now_ms()
     decision = _withdrawal_decision(at, publication, operator=operator, reason=reason, now_ms=now_ms)
     await at.store.transact(lambda conn: authority.open_decision(conn, decision))
@@ -143,6 +144,8 @@ async def propose(at: Installation, proposal: Proposal, proposer: Proposer) -> A
 
 def is_for_another_reason(error: IntakeRefused, proposal: Proposal) -> bool:
     """Whether the same withdrawal was already requested with a different reason."""
+    from execution.sagas.withdrawal.saga import WITHDRAW
+
     return error.code == "idempotency_conflict" and proposal.intent == WITHDRAW and error.command_id is not None
 
 

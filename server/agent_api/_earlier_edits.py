@@ -11,8 +11,6 @@ from execution.core._groups import link_of
 from execution.core.command import Command, parse_params
 from execution.ports._reads import DEFAULT_SCOPE, PARTS_SCOPE, UNPUBLISHED_SCOPE
 from execution.ports._site_parts import part_kind
-from execution.sagas.publishing._edit_summary import changed_passages, changed_values, read_of
-from execution.sagas.publishing.params import PublishParams
 from execution.store import _object_history, artifacts
 from execution.store._undone import undone_by
 from execution.store.connection import Connection
@@ -33,6 +31,9 @@ def describe_edit(conn: Connection, root: Command, capability: Capability) -> di
     frozen, claims = parse_params(root.params)["plan"], capability.claims
     if not frozen.get("edit") or root.principal != claims.sub or not may_see_command(capability, root):
         return None
+    from execution.sagas.publishing._edit_summary import changed_passages, changed_values, read_of
+    from execution.sagas.publishing.params import PublishParams
+
     stored = (artifacts.get(conn, each) for each in (frozen["edit"]["read_sha256"], frozen["content_sha256"]))
     read, content = (None if each is None else each.content for each in stored)
     if read is None or content is None:

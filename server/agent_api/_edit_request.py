@@ -8,7 +8,6 @@ from typing import Final
 from execution.core.events import canonical
 from execution.ports._reads import BASE_PREFIX
 from execution.proposal import Proposal
-from execution.sagas.publishing._edit_plan import CHANGES
 from server.agent_api.arguments import ProposePublish
 from server.agent_api.errors import GatewayRefused, standard_refusal
 
@@ -21,6 +20,8 @@ _READ_FIRST: Final = (
 
 def with_edit(proposal: Proposal, arguments: ProposePublish) -> Proposal:
     """Make an edit's text changes its content, so that the size limit and erasure cover them. Raises GatewayRefused."""
+    from execution.sagas.publishing._edit_plan import CHANGES
+
     values = dict(proposal.arguments)
     changes = {name: value for name in _TEXT_CHANGES if (value := values.pop(name, None))}
     if not arguments.clear:

@@ -6,12 +6,13 @@ import re
 from dataclasses import replace
 
 from execution.proposal import IntakeRefused, Proposal
-from execution.sagas.publishing._data_urls import artifact_reference, decode_data_url
 from server.agent_api.errors import GatewayRefused, intake_refusal
 
 
 def with_featured_image(proposal: Proposal) -> Proposal:
     """Write an ID as `media:ID`, and move the file of a `data:` URL to `files`. Raises GatewayRefused."""
+    from execution.sagas.publishing._data_urls import artifact_reference, decode_data_url
+
     source, files = str(proposal.arguments.get("featured_image", "")).strip(), {}
     if not source:
         return proposal

@@ -21,6 +21,7 @@ from capabilities.scope import find_detail
 from capabilities.token import Capability
 from execution.admission.history import load_object_history, load_object_state
 from execution.admission.precedence import next_version
+from execution.core._read_names import GET_POST, LIST
 from execution.core.command import Command
 from execution.core.identity import ARTICLE, workflow_id
 from execution.core.states import State
@@ -28,8 +29,6 @@ from execution.ports._post_fields import parse_footnotes
 from execution.ports._reads import BASE_VERSION, PARTS_SCOPE, UNPUBLISHED_SCOPE
 from execution.ports._site_parts import PART_NAMES, TERM_KINDS, part_kind, writable_fields
 from execution.proposal import CommandView
-from execution.sagas.publishing._site_reads import GET_POST, LIST
-from execution.sagas.publishing.slugs import slugify
 from execution.store import registry
 from execution.store.connection import Connection
 from execution.text._phone_numbers import is_number
@@ -297,6 +296,8 @@ def _visible_post_fields(done: CompletedRead) -> CompletedRead:
 
 def _own_draft_id(tenant: str, agent: str, site: str, reference: str, conn: Connection) -> str | None:
     """Return the ID of the agent's only draft with the slug that a slug, URL or title stands for."""
+    from execution.sagas.publishing.slugs import slugify
+
     last_segment = unquote(reference).strip("/ ").rpartition("/")[2].lower()
     slug = slugify(reference) if " " in last_segment else quote(last_segment).lower()
     workflows = registry.workflows_with_slug(conn, tenant, site, slug) if slug else ()
@@ -308,6 +309,8 @@ def _own_draft_id(tenant: str, agent: str, site: str, reference: str, conn: Conn
 
 def _owning_article(tenant: str, site: str, post_id: str, conn: Connection) -> _KnownArticle:
     """Return the article that owns a post, or a free article ID for a post that Remit has never written."""
+    from execution.sagas.publishing.slugs import slugify
+
     for workflow in registry.workflows_with_post(conn, tenant, site, post_id):
         previous = load_object_history(conn, tenant, workflow).previous
         if previous.post_id == post_id:

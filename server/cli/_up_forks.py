@@ -13,6 +13,7 @@ from importlib import import_module
 from pathlib import Path
 from typing import Final
 
+from capabilities.details import GrantAction
 from server import _fork_server
 from server._fork_server import ForkServer, Role
 from server.configuration.loader import Config, ConfigError, load_config
@@ -24,10 +25,18 @@ _EVERY_PROCESS: Final = (
     "server.doctor",
     "server.intents.registry",
     "server.intents.sharing",
+    "server.cli.renewal",
+    "server.jobs.waiting",
 )
 _SEVERAL_ROLES: Final = (
     "server.transport.http_server",
     "server.transport.http_guard",
+    "server.transport.forms",
+    "server.admin.connectors",
+    "server.jobs.digest",
+    "execution.admission.intake",
+    "anyio.streams.tls",
+    "jsonschema",
 )
 """`remit up` itself does not need these, so the fork server imports them while it opens the journal."""
 
@@ -71,6 +80,8 @@ def _configured_modules(config: Config) -> Iterator[str]:
     """Users' own code is left out, because importing it may read secrets or start threads."""
     if config.settings.intent:
         yield "server.intents._wrapped.compiler"
+    if GrantAction.PUBLISH in config.settings.grants():
+        yield from ("execution.sagas.publishing.saga", "execution.sagas.withdrawal.saga")
     if not config.uses_postgresql:
         yield "aiosqlite"
 

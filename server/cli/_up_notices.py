@@ -57,6 +57,11 @@ class WaitingNotices:
         self._shown_at_s = -math.inf
         self._showing: set[asyncio.Task[None]] = set()
 
+    @property
+    def has_unshown(self) -> bool:
+        """Whether a desktop notification is being held back, because the previous one was so recent."""
+        return bool(self._desktop and self._logged - self._shown)
+
     async def announce(self) -> None:
         """Announce what is new. Raises StoreError."""
         at = self._at

@@ -13,6 +13,7 @@ from typing import TYPE_CHECKING, Any, Final
 
 import typer
 
+from _remit._collector import begin_start_up
 from server.cli._typer_internals import completion_init
 from server.cli.errors import as_failure, expected_errors
 from server.cli.help_text import _ALL_COMMANDS, CommandGroup, parser_with_examples, walk_commands
@@ -39,6 +40,8 @@ UNREADABLE: Final = re.compile("[\ud800-\udfff]")
 def main(arguments: Sequence[str] | None = None) -> None:
     """The console script."""
     gc.set_threshold(*GC_THRESHOLDS)
+    if arguments is None:
+        begin_start_up()
     code = run(_prepare_process(sys.argv[1:]) if arguments is None else list(arguments))
     try:
         sys.stdout.flush()

@@ -145,7 +145,7 @@ def card(
     async def run_card(at: Installation) -> None:
         from execution.views.definition_card import card_of
 
-        definitions = [intent.definition for intent in at.catalog.intents.values()]
+        definitions = [intent.definition for intent in at.catalog.all_intents()]
         if name is None:
             rows = [(each.name, f"v{each.version}", each.intent, each.summary) for each in definitions]
             known = [{"name": n, "version": v, "intent": i, "summary": s} for n, v, i, s in rows]

@@ -249,8 +249,10 @@ class UpSession:
         return not stopped.is_set()
 
     async def _serve_until_restart(self, children: ChildSupervisor) -> None:
+        from execution.store._idle_poll import IDLE_MAX_MS
         from execution.store.errors import StoreError
         from server.cli._up_notices import WaitingNotices
+        from server.jobs._idle import idle_poll
 
         self.output.note("Starting Remit...")
         processes = await children.start()
@@ -258,12 +260,17 @@ class UpSession:
         await self._print_startup_summary(processes)
         if self.restarts:
             self.restarts.record_loaded_state()
+        pause_ms = min(IDLE_MAX_MS, self.renewal.ttl_s * 1000 // 10)  # a renewal is due without any write
+        idle = idle_poll(self.at, self.renewal.file, pause_ms=pause_ms)
         async with aclosing(WaitingNotices(self.at, self.renewal.home)) as notices:
             while not (self.restarts and self.restarts.take_request()):
-                with suppress(StoreError):  # the renewal reports an unavailable journal
-                    await notices.announce()
+                if not idle.can_skip():
+                    await self._renew_token()
+                    with suppress(StoreError):  # the renewal reports an unavailable journal
+                        await notices.announce()
+                        if self.renewal.problem is None and not notices.has_unshown:
+                            idle.found_nothing()
                 await asyncio.sleep(min(CHECK_S, self.renewal.ttl_s / 4))
-                await self._renew_token()
 
     async def _renew_token(self) -> None:
         await self.renewal.check()

@@ -15,7 +15,6 @@ from urllib.parse import urlsplit
 from pydantic import ValidationError
 
 from capabilities.identifiers import is_segment
-from execution.sagas.publishing.purge_urls import BATCHES_MAX, LIVE, is_purge_entry, max_batch_count
 from execution.text.timestamps import InvalidTimestamp, zone_named
 from server.configuration._urls import is_safe_url as is_safe_url
 from server.configuration.listeners import ConsoleSection, HttpSection, ListenerSection
@@ -219,6 +218,8 @@ def _token_endpoint_problems(settings: Settings) -> Iterator[ConfigProblem]:
 
 def _purge_problems(section: CloudflareSection, where: str) -> Iterator[ConfigProblem]:
     """Reject purge settings that would otherwise fail only after publication."""
+    from execution.sagas.publishing.purge_urls import BATCHES_MAX, LIVE, is_purge_entry, max_batch_count
+
     for entry in section.purge:
         if not is_purge_entry(entry):
             fix = f"Use a full http(s) URL, or {LIVE} with an optional suffix."

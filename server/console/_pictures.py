@@ -19,8 +19,6 @@ from starlette.responses import Response
 from capabilities import base64url
 from capabilities.keys import ACT_DOMAIN
 from execution.policy import signed_acts
-from execution.sagas.publishing.images import IMAGE_BYTES_MAX, image_type, is_complete_image
-from execution.sagas.publishing.slugs import slugify
 from execution.store import acts, artifacts
 from execution.store.connection import Connection
 from server.admin.signing import recording_act, unsigned_act, verify_act
@@ -39,6 +37,8 @@ UPLOAD_S: Final = 55.0
 
 async def uploads_page(visit: OperatorRequest) -> Response:
     """Show the upload form and the latest uploads."""
+    from execution.sagas.publishing.images import IMAGE_BYTES_MAX
+
     return render_page(
         "pictures.html",
         visit,
@@ -59,6 +59,8 @@ def _latest_upload_names(conn: Connection) -> list[str]:
 
 async def serve_upload(visit: OperatorRequest) -> Response:
     """Serve an uploaded image."""
+    from execution.sagas.publishing.images import image_type
+
     name = FOLDER + visit.request.path_params["name"]
     found = await visit.at.store.read(lambda conn: artifacts.get(conn, artifacts.resolve_name(conn, name) or ""))
     if found is None or (media_type := image_type(found.content or b"")) is None:
@@ -68,6 +70,8 @@ async def serve_upload(visit: OperatorRequest) -> Response:
 
 async def prepare_upload(visit: OperatorRequest) -> dict[str, str]:
     """Return the message to sign. The name ends with part of the hash, so files with the same name do not clash."""
+    from execution.sagas.publishing.slugs import slugify
+
     query = visit.request.query_params
     sha256, stem = query.get("sha256", ""), PurePosixPath(query.get("name", "")).stem
     if not re.fullmatch(r"[0-9a-f]{64}", sha256):
@@ -81,6 +85,8 @@ async def prepare_upload(visit: OperatorRequest) -> dict[str, str]:
 
 async def store_upload(visit: OperatorRequest) -> dict[str, str]:
     """Store the file that the operator signed for."""
+    from execution.sagas.publishing.images import IMAGE_BYTES_MAX
+
     if visit.session.upload is None:
         raise CommandFailed("unknown_act", "This upload has expired. Choose the file again.")
     act = replace(visit.session.upload, signature=visit.request.headers.get("x-signature", ""))
@@ -104,6 +110,8 @@ async def store_upload(visit: OperatorRequest) -> dict[str, str]:
 
 
 def _validate_image_type(content: bytes, sha256: str) -> str:
+    from execution.sagas.publishing.images import image_type, is_complete_image
+
     media_type = image_type(content)
     if hashlib.sha256(content).hexdigest() != sha256:
         raise CommandFailed("hash_differs", "The file changed during the upload. Choose it again.")

@@ -1,6 +1,6 @@
 """Builds the adapters from the configuration. This is the only place that gives them credentials.
 
-A gateway without a worker never imports it.
+A gateway without a worker never imports it. Each adapter is imported only if the home configures it.
 """
 
 from __future__ import annotations
@@ -9,27 +9,14 @@ from collections.abc import Callable
 from dataclasses import dataclass
 from functools import partial
 from types import MappingProxyType
-from typing import Final, Protocol, TypeVar, cast
+from typing import TYPE_CHECKING, Final, Protocol, TypeVar, cast
 
-from adapters.cloudflare import CloudflareCache
-from adapters.github import ArchiveSettings, GitHubRepository
-from adapters.healthchecks import Healthchecks
 from adapters.links import PublicLinkChecker
-from adapters.mail import SmtpLogin, SmtpMail, SmtpSecurity
 from adapters.oauth import AccessTokens
-from adapters.page_status import PageStatusChecker
-from adapters.public_pages import PublicPages
-from adapters.sql.errors import advice_for_code, cause_error_code
-from adapters.sql.monitoring import SqlMonitoring
-from adapters.sql.provisioning import SqlServices
-from adapters.sql.publications import SqlPublications
 from adapters.webhook import WebhookEndpoint
-from adapters.wordpress import WordPressSite
 from execution.core.outcomes import FailureClass, Unprepared
 from execution.core.quiescence import Bounds
 from execution.ports import Artifacts, Clock, Ports
-from execution.sagas.publishing.images import IMAGE_BYTES_MAX
-from execution.sagas.publishing.purge_urls import LIVE, is_purge_entry
 from execution.store import artifacts
 from execution.store.writer import Store
 from server.configuration.loader import CONFIG_NAME, Config, ConfigError, ConfigSecret
@@ -39,8 +26,19 @@ from server.installation import Installation
 from server.intents.places import secret_sources
 from server.intents.rotation import SecretReader, rotating_adapter, sub_adapter
 
+if TYPE_CHECKING:
+    from adapters.cloudflare import CloudflareCache
+    from adapters.github import GitHubRepository
+    from adapters.healthchecks import Healthchecks
+    from adapters.mail import SmtpLogin, SmtpMail
+    from adapters.page_status import PageStatusChecker
+    from adapters.sql.monitoring import SqlMonitoring
+    from adapters.sql.provisioning import SqlServices
+    from adapters.sql.publications import SqlPublications
+    from adapters.wordpress import WordPressSite
+
 A = TypeVar("A")
-Sql = TypeVar("Sql", SqlPublications, SqlMonitoring, SqlServices)
+Sql = TypeVar("Sql", "SqlPublications", "SqlMonitoring", "SqlServices")
 
 BY_HASH: Final = "artifact://sha256/"
 
@@ -61,6 +59,8 @@ class StoredArtifacts:
 
     async def put(self, content: bytes, *, media_type: str, now_ms: int) -> str:
         """Store a downloaded image and return its SHA-256."""
+        from execution.sagas.publishing.images import IMAGE_BYTES_MAX
+
         put = partial(artifacts.put, content=content, media_type=media_type, now_ms=now_ms, bytes_max=IMAGE_BYTES_MAX)
         return await self._store.transact(put, locks=())
 
@@ -174,6 +174,9 @@ def _alert_systems(config: Config, clock: Clock) -> ExternalSystems:
 
 def build_page_checker(config: Config) -> PageStatusChecker:
     """Return a page checker for the configured sites. The caller closes it."""
+    from adapters.page_status import PageStatusChecker
+    from execution.sagas.publishing.purge_urls import is_purge_entry
+
     urls = (url for site in config.settings.site.values() for url in (site.url, site.public_url))
     return PageStatusChecker((url for url in urls if is_purge_entry(url)), network=config.network())
 
@@ -199,6 +202,8 @@ def configured_bounds(timed: TimeBoundedSection, scale: float = 1.0) -> Bounds:
 
 
 def _wordpress_adapter(config: Config, name: str) -> WordPressSite:
+    from adapters.wordpress import WordPressSite
+
     site = config.settings.site[name]
     password = config.site_password(name).value
     plugin = site.key_strategy == "plugin"
@@ -224,6 +229,8 @@ def _wordpress_adapter(config: Config, name: str) -> WordPressSite:
 
 def github_adapter(config: Config) -> GitHubRepository | None:
     """Return the GitHub adapter, if one is configured. Raises ConfigError."""
+    from adapters.github import ArchiveSettings, GitHubRepository
+
     section = config.settings.github
     if section is None:
         return None
@@ -248,6 +255,10 @@ def github_adapter(config: Config) -> GitHubRepository | None:
 
 def _cache_adapter(config: Config, name: str, section: CloudflareSection) -> CloudflareCache:
     """Purges are verified only on hosts that the configuration names."""
+    from adapters.cloudflare import CloudflareCache
+    from adapters.public_pages import PublicPages
+    from execution.sagas.publishing.purge_urls import LIVE
+
     site, token = config.settings.site[name], config.cloudflare_token(name).value
     known = (site.url, site.public_url, *(entry for entry in section.purge if not entry.startswith(LIVE)))
     try:
@@ -267,6 +278,10 @@ def _cache_adapter(config: Config, name: str, section: CloudflareSection) -> Clo
 
 def make_tables(config: Config) -> None:
     """Create missing tables in the business databases. Raises ConfigError."""
+    from adapters.sql.monitoring import SqlMonitoring
+    from adapters.sql.provisioning import SqlServices
+    from adapters.sql.publications import SqlPublications
+
     settings = config.settings
     if settings.publications is not None:
         _create_table(
@@ -287,6 +302,8 @@ def make_tables(config: Config) -> None:
 
 
 def _create_table(config: Config, section: str, table: SqlPublications | SqlMonitoring | SqlServices) -> None:
+    from adapters.sql.errors import advice_for_code, cause_error_code
+
     try:
         table.create_table()
     except Unprepared as error:
@@ -307,6 +324,8 @@ def _sql_adapter(
 
 
 def _publications_adapter(config: Config) -> SqlPublications | None:
+    from adapters.sql.publications import SqlPublications
+
     section = config.settings.publications
     if section is None:
         return None
@@ -315,12 +334,17 @@ def _publications_adapter(config: Config) -> SqlPublications | None:
 
 
 def _service_adapter(config: Config, name: str) -> SqlServices:
+    from adapters.sql.provisioning import SqlServices
+
     section = config.settings.service[name]
     bounds = None if section.max_run_s is None else configured_bounds(section, time_scale_of(config.settings, section))
     return _sql_adapter(config, f"service.{name}", config.service_url(name), SqlServices, bounds)
 
 
 def _monitoring_adapter(config: Config) -> SqlMonitoring | Healthchecks | None:
+    from adapters.healthchecks import Healthchecks
+    from adapters.sql.monitoring import SqlMonitoring
+
     section = config.settings.monitoring
     if section is None:
         return None
@@ -365,6 +389,8 @@ def _webhook_adapter(config: Config, clock: Clock, name: str) -> WebhookEndpoint
 
 
 def _mail_adapter(config: Config, clock: Clock, section: MailSection) -> SmtpMail:
+    from adapters.mail import SmtpMail, SmtpSecurity
+
     where = f"{config.home / CONFIG_NAME}, [mail]"
     ca_file = str(config.path(section.ca_file)) if section.ca_file else None
     try:
@@ -385,6 +411,8 @@ def _mail_adapter(config: Config, clock: Clock, section: MailSection) -> SmtpMai
 
 
 def _mail_login(config: Config, clock: Clock, section: MailSection) -> SmtpLogin | None:
+    from adapters.mail import SmtpLogin
+
     password, tokens = config.mail_password(), None
     if not section.user or password is None:
         return None

@@ -7,31 +7,44 @@ import json
 import logging
 from collections.abc import Iterable
 from dataclasses import asdict, replace
-from typing import Final
+from functools import partial
+from typing import TYPE_CHECKING, Final, NamedTuple
 
 from pydantic import PydanticUserError
 
-from execution.catalog import Catalog, CatalogEntry, ToolServer
+from capabilities.details import GrantAction
+from execution.catalog import Catalog, CatalogEntry, DeferredIntent, ToolServer
 from execution.core.definition import UnsafeDefinition
 from execution.policy.risk import RiskMinimum
-from execution.sagas.provisioning import saga as provision_service
-from execution.sagas.provisioning.plan import ProvisionSettings, ServiceRules
-from execution.sagas.publishing import saga as publish_article
-from execution.sagas.publishing._site_reads import site_reads
-from execution.sagas.publishing.plan import PublishSettings, SiteRules
-from execution.sagas.withdrawal import saga as withdraw_article
+from execution.sagas._publish_settings import PublishSettings
 from server.configuration.loader import CONFIG_NAME, Config, ConfigError
 from server.configuration.policy import risk_minimum_of
 from server.configuration.settings import RequirementsSection, SiteSection
+
+if TYPE_CHECKING:
+    from execution.sagas.provisioning.plan import ProvisionSettings
+    from execution.sagas.publishing.plan import SiteRules
 
 MAIL_DOMAIN: Final = "remit.invalid"
 
 log = logging.getLogger("remit.server")
 
 
+class _BuiltIn(NamedTuple):
+    """A built-in intent. It is loaded at the start if the home offers `grant`."""
+
+    grant: str
+    operation: str
+    intent: DeferredIntent
+
+
 def build_catalog(config: Config, *, skip_invalid: bool = False) -> Catalog:
     """Return the built-in intents and those that remit.toml enables. Reads no secret. Raises ConfigError."""
-    intents, servers = _built_in_intents(config), list[ToolServer]()
+    offered = config.settings.grants()
+    built_in = _built_in_intents(config)
+    intents = [each.intent.load() for each in built_in if each.grant in offered]
+    deferred = [each.intent for each in built_in if each.grant not in offered]
+    servers: list[ToolServer] = []
     for name in config.settings.intent:
         try:
             if server := load_wrapped_server(config, name):
@@ -43,15 +56,61 @@ def build_catalog(config: Config, *, skip_invalid: bool = False) -> Catalog:
             if not skip_invalid:
                 raise
             log.warning("continuing without the intent %s: %s", name, error)
-    return Catalog(intents, servers)
+    return Catalog(intents, servers, deferred)
 
 
-def _built_in_intents(config: Config) -> list[CatalogEntry]:
+def _built_in_intents(config: Config) -> list[_BuiltIn]:
+    """Describe the built-in intents without importing them. A test compares this with their definitions."""
+    engine = config.settings.engine
+    describe = partial(DeferredIntent, approval_ttl_s=engine.approval_ttl_s, deadline_s=engine.saga_deadline_s)
+    article_systems = frozenset({"wordpress", "cloudflare", "publications", "monitoring", "mail", "webhook"})
+    publish = describe(
+        name="propose_publish",
+        definition="SEO_ARTICLE_PUBLISH",
+        version=4,
+        systems=article_systems | {"github"},
+        load=partial(_load_publishing, config),
+    )
+    withdraw = describe(
+        name="withdraw_article",
+        definition="ARTICLE_WITHDRAW",
+        version=3,
+        systems=article_systems,
+        load=partial(_load_withdrawal, config),
+    )
+    provision = describe(
+        name="propose_provisioning",
+        definition="SERVICE_PROVISION",
+        version=1,
+        systems=frozenset({"services", "mail"}),
+        load=partial(_load_provisioning, config),
+    )
+    return [
+        _BuiltIn(grant=GrantAction.PUBLISH.value, operation="publish", intent=publish),
+        _BuiltIn(grant=GrantAction.PUBLISH.value, operation="withdraw", intent=withdraw),
+        _BuiltIn(grant=GrantAction.PROVISION.value, operation="provision", intent=provision),
+    ]
+
+
+def _load_publishing(config: Config) -> CatalogEntry:
+    from execution.sagas.publishing._site_reads import site_reads
+    from execution.sagas.publishing.saga import publish_intent
+
     settings = publish_settings(config)
-    services = provision_service.provisioning_intent(provision_settings(config))
     reads = site_reads(lambda site: [config.site_password(site).value]) if settings.sites else ()
-    publish = replace(publish_article.publish_intent(settings), grant="publish", reads=reads)
-    return [publish, withdraw_article.withdrawal_intent(settings), services]
+    return replace(publish_intent(settings), grant="publish", reads=reads)
+
+
+def _load_withdrawal(config: Config) -> CatalogEntry:
+    from execution.sagas.withdrawal.saga import withdrawal_intent
+
+    return withdrawal_intent(publish_settings(config))
+
+
+def _load_provisioning(config: Config) -> CatalogEntry:
+    from execution.sagas.provisioning.saga import provisioning_intent
+
+    return provisioning_intent(provision_settings(config))
 
 
 def load_wrapped_server(config: Config, name: str) -> ToolServer | None:
@@ -97,8 +156,8 @@ def load_custom_intent(config: Config, name: str) -> CatalogEntry:
     except UnsafeDefinition as error:
         raise ConfigError(where, str(error), "Correct the intent.") from None
     for other in _built_in_intents(config):
-        if other.operation == compiled.operation or other.definition.name == compiled.definition.name:
-            raise ConfigError(where, f"{other.name} already uses this name", "Rename the intent.")
+        if other.operation == compiled.operation or other.intent.definition == compiled.definition.name:
+            raise ConfigError(where, f"{other.intent.name} already uses this name", "Rename the intent.")
     return with_undo(compiled, intent)
 
 
@@ -135,6 +194,8 @@ def publish_settings(config: Config) -> PublishSettings:
 
 def provision_settings(config: Config) -> ProvisionSettings:
     """Return the settings that the provisioning saga needs."""
+    from execution.sagas.provisioning.plan import ProvisionSettings, ServiceRules
+
     settings, publishing = config.settings, publish_settings(config)
     rules = {
         name: ServiceRules(
@@ -154,6 +215,8 @@ def provision_settings(config: Config) -> ProvisionSettings:
 
 
 def _site_rules(site: SiteSection, least: RiskMinimum) -> SiteRules:
+    from execution.sagas.publishing.plan import SiteRules
+
     wanted = frozenset(name for name in RequirementsSection.model_fields if getattr(site.require, name))
     cache = site.cloudflare
     return SiteRules(

@@ -49,6 +49,7 @@ from execution.store.leaves import MerkleLeaf
 from server.configuration.loader import CONFIG_NAME, Config, ConfigError
 from server.installation import Installation
 from server.jobs import lease, schedule
+from server.jobs._idle import idle_poll
 from server.jobs.archive import load_saga_events, missing_archive_error
 
 FILE_BYTES_MAX: Final = 256 * 1024 * 1024
@@ -335,12 +336,16 @@ async def _export_until_cancelled(at: Installation) -> None:
 async def _wait_until_due(at: Installation, position: int, every_s: float) -> None:
     """Wait for the interval, or until many or important events are unexported."""
     until_s = at.clock.awake_s() + every_s
+    idle = idle_poll(at)
     while (left_s := until_s - at.clock.awake_s()) > 0:
         await asyncio.sleep(min(LOOK_S, left_s))
+        if idle.can_skip():
+            continue
         with suppress(StoreError):  # the next export reports it
             events, pivot = await at.store.read(lambda conn: journal.activity_since(conn, position))
             if pivot or events >= EVENTS_MAX:
                 return
+            idle.found_nothing()
 
 
 async def _freeze_everything(at: Installation) -> bool:

@@ -15,6 +15,7 @@ from execution.ports import Clock
 from execution.store.errors import StoreError
 from execution.store.incarnation import record_tick
 from server.installation import Installation
+from server.jobs._idle import until_next_beat_s
 
 TICK_S: Final = 10.0
 STEP_MS: Final = 2_000
@@ -53,4 +54,4 @@ async def tick_periodically(at: Installation) -> None:
         except StoreError as error:
             log.debug("the journal cannot be written (%s): %s", error.code, error)
             at.store.outage.failed("heartbeat", error, at.clock.awake_s())
-        await asyncio.sleep(TICK_S)
+        await asyncio.sleep(TICK_S if at.config.uses_postgresql else until_next_beat_s(TICK_S))

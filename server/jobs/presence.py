@@ -20,6 +20,7 @@ from execution.store.errors import StoreError
 from server.configuration.loader import ConfigError, load_config
 from server.installation import Installation
 from server.intents import sharing
+from server.jobs._idle import until_next_beat_s
 
 HEARTBEAT_S: Final = 2.0
 HEARTBEAT_SQLITE_S: Final = 10.0
@@ -64,7 +65,7 @@ async def report_presence(
                 on_recorded()
             on_attempted()
             with suppress(TimeoutError):
-                async with asyncio.timeout(interval_s):
+                async with asyncio.timeout(interval_s if at.config.uses_postgresql else until_next_beat_s(interval_s)):
                     await (asyncio.sleep(HEARTBEAT_S) if heartbeat.draining else stop.wait())
     finally:
         on_attempted()
@@ -79,7 +80,7 @@ def configuration_digests(at: Installation) -> dict[str, str]:
     parts = {
         f"[{name}]": value for name, value in config.settings.model_dump(mode="json", include=set(_COMMON)).items()
     }
-    parts["intent definitions"] = {name: intent.definition.version for name, intent in at.catalog.intents.items()}
+    parts["intent definitions"] = at.catalog.newest_versions()
     # Operators and keys take effect without a restart.
     with suppress(ConfigError):
         parts["[operator]"] = load_config(config.home).settings.model_dump(mode="json", include={"operator"})

@@ -6,6 +6,7 @@ import asyncio
 from pathlib import Path
 
 from _remit import _platform
+from _remit._collector import end_start_up
 from adapters.transport.network import Proxy
 from server.transport.mcp_stdio import ProtocolStreams, serve
 from server.transport.stdio_proxy import open_remote_gateway
@@ -22,6 +23,7 @@ async def run_connect(
     brief: bool = False,
 ) -> None:
     """Proxy one agent's stdio to a remote gateway, until EOF or a signal."""
+    end_start_up()
     stop = asyncio.Event()
     _platform.on_termination(stop.set)
     async with open_remote_gateway(url, token_file, version, ca, proxy) as gateway:

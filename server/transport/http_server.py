@@ -70,9 +70,24 @@ class HeaderDeadlineProtocol(H11Protocol):
 class _ServerWithoutSignals(uvicorn.Server):
     """A server that leaves signal handling to the process, which sets `stop`."""
 
+    def __init__(self, config: uvicorn.Config) -> None:
+        super().__init__(config)
+        self._exiting = asyncio.Event()
+
     @contextlib.contextmanager
     def capture_signals(self) -> Generator[None, None, None]:
         yield
+
+    async def main_loop(self) -> None:
+        """Refresh the Date header every second. Uvicorn's own loop wakes ten times as often, to notice an exit."""
+        while not await self.on_tick(0):
+            with contextlib.suppress(TimeoutError):
+                async with asyncio.timeout(1):
+                    await self._exiting.wait()
+
+    def request_exit(self) -> None:
+        self.should_exit = True
+        self._exiting.set()
 
 
 def bind(host: str, port: int) -> socket.socket:
@@ -132,6 +147,6 @@ async def _serve_quietly(
         await asyncio.wait({serving, stopped}, return_when=asyncio.FIRST_COMPLETED)
         await asyncio.wait({serving}, timeout=linger_s)
     finally:
-        server.should_exit = True
+        server.request_exit()
         stopped.cancel()
         await serving

@@ -276,7 +276,10 @@ async def open_remote_gateway(
 
     `ca` replaces the system's trusted certificates. Raises OSError (ssl.SSLError) if it cannot be read.
     """
-    trusted = ssl.create_default_context(cafile=None if ca is None else str(ca))
+    if ca is None and not url.lower().startswith("https:") and proxy is None:
+        trusted = ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT)  # unused, and the system's certificates are slow to load
+    else:
+        trusted = ssl.create_default_context(cafile=None if ca is None else str(ca))
     limits = httpx2.Limits(max_connections=16, max_keepalive_connections=4, keepalive_expiry=IDLE_S_MAX)
     timeout = httpx2.Timeout(READ_S_MAX + ANSWER_S_MAX, connect=CONNECT_S_MAX, pool=CONNECT_S_MAX)
     proxy_tls = tls_context(also=None if ca is None else str(ca)) if proxy and proxy.url.startswith("https:") else None

@@ -3,15 +3,14 @@
 from __future__ import annotations
 
 from collections.abc import Callable, Collection, Mapping
-from typing import Any, Final
+from typing import Any
 
+from execution.core._read_names import GET_POST as GET_POST
+from execution.core._read_names import LIST as LIST
 from execution.core.outcomes import require_value
 from execution.ports import Ports
 from execution.ports._reads import PARTS_SCOPE, UNPUBLISHED_SCOPE, ReadOperation, ReadRequest
 from execution.ports._site_parts import TERM_KINDS
-
-GET_POST: Final = "get_post"
-LIST: Final = "list"
 
 
 def site_reads(secrets: Callable[[str], Collection[str]]) -> tuple[ReadOperation, ...]:

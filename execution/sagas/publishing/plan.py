@@ -23,6 +23,7 @@ from execution.core._undo import UNDOES
 from execution.core.events import canonical
 from execution.policy.risk import NOTHING, RiskMinimum
 from execution.proposal import IntakeRefused, Proposal
+from execution.sagas._publish_settings import PublishSettings as PublishSettings
 from execution.sagas.publishing._data_urls import extract_images
 from execution.sagas.publishing._edit_plan import CHANGES, plan_edit
 from execution.sagas.publishing._edit_undo import plan_undo
@@ -90,34 +91,6 @@ class SiteRules:
             raise ValueError(f"a site cannot require {sorted(self.require - REQUIRABLE)}")
         if max_batch_count(self.purge, self.purge_batch) > BATCHES_MAX:
             raise ValueError(f"too many URLs to purge: they must fit in {BATCHES_MAX} requests")
-
-
-@dataclass(frozen=True, slots=True, kw_only=True)
-class PublishSettings:
-    """Publishing settings and saga timings.
-
-    lists: mail addresses by list name.
-    webhooks: the names of lists that are webhook receivers.
-    archive, publications, monitoring, mail: whether each system is configured.
-    pull_request: whether to open a pull request for an archived version.
-    mail_domain: the domain part of Message-IDs.
-    policy_version: the version of these rules, shown to approvers.
-    """
-
-    sites: Mapping[str, SiteRules]
-    lists: Mapping[str, tuple[str, ...]] = field(default_factory=dict)
-    webhooks: frozenset[str] = frozenset()
-    archive: bool = False
-    pull_request: bool = False
-    publications: bool = False
-    monitoring: bool = False
-    monitoring_tags: tuple[str, ...] = ()
-    mail: bool = False
-    mail_domain: str = "remit.invalid"
-    policy_version: str = "1"
-    approval_ttl_s: float = 72 * 3_600.0
-    deadline_s: float = 7 * 86_400.0
-    max_lateness_s: float = 3_600.0
 
 
 def publishing_policy_hash(settings: PublishSettings, params: Mapping[str, Any]) -> str:
