@@ -267,6 +267,7 @@ def _apply_limits(found: Sequence[ToolChoice], limits: Mapping[str, Limit]) -> N
     """A restriction of the client wins over a suggestion, and the operator is not asked about that tool."""
     for choice in found:
         if (limit := limits.get(choice.upstream_name)) and choice.mode != "off":
+            choice.each_time |= choice.mode == "read"  # a repeated read must not return its earlier result
             choice.mode = limit.mode
             choice.note = f"as in {limit.source}"
         if limit:

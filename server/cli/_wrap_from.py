@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import logging
 import os
+import shlex
 from collections import Counter
 from collections.abc import Callable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, field
@@ -89,7 +90,8 @@ def wrap_from(
     _check_client(file, folder)
     mover = _Mover(file, save, folder, output, are_named=bool(names), trust_folder=trust_folder, yes=yes)
     results = [mover.move(entry) for entry in entries]
-    moved, notes = [each for each in results if each.server], []
+    moved = [each for each in results if each.server]
+    notes: list[str] = []
     if moved:
         notes += _replace_entries(file, folder, moved)
     is_allowed = False
@@ -345,9 +347,21 @@ def _already_wrapped(config: Config, server: ClientServer) -> str | None:
 
 def _other_files(file: ClientFile, origin: str) -> Iterator[str]:
     """A project's file is usually shared through version control, so it is changed only if it is named."""
-    for project in project_files(file.client) if origin in CLIENTS else ():
-        if project.exists() and not project.samefile(file.path):
-            yield f"The servers in this project's {project} stay. To move them, run `remit wrap --from {project}`."
+    others = project_files(file.client) if origin in CLIENTS else []
+    if others and file.client is McpHost.OPENCODE:
+        others += [file.path.with_name(name) for name in ("config.json", "opencode.json", "opencode.jsonc")]
+    for path in others:
+        if path.exists() and not path.samefile(file.path) and _may_have_servers(path, file.client):
+            yield f"The servers in {path} stay. To move them, run `remit wrap --from {shlex.quote(str(path))}`."
+
+
+def _may_have_servers(path: Path, client: McpHost) -> bool:
+    """An entry without a command or URL only extends that of another file."""
+    try:
+        entries = [each for each in ClientFile(path, client).entries() if not each.is_remit]
+    except expected_errors():
+        return True
+    return any(each.command or "url" in str(each.values).lower() for each in entries)
 
 
 def _server_notes(moved: Sequence[_Result]) -> Iterator[str]:

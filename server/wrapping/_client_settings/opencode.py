@@ -15,6 +15,7 @@ from server.wrapping._client_settings import model
 from server.wrapping._client_settings.model import ANY_REMIT_TOOL, Limit, Search, Settings, Tool, identifier
 
 _NAMES: Final = ("opencode.json", "opencode.jsonc")
+_USER_NAMES: Final = ("config.json", *_NAMES)
 _MODES: Final = {"allow": "read", "ask": "ask"}
 _AGENT_FOLDERS: Final = ("agent", "agents", "mode", "modes")
 
@@ -33,10 +34,10 @@ def find_restrictions(search: Search) -> None:
     switches = [table for table in tables if table.get("enabled") is not None]
     if switches and switches[-1].get("enabled") is False:
         search.note_disabled(search.here, switches[-1].source)
-    for count in range(1, len(layers) + 1):  # an entry of the user is also used outside this project
-        if count == len(layers) or (layers[count - 1].source == search.user_file and not search.file.project):
-            search.found.add_policy(partial(_limit, _rules(layers[:count]), search.entry.name))
+    if not search.file.project:  # an entry of the user is also used where this project's rules do not apply
+        search.found.add_policy(partial(_limit, _rules(layers[: len(_USER_NAMES)]), search.entry.name))
     common = _rules(layers)
+    search.found.add_policy(partial(_limit, common, search.entry.name))
     default = next((layer.get("default_agent") for layer in reversed(layers) if layer.get("default_agent")), "build")
     agents = _agents(search, layers, folders)
     main = [*common, *_rules(agents.pop(str(default), []))]
@@ -65,7 +66,7 @@ def _project_folders(project: Path) -> list[Path]:
 
 def _layers(search: Search, folders: Sequence[Path]) -> list[Settings]:
     user, *others, managed = folders
-    paths = [user / name for name in ("config.json", *_NAMES)]
+    paths = [user / name for name in _USER_NAMES]
     paths += filter(None, [folder_from_environment("OPENCODE_CONFIG")])
     paths += [folder / name for folder in (*_project_folders(search.here), *others) for name in _NAMES]
     layers = [search.read(path) for path in dict.fromkeys([*paths, search.file.path])]

@@ -18,7 +18,7 @@ _READERS: Final = {
 
 
 def restrictions_of(file: ClientFile, entry: ClientEntry) -> Restrictions:
-    """Read the client's settings. The other clients keep theirs in a database, which Remit does not read."""
+    """Read the client's settings. For the other clients, only the entry itself is read."""
     if file.client not in _READERS:
         return Restrictions()
     search = Search(file, entry)

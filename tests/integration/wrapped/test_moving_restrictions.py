@@ -1,5 +1,6 @@
 """A move keeps what the client's settings forbid, in every scope."""
 
+import asyncio
 import io
 import json
 import tomllib
@@ -177,6 +178,18 @@ def test_a_shared_server_must_be_as_strict_as_the_second_client_and_a_project_fi
     assert account.desk.remit("wrap", "web", "--ask", "get_notes", "--yes").code == 0
     assert account.move(".mcp.json")["name"] == "web"
     assert json.loads(Path(".mcp.json").read_text()) == {"mcpServers": {}}
+
+
+async def test_a_prompted_read_is_approved_and_runs_each_time_and_a_denied_one_is_not_offered(account):
+    account.add_server("opencode", {"permission": {"web_get_notes": "ask", "web_get_salaries": "deny"}})
+    assert (await asyncio.to_thread(account.move, "opencode"))["status"] == "moved"
+    async with account.desk.serving() as agent:
+        assert [name for name in agent.tools if "salaries" in name or "notes" in name] == ["propose_web_get_notes"]
+        for _ in range(2):
+            waiting = await agent.propose("web_get_notes", {"text": "a"})
+            await account.desk.approve(waiting)
+            assert (await agent.settled(waiting))["state"] == "SUCCESS"
+    assert len(account.upstream.received()) == 2
 
 
 def test_a_timeout_in_quotes_and_an_extension_in_capitals_are_understood(account):
