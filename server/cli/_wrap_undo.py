@@ -7,7 +7,7 @@ from collections.abc import Sequence
 from typing import TYPE_CHECKING, Any
 
 from execution.text.invisible_chars import escape_invisible
-from server.cli._wrap_profile import confirm
+from server.cli._questions import confirm
 
 if TYPE_CHECKING:
     from server.wrapping._choices import ToolChoice
