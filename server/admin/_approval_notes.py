@@ -7,6 +7,7 @@ from typing import Final
 from execution.core._attachments import full_receipt
 from execution.core._order import held_after
 from execution.core._projection import ADVISORY_FIELD
+from execution.core._restored_steps import asks_whether_it_ran
 from execution.core._tools import wrapped_tool_name
 from execution.core.command import SagaState, parse_receipt
 from execution.core.states import ApprovalState
@@ -28,6 +29,7 @@ _ASKED_AGAIN: Final = {
 def approval_notes(conn: Connection, saga: SagaState, now_ms: int) -> tuple[str, ...]:
     """Say why the request has returned, and what may have changed the state of a wrapped server."""
     notes, root = _why_held(conn, saga) or _why_asked_again(saga), saga.root
+    notes += _open_reviews(saga)
     notes += _outdated_diff(conn, saga, now_ms)
     notes += notes_for_approver(conn, root)
     if not wrapped_tool_name(root.command_type):
@@ -44,6 +46,16 @@ def approval_notes(conn: Connection, saga: SagaState, now_ms: int) -> tuple[str,
             "in memory, such as an open page or a login."
         )
     return tuple(notes)
+
+
+def _open_reviews(saga: SagaState) -> list[str]:
+    reviews = ", ".join(review.review_id for review in saga.reviews if asks_whether_it_ran(review))
+    if not reviews:
+        return []
+    return [
+        f"This may already have run, for example after the backup that was restored. Rule on its review ({reviews}) "
+        "before you approve: see the inbox or `remit review ls`."
+    ]
 
 
 def _outdated_diff(conn: Connection, saga: SagaState, now_ms: int) -> list[str]:

@@ -5,12 +5,13 @@ import contextlib
 import json
 import shutil
 import sqlite3
+import sys
 
 import pytest
 
 from tests.integration.wrapped.console import count_of, operating
 from tests.integration.wrapped.profiled import FILES, approved, edit, graph, move, serving, undo, until, write
-from tests.testbeds.third_party.servers import memory_server
+from tests.testbeds.third_party.servers import HERE, memory_server
 from tests.testbeds.tools_mcp import Upstream, tool
 
 pytestmark = [pytest.mark.slow, pytest.mark.services]
@@ -237,6 +238,35 @@ async def test_a_plan_continues_if_nothing_has_changed_and_cannot_if_its_calls_r
     assert [(notes / f"{name}-edit").read_text() for name in "abc"] == ["budget for 2027\n"] * 3
 
 
+@pytest.mark.parametrize("last_call_ran", [False, True])
+async def test_a_plan_that_was_backed_up_during_a_write_repeats_nothing(desk, tmp_path, last_call_ran):
+    notes = tmp_path / "notes"
+    notes.mkdir()
+    relay = tmp_path / "relay"
+    relay.mkdir()
+    for name in ("writes", "hang-2"):
+        (relay / name).touch()
+    await desk.wrapped("files", "--profile", command=[sys.executable, HERE / "plan_relay.py", relay, FILES(), notes])
+    (notes / "a").write_text("budget\n")
+    calls = (move(notes / "a", notes / "b"), edit(notes / "b", "budget", "budget for 2027"), write(notes / "c", "b\n"))
+    async with serving(desk) as agent:
+        status = await propose_plan(agent, *calls)
+        await desk.approve(status)
+        await until(lambda: len((relay / "writes").read_text().split()) == 2)
+        back_up(desk)
+    if last_call_ran:
+        (notes / "c").write_text("b\n")
+    async with restored(desk) as agent:
+        await operator(desk, "freeze", "off")
+        if last_call_ran:
+            assert await rule(desk, status, "continue") == "refused: state_changed"
+        else:
+            await reaches(agent, status, "SUCCESS")
+            assert await reviews(desk) == {}
+    assert contents(notes) == {"b": "budget for 2027\n", "c": "b\n"}
+    assert len((relay / "writes").read_text().split()) == (2 if last_call_ran else 3)
+
+
 async def test_a_call_that_cannot_be_read_is_listed_once_under_its_title(desk, tmp_path):
     await desk.wrapped("chat", command=Upstream(tmp_path / "server", tool("send_message")).command)
     async with serving(desk) as agent:
@@ -249,6 +279,7 @@ async def test_a_call_that_cannot_be_read_is_listed_once_under_its_title(desk, t
         assert "Send" in (await desk.asks("review", "ls", as_json=False)).stdout
         inbox = await console.get("/")
         assert (count_of(inbox), review["review_id"] in inbox.text, "/approvals/" in inbox.text) == (1, True, False)
+        assert review["review_id"] in (await console.proposal(status)).text
 
         assert await rule(desk, status, "absent") is None
         inbox = await console.get("/")
