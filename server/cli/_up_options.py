@@ -22,10 +22,12 @@ def record_options(home: Path, options: Sequence[str]) -> None:
     (home / OPTIONS_NAME).write_text("\n".join(options), "ascii")
 
 
-def require_options(home: Path, options: Sequence[str]) -> None:
+def require_options(home: Path, options: Sequence[str], *, opens_decision: bool) -> None:
     """Raise CommandFailed unless the running `remit up` was started with these options."""
     file = home / OPTIONS_NAME
     running = file.read_text("ascii", "replace").splitlines() if file.exists() else []
+    if opens_decision:
+        running.append("--no-reads")  # the new decision itself leaves the reads out
     if missing := " ".join(option for option in options if option not in running):
         message = f"`remit up` is already running without {missing}. Nothing was changed."
         fix = "New options need a restart: stop it with Ctrl-C in its terminal, then run this command again."

@@ -11,7 +11,7 @@ import sys
 from contextlib import aclosing, suppress
 from dataclasses import dataclass, replace
 from pathlib import Path
-from typing import TYPE_CHECKING, Annotated, Any, Final
+from typing import IO, TYPE_CHECKING, Annotated, Any, Final
 
 import typer
 
@@ -27,7 +27,7 @@ from server.admin.client_config import (
     client_configuration,
     format_configuration,
 )
-from server.cli import _up_protection
+from server.cli import _up_options, _up_protection
 from server.cli._rule_options import AllowRulesOption, NoRulesOption, check_rule_options
 from server.cli.decisions import AgentOption, NoReadsOption, ReadDraftsOption, parse_agent_name
 from server.cli.options import HomeOption, JsonOption, OperatorOption, acting_operator, with_home, with_installation
@@ -98,11 +98,11 @@ def up(
     from server.configuration.loader import _remember_home, load_config
     from server.doctor.files import refuse_if_writable_by_others
 
-    if decision and new_decision:
-        raise CommandFailed("usage", "--decision and --new-decision cannot be combined.", "Remove one.", ExitCode.USAGE)
+    _check_decision_options(decision, new=new_decision)
     check_rule_options(allow_rules=allow_rules, no_rules=no_rules)
-    name, ttl_s = parse_agent_name(agent), ttl and parse_lifetime_s(ttl)
+    name, ttl_s = parse_agent_name(agent), parse_lifetime_s(ttl) if ttl else None
     target, scopes = install_target(host, install, install_in), read_scopes(no_reads=no_reads, drafts=read_drafts)
+    options = _up_options.token_options(allow_rules=allow_rules, no_rules=no_rules, no_reads=no_reads, ttl_s=ttl_s)
 
     async def run_up(at: Installation) -> bool:
         refuse_if_writable_by_others(at.config)
@@ -121,10 +121,10 @@ def up(
                 lock.seek(0)
                 if not was_running:  # the other one is starting, so it loads the same servers as this one
                     session = replace(session, restarts=None)
+                _up_options.require_options(at.config.home, options, opens_decision=new_decision)
                 await session.join(lock.read() or name, decision, new=new_decision, days=days)
                 return False
-            lock.truncate(0)
-            print(name, end="", file=lock, flush=True)
+            _record_start(at.config, lock, name, options)
             _check_ports(at.config)
             warn_about_operators(at, DecisionScope(agent=name))
             await renewal.choose_decision(decision, new=new_decision, days=days)
@@ -135,6 +135,18 @@ def up(
     was_running = _is_running(load_config(home))
     while _wait_for_journal(home) and with_installation(home, run_up):
         decision, new_decision = None, False
+
+
+def _check_decision_options(decision: str | None, *, new: bool) -> None:
+    if decision and new:
+        raise CommandFailed("usage", "--decision and --new-decision cannot be combined.", "Remove one.", ExitCode.USAGE)
+
+
+def _record_start(config: Config, lock: IO[str], agent: str, options: list[str]) -> None:
+    """Tell a second `remit up` which agent this one serves, and with which options."""
+    _up_options.record_options(config.home, options)
+    lock.truncate(0)
+    print(agent, end="", file=lock, flush=True)
 
 
 def _migrate_journal_if_needed(home: Path | None, output: Output) -> None:

@@ -92,6 +92,30 @@ def test_a_second_remit_up_says_that_new_options_need_a_restart(desk):
     assert (refused.error, "need a restart" in refused.document["error"]["fix"]) == ("already_running", True)
 
 
+@pytest.mark.parametrize("option", [["--allow-rules"], ["--no-rules"], ["--no-reads"], ["--ttl", "5m"]])
+def test_a_second_remit_up_installs_no_client_if_it_would_ignore_an_option(desk, tmp_path, option):
+    client = tmp_path / "client.json"
+    words = ("up", *option, "--for", "claude-code", "--install-in", str(client))
+
+    def start_and_fail(*options):
+        """A busy port ends the start just after the options were recorded."""
+        with socket.create_server(("127.0.0.1", load_config(desk.home).settings.http.port)):
+            assert desk.remit("up", *options).error == "address_in_use"
+
+    def join():
+        with (desk.home / LOCK_NAME).open() as lock:
+            _platform.lock_file(lock.fileno(), wait=False)
+            return desk.remit(*words)
+
+    with socket.create_server(("127.0.0.1", 0)) as free:
+        desk.rewrite(f"port = {load_config(desk.home).settings.http.port}", f"port = {free.getsockname()[1]}")
+    start_and_fail()
+    refused = join()
+    assert (refused.error, option[0] in refused.stderr, client.exists()) == ("already_running", True, False)
+    start_and_fail(*option)
+    assert (join().document["already_running"], client.exists()) == (True, True)
+
+
 def test_a_busy_port_is_reported_before_a_decision_is_opened(desk):
     with socket.create_server(("127.0.0.1", 0)) as other:
         old, busy = load_config(desk.home).settings.http.port, other.getsockname()[1]
