@@ -4,12 +4,18 @@ from __future__ import annotations
 
 import hashlib
 import json
+from collections.abc import Mapping
 from typing import Any, Final
 
+from execution.api._watch import for_journal
 from execution.api.model import Context, Result
-from execution.api.redaction import mask_secrets, secrets_of
+from execution.api.redaction import contains_secret, mask_secrets, masks_in, secrets_of
 from execution.core._check_fields import DIFF_FIELD as DIFF_FIELD
-from execution.core.outcomes import Receipt
+from execution.core._check_fields import WARNING_FIELD
+from execution.core._readings import MAYBE_NOT_TEXT, NOT_TEXT, REPLACEMENT_CHARACTER, Reading
+from execution.core._refusals import MASK_WRITTEN_BACK, NOT_UTF8
+from execution.core.outcomes import FailureClass, Receipt, Unprepared
+from execution.text._changed_lines import change_digest
 from execution.text._line_diff import mark_tabs_and_crlf, unified_diff
 
 DIFF_CHARS_MAX: Final = 65_536
@@ -21,28 +27,105 @@ class _Comparison(Result):
         return Receipt(resource_id=self.id, data=dict(self.data))
 
 
-def compare(ctx: Context[Any, Any], current: object, proposed: object) -> Result:
+def compare(ctx: Context[Any, Any], current: object, proposed: object, *, unreadable: bool = False) -> Result:
     """Return this from a check to show the approver a diff. The check fails if `current` changes before the write.
+
+    If `current` contains one of the intent's secrets or a replacement character (U+FFFD), the approver is warned and
+    no rule approves. The check fails if `proposed` writes a mask or such a character back.
 
     Args:
         ctx: The check's context. The intent's secrets are removed from the diff.
         current: The text or JSON value that the system holds now, or None if there is none.
         proposed: The value after the write, or None for a deletion.
+        unreadable: The object may exist, but could not be read. The approver gets a warning instead of a diff.
 
     Example:
         >>> Check("file_changed", lambda ctx: compare(ctx, ctx.client.read(ctx.args.path), ctx.args.text))
     """
-    before, after, secrets = _as_diffable_text(current), _as_diffable_text(proposed), secrets_of(ctx.settings)
-    sides = ("current (missing or unreadable)" if current is None else "current", "proposed")
-    old, new = (mark_tabs_and_crlf(mask_secrets(text, secrets)) for text in (before, after))
-    diff = "\n".join(unified_diff(old, new, sides, whole=True))
+    before = _as_diffable_text(current)
+    reading = Reading.unreadable() if unreadable else Reading.decoded(current if isinstance(current, str) else None)
+    reading = reading if reading.missing else Reading.of(before)
+    require_safe_write(ctx, reading, _as_diffable_text(proposed))
+    digest = hashlib.sha256(json.dumps([ctx.key, current is None, before]).encode()).hexdigest()
+    data = {DIFF_FIELD: _diff(ctx, current, proposed, "current (missing or unreadable)"), "digest": digest}
+    warning = _warning(ctx, reading, is_saved=False)
+    signed = ctx.results.get(ctx.step)
+    if not warning or (signed is not None and signed.data == data):  # as a release without warnings has signed it
+        return own_result(ctx, data)
+    return own_result(ctx, {**({} if unreadable else data), WARNING_FIELD: warning})
+
+
+def plain_diff(ctx: Context[Any, Any], current: object, proposed: object) -> Result:
+    """Return only the diff, for two values that are known to be exact."""
+    return own_result(ctx, {DIFF_FIELD: _diff(ctx, current, proposed, "current (does not exist)")})
+
+
+def own_result(ctx: Context[Any, Any], data: Mapping[str, Any]) -> Result:
+    """Return a check's result with fields that Remit has made, and whose size it has limited."""
+    return _Comparison(ctx.step, data=data)
+
+
+def describe_write(
+    ctx: Context[Any, Any], reading: Reading, sides: tuple[Any, Any] | None, *, is_saved: bool
+) -> dict[str, str]:
+    """Return the diff of an exact reading, and the warning if the write may destroy something unseen or unsaved.
+
+    sides: the values to compare, if the result can be predicted. is_saved: the intent's undo needs the earlier value.
+    """
+    data = {}
+    if sides is not None and not reading.missing:
+        data[DIFF_FIELD] = _diff(ctx, *sides, "current (does not exist)")
+    if warning := _warning(ctx, reading, is_saved=is_saved):
+        data[WARNING_FIELD] = warning
+    return data
+
+
+def require_safe_write(ctx: Context[Any, Any], reading: Reading, proposed: object, *, is_edit: bool = False) -> None:
+    """Raise Unprepared if the write would replace real content with the placeholders that a read has put for it.
+
+    is_edit: the system reads the object itself, and writes back the parts that the call does not change.
+    """
+    is_lossy = reading.missing in (NOT_TEXT, MAYBE_NOT_TEXT)
+    if is_lossy and (is_edit or REPLACEMENT_CHARACTER in _as_diffable_text(proposed)):
+        raise Unprepared(FailureClass.BUSINESS, NOT_UTF8)
+    adds_mask = len(masks_in(proposed)) > len(masks_in(reading.value))
+    if adds_mask and contains_secret(reading.value, secrets_of(ctx.settings)):
+        raise Unprepared(FailureClass.BUSINESS, MASK_WRITTEN_BACK)
+
+
+def edit_digest(ctx: Context[Any, Any], current: object, proposed: object) -> str:
+    """Return a digest of the lines that change, and of whether the earlier value can be saved."""
+    unsaved = for_journal(Reading.of(current), secrets_of(ctx.settings)).missing
+    return Reading.of([change_digest(_as_diffable_text(current), _as_diffable_text(proposed)), unsaved]).digest
+
+
+def _warning(ctx: Context[Any, Any], reading: Reading, *, is_saved: bool) -> str:
+    if reading.missing:
+        unguarded = "" if reading.digest else " Remit also cannot tell if someone changes it before the write."
+        return (
+            f"Remit does not know the current content, because {reading.missing}. "
+            f"Whatever this call replaces is lost for good.{unguarded}"
+        )
+    secrets = secrets_of(ctx.settings)
+    if contains_secret(reading.value, secrets):
+        return (
+            "The current content has a secret, which Remit neither shows nor saves. The diff may hide a change of it, "
+            "and whatever this call replaces is lost for good."
+        )
+    unsaved = for_journal(reading, secrets).missing if is_saved else ""
+    return f"This cannot be undone. Remit does not save the current content, because {unsaved}." if unsaved else ""
+
+
+def _diff(ctx: Context[Any, Any], current: object, proposed: object, label_of_absent: str) -> str:
+    secrets = secrets_of(ctx.settings)
+    old, new = (mark_tabs_and_crlf(mask_secrets(_as_diffable_text(each), secrets)) for each in (current, proposed))
+    diff = "\n".join(
+        unified_diff(old, new, (label_of_absent if current is None else "current", "proposed"), whole=True)
+    )
     if len(diff) > DIFF_CHARS_MAX:
         kept = diff[:DIFF_CHARS_MAX].rpartition("\n")[0]
         diff = f"{kept}\n… {len(diff) - len(kept)} more characters of this diff are not shown"
-    if not diff:
-        diff = "(no difference)" if current == proposed else "(the values differ in a way that cannot be shown)"
-    digest = hashlib.sha256(json.dumps([ctx.key, current is None, before]).encode()).hexdigest()
-    return _Comparison(ctx.step, data={DIFF_FIELD: diff, "digest": digest})
+    return diff or ("(no difference)" if current == proposed else "(the values differ in a way that cannot be shown)")
 
 
 def _as_diffable_text(value: object) -> str:

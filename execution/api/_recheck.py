@@ -4,12 +4,14 @@ from __future__ import annotations
 
 from execution.api._compare import DIFF_FIELD
 from execution.api._write_checks import run_write_check
-from execution.core._attachments import full_receipt
+from execution.core._attachments import full_receipt, opened_receipt
+from execution.core._check_fields import ADVISORY_FIELD, STATE_FIELD
 from execution.core._groups import is_group, progress_of
+from execution.core._same_finding import same_finding
 from execution.core.apply import throttle_name
 from execution.core.command import Command, SagaState, parse_params, parse_receipt
 from execution.core.definition import CheckGate
-from execution.core.outcomes import CannotTell
+from execution.core.outcomes import CannotTell, Receipt
 from execution.core.states import CommandKind
 from execution.engine._group_preview import OTHER_DIFF, CallRefusal, find_change
 from execution.engine.leased_saga import WorkerContext
@@ -53,7 +55,8 @@ async def _recheck_plan(env: WorkerContext, saga: SagaState) -> dict[str, str]:
 
 def _made_a_diff(saga: SagaState, row: Command) -> bool:
     is_check = row.kind is CommandKind.GATE and bool(row.receipt)
-    return is_check and DIFF_FIELD in full_receipt(saga, parse_receipt(row.receipt or "")).data
+    data = full_receipt(saga, parse_receipt(row.receipt or "")).data if is_check else {}
+    return DIFF_FIELD in data or STATE_FIELD in data
 
 
 async def _has_changed(env: WorkerContext, saga: SagaState, row: Command) -> bool | None:
@@ -70,4 +73,13 @@ async def _has_changed(env: WorkerContext, saga: SagaState, row: Command) -> boo
     finally:
         if system is not None:
             env.pace.release(system)
-    return None if isinstance(found, CannotTell) else found != parse_receipt(row.receipt or "")
+    if not isinstance(found, Receipt):
+        return None if isinstance(found, CannotTell) else True
+    return not _is_unchanged(full_receipt(saga, parse_receipt(row.receipt or "")), opened_receipt(found))
+
+
+def _is_unchanged(signed: Receipt, found: Receipt) -> bool:
+    """A diff that is only shown is out of date too, although the call still runs."""
+    if signed.data.get(ADVISORY_FIELD):
+        return signed.data.get(DIFF_FIELD) == found.data.get(DIFF_FIELD)
+    return same_finding(signed, found)

@@ -7,12 +7,11 @@ approval was requested, or else with the digest in the preview. Whatever these d
 from __future__ import annotations
 
 from functools import partial
-from typing import Final
 
 from execution.api._watch import Watch, for_journal
 from execution.api.calls import AnyContext, BoundIntent, _failed_lookup
 from execution.api.redaction import secrets_of
-from execution.core._projection import ADVISORY_FIELD, STATE_FIELD, same_finding
+from execution.core._check_fields import DIFF_FIELD, STATE_FIELD
 from execution.core._readings import Readings, is_same_state, to_document
 from execution.core._restored_steps import STATE_CHANGED, STATE_NOT_RECORDED
 from execution.core.command import StepContext
@@ -21,9 +20,6 @@ from execution.ports import Ports
 from execution.store._proposed_state import after_writes, load_proposed_state
 from execution.store._saved_values import writes_while_waiting
 from execution.store.connection import Connection
-
-_DIGEST_FIELD: Final = "digest"
-"""In the result of `compare`, the hash of the value that the approver saw."""
 
 
 async def read_for_restore(
@@ -86,16 +82,15 @@ async def _is_as_previewed(
     """Whether the preview would still show the same change. None if the command has no diff to compare."""
     check = next((each for each in binding.intent.checks if each.name == watch.guard), None)
     signed = context.receipts.get(binding.gate_name(check.name)) if check else None
-    if check is None or signed is None or _DIGEST_FIELD not in signed.data:
+    if check is None or signed is None or signed.data.keys().isdisjoint((STATE_FIELD, DIFF_FIELD)):
         return None
     found = await binding._run_check(check, ports, context)
     if isinstance(found, CannotTell):
         return found
     if not isinstance(found, Receipt):
         return False
-    if STATE_FIELD in signed.data and not signed.data.get(ADVISORY_FIELD):
-        return same_finding(signed, found)
-    return signed.data[_DIGEST_FIELD] == found.data.get(_DIGEST_FIELD)
+    field = STATE_FIELD if STATE_FIELD in signed.data else DIFF_FIELD  # release 0.3.0 signed only the diff of an edit
+    return signed.data[field] == found.data.get(field) if signed.data[field] else None
 
 
 def _adopted(watch: Watch, ctx: AnyContext, now: Readings) -> Present:

@@ -22,6 +22,7 @@ from execution.api.compiler import _compile_definition
 from execution.api.model import Check, Compensation, DefinitionError, Effect, Intent, Operation, Step
 from execution.catalog import CatalogEntry, Plan, PreviousVersion, StatusWording, UndoOutlook
 from execution.core._attachments import is_erased, unsealed_plan
+from execution.core._check_fields import OUTLOOK_FIELD
 from execution.core._readings import from_document, is_same_state
 from execution.core._tools import has_tool_error
 from execution.core._undo import (
@@ -47,8 +48,6 @@ from execution.store._undone import undone_by, undos_of
 from execution.store.connection import Connection
 from execution.views.titles import command_title
 
-OUTLOOK_FIELD: Final = "remit_undo"
-"""In the result of a check, an `UndoOutlook` as JSON, for the value that the check read."""
 _CHANGED: Final = "The object was changed after this command, and undoing it would overwrite that change."
 _UNGUARDED: Final = "Remit cannot tell whether the object was changed since."
 

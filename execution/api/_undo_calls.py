@@ -8,7 +8,7 @@ from dataclasses import dataclass, replace
 from functools import partial
 from typing import Any, Final
 
-from execution.api._compare import compare
+from execution.api._compare import plain_diff
 from execution.api._restored_calls import read_for_restore
 from execution.api._undo_guard import UndoGuard, context_of, restored_versions
 from execution.api._watch import Inverse, UndoContext, Watch
@@ -130,7 +130,7 @@ class UndoBinding(BoundIntent):
         current = now.get(CURRENT) if now and self.inverse else None
         if current is None or current.missing or current.value == current.digest or ctx.before[CURRENT].missing:
             return self._describe_calls(ctx)
-        return compare(ctx, current.value, ctx.before[CURRENT].value)
+        return plain_diff(ctx, current.value, ctx.before[CURRENT].value)
 
     def _describe_calls(self, ctx: UndoContext) -> Result:
         shown, secrets = {}, secrets_of(ctx.settings)

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import json
-from collections.abc import Collection, Sequence
+from collections.abc import Collection, Mapping, Sequence
 from dataclasses import dataclass
 from typing import Any, Final, Protocol
 
@@ -18,7 +18,8 @@ AnyContext = Context[Any, Any]
 def for_journal(reading: Reading, secrets: Collection[str]) -> Reading:
     """Return the reading without its value if that must not be stored."""
     try:
-        size = len(json.dumps(reading.value, ensure_ascii=False).encode())
+        text = reading.value if isinstance(reading.value, str) else json.dumps(reading.value, ensure_ascii=False)
+        size = len(text.encode())
     except UnicodeError:
         return reading.without_value("it is not valid Unicode")
     if size > VALUE_BYTES_MAX:
@@ -46,6 +47,12 @@ class Watch(Protocol):
 
     def shows_write(self, ctx: AnyContext, before: Readings, after: Readings) -> bool:
         """Whether `after` is what the write makes of `before`."""
+
+    def sides(self, ctx: AnyContext, current: Reading) -> tuple[Any, Any]:
+        """Return the two values of the diff for this reading of `current`. The second is None if it is not known."""
+
+    def differences(self, ctx: AnyContext, before: Readings, after: Readings) -> Mapping[str, str]:
+        """Return the fields of `execution.core._read_back` if `after` is known to differ from what was approved."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)

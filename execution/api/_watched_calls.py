@@ -15,18 +15,19 @@ from typing import Final
 
 from execution.api._restored_calls import find_restored_write, has_only_placeholders, read_for_restore
 from execution.api._watch import Watch, for_journal
+from execution.api._write_guard import require_approved_state
 from execution.api.calls import AnyContext, BoundIntent, WrappedRequest, _failed_lookup, _seal_if_erasable
 from execution.api.model import Check, Compensation, Result, Step
 from execution.api.redaction import secrets_of
-from execution.core._projection import STATE_FIELD
-from execution.core._readings import CURRENT, STATE_UNCLEAR, Readings, from_document, is_same_state, to_document
+from execution.core._attachments import opened_receipt
+from execution.core._read_back import READ_BACK, UNCHANGED, without_read_back
+from execution.core._readings import STATE_UNCLEAR, Readings, from_document, is_same_state, to_document
 from execution.core._tools import TOOL_ERROR
 from execution.core.command import StepContext
 from execution.core.definition import Action
 from execution.core.outcomes import (
     Absent,
     CannotTell,
-    FailureClass,
     Landed,
     LookupResult,
     Lost,
@@ -37,7 +38,7 @@ from execution.core.outcomes import (
 )
 from execution.core.request import Prepared
 from execution.ports import Ports
-from execution.store._saved_values import SavedValues, load_saved_values, writes_while_waiting
+from execution.store._saved_values import SavedValues, load_saved_values
 
 READ_BACK_S: Final = 10.0
 _MARGIN_S: Final = 0.5
@@ -97,7 +98,7 @@ class WatchedBinding(BoundIntent):
         self._seen.discard(context.command_id)
         if ctx.step == context.params["steps"][0] and not context.unproven:  # a lost write may have changed the object
             before = await self.watch.read(ctx)
-            await self._require_approved_state(before, ctx, ports)
+            await require_approved_state(self.watch, before, ctx, ports)
         inner = await super()._prepare_request(operation, ctx, context, ports)
         request = _ReadBackRequest(inner, partial(self._read_back, ctx, context.command_id, before))
         if before is not None:
@@ -105,26 +106,23 @@ class WatchedBinding(BoundIntent):
             request.before = to_document({name: for_journal(each, secrets) for name, each in before.items()})
         return request
 
-    async def _require_approved_state(self, now: Readings, ctx: AnyContext, ports: Ports) -> None:
-        """Refuse to overwrite a change, unless the same agent's earlier proposals made it while this one waited."""
-        guard = self.watch.guard
-        if guard is None or guard not in ctx.results or STATE_FIELD not in ctx.results[guard].data:
-            return
-        expected, found = ctx.results[guard].data[STATE_FIELD], now[CURRENT]
-        if expected != found.digest and found.object and ports.journal is not None:
-            for write in await ports.journal.read(partial(writes_while_waiting, root_id=ctx.command_id)):
-                expected = _state_after(write, found.object, expected)
-        if expected != found.digest:
-            raise Unprepared(FailureClass.BUSINESS, guard)
-
     async def _read_back(self, ctx: AnyContext, step_id: str, before: Readings | None, receipt: Receipt) -> Receipt:
         ctx = _with_result(ctx, receipt)
         after = await self.watch.read(ctx)
+        if before is not None and ctx.step == self.intent.all_steps[-1].name:
+            receipt = self._with_differences(ctx, receipt, before, after)
         if before is not None and self.watch.recovers and self.watch.shows_write(ctx, before, after):
             if len(self._seen) >= _SEEN_MAX:
                 self._seen.clear()
             self._seen.add(step_id)
         return _with_readings(receipt, after)
+
+    def _with_differences(self, ctx: AnyContext, receipt: Receipt, before: Readings, after: Readings) -> Receipt:
+        """Record that nothing changed, or that something else was stored than what was approved."""
+        data = {**receipt.data, **self.watch.differences(ctx, before, after)}
+        if is_same_state(before, after) and not any(each.missing for each in after.values()):
+            data[READ_BACK] = UNCHANGED
+        return replace(receipt, data=data)
 
     async def _with_state(self, ctx: AnyContext, receipt: Receipt) -> Receipt:
         return _with_readings(receipt, await self.watch.read(_with_result(ctx, receipt)))
@@ -184,7 +182,9 @@ class WatchedBinding(BoundIntent):
             return unverified
         if before and after and not self._was_read_too_early(ctx, before, after):
             return Present(receipt=receipt)  # the new reading may include someone's later change
-        return Present(receipt=replace(receipt, after=found.receipt.after))
+        whole = opened_receipt(receipt) if receipt.sealed else context.receipts.get(name.upper(), receipt)
+        late = replace(whole, data=without_read_back(whole.data), output=receipt.output, after=found.receipt.after)
+        return _seal_if_erasable(Present(receipt=late), context)
 
     def _was_read_too_early(self, ctx: AnyContext, before: Readings, after: Readings) -> bool:
         """Whether a system that lags still showed the old state, although the write must have changed it."""
@@ -205,12 +205,3 @@ def _with_result(ctx: AnyContext, receipt: Receipt) -> AnyContext:
 def _with_readings(receipt: Receipt, after: Readings) -> Receipt:
     """Only digests are kept of the new state."""
     return replace(receipt, after=to_document({name: each.without_value("") for name, each in after.items()}))
-
-
-def _state_after(write: SavedValues, name: str, digest: str) -> str:
-    """Return the object's digest after the write, if the write found it with this digest."""
-    for key, before in (write.before or {}).items():
-        after = (write.after or {}).get(key)
-        if after and after["digest"] and (before["object"], before["digest"]) == (name, digest):
-            return str(after["digest"])
-    return digest

@@ -21,6 +21,7 @@ from execution.api.user_code import UserCodeError, call_user_code, catch_user_er
 from execution.catalog import Place
 from execution.core import command
 from execution.core._attachments import SALT, SEALED, seal_receipt
+from execution.core._refusals import REFUSALS
 from execution.core.definition import Action, CheckFinding
 from execution.core.events import canonical
 from execution.core.identity import BusinessKey, marker
@@ -333,6 +334,8 @@ class BoundIntent:
         except Unprepared as error:
             if error.failure is not FailureClass.BUSINESS:
                 return _failed_lookup(error)
+            if error.code in REFUSALS:
+                return (CheckFinding(code=error.code, where=context.params["object_id"], detail=REFUSALS[error.code]),)
             value = False
         if isinstance(value, CannotTell):
             return _sanitize_outcome(_as_retryable_lookup(value), secrets_of(ctx.settings), check.name)

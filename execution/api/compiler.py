@@ -24,6 +24,7 @@ from execution.core import definition as saga
 from execution.core import nested
 from execution.core._attachments import SEALED
 from execution.core._readings import STATE_UNCLEAR
+from execution.core._refusals import REFUSALS
 from execution.core._restored_steps import STATE_CHANGED, STATE_NOT_RECORDED
 from execution.core.command import StepContext
 from execution.core.states import EffectClass, ResendPolicy
@@ -33,6 +34,7 @@ from execution.sagas.follow_ups import FINISH_BY_HAND, TAKE_AWAY_BY_HAND
 _ON_FAILURE: Final = {"compensate": saga.OnRefused.UNWIND, "review": saga.OnRefused.REVIEW}
 _SHOWN: Final = ("intent", "tool", "place", "object_id", "version", "title", "arguments", SEALED)
 _MESSAGES: Final = {
+    **REFUSALS,
     **{
         f"{kind}_raised": f"The intent's {kind} code raised an exception. The worker's log has its type and location."
         for kind in ("action", "lookup", "check", "prepare", "client", "probe")
@@ -136,7 +138,7 @@ def _compile_check(binding: BoundIntent, check: Check) -> saga.CheckGate[Ports]:
         name=binding.gate_name(check.name),
         check=partial(binding.check, check),
         mandatory=True,
-        ends=frozenset({check.name} if check.on_failure == "fail" else ()),
+        ends=frozenset({check.name, *REFUSALS} if check.on_failure == "fail" else ()),
         summary=_docstring_summary(check.test) or f"test the precondition that fails with {check.name}",
     )
 

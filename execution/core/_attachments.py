@@ -154,6 +154,11 @@ def full_receipt(saga: SagaState, receipt: Receipt) -> Receipt:
     return receipt_from_json(document["receipt"]) if document else receipt
 
 
+def opened_receipt(receipt: Receipt) -> Receipt:
+    """Return a receipt that has not been stored yet with its sealed values."""
+    return receipt_from_json(json.loads(receipt.sealed)["receipt"]) if receipt.sealed else receipt
+
+
 def unsealed_saga(saga: SagaState) -> SagaState:
     """Return a copy of the saga whose rows hold their sealed values. It is for display and must never be committed."""
     if not saga.sealed:

@@ -2,5 +2,23 @@
 
 from typing import Final
 
+PREFIX: Final = "remit_"
+"""Starts the name of each of these fields. Screens do not list them among the values that a check has read."""
 DIFF_FIELD: Final = "remit_diff"
 """The diff for the approver."""
+WARNING_FIELD: Final = "remit_warning"
+"""What the write may destroy without showing or saving it. The approver sees it first, and no rule approves."""
+OUTLOOK_FIELD: Final = "remit_undo"
+"""An `UndoOutlook` as JSON, for the value that the check read."""
+STATE_FIELD: Final = "remit_state"
+"""The digest of the value that the write must find again. For a `watch` entry, the entry's name is appended."""
+NAMED_FIELD: Final = "remit_named"
+"""Marks an object that the call names, such as a file, as opposed to one that an earlier result may identify."""
+CHANGE_FIELD: Final = "remit_change"
+"""The digest of an edit's changed lines. While it is the same, the rest of the value may change."""
+FOLLOWS_FIELD: Final = "remit_follows"
+"""In a plan, marks a value that earlier calls may change. It is compared only before the first call."""
+UNSEEN_FIELD: Final = "remit_unseen"
+"""In a plan, marks a value that cannot be predicted. If the call would replace something, a person is asked again."""
+ADVISORY_FIELD: Final = "remit_advisory"
+"""Marks a diff of release 0.3.0 that is only shown, and that the write does not depend on."""

@@ -2,18 +2,16 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterator, Set
+from collections.abc import Iterator, Sequence, Set
 from contextlib import contextmanager
 from contextvars import ContextVar
 from typing import Final
 
+from execution.core._check_fields import ADVISORY_FIELD as ADVISORY_FIELD
+from execution.core._check_fields import STATE_FIELD as STATE_FIELD
+from execution.core._planned_objects import PlannedObjects
 from execution.core._readings import Reading
-from execution.core.outcomes import Receipt
 
-STATE_FIELD: Final = "remit_state"
-"""In a check's result, the digest of the value that it read and that the write must find again."""
-ADVISORY_FIELD: Final = "remit_advisory"
-"""Marks a result that is only shown, because the write does not depend on it."""
 _Scope = tuple[str, str]
 
 
@@ -23,6 +21,29 @@ class Projection:
     def __init__(self) -> None:
         self._values: dict[tuple[_Scope, str], Reading | None] = {}
         self._updates: dict[tuple[_Scope, str], list[Set[str] | None]] = {}
+        self._objects: dict[_Scope, PlannedObjects] = {}
+        self._disturbed: list[str] = []
+        self._called: set[str] = set()
+
+    def objects(self, scope: _Scope) -> PlannedObjects:
+        """Return the effects on one system's named objects."""
+        if scope not in self._objects:
+            self._objects[scope] = PlannedObjects()
+            self._objects[scope].disturb(self._disturbed)
+        return self._objects[scope]
+
+    def disturb(self, paths: Sequence[str]) -> None:
+        """Note that a call changes these paths in an unknown way, for every system that can reach them."""
+        self._disturbed += paths
+        for objects in self._objects.values():
+            objects.disturb(paths)
+
+    def note_call(self, system: str) -> None:
+        """Note that a call on the system has been previewed."""
+        self._called.add(system)
+
+    def has_call_on(self, system: str) -> bool:
+        return system in self._called
 
     def expect(self, scope: _Scope, name: str, reading: Reading | None) -> None:
         self._values[scope, name] = reading if name else None
@@ -57,11 +78,12 @@ _ACTIVE: Final = ContextVar[Projection | None]("projection", default=None)
 
 
 @contextmanager
-def projecting() -> Iterator[None]:
+def projecting() -> Iterator[Projection]:
     """Make the checks that run inside it see the results of the earlier ones' writes."""
-    token = _ACTIVE.set(Projection())
+    projection = Projection()
+    token = _ACTIVE.set(projection)
     try:
-        yield
+        yield projection
     finally:
         _ACTIVE.reset(token)
 
@@ -69,12 +91,3 @@ def projecting() -> Iterator[None]:
 def active_projection() -> Projection | None:
     """Return the projection of the preview that is running, if any."""
     return _ACTIVE.get()
-
-
-def same_finding(signed: Receipt, real: Receipt) -> bool:
-    """Whether a check found at a call's turn what it found in the preview."""
-    if signed.data.get(ADVISORY_FIELD):
-        return True
-    if STATE_FIELD in signed.data:
-        return signed.data[STATE_FIELD] == real.data.get(STATE_FIELD)
-    return signed == real

@@ -5,20 +5,25 @@ from __future__ import annotations
 import hashlib
 import json
 from collections.abc import Mapping
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from typing import Any, Final
 
 CURRENT: Final = "current"
 """The name of the only reading of an intent that declares `current`."""
 STATE_UNCLEAR: Final = "state_unclear"
 """The code of a lookup whose readings neither prove a write nor rule it out. Only an operator can decide then."""
+UNREADABLE: Final = "it could not be read"
+TOO_LARGE_TO_READ: Final = "it is too large to read"
+NOT_TEXT: Final = "it is not UTF-8 text"
+MAYBE_NOT_TEXT: Final = "it has replacement characters (U+FFFD), so it may not be UTF-8 text"
+REPLACEMENT_CHARACTER: Final = "\ufffd"
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Reading:
-    """The state of one object. `value` is None if it does not exist.
+    """The state of one object: absent, exact, or inexact if `missing` is set. Only an exact one has a `value`.
 
-    digest: empty if the object could not be read.
+    digest: changes with the object. It is empty if nothing at all could be read.
     object: its name in the system, such as a path, if the intent gives one.
     missing: why `value` is not known, to complete "The earlier value was not saved because …".
     """
@@ -34,14 +39,29 @@ class Reading:
         return cls(value=value, digest=hashlib.sha256(text.encode()).hexdigest(), object=name)
 
     @classmethod
-    def unreadable(cls, name: str = "") -> Reading:
-        return cls(object=name, missing="it could not be read")
+    def unreadable(cls, name: str = "", why: str = UNREADABLE) -> Reading:
+        return cls(object=name, missing=why)
+
+    @classmethod
+    def decoded(cls, value: Any, name: str = "") -> Reading:
+        """Like `of`, for a value whose decoder replaces invalid bytes instead of reporting them."""
+        reading = cls.of(value, name)
+        is_lossy = isinstance(value, str) and REPLACEMENT_CHARACTER in value
+        return reading.without_value(MAYBE_NOT_TEXT) if is_lossy else reading
+
+    @property
+    def is_absent(self) -> bool:
+        return self.digest == ABSENT.digest
+
+    def named(self, name: str) -> Reading:
+        return replace(self, object=name)
 
     def without_value(self, why: str) -> Reading:
         return Reading(digest=self.digest, object=self.object, missing=self.missing or why)
 
 
 Readings = Mapping[str, Reading]
+ABSENT: Final = Reading.of(None)
 
 
 def to_document(readings: Readings) -> dict[str, Any]:

@@ -27,8 +27,8 @@ from execution.core._groups import (
     link_of,
     progress_of,
 )
-from execution.core._projection import same_finding
 from execution.core._references import without_referenced
+from execution.core._same_finding import covers_turn, is_provisional, replaces_unseen_object
 from execution.core.command import Approval, SagaState, parse_params, parse_receipt
 from execution.core.events import FactType, canonical
 from execution.core.next_action import Next
@@ -216,11 +216,13 @@ def _call_problem(catalog: Catalog, evidence: _Evidence, saga: SagaState) -> str
         return _DIFFERS
     gates = (row for row in saga.members if row.kind is CommandKind.GATE and row.receipt)
     read = {row.command_type: full_receipt(saga, parse_receipt(row.receipt or "")) for row in gates}
+    is_high_risk = catalog.risk_minimum(root).risk == "high"
     for gate, shown in evidence.preview.receipts.items():
-        if not same_finding(shown, read.get(gate, NOTHING_READ)):
+        if not covers_turn(shown, read.get(gate, NOTHING_READ), is_high_risk=is_high_risk):
             # A diff means that the call would overwrite something else. Other values can depend on earlier calls.
-            return CHANGED if DIFF in shown.data else _READ_DIFFERS
-    if read.keys() - evidence.preview.results.keys() and catalog.risk_minimum(root).risk == "high":
+            return CHANGED if DIFF in shown.data and not is_provisional(shown) else _READ_DIFFERS
+    unseen = [receipt for gate, receipt in read.items() if gate not in evidence.preview.results]
+    if unseen and (is_high_risk or any(map(replaces_unseen_object, unseen))):
         return _READ_DIFFERS
     return None
 

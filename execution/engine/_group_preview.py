@@ -14,10 +14,12 @@ from typing import Any, Final
 from execution.admission._groups import StoredCall
 from execution.catalog import CatalogEntry, UndoOutlook
 from execution.core._attachments import SALT, unsealed_plan
-from execution.core._check_fields import DIFF_FIELD
+from execution.core._check_fields import ADVISORY_FIELD, DIFF_FIELD
 from execution.core._groups import Reversibility, listed_calls
-from execution.core._projection import projecting, same_finding
+from execution.core._projection import Projection, projecting
+from execution.core._refusals import REFUSALS
 from execution.core._root_context import root_context
+from execution.core._same_finding import same_finding
 from execution.core.command import Command, StepContext, receipt_from_json, receipt_json
 from execution.core.definition import CheckFinding, CheckGate
 from execution.core.events import canonical
@@ -32,7 +34,7 @@ DIFF: Final = DIFF_FIELD
 CHANGED: Final = "changed_since_preview"
 OTHER_DIFF: Final = "other_diff"
 NOTHING_READ: Final = Receipt(resource_id="")
-_ALWAYS_FATAL: Final = frozenset({"tool_turned_off", "tool_schema_changed"})
+_ALWAYS_FATAL: Final = frozenset({"tool_turned_off", "tool_schema_changed", *REFUSALS})
 """No earlier call can make these checks pass."""
 _UNCHECKED: Final = (
     "The check {name} {what} now. It runs again at this call's turn, and what it reads then is not shown."
@@ -80,11 +82,13 @@ class CallRefusal:
 
 async def preview_calls(env: WorkerContext, group: Command) -> list[Preview] | CallRefusal | CannotTell:
     """Preview every call in order. Each diff starts from what the calls before it will have left."""
-    with projecting():
-        return await _preview_in_order(env, group)
+    with projecting() as projection:
+        return await _preview_in_order(env, group, projection)
 
 
-async def _preview_in_order(env: WorkerContext, group: Command) -> list[Preview] | CallRefusal | CannotTell:
+async def _preview_in_order(
+    env: WorkerContext, group: Command, projection: Projection
+) -> list[Preview] | CallRefusal | CannotTell:
     digests = [call["sha256"] for call in listed_calls(group)]
     documents = await env.store.hot(lambda conn: _load_documents(conn, digests))
     previews: list[Preview] = []
@@ -106,6 +110,7 @@ async def _preview_in_order(env: WorkerContext, group: Command) -> list[Preview]
         undeclared = tool.undeclared(call.params["arguments"].get("arguments", {})) if tool else ()
         previews.append(replace(found, undeclared=undeclared, undo=outlook.kind, undo_note=outlook.note))
         targets |= {call.target} - {None}
+        projection.note_call(intent.operation)
     return previews
 
 
@@ -114,7 +119,8 @@ async def find_change(
 ) -> CallRefusal | CannotTell | None:
     """Preview again and return the first call that differs from the previews in the approval's `subject`.
 
-    Some calls run even if their diff has changed. With `advisory`, such a call is returned if nothing else differs.
+    Some calls of release 0.3.0 run even if their diff has changed.
+    With `advisory`, such a call is returned if nothing else differs.
     """
     fresh = await preview_calls(env, group)
     if not isinstance(fresh, list):
@@ -128,7 +134,8 @@ async def find_change(
         for gate, signed in Preview.of(document).receipts.items():
             if not same_finding(signed, real := found.get(gate, NOTHING_READ)):
                 return CallRefusal(position, CHANGED)
-            if advisory and outdated is None and signed.data.get(DIFF) != real.data.get(DIFF):
+            is_only_shown = advisory and signed.data.get(ADVISORY_FIELD)
+            if is_only_shown and outdated is None and signed.data.get(DIFF) != real.data.get(DIFF):
                 outdated = CallRefusal(position, OTHER_DIFF)
     return outdated
 

@@ -19,6 +19,7 @@ from typing import Final
 from capabilities.details import RULE_OR_HUMAN, SHORT_RULE_OR_HUMAN
 from capabilities.issuer import RiskClass
 from execution.core._attachments import SEALED, document_digest, full_subject
+from execution.core._check_fields import WARNING_FIELD
 from execution.core._groups import is_group, link_of
 from execution.core._tools import has_tool_error, intent_name, required_token_action
 from execution.core._undo import undoes
@@ -144,6 +145,7 @@ def _matching_rules(
     details, risk = _granted_details_and_risk(conn, drive)
     if why := (
         _reason_to_need_person(drive, details, risk)
+        or _warning_needs_person(drive.saga, request)
         or _history_needs_person(conn, drive.saga)
         or _may_be_retry(conn, drive.saga.root, began_ms())
     ):
@@ -205,6 +207,13 @@ def _reason_to_need_person(drive: LeasedSaga, details: str, risk: str | None) ->
         return "Approval rules do not apply when several approvers are required."
     is_allowed = rule_permission(details, drive.definition.intent) is not None
     return None if is_allowed else "The token does not allow approval rules (--allow-rules)."
+
+
+def _warning_needs_person(saga: SagaState, request: Approval) -> str | None:
+    facts = (full_subject(saga, request) or {}).get("facts", {})
+    if any(WARNING_FIELD in result["data"] for result in facts.values()):
+        return "Approval rules do not apply to a write that may destroy something that Remit cannot show or save."
+    return None
 
 
 def _history_needs_person(conn: Connection, saga: SagaState) -> str | None:

@@ -27,7 +27,7 @@ EQUAL_PAIRS_MAX: Final = 100_000
 """Limits on line pairs. Comparison time grows with all pairs, and faster with equal pairs of uncommon lines."""
 _MARK: Final = "\n"
 """Marks continuations during comparison. No line contains it, so a wrapped line never equals several lines."""
-_CONTEXT: Final = 2
+CONTEXT_LINES: Final = 2
 _PIECE: Final = re.compile(
     rf".{{1,{LINE_CHARS_MAX}}}?(?:(?=<[A-Za-z])|(?<=[.!?])(?=\s))|.{{1,{LINE_CHARS_MAX}}}", re.DOTALL
 )
@@ -56,14 +56,14 @@ def mark_tabs_and_crlf(text: str) -> str:
 def unified_diff(before: str, after: str, names: tuple[str, str], *, whole: bool = False) -> list[str]:
     """Return a unified diff, shortened unless `whole`."""
     old, new = list(_split_long_lines(collapse_whitespace(before))), list(_split_long_lines(collapse_whitespace(after)))
-    if max(len(before), len(after)) > CHARS_MAX or _is_too_costly(old, new):
+    if max(len(before), len(after)) > CHARS_MAX or is_too_costly(old, new):
         changes = _coarse_diff(old, new, names)
     else:
-        changes = list(difflib.unified_diff(old, new, *names, lineterm="", n=_CONTEXT))
+        changes = list(difflib.unified_diff(old, new, *names, lineterm="", n=CONTEXT_LINES))
     return truncate_diff([_format_change(change) for change in changes], whole=whole)
 
 
-def _is_too_costly(old: list[str], new: list[str]) -> bool:
+def is_too_costly(old: list[str], new: list[str]) -> bool:
     there, aside = Counter(new), len(new) // 100 + 1 if len(new) >= 200 else len(new)
     equal = sum(there[line] for line in old if there[line] <= aside)
     return len(old) * len(new) > PAIRS_MAX or equal > EQUAL_PAIRS_MAX
@@ -96,9 +96,9 @@ def _coarse_diff(old: list[str], new: list[str], names: tuple[str, str]) -> list
     """Compare long texts cheaply: report everything between their common prefix and common suffix."""
     if old == new:
         return []
-    begin = _common_prefix_length(old, new)
-    end = _common_prefix_length(old[begin:][::-1], new[begin:][::-1])
-    context = max(0, begin - _CONTEXT)
+    begin = common_prefix_length(old, new)
+    end = common_prefix_length(old[begin:][::-1], new[begin:][::-1])
+    context = max(0, begin - CONTEXT_LINES)
     gone, come = old[begin : len(old) - end], new[begin : len(new) - end]
     return [
         f"--- {names[0]}",
@@ -107,9 +107,9 @@ def _coarse_diff(old: list[str], new: list[str], names: tuple[str, str]) -> list
         *(f" {piece}" for piece in new[context:begin]),
         *(f"-{piece}" for piece in gone),
         *(f"+{piece}" for piece in come),
-        *(f" {piece}" for piece in new[len(new) - end :][:_CONTEXT]),
+        *(f" {piece}" for piece in new[len(new) - end :][:CONTEXT_LINES]),
     ]
 
 
-def _common_prefix_length(old: list[str], new: list[str]) -> int:
+def common_prefix_length(old: list[str], new: list[str]) -> int:
     return sum(1 for _ in takewhile(lambda pair: pair[0] == pair[1], zip(old, new, strict=False)))

@@ -11,6 +11,7 @@ from execution.core.command import SagaState
 from execution.store._same_object import overwritten_among
 from execution.store._targets import replaced_by
 from execution.store.connection import Connection
+from execution.views._read_back import changed_nothing, was_stored_differently
 from execution.views.messages import presenter_of
 from execution.views.summary import summarize_saga
 
@@ -19,11 +20,15 @@ from execution.views.summary import summarize_saga
 class GroupEffects:
     """The positions of the calls that no lookup confirmed, and of those whose objects a later command changed.
 
+    differing: the calls after which the system had something else than what was approved.
+    idle: the other calls after which nothing had changed.
     live: every call was verified, is public if it can be, and has been changed only by the plan's own later calls.
     """
 
     unverified: tuple[int, ...]
     changed: tuple[int, ...]
+    differing: tuple[int, ...]
+    idle: tuple[int, ...]
     live: bool
     verified_at_ms: int | None
 
@@ -34,13 +39,16 @@ def group_effects(conn: Connection, catalog: Catalog, calls: Mapping[int, SagaSt
     overwritten = overwritten_among(conn, [saga.root for saga in calls.values()])
     unverified = []
     changed = []
+    differing = []
     times = []
     are_public = True
     for position, saga in calls.items():
         root = saga.root
         summary = summarize_saga(saga, catalog.find_or_newest(root.command_type, root.definition_version), None)
         are_public = are_public and summary.live
-        if summary.proven and summary.pivot and not presenter_of(saga).is_only_accepted():
+        if was_stored_differently(saga):
+            differing.append(position)
+        elif summary.proven and summary.pivot and not presenter_of(saga).is_only_accepted():
             times.append(summary.pivot.verified_at_ms or 0)
         else:
             unverified.append(position)
@@ -48,7 +56,12 @@ def group_effects(conn: Connection, catalog: Catalog, calls: Mapping[int, SagaSt
         newest = replaced_by(conn, saga) or (standing.root_id if standing else root.command_id)
         if newest not in own or root.command_id in overwritten:
             changed.append(position)
-    live = bool(calls) and are_public and not unverified and not changed
+    live = bool(calls) and are_public and not (unverified or changed or differing)
     return GroupEffects(
-        unverified=tuple(unverified), changed=tuple(changed), live=live, verified_at_ms=min(times) if live else None
+        unverified=tuple(unverified),
+        changed=tuple(changed),
+        differing=tuple(differing),
+        idle=tuple(position for position, saga in calls.items() if changed_nothing(saga)),
+        live=live,
+        verified_at_ms=min(times) if live else None,
     )

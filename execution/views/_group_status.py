@@ -185,14 +185,19 @@ def _after_completion(view: CommandView, group: GroupView, effects: GroupEffects
     if effects.changed:
         wording = ("wrote something that a later command has changed",) * 2
         sentences.append(_clause(_ranges(effects.changed), wording))
-    if not (undone or effects.changed or effects.unverified):
+    if effects.differing:
+        wording = ("ran, but the system did not store everything as it was approved",) * 2
+        sentences.append(_clause(_ranges(effects.differing), wording))
+    if effects.idle:
+        sentences.append(_clause(_ranges(effects.idle), ("changed nothing",) * 2))
+    if not (undone or effects.changed or effects.unverified or effects.differing or effects.idle):
         sentences.append("Remit verified the outcome.")
     live = effects.live and not undone
     return replace(
         view,
         say_to_user=" ".join(sentences),
         live=live,
-        verified=not effects.unverified,
+        verified=not (effects.unverified or effects.differing),
         verified_at_ms=effects.verified_at_ms if live else None,
     )
 

@@ -13,6 +13,7 @@ from typing import Any
 
 from execution.admission._groups import StoredCall
 from execution.core._attachments import unsealed_plan
+from execution.core._check_fields import WARNING_FIELD
 from execution.core._groups import (
     Outcome,
     Progress,
@@ -23,6 +24,7 @@ from execution.core._groups import (
     outcome_of,
     progress_of,
 )
+from execution.core._same_finding import has_only_own_fields
 from execution.core._tools import wrapped_tool_name
 from execution.core._undo import UNDOES
 from execution.core.command import SagaState
@@ -130,14 +132,15 @@ def _with_preview(call: CallView, preview: Preview) -> CallView:
     facts = {
         gate.lower(): {"id": each.resource_id, "url": each.reference, "version": each.version, **each.data}
         for gate, each in receipts.items()
-        if DIFF not in each.data
+        if DIFF not in each.data and not has_only_own_fields(each.data)
     }
+    losses = [str(each.data[WARNING_FIELD]) for each in receipts.values() if WARNING_FIELD in each.data]
     return replace(
         call,
         title=next((str(each.data[TITLE_FIELD]) for each in receipts.values() if TITLE_FIELD in each.data), call.title),
         arguments=preview.fields or call.arguments,
         diff="\n".join(filter(None, diffs)),
-        warnings=tuple(filter(None, (undeclared_warning(preview.undeclared), *preview.warnings))),
+        warnings=tuple(filter(None, (*losses, undeclared_warning(preview.undeclared), *preview.warnings))),
         facts={
             gate: {name: value for name, value in each.items() if value != "" and not name.startswith("remit_")}
             for gate, each in facts.items()

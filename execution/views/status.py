@@ -52,6 +52,7 @@ from execution.store.writer import Store
 from execution.tracing import trace_id
 from execution.views._change_requests import with_change_request
 from execution.views._group_status import with_group_status
+from execution.views._read_back import with_possible_losses, with_read_back
 from execution.views._responses import step_results, system_messages
 from execution.views._same_object import with_later_write
 from execution.views._tool_calls import with_media_apart, with_tool_error, with_tool_result, with_undeclared_arguments
@@ -164,6 +165,7 @@ class StatusReader:
             replace(view, results=step_results(conn, saga), messages=system_messages(conn, saga)), saga
         )
         view = with_undeclared_arguments(with_media_apart(view), saga, self._catalog)
+        view = with_possible_losses(with_read_back(view, saga), saga)
         view = with_turn(conn, view, saga, self._catalog)
         if is_erased(saga):
             view = replace(view, warnings=(*view.warnings, "The command's arguments were erased or archived."))

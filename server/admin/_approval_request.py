@@ -9,6 +9,8 @@ from dataclasses import dataclass
 from typing import Any, Final
 
 from execution.api._compare import DIFF_FIELD
+from execution.core._check_fields import WARNING_FIELD
+from execution.core._same_finding import has_only_own_fields
 from execution.core._tools import wrapped_tool_name
 from execution.core.command import Approval, SagaState
 from execution.core.states import State
@@ -147,6 +149,7 @@ _NOT_KEPT: Final = {
     "status": "The draft's status was changed, but the post gets the proposed one.",
     "protected": "The draft's password was changed. It applies to that draft's post only.",
 }
+LOSS_HEADING: Final = "May be lost for good"
 _LISTED_DIFF_CHARS_MAX: Final = 2_000
 _MAY_REPLACE: Final = re.compile(r"write|update|replace|save|edit|patch|upload|modify|(?<![a-z])(put|set)(?![a-z])")
 """Words in the name of a tool that probably overwrites something."""
@@ -373,6 +376,11 @@ class CustomApprovalScreen(ApprovalScreen):
         diffs = (result["data"].get(DIFF_FIELD) for result in self.subject["facts"].values())
         return [str(diff) for diff in diffs if diff]
 
+    def possible_losses(self) -> list[str]:
+        """Return the checks' warnings about what the write may destroy unseen."""
+        warnings = (result["data"].get(WARNING_FIELD) for result in self.subject["facts"].values())
+        return [str(warning) for warning in warnings if warning]
+
     def can_be_outdated(self) -> bool:
         """Whether it shows a diff that a worker can compare with the present value."""
         return bool(self.signed_diffs())
@@ -386,7 +394,10 @@ class CustomApprovalScreen(ApprovalScreen):
 
     def missing_diff_note(self) -> str:
         """See `missing_diff_note`."""
-        return "" if self.signed_diffs() else missing_diff_note(self.saga.root.command_type, self.arguments)
+        results = [result["data"] for result in self.subject["facts"].values()]
+        if self.signed_diffs() or any(map(has_only_own_fields, results)):
+            return ""
+        return missing_diff_note(self.saga.root.command_type, self.arguments)
 
     def needs_individual_approval(self) -> bool:
         return bool(self.cautions() or self.held_after) or sum(map(len, self.signed_diffs())) > _LISTED_DIFF_CHARS_MAX
@@ -402,7 +413,7 @@ class CustomApprovalScreen(ApprovalScreen):
     def sections(self) -> dict[str, list[tuple[str, str]]]:
         found = {"Arguments": list(_exact_rows(self.subject["arguments"]))}
         for check, result in self.subject["facts"].items():
-            if DIFF_FIELD in result["data"]:
+            if DIFF_FIELD in result["data"] or has_only_own_fields(result["data"]):
                 continue
             result = {**result, "data": {name: each for name, each in result["data"].items() if name[:6] != "remit_"}}
             # A declared check repeats these fields in `data`, and without an ID it uses its own name.
@@ -416,6 +427,8 @@ class CustomApprovalScreen(ApprovalScreen):
 
     def cautions(self) -> dict[str, list[str]]:
         found, arguments = {}, _exact_rows(self.subject["arguments"])
+        if losses := self.possible_losses():
+            found[LOSS_HEADING] = losses
         if earlier := self.saga.root.repeat_of:
             found["Deliberate repeat"] = [f"Every step runs again, even if it succeeded in {earlier}."]
         stalled = (each for each in self.recent if not each.done and each.state != State.RUNNING)

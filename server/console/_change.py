@@ -101,8 +101,8 @@ def _signed_diff(text: str) -> Diff:
     """Only the first two lines are a header. A removed line can also start with three hyphens."""
     lines, heading = text.split("\n"), "Changes to the current value"
     if text.startswith("--- "):
-        if "missing" in lines[0]:
-            heading = "New, or the current value is missing or unreadable"
+        if lines[0] != "--- current":
+            heading = "New" if "does not exist" in lines[0] else "New, or the current value is missing or unreadable"
             lines = lines[:-1] if lines[-1] == "+" else lines  # the final line break is not a line
         starts_at_top = re.fullmatch(r"@@ -[01](,\d+)? \S+ @@", "".join(lines[2:3]))
         lines = lines[3 if starts_at_top else 2 :]

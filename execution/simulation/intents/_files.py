@@ -14,6 +14,7 @@ from execution.api._watch import AnyContext, InversePlan, UndoContext, WatchedIn
 from execution.api.calls import _ActionCall, _sdk_call_bounds
 from execution.api.model import Check, Compensation, Rejected, Result, Step
 from execution.core._projection import STATE_FIELD, active_projection
+from execution.core._read_back import DIFFERS, READ_BACK
 from execution.core._readings import CURRENT, Reading, Readings
 from execution.core.request import Prepared
 from execution.simulation.intents.world import FinishedProposal, IntentWorld
@@ -87,6 +88,12 @@ class FileWorld(IntentWorld):
 
     def shows_write(self, ctx: AnyContext, before: Readings, after: Readings) -> bool:
         return bool(after[CURRENT].value == ctx.args.text)
+
+    def sides(self, ctx: AnyContext, current: Reading) -> tuple[Any, Any]:
+        return current.value, ctx.args.text
+
+    def differences(self, ctx: AnyContext, before: Readings, after: Readings) -> Mapping[str, str]:
+        return {} if self.shows_write(ctx, before, after) else {READ_BACK: DIFFERS}
 
     def plan(self, args: Any, before: Readings | None) -> InversePlan:
         return InversePlan(calls=(0,))

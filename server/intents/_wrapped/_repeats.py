@@ -67,7 +67,8 @@ def _object_names(tool: WrappedTool, arguments: Mapping[str, Any]) -> Iterator[A
     if method in _UPDATES:
         templates.append({"path": path, "query": call.query})
     if declaration.current and not templates:
-        templates.append([declaration.current.tool, declaration.current.templates()])
+        read = {key: each for key, each in declaration.current.templates().items() if each}
+        templates.append([declaration.current.tool or "", read])
     for template in templates:
         if all(reference[0] == "args" for reference in template_references(template)):
             with suppress(BadValue):

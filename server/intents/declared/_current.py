@@ -3,45 +3,51 @@
 from __future__ import annotations
 
 from contextlib import suppress
-from dataclasses import asdict, replace
 from functools import partial
 from typing import Any, Final
 
-from execution.api._compare import compare
-from execution.api._undo import OUTLOOK_FIELD, outlook_of
-from execution.api._watch import for_journal
+from execution.api._compare import compare, describe_write, edit_digest, own_result, require_safe_write
 from execution.api.model import Check, Result
 from execution.api.redaction import mask_secrets, secrets_of
-from execution.core._projection import ADVISORY_FIELD, STATE_FIELD, active_projection
+from execution.core._check_fields import CHANGE_FIELD, DIFF_FIELD, FOLLOWS_FIELD, NAMED_FIELD, STATE_FIELD
+from execution.core._projection import active_projection
 from execution.core._readings import CURRENT, Reading
 from execution.core.events import canonical
 from execution.core.outcomes import FailureClass, Unprepared
 from execution.views.titles import TITLE_FIELD, shorten_title
-from server.intents.declared._inverse import DeclaredInverse
-from server.intents.declared._watch import CHANGED, DeclaredWatch, comparable, keep_written_fields, object_name
-from server.intents.declared.expressions import BadValue, Scope, evaluate, render_templates, render_text
+from server.intents.declared._outlook import CHANGES_NOTHING, UNSEEN, outlook_fields
+from server.intents.declared._planned_reads import planned_objects, read_as_planned
+from server.intents.declared._watch import CHANGED, DeclaredWatch, is_absent, keep_written_fields, object_name
+from server.intents.declared._watch_preview import needs_preview, note_affected_objects, preview_watched_objects
+from server.intents.declared.expressions import (
+    BadValue,
+    Scope,
+    condition_holds,
+    evaluate,
+    render_templates,
+    render_text,
+)
 from server.intents.declared.operations import DeclaredContext, _expression_scope
 from server.intents.declared.schema import CurrentValueTable, Declaration
 
 _MESSAGE: Final = "The value changed after the approver's diff was made. Read it again before you propose again."
+_BEFORE_EARLIER_CALLS: Final = "… This is the present value. Earlier calls of the plan may change it first."
 
 
 def current_check(declaration: Declaration) -> Check | None:
     """Return the check. It ends with the first step, which may itself change the value."""
     if declaration.current is None:
-        if not any(table.proposed for table in declaration.watch.values()):
+        if not needs_preview(declaration):
             return None
-        test: Any = partial(_project_watched_objects, declaration)
+        test: Any = partial(preview_watched_objects, declaration)
     else:
         compares = _compare_with_reading if declaration.compares_readings else _compare_with_current
         test = partial(compares, declaration, declaration.current)
     return Check(CHANGED, test, message=_MESSAGE, until=declaration.steps[0].name)
 
 
-async def _compare_with_current(
-    declaration: Declaration, current: CurrentValueTable, ctx: DeclaredContext
-) -> Result | bool:
-    """An outage is waited out. Any other error means that there is no value to show, and does not block the write."""
+async def _compare_with_current(declaration: Declaration, current: CurrentValueTable, ctx: DeclaredContext) -> Result:
+    """An outage is waited out. Any other error does not block the write, but the approver is warned of it."""
     scope = _expression_scope(declaration, ctx)
     response = await ctx.client[declaration.system_of(current, declaration.steps[0])].read(current, scope)
     if response.is_rate_limited or response.status in (401, 408) or (response.status or 0) >= 500:
@@ -49,42 +55,57 @@ async def _compare_with_current(
     proposed = evaluate(current.proposed, scope) if current.proposed else None
     default = "text" if isinstance(proposed, str) else "not_null(body, text)"
     value = None if response.is_error else evaluate(current.value or default, response.add_to_template_scope(scope))
-    if _depends_on_earlier_call(declaration, current, ctx, proposed, is_absent=response.status == 404):
-        return True
-    return compare(ctx, keep_written_fields(proposed, value) if current.partial else value, proposed)
+    value = keep_written_fields(proposed, value) if current.partial else value
+    is_missing = is_absent(current, response, scope)
+    await note_affected_objects(declaration, ctx, scope)
+    if _depends_on_earlier_call(declaration, current, ctx, proposed, is_absent=is_missing):
+        return own_result(ctx, {FOLLOWS_FIELD: True, STATE_FIELD: Reading.of(value).digest})
+    return compare(ctx, value, proposed, unreadable=response.is_error and not is_missing)
 
 
-async def _compare_with_reading(
-    declaration: Declaration, current: CurrentValueTable, ctx: DeclaredContext
-) -> Result | bool:
-    """Return the diff with the digest that the write must find again, or True if there is nothing to show."""
-    scope, projection = _expression_scope(declaration, ctx), active_projection()
-    reading = await _read_or_project(declaration, current, ctx, scope)
-    scope = {**scope, "before": reading and reading.value}
-    is_known = reading is not None and not (current.proposes_from_state and reading.missing)
-    proposed = (
-        evaluate(current.proposed, scope)
-        if current.proposed and (is_known or not current.proposes_from_state)
-        else None
-    )
-    is_computed = proposed is not None or not current.proposed
-    if projection is not None:
-        name = object_name(current, scope)
-        projection.expect((declaration.name, ctx.place), name, Reading.of(proposed, name) if is_computed else None)
-    if reading is None or not (is_computed or current.guard):
-        return True
-    if _depends_on_earlier_call(declaration, current, ctx, proposed, is_absent=reading == Reading.of(None)):
-        return True
-    shown = compare(ctx, comparable(current, reading.value), proposed)
-    data: dict[str, Any] = {STATE_FIELD: reading.digest} if current.guard else {ADVISORY_FIELD: True}
-    with suppress(BadValue):
-        if current.title and not reading.missing:
-            data[TITLE_FIELD] = shorten_title(mask_secrets(render_text(current.title, scope), secrets_of(ctx.settings)))
-    if declaration.undo is not None:
-        plan = DeclaredInverse(declaration).plan(ctx.args, {CURRENT: for_journal(reading, secrets_of(ctx.settings))})
-        if current.guard or plan.refusal:  # without a guard, the value may be another one when the write is made
-            data[OUTLOOK_FIELD] = canonical(asdict(outlook_of(plan)))
-    return replace(shown, data={**shown.data, **data})
+async def _compare_with_reading(declaration: Declaration, current: CurrentValueTable, ctx: DeclaredContext) -> Result:
+    """Return what the approver is shown, with the digests that the write must find again."""
+    scope = _expression_scope(declaration, ctx)
+    if current.dry_run and condition_holds(current.dry_run, scope):
+        return own_result(ctx, CHANGES_NOTHING)
+    watch = DeclaredWatch(declaration)
+    reading = await read_as_planned(declaration, current, ctx, scope)
+    value, proposed = watch.sides(ctx, reading or Reading.unreadable())
+    is_predicted = proposed is not None or not current.proposes_from_state
+    if (objects := planned_objects(declaration, ctx)) and (name := object_name(current, scope)):
+        objects.write(name, Reading.of(proposed) if is_predicted else None)
+    await note_affected_objects(declaration, ctx, scope)
+    if reading is None:
+        return own_result(ctx, UNSEEN)
+    require_safe_write(ctx, reading, proposed, is_edit=current.proposes_from_state)
+    data: dict[str, Any] = {STATE_FIELD: reading.digest, NAMED_FIELD: bool(reading.object)}
+    if _depends_on_earlier_call(declaration, current, ctx, proposed, is_absent=reading.is_absent):
+        outlook = {} if reading.is_absent else outlook_fields(declaration, ctx, {CURRENT: reading}, is_stale=True)
+        return own_result(ctx, {**data, FOLLOWS_FIELD: True, **outlook})
+    sides = (value, proposed) if is_predicted else None
+    data |= describe_write(ctx, reading, sides, is_saved=declaration.undo is not None)
+    if not current.guard and DIFF_FIELD in data:
+        data[CHANGE_FIELD] = edit_digest(ctx, value, proposed)
+    is_stale = _may_follow_other_tool(declaration, current, ctx) and DIFF_FIELD in data
+    if is_stale:
+        data |= {FOLLOWS_FIELD: True, DIFF_FIELD: f"{data[DIFF_FIELD]}\n{_BEFORE_EARLIER_CALLS}"}
+    data |= outlook_fields(declaration, ctx, {CURRENT: reading}, is_stale=is_stale)
+    return own_result(ctx, data | _title_field(current, ctx, scope, reading))
+
+
+def _title_field(current: CurrentValueTable, ctx: DeclaredContext, scope: Scope, reading: Reading) -> dict[str, str]:
+    """An object that exists but has no exact value counts as an empty text, so that the title does not call it new."""
+    if current.title and reading.digest:
+        with suppress(BadValue):
+            title = render_text(current.title, {**scope, "before": "" if reading.missing else reading.value})
+            return {TITLE_FIELD: shorten_title(mask_secrets(title, secrets_of(ctx.settings)))}
+    return {}
+
+
+def _may_follow_other_tool(declaration: Declaration, current: CurrentValueTable, ctx: DeclaredContext) -> bool:
+    """Whether earlier calls of a plan may change an object that has no name, under a call that may follow changes."""
+    projection = active_projection()
+    return bool(projection and not (current.object or current.guard) and projection.has_call_on(declaration.name))
 
 
 def _depends_on_earlier_call(
@@ -94,7 +115,7 @@ def _depends_on_earlier_call(
 
     A diff from its present state would then fail the plan. Only an earlier call can make a patch of nothing succeed.
     """
-    if (projection := active_projection()) is None or current.object:
+    if (projection := active_projection()) is None or current.object or not current.guard:
         return False
     read = render_templates(
         {name: each for name, each in current.templates().items() if each}, _expression_scope(declaration, ctx)
@@ -104,30 +125,3 @@ def _depends_on_earlier_call(
         (declaration.name, ctx.place), canonical([current.system, current.tool, read]), fields
     )
     return is_updated or (current.partial and is_absent)
-
-
-async def _project_watched_objects(declaration: Declaration, ctx: DeclaredContext) -> bool:
-    """In the preview of a plan, tell the later calls what this one will leave, for example after a move."""
-    if (projection := active_projection()) is None:
-        return True
-    scope, tables = _expression_scope(declaration, ctx), declaration.watch
-    before = {name: await _read_or_project(declaration, table, ctx, scope) for name, table in tables.items()}
-    known = {name: each.value for name, each in before.items() if each and each.digest}
-    for table in (table for table in tables.values() if table.proposed):
-        name, value = object_name(table, scope), evaluate(table.proposed or "", {**scope, "before": known})
-        expected = Reading.of(value, name) if len(known) == len(tables) and not isinstance(value, dict) else None
-        projection.expect((declaration.name, ctx.place), name, expected)
-    return True
-
-
-async def _read_or_project(
-    declaration: Declaration, table: CurrentValueTable, ctx: DeclaredContext, scope: Scope
-) -> Reading | None:
-    """Return None if an earlier call of the plan changes the object in a way that cannot be predicted."""
-    projection, system, name = active_projection(), (declaration.name, ctx.place), object_name(table, scope)
-    if projection is not None and name:
-        if projection.is_unknown(system, name):
-            return None
-        if expected := projection.expected(system, name):
-            return expected
-    return await DeclaredWatch(declaration).read_object(table, ctx, scope)

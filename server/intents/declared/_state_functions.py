@@ -2,11 +2,15 @@
 
 from __future__ import annotations
 
-from typing import Any
+import re
+from typing import Any, Final
 
 from jmespath.functions import Functions, signature
 
 from execution.core.events import canonical
+from server.intents.declared._file_edits import apply_file_edits
+
+_SAME_PATH_TWICE: Final = re.compile(r"diff --git a/(.+) b/\1")
 
 
 class StateFunctions(Functions):
@@ -52,6 +56,24 @@ class StateFunctions(Functions):
                 return None
             text = text.replace(old, new, 1)
         return text
+
+    @signature({"types": ["string"]}, {"types": ["array-object"]})
+    def _func_file_edited(self, text: str, edits: list[dict[str, str]]) -> str | None:
+        """Apply the `edits` of the filesystem server's `edit_file`. Null if one finds nothing to replace."""
+        if not all(isinstance(edit.get(key), str) for edit in edits for key in ("oldText", "newText")):
+            return None
+        return apply_file_edits(text, edits)
+
+    @signature({"types": ["string"]}, {"types": ["string", "null"]})
+    def _func_git_changed_paths(self, repository: str, diff: str | None) -> list[str]:
+        """Return the files in the output of `git diff`, or the whole repository if it does not name them plainly."""
+        root = repository.rstrip("/")
+        headers = [line for line in (diff or "").split("\n") if line.startswith("diff --git ")]
+        found = [_SAME_PATH_TWICE.fullmatch(header) for header in headers]
+        is_empty = diff is not None and not diff.partition("\n")[2].strip()  # the first line is the server's heading
+        if not all(found) or not (found or is_empty):
+            return [root]
+        return [f"{root}/{each[1]}" for each in found if each]
 
     @signature({"types": ["string"]})
     def _func_dirname(self, path: str) -> str:

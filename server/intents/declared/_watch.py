@@ -2,13 +2,18 @@
 
 from __future__ import annotations
 
+from collections.abc import Mapping
 from dataclasses import dataclass, replace
 from typing import Any, Final
 
 from adapters.upstream.responses import CallResponse
-from execution.core._readings import Reading, Readings
+from execution.api.redaction import secrets_of
+from execution.core._read_back import DIFFERS, READ_BACK
+from execution.core._readings import CURRENT, TOO_LARGE_TO_READ, Reading, Readings
 from execution.core.events import canonical
 from execution.core.outcomes import FailureClass, Unprepared
+from server.intents.declared._filesystem import FileInspector
+from server.intents.declared._stored_values import not_stored, stored_instead
 from server.intents.declared.expressions import (
     BadValue,
     Scope,
@@ -46,9 +51,41 @@ class DeclaredWatch:
     async def read(self, ctx: DeclaredContext) -> Readings:
         scope, found = _expression_scope(self.declaration, ctx), {}
         for name, table in self.declaration.reads.items():
-            reading = await self.read_object(table, ctx, scope)
-            found[name] = reading if table.save or reading.value is None else _digest_in_place_of_value(reading)
+            found[name] = as_saved(table, await self.read_object(table, ctx, scope))
         return found
+
+    def sides(self, ctx: DeclaredContext, current: Reading) -> tuple[Any, Any]:
+        table = self.declaration.current
+        assert table is not None
+        is_known = not (table.proposes_from_state and current.missing)
+        scope = {**_expression_scope(self.declaration, ctx), "before": current.value}
+        proposed = evaluate(table.proposed, scope) if table.proposed and is_known else None
+        return comparable(table, current.value), proposed
+
+    def differences(self, ctx: DeclaredContext, before: Readings, after: Readings) -> Mapping[str, str]:
+        if missing_value(after):
+            return {}
+        try:
+            return self._unstored_values(ctx, before, after) or self._other_values(ctx, before, after)
+        except BadValue:
+            return {}
+
+    def _unstored_values(self, ctx: DeclaredContext, before: Readings, after: Readings) -> Mapping[str, str]:
+        source = self.declaration.not_stored
+        if source is None or missing_value(before):
+            return {}
+        return not_stored(evaluate(source, self._state_scope(ctx, before, after)), secrets_of(ctx.settings))
+
+    def _other_values(self, ctx: DeclaredContext, before: Readings, after: Readings) -> Mapping[str, str]:
+        """Compare with the proposed value. Without one, only the lookup can tell that something differs."""
+        current = self.declaration.current
+        is_dry_run = current and current.dry_run and self.holds(current.dry_run, ctx, before, after)
+        if is_dry_run or (self.recovers and self.shows_write(ctx, before, after)):
+            return {}
+        if current is not None and current.save and (proposed := self.sides(ctx, before[CURRENT])[1]) is not None:
+            stored = comparable(current, after[CURRENT].value)
+            return stored_instead(comparable(current, proposed), stored, secrets_of(ctx.settings))
+        return {READ_BACK: DIFFERS} if self.recovers and not missing_value(before) else {}
 
     def shows_write(self, ctx: DeclaredContext, before: Readings, after: Readings) -> bool:
         return self.holds(self.declaration.state_lookup or "`false`", ctx, before, after)
@@ -58,11 +95,15 @@ class DeclaredWatch:
         sides = {"before": before, "after": after}
         if any(reads_any_name(condition, name) and missing_value(side) for name, side in sides.items()):
             return False
-        values = {name: self.declaration.state_value(self._comparable(side)) for name, side in sides.items()}
         try:
-            return condition_holds(condition, {**_expression_scope(self.declaration, ctx), **values})
+            return condition_holds(condition, self._state_scope(ctx, before, after))
         except BadValue:
             return False
+
+    def _state_scope(self, ctx: DeclaredContext, before: Readings, after: Readings) -> Scope:
+        sides = {"before": before, "after": after}
+        values = {name: self.declaration.state_value(self._comparable(side)) for name, side in sides.items()}
+        return {**_expression_scope(self.declaration, ctx), **values}
 
     def _comparable(self, readings: Readings) -> Readings:
         tables = self.declaration.reads
@@ -74,23 +115,44 @@ class DeclaredWatch:
         if any(path[0] == "results" and path[1] not in ctx.results for path in template_references(table.templates())):
             return Reading.of(None, name)  # the write is about to create it
         if table.instead:
-            probed = await self._call(table.instead, ctx, scope)
+            probed = await self.call(table.instead, ctx, scope)
             value = None if probed is None or probed.is_error else _select(table.instead.value, probed, scope)
             if value is not None and value is not False:
                 return Reading.of(value, name)
-        if (response := await self._call(table, ctx, scope)) is None:
-            return Reading.unreadable(name)
-        if _is_absent(table, response, scope):
-            return Reading.of(None, name)
-        if response.is_error:
-            return Reading.unreadable(name)
-        proposed = evaluate(table.proposed, scope) if table.proposed and not table.proposes_from_state else None
-        default = "text" if isinstance(proposed, str) else "not_null(body, text)"
-        value = _select(table.value or default, response, scope)
-        value = keep_written_fields(proposed, value) if table.partial else value
-        return replace(Reading.of(comparable(table, value), name), value=value)
+        reading, value = self._reading_of(table, await self.call(table, ctx, scope), scope)
+        if reading.missing and (inspector := self.inspector(table, ctx, scope)):
+            return await inspector.refine(name, reading, value)
+        return reading
 
-    async def _call(self, call: CallTable, ctx: DeclaredContext, scope: Scope) -> CallResponse | None:
+    def _reading_of(self, table: CurrentValueTable, response: CallResponse | None, scope: Scope) -> tuple[Reading, Any]:
+        """Also return the value as it arrived, even if it may not be exact."""
+        name = object_name(table, scope)
+        if response is None:
+            return Reading.unreadable(name, TOO_LARGE_TO_READ), None
+        if is_absent(table, response, scope):
+            return Reading.of(None, name), None
+        if response.is_error:
+            return Reading.unreadable(name), None
+        proposed = evaluate(table.proposed, scope) if table.proposed and not table.proposes_from_state else None
+        source = table.value or ("text" if isinstance(proposed, str) else "not_null(body, text)")
+        value = _select(source, response, scope)
+        value = keep_written_fields(proposed, value) if table.partial else value
+        # A string in a JSON document is exact. Other text has passed a decoder that replaces invalid bytes.
+        is_decoded = value == response.text or "from_base64" in source
+        if table.save and is_decoded and isinstance(value, str):
+            return Reading.decoded(value, name), value
+        return replace(Reading.of(comparable(table, value), name), value=value), value
+
+    def inspector(self, table: CurrentValueTable, ctx: DeclaredContext, scope: Scope) -> FileInspector | None:
+        """Return what learns more about the table's objects than its read does, if it names one."""
+
+        async def probe(name: str, path: str) -> CallResponse | None:
+            call = table.probes.get(name)
+            return call and await self.call(call, ctx, {**scope, "object": path})
+
+        return FileInspector(probe) if table.inspector else None
+
+    async def call(self, call: CallTable, ctx: DeclaredContext, scope: Scope) -> CallResponse | None:
         """Return None if the response is too large. An earlier check has compared the tools' schemas."""
         declaration = self.declaration
         connection = ctx.client[declaration.system_of(call, declaration.steps[0])]
@@ -109,7 +171,8 @@ class DeclaredWatch:
 
 def object_name(table: CurrentValueTable, scope: Scope) -> str:
     """Return the name by which calls that concern the same object recognize it, if it has one."""
-    return render_text(table.object, scope) if table.object else ""
+    name = render_text(table.object, scope) if table.object else ""
+    return name.rstrip("/") or name
 
 
 def missing_value(readings: Readings) -> str:
@@ -140,11 +203,15 @@ def _select(source: str, response: CallResponse, scope: Scope) -> Any:
     return evaluate(source, response.add_to_template_scope(scope))
 
 
-def _is_absent(table: CurrentValueTable, response: CallResponse, scope: Scope) -> bool:
+def is_absent(table: CurrentValueTable, response: CallResponse, scope: Scope) -> bool:
+    """Whether the response says that the object does not exist."""
     if isinstance(table.absent, str):
         return bool(_select(table.absent, response, scope))
     return response.status in (_NOT_FOUND if table.absent is None else table.absent)
 
 
-def _digest_in_place_of_value(reading: Reading) -> Reading:
+def as_saved(table: CurrentValueTable, reading: Reading) -> Reading:
+    """Return the reading as expressions get it. Where the value is not saved, its digest stands for it."""
+    if table.save or reading.is_absent or not reading.digest:
+        return reading
     return Reading(value=reading.digest, digest=reading.digest, object=reading.object)

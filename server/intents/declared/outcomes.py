@@ -18,7 +18,16 @@ from execution.core._media import ToolOutput
 from execution.core._tools import TOOL_ERROR
 from execution.core.outcomes import IN_PROGRESS, FailureClass, Landed, Lost, Refused, Unprepared, WriteOutcome
 from server.intents.declared import _jobs
-from server.intents.declared.expressions import BadValue, Scope, as_text, condition_holds, evaluate, reads_any_name
+from server.intents.declared._stored_values import dropped_by_response
+from server.intents.declared.expressions import (
+    BadValue,
+    Scope,
+    as_text,
+    condition_holds,
+    evaluate,
+    reads_any_name,
+    render_templates,
+)
 from server.intents.declared.schema import OUTCOMES, ReadTable, Rule, SystemTable, ToolStepTable, WriteTable
 
 _DEFAULTS: Final[Mapping[int | None, str]] = {
@@ -66,8 +75,16 @@ def classify_write_response(
         answer = Lost(code=error.code)
     if isinstance(answer, Landed):
         output = ToolOutput(response.for_agent()) if isinstance(write, ToolStepTable) else None
-        return Landed(receipt=replace(answer.receipt, output=output))
+        data = {**answer.receipt.data, **_dropped_fields(write, scope, secrets)}
+        return Landed(receipt=replace(answer.receipt, data=data, output=output))
     return replace(answer, message=response.failure_explanation, system_code=declared or "")
+
+
+def _dropped_fields(write: WriteTable, scope: Scope, secrets: Collection[str]) -> Mapping[str, str]:
+    """An API that returns the stored object shows which values it ignored. Accepted work has stored nothing yet."""
+    if write.json_body is None or scope["status"] not in (200, 201):
+        return {}
+    return dropped_by_response(render_templates(write.json_body, scope), scope["body"], secrets)
 
 
 def _success_outcome(

@@ -21,7 +21,9 @@ from execution.core._readings import CURRENT, Readings
 from server.intents.declared.expressions import reads_any_name, root_names
 
 FILE_KEYS: Final = frozenset({"filename", "text", "base64", "content_type"})
-_READING_KEYS: Final = frozenset({"absent", "object", "guard", "title", "unordered", "save", "instead"})
+_READING_KEYS: Final = frozenset(
+    {"absent", "object", "guard", "title", "unordered", "save", "instead", "inspector", "dry_run"}
+)
 OUTCOMES: Final = ("unknown", "retry", "exists", "conflict", "rejected", "success")
 
 
@@ -215,6 +217,12 @@ class CheaperReadTable(CallTable):
     value: str
 
 
+class AffectedPathsTable(CallTable):
+    """A read for the preview of a plan. `value` lists the paths that the write changes besides its own objects."""
+
+    value: str
+
+
 class CurrentValueTable(CallTable):
     """Reads an object that the intent changes: for the approver's diff, for recovery and for an undo."""
 
@@ -228,6 +236,10 @@ class CurrentValueTable(CallTable):
     unordered: bool = False
     save: bool = True
     instead: CheaperReadTable | None = None
+    inspector: Literal["filesystem"] | None = None
+    probes: dict[str, CallTable] = Field(default_factory=dict)
+    dry_run: str | None = None
+    preview: bool = False
 
     @property
     def proposes_from_state(self) -> bool:
@@ -318,6 +330,8 @@ class Declaration(DeclarationTable):
     current: CurrentValueTable | None = None
     watch: dict[str, CurrentValueTable] = Field(default_factory=dict)
     undo: Annotated[list[UndoTable], BeforeValidator(lambda it: [it] if isinstance(it, dict) else it)] | None = None
+    affects: AffectedPathsTable | None = None
+    not_stored: str | None = None
     checks: list[CheckTable] = Field(default_factory=list)
     steps: list[StepTable] = Field(min_length=1)
 
@@ -335,7 +349,7 @@ class Declaration(DeclarationTable):
     def compares_readings(self) -> bool:
         """Whether its check uses the saved reading. A plain `current` keeps the result that commands have stored."""
         is_plain = self.current is not None and self.current.model_fields_set.isdisjoint(_READING_KEYS)
-        return bool(self.reads) and not (is_plain and self.undo is None and self.state_lookup is None)
+        return bool(self.reads) and not (is_plain and self.undo is None and not (self.state_lookup or self.not_stored))
 
     def state_value(self, readings: Readings) -> Any:
         """Return readings as expressions see them."""
@@ -349,8 +363,8 @@ class Declaration(DeclarationTable):
     def calls(self) -> Iterator[tuple[CallTable, str, StepTable | None]]:
         """Yield every call with its system and its step."""
         yield from ((check, self.system_of(check), None) for check in self.checks)
-        reads = (each for read in self.reads.values() for each in (read, read.instead) if each)
-        for own in (*reads, *(entry for entry in self.undo or () if entry.is_remote)):
+        reads = (each for read in self.reads.values() for each in (read, read.instead, *read.probes.values()) if each)
+        for own in (*reads, *filter(None, [self.affects]), *(entry for entry in self.undo or () if entry.is_remote)):
             yield own, self.system_of(own, *self.steps[:1]), None
         for step in self.steps:
             for write in filter(None, (step, step.compensation)):

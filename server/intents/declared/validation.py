@@ -7,6 +7,7 @@ from collections.abc import Iterable, Mapping
 from typing import Any, Final
 
 from server.intents.declared import schema
+from server.intents.declared._filesystem import PROBES
 from server.intents.declared.expressions import (
     Expression,
     Reference,
@@ -90,11 +91,25 @@ class _DeclarationValidator:
             if step.compensation:
                 self.check_write(f"{key}.compensation", step.compensation, step, names)
         for name, read in declaration.watch.items():
-            for field in sorted(read.model_fields_set & {"guard", "title"}):
+            for field in sorted(read.model_fields_set & {"guard", "title", "dry_run"}):
                 raise InvalidDeclaration(f"watch.{name}.{field}", "applies only to current", "Remove it.")
             self.check_read(f"watch.{name}", read, names)
+        self.check_side_effects(names)
         for number, entry in enumerate(declaration.undo or (), 1):
             self.check_undo(f"undo.{number}", entry, names | self.state_names("before"), arguments)
+
+    def check_side_effects(self, names: Names) -> None:
+        declaration = self.declaration
+        if declaration.not_stored:
+            require(declaration.reads, "not_stored", "has nothing to compare", "Add current or watch.")
+            states = names | self.state_names("before", "after")
+            self.check_references("not_stored", declaration.not_stored, states, template=False)
+        if read_paths := declaration.affects:
+            require(
+                read_paths.is_remote, "affects", "has nothing to call", 'Add request = "GET /path" or tool = "NAME".'
+            )
+            self.check_call("affects", read_paths, names, *declaration.steps[:1])
+            self.check_expressions("affects", read_paths, ("value",), {**names, **_RESPONSE})
 
     def state_names(self, *sides: str) -> dict[str, Any]:
         declaration = self.declaration
@@ -109,6 +124,13 @@ class _DeclarationValidator:
                 raise InvalidDeclaration(f"{at}.{field}", "does not apply here", "Select the current value with value.")
             self.check_call(at, call, names, *self.declaration.steps[:1])
             self.check_expressions(at, call, ("value",), {**names, **_RESPONSE})
+        _check_only_with(key, read, "inspector", ("probes",))
+        _check_only_with(key, read, "object", ("inspector",))
+        for name, probe in read.probes.items():
+            require(name in PROBES, f"{key}.probes.{name}", "unknown key", suggest_spelling(name, PROBES))
+            require(probe.tool, f"{key}.probes.{name}", "has nothing to call", 'Add tool = "NAME".')
+            self.check_call(f"{key}.probes.{name}", probe, {**names, "object": None}, *self.declaration.steps[:1])
+        self.check_expressions(key, read, ("dry_run",), {"args": names["args"]})
         self.check_templates(f"{key}.object", read.object, {"args": names["args"]})
         self.check_templates(f"{key}.title", read.title, {"args": names["args"], "before": None})
         self.check_expressions(key, read, ("proposed",), {**names, **self.state_names("before")})

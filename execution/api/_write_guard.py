@@ -1,0 +1,88 @@
+"""Compares the objects, just before a write, with what its approver saw."""
+
+from __future__ import annotations
+
+from collections.abc import Mapping, Sequence
+from dataclasses import dataclass
+from functools import partial
+from typing import Any
+
+from execution.api._compare import edit_digest, require_safe_write
+from execution.api._watch import AnyContext, Watch
+from execution.api.redaction import contains_secret, secrets_of
+from execution.core._check_fields import CHANGE_FIELD, STATE_FIELD, WARNING_FIELD
+from execution.core._readings import CURRENT, Reading, Readings
+from execution.core.outcomes import FailureClass, Unprepared
+from execution.ports import Ports
+from execution.store._saved_values import SavedValues, writes_while_waiting
+from execution.text._changed_lines import changes_same_place
+
+
+@dataclass(frozen=True, slots=True)
+class _OwnChanges:
+    """The digest that the agent's earlier proposals have left, and the value that the first of them found."""
+
+    digest: str
+    approved_value: Any = None
+
+
+def state_field(name: str) -> str:
+    """Return the field of a check's result that holds the digest of this reading."""
+    return STATE_FIELD if name == CURRENT else f"{STATE_FIELD}_{name}"
+
+
+async def require_approved_state(watch: Watch, now: Readings, ctx: AnyContext, ports: Ports) -> None:
+    """Refuse to overwrite a change, unless the same agent's earlier proposals made it while this one waited."""
+    guard = watch.guard
+    if guard is None:
+        return
+    approved = ctx.results[guard].data if guard in ctx.results else {}
+    for name, found in now.items():
+        if approved.get(state_field(name), found.digest) == found.digest:
+            continue
+        if name == CURRENT and _is_same_edit(watch, ctx, approved, found):
+            continue
+        own = await _own_changes(ctx, ports, found.object, approved[state_field(name)])
+        if own.digest != found.digest or (name == CURRENT and not _may_follow(watch, ctx, approved, own, found)):
+            raise Unprepared(FailureClass.BUSINESS, guard)
+
+
+def _is_same_edit(watch: Watch, ctx: AnyContext, approved: Mapping[str, Any], found: Reading) -> bool:
+    if CHANGE_FIELD not in approved or found.missing:
+        return False
+    return bool(approved[CHANGE_FIELD] == edit_digest(ctx, *watch.sides(ctx, found)))
+
+
+def _may_follow(watch: Watch, ctx: AnyContext, approved: Mapping[str, Any], own: _OwnChanges, found: Reading) -> bool:
+    """Earlier proposals must not lead the write to something that nobody was warned of, or an edit to other lines."""
+    if found.missing or (WARNING_FIELD not in approved and contains_secret(found.value, secrets_of(ctx.settings))):
+        return False
+    now = watch.sides(ctx, found)
+    require_safe_write(ctx, found, now[1])
+    if CHANGE_FIELD not in approved or now[1] is None:  # an edit that no longer applies gets the system's own error
+        return True
+    earlier = Reading.of(own.approved_value)
+    if earlier.digest != approved[STATE_FIELD]:  # only a digest of it was saved
+        return False
+    signed = watch.sides(ctx, earlier)
+    return all(isinstance(text, str) for text in (*signed, *now)) and changes_same_place(signed, now)
+
+
+async def _own_changes(ctx: AnyContext, ports: Ports, name: str, digest: str) -> _OwnChanges:
+    if not name or ports.journal is None:
+        return _OwnChanges(digest)
+    writes = await ports.journal.read(partial(writes_while_waiting, root_id=ctx.command_id))
+    return _follow_writes(writes, name, digest)
+
+
+def _follow_writes(writes: Sequence[SavedValues], name: str, digest: str) -> _OwnChanges:
+    """Follow each write that found the object as the one before had left it."""
+    found = []
+    for write in writes:
+        for key, before in (write.before or {}).items():
+            after = (write.after or {}).get(key)
+            if after and after["digest"] and (before["object"], before["digest"]) == (name, digest):
+                found.append(before["value"])
+                digest = str(after["digest"])
+                break
+    return _OwnChanges(digest, found[0] if found else None)

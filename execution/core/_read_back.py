@@ -1,0 +1,21 @@
+"""The fields of a step's result that say how the stored state differs from what was approved."""
+
+from __future__ import annotations
+
+from collections.abc import Mapping
+from typing import Any, Final
+
+READ_BACK: Final = "remit_read_back"
+"""UNCHANGED or DIFFERS. A write that was stored as approved has no such field."""
+UNCHANGED: Final = "unchanged"
+DIFFERS: Final = "differs"
+STORED: Final = "remit_stored"
+"""What the system has in the places that differ, as text."""
+NOT_STORED: Final = "remit_not_stored"
+"""The approved values that the system does not have, as text."""
+_FIELDS: Final = (READ_BACK, STORED, NOT_STORED)
+
+
+def without_read_back(data: Mapping[str, Any]) -> dict[str, Any]:
+    """Return a result's other fields."""
+    return {name: value for name, value in data.items() if name not in _FIELDS}

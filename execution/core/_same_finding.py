@@ -1,0 +1,74 @@
+"""Compares what a call's check found in the preview of a plan with what it finds later."""
+
+from __future__ import annotations
+
+import json
+from collections.abc import Mapping
+from typing import Any
+
+from execution.core._check_fields import (
+    ADVISORY_FIELD,
+    CHANGE_FIELD,
+    DIFF_FIELD,
+    FOLLOWS_FIELD,
+    NAMED_FIELD,
+    OUTLOOK_FIELD,
+    PREFIX,
+    STATE_FIELD,
+    UNSEEN_FIELD,
+    WARNING_FIELD,
+)
+from execution.core._readings import ABSENT
+from execution.core.outcomes import Receipt
+
+
+def same_finding(signed: Receipt, real: Receipt) -> bool:
+    """Whether the approver of the first result would have seen the same change in the second."""
+    if signed.data.get(ADVISORY_FIELD):
+        return True
+    if _loses_undo(signed.data, real.data):
+        return False
+    for field in (CHANGE_FIELD, STATE_FIELD):
+        if field in signed.data:
+            return signed.data[field] == real.data.get(field)
+    if has_only_own_fields(signed.data) and DIFF_FIELD not in signed.data:
+        return _guarded_fields(signed.data) == _guarded_fields(real.data)
+    return signed == real
+
+
+def covers_turn(signed: Receipt, real: Receipt, *, is_high_risk: bool) -> bool:
+    """Whether a plan's approval covers what a check finds at its call's turn, after the earlier calls have run."""
+    if not is_provisional(signed):
+        return same_finding(signed, real)
+    if is_high_risk or WARNING_FIELD in real.data or _loses_undo(signed.data, real.data):
+        return False
+    if signed.data.get(FOLLOWS_FIELD):
+        return True
+    return all(digest == ABSENT.digest for digest in _guarded_fields(real.data).values())
+
+
+def replaces_unseen_object(real: Receipt) -> bool:
+    """Whether a call that had no preview would lose something, or replace an object that may not be the plan's own."""
+    return WARNING_FIELD in real.data or bool(real.data.get(NAMED_FIELD) and real.data[STATE_FIELD] != ABSENT.digest)
+
+
+def is_provisional(signed: Receipt) -> bool:
+    """Whether the preview could not know the value at the call's turn, so that another one is no sign of an edit."""
+    return bool(signed.data.get(FOLLOWS_FIELD) or signed.data.get(UNSEEN_FIELD))
+
+
+def has_only_own_fields(data: Mapping[str, Any]) -> bool:
+    """Whether a check's result is Remit's own record, without values that an intent has read."""
+    return bool(data) and all(name.startswith(PREFIX) for name in data)
+
+
+def _guarded_fields(data: Mapping[str, Any]) -> dict[str, Any]:
+    return {name: value for name, value in data.items() if name.startswith((STATE_FIELD, WARNING_FIELD))}
+
+
+def _loses_undo(signed: Mapping[str, Any], real: Mapping[str, Any]) -> bool:
+    return OUTLOOK_FIELD in signed and not _is_final(signed) and _is_final(real)
+
+
+def _is_final(data: Mapping[str, Any]) -> bool:
+    return bool(json.loads(data.get(OUTLOOK_FIELD, "{}")).get("kind") == "final")

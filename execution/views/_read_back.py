@@ -1,0 +1,69 @@
+"""Reports what the reads around a write have found: a possible loss before it, or other values after it."""
+
+from __future__ import annotations
+
+from collections.abc import Mapping
+from dataclasses import replace
+from typing import Any
+
+from execution.core._attachments import full_receipt
+from execution.core._check_fields import WARNING_FIELD
+from execution.core._read_back import DIFFERS, NOT_STORED, READ_BACK, STORED
+from execution.core._refusals import REFUSALS
+from execution.core.command import SagaState, parse_receipt
+from execution.core.states import CommandKind
+from execution.proposal import CommandView
+
+
+def with_possible_losses(view: CommandView, saga: SagaState) -> CommandView:
+    """Give the agent the warnings that the approver gets, and let it correct a call that was refused for a loss."""
+    if view.done:
+        return replace(view, next_action="fix_input") if view.error_code in REFUSALS else view
+    checks = (row.receipt for row in saga.members if row.kind is CommandKind.GATE and row.receipt)
+    warnings = (full_receipt(saga, parse_receipt(receipt)).data.get(WARNING_FIELD) for receipt in checks)
+    return replace(view, warnings=(*map(str, filter(None, warnings)), *view.warnings))
+
+
+def with_read_back(view: CommandView, saga: SagaState) -> CommandView:
+    """Replace the claim that a finished command was verified, or not checked, with what Remit found."""
+    found = _read_back_fields(saga)
+    if not found or view.ending != "completed":
+        return view
+    was_applied = not _differs(found)
+    return replace(
+        view,
+        say_to_user=f"{view.name} {_describe(found)}",
+        verified=None if was_applied else False,
+        live=view.live and was_applied,
+    )
+
+
+def _describe(found: Mapping[str, Any]) -> str:
+    where = next((f" Its result has the values under `{name}`." for name in (NOT_STORED, STORED) if name in found), "")
+    if found[READ_BACK] == DIFFERS:
+        return f"ran, but the system did not store everything as it was approved.{where}"
+    if _differs(found):
+        return f"ran, but when Remit read the object back, nothing had changed and the new values were missing.{where}"
+    return "ran. When Remit read the object back, nothing had changed."
+
+
+def was_stored_differently(saga: SagaState) -> bool:
+    """Whether something that was approved is known not to be in the system."""
+    found = _read_back_fields(saga)
+    return bool(found) and _differs(found)
+
+
+def changed_nothing(saga: SagaState) -> bool:
+    """Whether the objects were as before after the write, and nothing that was approved is known to be missing."""
+    found = _read_back_fields(saga)
+    return bool(found) and not _differs(found)
+
+
+def _differs(found: Mapping[str, Any]) -> bool:
+    return found[READ_BACK] == DIFFERS or STORED in found or NOT_STORED in found
+
+
+def _read_back_fields(saga: SagaState) -> Mapping[str, Any]:
+    rows = (row for row in saga.members if row.kind is CommandKind.STEP and row.compensates is None)
+    results = (full_receipt(saga, parse_receipt(row.receipt)).data for row in rows if row.receipt)
+    return next((data for data in results if READ_BACK in data), {})

@@ -1,0 +1,48 @@
+"""Says before the approval whether a declared call can be undone, from what was read of its objects."""
+
+from __future__ import annotations
+
+from dataclasses import asdict
+from typing import Any, Final
+
+from execution.api._undo import outlook_of
+from execution.api._watch import for_journal
+from execution.api.redaction import secrets_of
+from execution.catalog import UndoOutlook
+from execution.core._check_fields import OUTLOOK_FIELD, UNSEEN_FIELD, WARNING_FIELD
+from execution.core._readings import Readings
+from execution.core.events import canonical
+from server.intents.declared._inverse import DeclaredInverse
+from server.intents.declared.operations import DeclaredContext
+from server.intents.declared.schema import Declaration
+
+
+def outlook_field(outlook: UndoOutlook) -> dict[str, Any]:
+    """Return the outlook as a field of a check's result."""
+    return {OUTLOOK_FIELD: canonical(asdict(outlook))}
+
+
+CHANGES_NOTHING: Final = outlook_field(UndoOutlook(kind="stays", note="It changes nothing."))
+UNKNOWN_STATE: Final = outlook_field(UndoOutlook(kind="final", note="Remit cannot tell what state it will find."))
+UNSEEN: Final = {
+    **UNKNOWN_STATE,
+    UNSEEN_FIELD: True,
+    WARNING_FIELD: (
+        "Remit cannot show what this call replaces, because it cannot predict what an earlier call leaves there. "
+        "If there is anything to replace, you are asked again at this call's turn."
+    ),
+}
+
+
+def outlook_fields(
+    declaration: Declaration, ctx: DeclaredContext, before: Readings, *, is_stale: bool = False
+) -> dict[str, Any]:
+    """`is_stale` means that earlier calls of a plan may change the objects, and so give the undo more to do."""
+    if declaration.undo is None:
+        return {}
+    secrets = secrets_of(ctx.settings)
+    inverse = DeclaredInverse(declaration)
+    plan = inverse.plan(ctx.args, {name: for_journal(each, secrets) for name, each in before.items()})
+    if is_stale and inverse.tables and not plan.refusal:
+        return outlook_field(UndoOutlook(kind="undoable", note=plan.note))
+    return outlook_field(outlook_of(plan))
