@@ -210,7 +210,7 @@ def _wrap_server(
 ) -> None:
     from server.cli._wrap_review import ask_for_modes, review_instructions
     from server.cli.setup import create_bare_home
-    from server.wrapping import _choices, _install, _text, _warnings
+    from server.wrapping import _choices, _install, _instruction_size, _text, _warnings
     from server.wrapping._source import ToolSource
 
     folder = _existing_home(home)
@@ -247,6 +247,7 @@ def _wrap_server(
     warnings = [
         *offers,
         *guesses,
+        *_instruction_size.instruction_warnings(config, name, tomllib.loads(text).get("instructions", "")),
         *loosening_notes(saved, tomllib.loads(text)),
         *_warnings.file_warnings(name, text, found, None if source.directory else (folder, file)),
     ]

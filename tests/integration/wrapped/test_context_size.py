@@ -80,3 +80,13 @@ async def test_instructions_that_a_client_would_cut_are_given_on_request(desk, t
     fullest = joined_instructions(own, {**many, "a": "x" * (SERVERS_CHARS_MAX - 32), "b": "y" * 8_000})
     assert "xxx" in fullest
     assert len(fullest) <= CLAUDE_CODE_CHARS_MAX
+
+
+def test_wrap_warns_when_a_servers_instructions_no_longer_fit(desk, tmp_path):
+    warned = []
+    for name in ("crm", "docs", "warehouse"):
+        server = Upstream(tmp_path / name, tool("save"))
+        (server.folder / "initialize.json").write_text(json.dumps({"instructions": "x" * 1_284}))
+        notes = desk.wrap(name, "--yes", command=server.command).document["notes"]
+        warned.append(any("those of warehouse only when it asks" in note for note in notes))
+    assert warned == [False, False, True]
