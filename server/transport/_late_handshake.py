@@ -1,12 +1,14 @@
 """Accepts `initialize` from a client that gave up waiting for its `server/discover` probe.
 
 The SDK fixes a connection's protocol version at its first request. If Remit starts slowly, it reads both the probe and
-the handshake that the client fell back to, and would refuse the second. So the handshake gets a connection of its own.
+the handshake that the client fell back to, and would refuse the second. So the handshake gets a connection of its own,
+and the probe gets no response, which Codex would mistake for that of its handshake.
 """
 
 from __future__ import annotations
 
 from contextlib import ExitStack
+from dataclasses import dataclass
 from typing import Any
 
 import anyio
@@ -21,6 +23,20 @@ from server.transport.mcp_server import DISCOVER
 Incoming = SessionMessage | Exception
 
 
+@dataclass
+class _Connection:
+    requests: MemoryObjectSendStream[Incoming]
+    is_abandoned: bool = False
+
+    async def forward(
+        self, responses: MemoryObjectReceiveStream[SessionMessage], outgoing: MemoryObjectSendStream[SessionMessage]
+    ) -> None:
+        async with responses:
+            async for response in responses:
+                if not self.is_abandoned:
+                    await outgoing.send(response)
+
+
 async def run_with_late_handshake(
     server: Server[Any],
     incoming: MemoryObjectReceiveStream[Incoming],
@@ -31,10 +47,13 @@ async def run_with_late_handshake(
     async with incoming, outgoing, anyio.create_task_group() as group:
         with ExitStack() as inputs:
 
-            def open_connection() -> MemoryObjectSendStream[Incoming]:
+            def open_connection() -> _Connection:
                 send, receive = anyio.create_memory_object_stream[Incoming](0)
-                group.start_soon(server.run, receive, outgoing.clone(), options)
-                return inputs.enter_context(send)
+                respond, responses = anyio.create_memory_object_stream[SessionMessage](0)
+                opened = _Connection(inputs.enter_context(send))
+                group.start_soon(server.run, receive, respond, options)
+                group.start_soon(opened.forward, responses, outgoing)
+                return opened
 
             connection = open_connection()
             has_probed = False
@@ -46,8 +65,9 @@ async def run_with_late_handshake(
                 elif method is not None and not has_chosen:
                     has_chosen = True
                     if method == "initialize" and has_probed:
+                        connection.is_abandoned = True
                         connection = open_connection()
-                await connection.send(item)
+                await connection.requests.send(item)
 
 
 def _request_method(item: Incoming) -> str | None:

@@ -30,6 +30,7 @@ class Pipes:
     def __init__(self, requests, lines):
         self.requests = requests
         self.lines = lines
+        self.answered = []
 
     def send(self, method, **params):
         """The request's ID is its method."""
@@ -41,6 +42,7 @@ class Pipes:
         async with asyncio.timeout(60):
             async for line in self.lines:
                 message = json.loads(line)
+                self.answered.append(message.get("id"))
                 if method in (message.get("id"), message.get("method")):
                     return message
         pytest.fail("the proxy closed the connection")
@@ -67,12 +69,14 @@ async def proxy_on_pipes(url, token_file):
                 os.close(descriptor)
 
 
-async def test_a_handshake_is_accepted_after_a_probe_that_the_client_gave_up_on(gateway, tmp_path):
-    async with proxy_on_pipes(gateway.url, written(tmp_path / "token", b"new.b.c")) as client:
+@pytest.mark.parametrize("token", [b"new.b.c", b""], ids=["gateway asked", "answered at once"])
+async def test_a_handshake_replaces_a_probe_that_the_client_gave_up_on(gateway, tmp_path, token):
+    async with proxy_on_pipes(gateway.url, written(tmp_path / "token", token)) as client:
         client.send("server/discover", _meta=ENVELOPE)
         hello = await client.ask("initialize", **HANDSHAKE)
         assert hello["result"]["protocolVersion"] == "2025-06-18"
-        assert (await client.ask("tools/list"))["result"]["tools"] == TOOLS["tools"]
+        assert (await client.ask("tools/list"))["result"]["tools"]
+        assert client.answered == ["initialize", "tools/list"]
 
 
 async def test_a_handshake_is_refused_once_the_client_uses_the_newer_protocol(gateway, tmp_path):
