@@ -1,0 +1,134 @@
+"""Turns a list of changes into the result of a check: without secrets, of limited size, and with a diff."""
+
+from __future__ import annotations
+
+import hashlib
+import json
+from collections import Counter
+from collections.abc import Collection, Iterator, Mapping, Sequence
+from dataclasses import asdict, replace
+from typing import Any, Final
+
+from execution.api._compare import DIFF_CHARS_MAX, own_result
+from execution.api.model import Context, Result
+from execution.api.redaction import mask_secrets, secrets_of
+from execution.catalog import UndoOutlook
+from execution.core._changes import Change, ChangeAction, ChangeList, ChangeValue
+from execution.core._check_fields import CHANGES_FIELD, DIFF_FIELD, OUTLOOK_FIELD
+from execution.core.events import canonical
+from execution.text._line_diff import mark_tabs_and_crlf, unified_diff
+from execution.text.invisible_chars import escape_invisible
+
+LISTED_CHANGES_MAX: Final = 50
+"""Further changes are only counted."""
+_TEXT_CHARS_MAX: Final = 500
+_NOTES_MAX: Final = 20
+_CHANGE_DIFF_CHARS_MAX: Final = 8_000
+
+
+def show_changes(ctx: Context[Any, Any], changes: ChangeList, *, fields: Mapping[str, Any] | None = None) -> Result:
+    """Return this from a check to show the approver a list of changes. The check fails if the list changes later.
+
+    The first 50 changes are shown with their diffs and the rest are counted, but the approval covers all of them.
+
+    Args:
+        ctx: The check's context. The intent's secrets are removed from what is shown.
+        changes: What the call will do.
+        fields: More fields for the result's `data`.
+    """
+    secrets = secrets_of(ctx.settings)
+    whole = json.dumps([ctx.key, asdict(changes)], sort_keys=True, default=str)
+    data = {
+        CHANGES_FIELD: stored_changes(changes, secrets),
+        DIFF_FIELD: _diff(changes, secrets),
+        "digest": hashlib.sha256(whole.encode()).hexdigest(),
+    }
+    if reason := next((change.irreversible for change in changes.changes if change.irreversible), ""):
+        data[OUTLOOK_FIELD] = canonical(asdict(UndoOutlook(kind="final", note=_shown(reason, secrets))))
+    return own_result(ctx, {**data, **(fields or {})})
+
+
+def stored_changes(changes: ChangeList, secrets: Collection[str]) -> str:
+    """Return the JSON of a list without its values, which are signed as a diff."""
+    listed = [*changes.changes[:LISTED_CHANGES_MAX], *_counted(changes.changes[LISTED_CHANGES_MAX:])]
+    notes = tuple(_shown(note, secrets) for note in changes.notes[:_NOTES_MAX])
+    if len(changes.notes) > _NOTES_MAX:
+        notes += (f"{len(changes.notes) - _NOTES_MAX} more notes are not shown.",)
+    return ChangeList(tuple(_without_values(each, secrets) for each in listed), changes.is_complete, notes).to_json()
+
+
+def _without_values(change: Change, secrets: Collection[str]) -> Change:
+    texts: dict[str, Any] = {
+        name: _shown(getattr(change, name), secrets)
+        for name in ("kind", "name", "destination", "irreversible", "caution")
+    }
+    return replace(change, before=None, after=None, **texts)
+
+
+def _counted(changes: Sequence[Change]) -> list[Change]:
+    """Merge changes of one kind and action. Each entry keeps the first reason and caution of its changes."""
+    merged: dict[tuple[object, ...], Change] = {}
+    for change in changes:
+        key = (change.kind, change.action, bool(change.irreversible), bool(change.caution))
+        first = merged.get(key, replace(change, name="", destination="", count=0))
+        merged[key] = replace(first, count=first.count + change.count)
+    return list(merged.values())
+
+
+def _shown(text: str, secrets: Collection[str]) -> str:
+    masked = mask_secrets(text, secrets)
+    return masked if len(masked) <= _TEXT_CHARS_MAX else f"{masked[: _TEXT_CHARS_MAX - 1]}…"
+
+
+def _diff(changes: ChangeList, secrets: Collection[str]) -> str:
+    parts: list[str] = []
+    room = DIFF_CHARS_MAX
+    for change in changes.changes[:LISTED_CHANGES_MAX]:
+        limit = room if len(changes.changes) == 1 else _CHANGE_DIFF_CHARS_MAX
+        part = _cut("\n".join(_change_lines(change, secrets)), limit)
+        if parts and len(part) > room:
+            break
+        parts.append(part)
+        room -= len(part)
+    rest: Counter[str] = Counter()
+    for change in changes.changes[len(parts) :]:
+        rest[f"{change.action} {_one_line(change.kind, secrets)}"] += change.count
+    parts += [f"… {count:,} more not shown: {what}" for what, count in rest.items()]
+    return "\n".join(["--- current", "+++ proposed", *parts]) if parts else "(no difference)"
+
+
+def _cut(text: str, chars_max: int) -> str:
+    if len(text) <= chars_max:
+        return text
+    kept = text[:chars_max].rpartition("\n")[0]
+    return f"{kept}\n… {len(text) - len(kept)} more characters of this diff are not shown"
+
+
+def _change_lines(change: Change, secrets: Collection[str]) -> Iterator[str]:
+    target = f" to {change.destination}" if change.action is ChangeAction.MOVE else ""
+    count = f" ({change.count:,})" if change.count != 1 else ""
+    yield f"@@ {_one_line(f'{change.action} {change.kind} {change.name}{target}{count}', secrets)} @@"
+    before, after = change.before, change.after
+    if isinstance(before, Mapping) and isinstance(after, Mapping):
+        differing = {name for name in {*before, *after} if _field(before, name) != _field(after, name)}
+        before, after = ({name: each[name] for name in each if name in differing} for each in (before, after))
+    old, new = (mark_tabs_and_crlf(mask_secrets(_as_text(each), secrets)) for each in (before, after))
+    lines = unified_diff(old, new, ("current", "proposed"), whole=True)[2:]
+    if not lines and _as_text(before) != _as_text(after):
+        yield "… the values differ in a way that cannot be shown"
+    is_text = isinstance(before, str) or isinstance(after, str)
+    yield from (line for line in lines if is_text or not line.startswith("@@"))
+
+
+def _one_line(text: str, secrets: Collection[str]) -> str:
+    return escape_invisible(" ".join(_shown(text, secrets).split()))
+
+
+def _as_text(value: ChangeValue) -> str:
+    if value is None or isinstance(value, str):
+        return value or ""
+    return "\n".join(f"{' '.join(name.split())}: {_field(value, name)}" for name in value)
+
+
+def _field(fields: Mapping[str, Any], name: str) -> str | None:
+    return json.dumps(fields[name], ensure_ascii=False, sort_keys=True, default=str) if name in fields else None

@@ -1,0 +1,86 @@
+"""The list of changes behind a preview: which objects a call creates, changes, moves or deletes."""
+
+from __future__ import annotations
+
+import json
+from collections.abc import Mapping
+from dataclasses import asdict, dataclass
+from enum import StrEnum
+from typing import Any
+
+from execution.core.events import canonical
+
+ChangeValue = str | Mapping[str, Any] | None
+
+
+class ChangeAction(StrEnum):
+    """What happens to an object. UNKNOWN stands for a call whose effect Remit cannot describe."""
+
+    CREATE = "create"
+    CHANGE = "change"
+    MOVE = "move"
+    DELETE = "delete"
+    UNKNOWN = "unknown"
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class Change:
+    """What a call does to one object, or to several of one kind that are not listed one by one.
+
+    Attributes:
+        kind: A singular noun, such as `file` or `row`. Agents are told it, so it must not contain content.
+        name: The object's name, such as `notes/budget.md` or `customer 41`.
+        action: What happens to the object.
+        before: Its text or its fields now. None if it does not exist, or if the value is not shown.
+        after: Its text or its fields afterwards.
+        destination: Its name after a move.
+        irreversible: A sentence that says why the change cannot be undone. Empty if nothing is known against it.
+        caution: A few words on what is unusual about it, such as `removes 38 of 40 lines`.
+        count: How many objects this entry stands for.
+    """
+
+    kind: str
+    name: str
+    action: ChangeAction
+    before: ChangeValue = None
+    after: ChangeValue = None
+    destination: str = ""
+    irreversible: str = ""
+    caution: str = ""
+    count: int = 1
+
+
+@dataclass(frozen=True, slots=True)
+class ChangeList:
+    """The changes of one call.
+
+    Attributes:
+        changes: The changes, in the order in which they are shown.
+        is_complete: False if the call may have effects that are neither listed nor counted.
+        notes: Sentences for the approver, such as `Two triggers also run.`
+    """
+
+    changes: tuple[Change, ...] = ()
+    is_complete: bool = True
+    notes: tuple[str, ...] = ()
+
+    def to_json(self) -> str:
+        """Return the text that is stored and signed. Empty fields are left out."""
+        changes = [
+            {name: value for name, value in asdict(change).items() if _is_stored(name, value)}
+            for change in self.changes
+        ]
+        return canonical({"changes": changes, "is_complete": self.is_complete, "notes": list(self.notes)})
+
+    @staticmethod
+    def from_json(text: str) -> ChangeList:
+        """Parse the result of `to_json`."""
+        document = json.loads(text)
+        changes = (Change(**{**each, "action": ChangeAction(each["action"])}) for each in document["changes"])
+        return ChangeList(tuple(changes), document["is_complete"], tuple(document["notes"]))
+
+
+def _is_stored(name: str, value: object) -> bool:
+    if name in ("before", "after"):
+        return value is not None
+    return name in ("kind", "name") or value != ""
