@@ -66,11 +66,13 @@ class FileInspector:
     async def _locate(self, path: str) -> tuple[str | None, str | None]:
         """Return the real name and, for a folder, its listing."""
         listed = await self.probe("listing", path)
-        if listed is None or listed.is_error:
-            return listed and _name_in_error(listed.text, path), None
+        if listed is None:
+            return None, None
+        if listed.is_error:
+            return _name_in_error(listed.text, path), None
         inside = posixpath.join(path, _NO_SUCH_FILE)
         missing = await self.probe("listing", inside)
-        real = missing and _name_in_error(missing.text, inside)
+        real = _name_in_error(missing.text, inside) if missing else None
         return real and posixpath.dirname(real), listed.text
 
     async def _bytes(self, path: str) -> bytes | None:

@@ -19,7 +19,7 @@ from server.intents.declared.schema import CurrentValueTable, Declaration
 def planned_objects(declaration: Declaration, ctx: DeclaredContext) -> PlannedObjects | None:
     """Return what the earlier calls of the plan do to this system, or None outside the preview of a plan."""
     projection = active_projection()
-    return projection and projection.objects((declaration.name, ctx.place))
+    return projection.objects((declaration.name, ctx.place)) if projection else None
 
 
 async def read_as_planned(

@@ -148,7 +148,7 @@ class DeclaredWatch:
 
         async def probe(name: str, path: str) -> CallResponse | None:
             call = table.probes.get(name)
-            return call and await self.call(call, ctx, {**scope, "object": path})
+            return await self.call(call, ctx, {**scope, "object": path}) if call else None
 
         return FileInspector(probe) if table.inspector else None
 

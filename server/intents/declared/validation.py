@@ -102,7 +102,7 @@ class _DeclarationValidator:
         declaration = self.declaration
         if declaration.not_stored:
             require(declaration.reads, "not_stored", "has nothing to compare", "Add current or watch.")
-            states = names | self.state_names("before", "after")
+            states = {**names, **self.state_names("before", "after")}
             self.check_references("not_stored", declaration.not_stored, states, template=False)
         if read_paths := declaration.affects:
             require(
