@@ -150,3 +150,14 @@ async def test_the_approver_is_told_of_markup_that_an_edit_or_a_takedown_loses(r
         assert "the style transform" in subject["losses"][0]
         subject, _ = await approve(room, await room.propose(**await edit_of(room, embedding), unpublish=True))
         assert "<iframe>" in subject["visibility_change"][0]
+
+
+async def test_the_undo_of_several_edits_does_not_start_if_one_cannot_be_restored(real_room, wordpress):
+    room = real_room
+    posts = [await room.write(title=fresh_name(), content=text) for text in (MAP, "<p>Open</p>")]
+    both = [await edit_of(room, each) | {"content": "Closed."} for each in posts]
+    _, done = await applied(room, await room.propose(**both[0], more_edits=both[1:]))
+    with plugin(wordpress, FILTER_EVERYONE):
+        refused = await room.propose(undo=done["command_id"])
+    assert (refused.get("error_code"), refused["done"]) == ("markup_stripped", True), refused
+    assert all(["Closed." in (await stored(room, each))["content"]["raw"] for each in posts])

@@ -16,7 +16,7 @@ from execution.ports._post_fields import changed_fields
 from execution.ports._site_parts import UNSAVABLE
 from execution.proposal import Proposal
 from execution.sagas.publishing._consequences import consequences_of_write
-from execution.sagas.publishing._edit_checks import changed_finding
+from execution.sagas.publishing._edit_checks import MARKUP_STRIPPED, changed_finding
 from execution.sagas.publishing._edit_summary import changed_values
 from execution.sagas.publishing._edit_text import edited_text
 from execution.sagas.publishing._part_edits import is_part_edit, part_findings
@@ -64,7 +64,10 @@ async def _preview(
         checked = await _post_notes(ports, frozen, now_ms)
         if isinstance(checked, CannotTell):
             return checked
-        findings, notes = (changed_finding(params),) if checked is None else (), checked or []
+        notes = checked or []
+        findings = (changed_finding(params),) if checked is None else await _stripped_texts(ports, frozen, content)
+        if isinstance(findings, CannotTell):
+            return findings
     diff = unified_diff(base.content, content, ("live", "proposed"), whole=True) if content != base.content else []
     hidden = (f"Invisible character: {each}" for each in params.hidden)
     return CallPreview(
@@ -93,6 +96,25 @@ async def _post_notes(ports: Ports, frozen: Mapping[str, Any], now_ms: int) -> l
     dated = {**post, "date_gmt": proposed.get("date") or writes.get("date_gmt") or post["date_gmt"]}
     visibility = visibility_notes(dated, params.status, is_new=False, now_ms=now_ms)
     return [*(line for lines in visibility.values() for line in lines), *more]
+
+
+async def _stripped_texts(
+    ports: Ports, frozen: Mapping[str, Any], content: str
+) -> tuple[CheckFinding, ...] | CannotTell:
+    """Find markup that the call must keep or restore and cannot. Its draft would show that only after earlier calls."""
+    params = PublishParams.of(frozen)
+    site = for_post_type(require_value(ports.wordpress.get(params.site), "site_not_configured"), frozen)
+    live = await site.texts(post_id=params.post_id or "")
+    if isinstance(live, CannotTell):
+        return live
+    texts = {name: text for name, text in live.items() if name not in params.named}
+    if params.undoes:
+        restored = {"content": content, **frozen["edit"]["raw"]}
+        texts |= {name: text for name, text in restored.items() if name in params.named}
+    removed = await site.structure.unsavable(texts) if site.structure else {}
+    if isinstance(removed, CannotTell):
+        return removed
+    return tuple(CheckFinding(code=MARKUP_STRIPPED, where=name) for name in removed)
 
 
 def _needs_person(subject: Mapping[str, Any]) -> str | None:
