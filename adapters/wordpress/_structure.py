@@ -10,6 +10,7 @@ from typing import Any, Final, TypeVar
 from adapters.wordpress._save_filter import removed_by_account
 from adapters.wordpress.public_site import PublicSite
 from adapters.wordpress.rest import API, NOT_OFFERED, PER_PAGE, WordPressReader
+from adapters.wordpress.term_lookup import TermLookup
 from adapters.wordpress.text_fields import plain_text
 from execution.core.outcomes import CannotTell
 from execution.ports._site_structure import Autosave, Language, PostSchema, SiteEntry
@@ -63,6 +64,24 @@ class WordPressStructure:
 
     async def unsavable(self, texts: Mapping[str, str]) -> Mapping[str, str] | CannotTell:
         return await removed_by_account(self.read, texts)
+
+    async def deleted_references(self, fields: Mapping[str, Any]) -> tuple[str, ...] | CannotTell:
+        deleted = []
+        for taxonomy in ("categories", "tags"):
+            ids = fields.get(taxonomy, ())
+            existing = await TermLookup(self.read.list_objects, taxonomy).term_names_by_id(ids)
+            if isinstance(existing, CannotTell):
+                return existing
+            if set(ids) - set(existing):
+                deleted.append(taxonomy)
+        image_id = fields.get("featured_media")
+        query = {"context": "view", "_fields": "id"}
+        image = await self.read.document(f"{API}/media/{image_id}", query) if image_id else None
+        if isinstance(image, CannotTell) and image.code not in NOT_OFFERED:
+            return image
+        if isinstance(image, CannotTell) and image.code == "http_404":
+            deleted.append("featured_media")
+        return tuple(deleted)
 
     async def newer_autosave(self, post_id: str) -> Autosave | CannotTell | None:
         query = {"context": "edit", "_fields": f"author,modified_gmt,{_REVISION_TEXTS}"}

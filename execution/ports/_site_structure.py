@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Mapping
 from dataclasses import dataclass
-from typing import Protocol
+from typing import Any, Protocol
 
 from execution.core.outcomes import CannotTell
 
@@ -72,6 +72,10 @@ class SiteStructure(Protocol):
 
     async def unsavable(self, texts: Mapping[str, str]) -> Mapping[str, str] | CannotTell:
         """Name the markup that a post's title, content or excerpt would lose if the account saved the post."""
+        ...
+
+    async def deleted_references(self, fields: Mapping[str, Any]) -> tuple[str, ...] | CannotTell:
+        """Name those of `categories`, `tags` and `featured_media` that hold the ID of something deleted."""
         ...
 
     async def newer_autosave(self, post_id: str) -> Autosave | CannotTell | None:

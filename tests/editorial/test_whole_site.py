@@ -220,3 +220,14 @@ async def test_the_other_edits_can_be_read_and_undone_after_a_person_changed_one
     _, undone = await applied(room, await room.propose(undo=kept))
     assert "undo" in undone["say_to_user"]
     assert (await stored(room, post, "pages"))["content"]["raw"] == post["content"]["raw"]
+
+
+async def test_an_undo_is_refused_if_a_category_that_it_would_restore_was_deleted(real_room):
+    room = real_room
+    old, new = [await room.write("categories", name=fresh_name()) for _ in range(2)]
+    post = await room.write(title=fresh_name(), content="Rye", categories=[old["id"]])
+    _, done = await applied(room, await edit(room, post["id"], categories=[new["name"]]))
+    (await room.person.delete(f"categories/{old['id']}?force=true")).raise_for_status()
+    refused = await room.propose(undo=done["command_id"])
+    assert (refused["error_code"], "restore the categories" in str(refused)) == ("changed_since", True), refused
+    assert (await stored(room, post))["categories"] == [new["id"]]

@@ -16,7 +16,7 @@ from execution.ports._post_fields import changed_fields
 from execution.ports._site_parts import UNSAVABLE
 from execution.proposal import Proposal
 from execution.sagas.publishing._consequences import consequences_of_write
-from execution.sagas.publishing._edit_checks import MARKUP_STRIPPED, changed_finding
+from execution.sagas.publishing._edit_checks import MARKUP_STRIPPED, changed_finding, unrestorable_references
 from execution.sagas.publishing._edit_summary import changed_values
 from execution.sagas.publishing._edit_text import edited_text
 from execution.sagas.publishing._part_edits import is_part_edit, part_findings
@@ -65,7 +65,7 @@ async def _preview(
         if isinstance(checked, CannotTell):
             return checked
         notes = checked or []
-        findings = (changed_finding(params),) if checked is None else await _stripped_texts(ports, frozen, content)
+        findings = (changed_finding(params),) if checked is None else await _post_findings(ports, frozen, content)
         if isinstance(findings, CannotTell):
             return findings
     diff = unified_diff(base.content, content, ("live", "proposed"), whole=True) if content != base.content else []
@@ -98,12 +98,14 @@ async def _post_notes(ports: Ports, frozen: Mapping[str, Any], now_ms: int) -> l
     return [*(line for lines in visibility.values() for line in lines), *more]
 
 
-async def _stripped_texts(
+async def _post_findings(
     ports: Ports, frozen: Mapping[str, Any], content: str
 ) -> tuple[CheckFinding, ...] | CannotTell:
-    """Find markup that the call must keep or restore and cannot. Its draft would show that only after earlier calls."""
+    """Find what the call must keep or restore and cannot. Its own checks run only after the earlier calls."""
     params = PublishParams.of(frozen)
     site = for_post_type(require_value(ports.wordpress.get(params.site), "site_not_configured"), frozen)
+    if unrestorable := await unrestorable_references(site, params):
+        return unrestorable
     live = await site.texts(post_id=params.post_id or "")
     if isinstance(live, CannotTell):
         return live

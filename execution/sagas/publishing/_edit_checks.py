@@ -9,8 +9,9 @@ from execution.core._undo import CHANGED_SINCE
 from execution.core.command import StepContext
 from execution.core.definition import CheckFinding
 from execution.core.outcomes import BASE_CHANGED, CannotTell
-from execution.ports import Ports
+from execution.ports import Ports, WordPress
 from execution.ports._post_fields import TEXTS, changed_fields
+from execution.sagas.publishing._edit_summary import label_of
 from execution.sagas.publishing.checks import article_findings
 from execution.sagas.publishing.params import PublishParams, article_of, base_content
 from execution.sagas.publishing.wordpress import draft_receipt, site_of
@@ -44,6 +45,17 @@ def findings_caused_by_edit(found: list[CheckFinding], params: PublishParams, ba
         and each.code not in kinds
         and (each.code != "required_field_missing" or each.where in written)
     ]
+
+
+async def unrestorable_references(site: WordPress, params: PublishParams) -> tuple[CheckFinding, ...] | CannotTell:
+    """Find the terms and the image that an undo would assign again, and that someone has deleted since the edit."""
+    if not params.undoes or site.structure is None:
+        return ()
+    deleted = await site.structure.deleted_references((params.edit or {}).get("writes", {}))
+    if isinstance(deleted, CannotTell):
+        return deleted
+    detail = "The undo cannot restore the {}, because of a deletion on the site. Propose a new edit instead."
+    return tuple(CheckFinding(code=CHANGED_SINCE, where=name, detail=detail.format(label_of(name))) for name in deleted)
 
 
 async def check_base(

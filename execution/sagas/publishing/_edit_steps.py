@@ -13,7 +13,7 @@ from execution.core.outcomes import CannotTell, Receipt
 from execution.ports import Ports
 from execution.ports._post_fields import TEXTS, changed_fields
 from execution.sagas.publishing import _part_edits as part_edits
-from execution.sagas.publishing._edit_checks import changed_finding
+from execution.sagas.publishing._edit_checks import changed_finding, unrestorable_references
 from execution.sagas.publishing._field_gate import FIELD_REFUSED
 from execution.sagas.publishing._visibility import utc_text
 from execution.sagas.publishing.gates import VALIDATE
@@ -68,6 +68,8 @@ async def _find_edited_post(ports: Ports, context: StepContext) -> Receipt | tup
     if isinstance(found, tuple) and found:
         return (changed_finding(params),) if params.undoes else found
     site, more = site_of(ports, context), dict[str, Any]()
+    if unrestorable := await unrestorable_references(site, params):
+        return unrestorable
     if params.undoes or "status" in params.named:
         post = await site.field_values(post_id=params.post_id)
         if isinstance(post, CannotTell):
