@@ -6,7 +6,7 @@ import json
 import shutil
 import subprocess
 from dataclasses import dataclass
-from typing import Final
+from typing import Any, Final
 
 from server.exits import CommandFailed
 
@@ -56,12 +56,12 @@ class Tailscale:
 
     def is_serving(self, port: int) -> bool:
         """Whether Tailscale forwards `url(port)` to that local port."""
-        match _read_json(self.program, "serve", "status"):
-            case {"Web": dict(sites)}:
-                match sites.get(f"{self.host}:{port}"):
-                    case {"Handlers": {"/": {"Proxy": str(target)}}}:
-                        return target.rstrip("/").rpartition(":")[2] == str(port)
-        return False
+        status: Any = _read_json(self.program, "serve", "status")
+        try:
+            target = status["Web"][f"{self.host}:{port}"]["Handlers"]["/"]["Proxy"]
+        except (KeyError, TypeError):
+            return False
+        return str(target).rstrip("/").rpartition(":")[2] == str(port)
 
 
 def _read_json(program: str, *words: str) -> object:

@@ -36,7 +36,6 @@ from server.doctor import (
     postgresql,
     systems,
 )
-from server.doctor._isolation_advice import with_isolation_steps
 from server.doctor.report import BoundReport, CheckResult, DoctorReport, LookupReport, label_symptoms
 from server.installation import Installation
 from server.machine import SystemClock
@@ -117,8 +116,7 @@ def _checks_without_journal(home: Path) -> tuple[tuple[CheckResult, ...], Config
 
 
 def _check_files_and_keys(config: Config, ours: SystemClock) -> Iterator[CheckResult]:
-    private = (with_isolation_steps(symptom, config) for symptom in files.check_private_files(config))
-    yield from label_symptoms("files", private)
+    yield from label_symptoms("files", files.check_private_files(config))
     yield from label_symptoms("keys", keys.check_keys(config, ours))
     yield from label_symptoms("operators", keys.operator_symptoms(config))
 

@@ -32,7 +32,7 @@ WAYS: Final = {
     "server_sees_home": "a wrapped server that can read the home",
     "key_can_approve": "a key file that can approve",
     "key_can_loosen": "rules that a key file can add or allow",
-    "modes_writable": "a write that it turns into a read",
+    "modes_writable": "a tool mode that it can change",
     "credentials_readable": "secrets that your account can read",
     "account_has_root": "your account's access to root",
 }

@@ -11,9 +11,9 @@ from server.admin import _user_service
 from server.admin.client_config import McpHost
 from server.admin.client_files import config_file_of
 from server.app import open_installation
+from server.cli import _isolation_advice
 from server.configuration.loader import load_config
 from server.console.app import console_app
-from server.doctor import _isolation_advice
 from server.jobs import digest
 from server.jobs._loosening import ModeWatch
 from tests.integration.wrapped.selections import key_file
@@ -100,7 +100,7 @@ def test_doctor_names_the_ways_that_passkey_only_leaves_and_ends_with_one_verdic
     assert (found["modes_writable"]["severity"], "key_can_approve" in found) == ("warning", False)
     assert "rule add" not in found["key_can_loosen"]["detail"]
     verdict = " ".join(desk.remit("doctor", "--offline", as_json=False).stdout.rpartition("\n\n")[2].split())
-    assert re.search(r"\d warnings\. .* get around Remit through .*turns into a read", verdict), verdict
+    assert re.search(r"\d warnings\. .* get around Remit through .*tool mode", verdict), verdict
     assert "No problems" not in verdict
 
 

@@ -4,15 +4,26 @@ from __future__ import annotations
 
 import os
 from dataclasses import replace
+from pathlib import Path
 
-from execution.ports import Symptom
-from server.configuration.loader import Config
+from server.configuration.loader import Config, load_config
+from server.doctor.report import CheckResult, DoctorReport
 
 
-def with_isolation_steps(symptom: Symptom, config: Config) -> Symptom:
+def with_isolation_steps(report: DoctorReport, home: Path) -> DoctorReport:
     """Add the steps without which isolation would be refused, or would leave nobody able to approve in the console."""
-    if "--isolated" not in symptom.fix:
-        return symptom
+
+    def advised(checked: CheckResult) -> CheckResult:
+        symptom = checked.symptom
+        if symptom.code != "credentials_readable" or "--isolated" not in symptom.fix:
+            return checked
+        fix = " ".join([*_steps_before_isolating(load_config(home)), symptom.fix])
+        return replace(checked, symptom=replace(symptom, fix=fix))
+
+    return replace(report, checked=tuple(map(advised, report.checked)))
+
+
+def _steps_before_isolating(config: Config) -> list[str]:
     from server._isolated.checks import changeable_servers
 
     steps = []
@@ -21,7 +32,7 @@ def with_isolation_steps(symptom: Symptom, config: Config) -> Symptom:
         steps.append(f"Isolation refuses programs that you can change, so first install these as root: {listed}.")
     if not any(section.passkeys for section in config.settings.operator.values()):
         steps.append("An isolated console needs a passkey, so first create one after `remit login`.")
-    return replace(symptom, fix=" ".join([*steps, symptom.fix]))
+    return steps
 
 
 def _is_root() -> bool:
