@@ -7,6 +7,7 @@ from dataclasses import replace
 from typing import Any, Final
 
 from capabilities.details import GrantAction
+from execution.ports._reads import BASE_PREFIX
 from server.agent_api._edit_title import plan_title
 from server.agent_api._requests import ListedCall, PlanCall, ProposalCall, ToolRequest, UndoCall
 from server.agent_api.arguments import ProposePublish, PublishOptions, parse_arguments
@@ -57,6 +58,7 @@ def _several_edits(first: list[dict[str, Any]], options: PublishOptions, site: o
             "the edits in another call. The user can approve both from the inbox."
         )
         raise GatewayRefused(standard_refusal("invalid_argument", field="unpublish", fix=fix))
+    _refuse_repeated_post(edits)
     return PlanCall(
         title=plan_title(edits),
         calls=tuple(ListedCall(tool=GrantAction.PUBLISH.action, proposal=each) for each in proposals),
@@ -64,3 +66,16 @@ def _several_edits(first: list[dict[str, Any]], options: PublishOptions, site: o
         wait_s=options.wait_seconds,
         preview=options.preview,
     )
+
+
+def _refuse_repeated_post(edits: list[ProposePublish]) -> None:
+    """Each edit starts from a read, so a second one of the same post would conflict with the first."""
+    first_by_post: dict[tuple[str, str], int] = {}
+    for number, edit in enumerate(edits, start=1):
+        read = edit.base_version or ""
+        if not read.startswith(BASE_PREFIX):
+            continue
+        first = first_by_post.setdefault((edit.site, read.rpartition("-")[0]), number)
+        if first != number:
+            fix = f"Edits {first} and {number} change the same post. Combine them into one edit."
+            raise GatewayRefused(standard_refusal("invalid_argument", field="more_edits", fix=fix))

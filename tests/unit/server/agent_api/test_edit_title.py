@@ -3,6 +3,7 @@
 import pytest
 
 from server.agent_api._publish_call import publish_call
+from server.agent_api.errors import GatewayRefused
 
 
 def swap(old, new):
@@ -31,7 +32,14 @@ RENAMES = [
 )
 def test_the_title_says_what_changes(changes, title):
     edits = [
-        {"article_id": f"post-{number}", "version": 1, "base_version": "read-1-0", **change}
+        {"article_id": f"post-{number}", "version": 1, "base_version": f"read-{number}-0", **change}
         for number, change in enumerate(changes, start=1)
     ]
     assert publish_call({"site": "blog", "more_edits": edits}).proposal.title == title
+
+
+def test_one_post_under_two_names_is_refused():
+    edits = [{"article_id": name, "version": 1, "base_version": f"read-7-{name}", "title": name} for name in "ab"]
+    with pytest.raises(GatewayRefused) as refused:
+        publish_call({"site": "blog", "more_edits": edits})
+    assert refused.value.refusal.field == "more_edits"
