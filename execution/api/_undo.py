@@ -9,17 +9,18 @@ import json
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, fields, replace
 from functools import partial
-from typing import Any, Final, Protocol, runtime_checkable
+from typing import Any, Final
 
 from pydantic import BaseModel
 
 from execution.api import planning
 from execution.api._undo_calls import CALLS, UndoBinding, chosen_call, slot_name
-from execution.api._undo_guard import context_of, load_call_readings
-from execution.api._watch import InversePlan, WatchedIntent
+from execution.api._undo_guard import InverseOfObjects, context_of, load_call_readings
+from execution.api._watch import InversePlan, WatchedIntent, for_journal
 from execution.api.calls import AnyContext, BoundIntent, Hooks
 from execution.api.compiler import _compile_definition
 from execution.api.model import Check, Compensation, DefinitionError, Effect, Intent, Operation, Step
+from execution.api.redaction import secrets_of
 from execution.catalog import CatalogEntry, Plan, PreviousVersion, StatusWording, UndoOutlook
 from execution.core._attachments import is_erased, unsealed_plan
 from execution.core._check_fields import OUTLOOK_FIELD
@@ -35,12 +36,12 @@ from execution.core._undo import (
     UNDOES,
     undo_object_id,
 )
-from execution.core.command import Command, SagaState
+from execution.core.command import Command, SagaState, StepContext
 from execution.core.events import canonical
 from execution.core.outcomes import CannotTell, Receipt
 from execution.core.request import Prepared
 from execution.core.states import AttemptSettlement, CompensationState, State
-from execution.engine._rollback_promises import Footprint
+from execution.engine._rollback_promises import NOT_READ, Footprint
 from execution.ports import Ports
 from execution.proposal import IntakeRefused, Proposal
 from execution.store._saved_values import load_saved_values
@@ -50,16 +51,6 @@ from execution.views.titles import command_title
 
 _CHANGED: Final = "The object was changed after this command, and undoing it would overwrite that change."
 _UNGUARDED: Final = "Remit cannot tell whether the object was changed since."
-
-
-@runtime_checkable
-class InverseOfObjects(Protocol):
-    """An `Inverse` that knows which objects a call concerns."""
-
-    @property
-    def reads_created_objects(self) -> bool: ...
-
-    def footprint(self, args: Any) -> Footprint: ...
 
 
 class _UndoArguments(BaseModel):
@@ -228,6 +219,24 @@ class _UndoSupport:
         if isinstance(binding.inverse, InverseOfObjects) and args is not None:
             found = binding.inverse.footprint(args)
         return replace(found, uses_target=binding.watch is None)
+
+    async def read_outlook(self, ports: Ports, context: StepContext, *, is_stale: bool) -> UndoOutlook | None:
+        known = self.versions.get(context.params.get("definition", self.current))
+        if known is None or (watch := known[1].watch) is None:
+            return None
+        inverse = known[1].inverse
+        if not isinstance(inverse, InverseOfObjects) or not inverse.calls or inverse.reads_created_objects:
+            return None
+        if is_stale and inverse.may_refuse:
+            return UndoOutlook(kind="final", note=NOT_READ)
+        ctx = await known[1].original.context(CHANGED_SINCE, ports, context)
+        readings = await watch.read(ctx)
+        if not all(each.digest for each in readings.values()):
+            return UndoOutlook(kind="final", note=NOT_READ)
+        secrets = secrets_of(ctx.settings)
+        plan = inverse.plan(ctx.args, {name: for_journal(each, secrets) for name, each in readings.items()})
+        # No check holds the call to this reading, so there may be something to undo even if there is nothing now.
+        return outlook_of(plan) if plan.refusal else UndoOutlook(kind="undoable", note=plan.note)
 
     def is_undone(self, conn: Connection, root: Command) -> bool:
         return undone_by(conn, root) is not None

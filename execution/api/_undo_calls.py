@@ -115,7 +115,8 @@ class UndoBinding(BoundIntent):
         if isinstance(verdict, CannotTell):
             return verdict
         if not verdict.is_unchanged:
-            return (CheckFinding(code=CHANGED_SINCE, where=earlier.params["object_id"], detail=check.message),)
+            detail = verdict.detail or check.message
+            return (CheckFinding(code=CHANGED_SINCE, where=earlier.params["object_id"], detail=detail),)
         shown = self._describe_change(ctx, verdict.expected)
         if not verdict.is_certain:
             shown = replace(shown, data={**shown.data, "warning": _UNCERTAIN})
@@ -124,7 +125,7 @@ class UndoBinding(BoundIntent):
 
     def guard(self, ports: Ports, earlier: StepContext) -> UndoGuard:
         """Return the guard of the original command that has this context."""
-        return UndoGuard(original=self.original, watch=self.watch, ports=ports, context=earlier)
+        return UndoGuard(original=self.original, watch=self.watch, inverse=self.inverse, ports=ports, context=earlier)
 
     def _describe_change(self, ctx: UndoContext, now: Readings | None) -> Result:
         current = now.get(CURRENT) if now and self.inverse else None

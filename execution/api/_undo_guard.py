@@ -5,20 +5,21 @@ from __future__ import annotations
 from collections.abc import Mapping
 from dataclasses import dataclass, replace
 from functools import partial
-from typing import Any
+from typing import Any, Protocol, runtime_checkable
 
-from execution.api._watch import Watch
+from execution.api._watch import Inverse, Watch
 from execution.api.calls import BoundIntent
 from execution.core._attachments import full_receipt, unsealed_plan
 from execution.core._groups import link_of, progress_of
 from execution.core._readings import Reading, Readings, from_document, is_same_state
 from execution.core._root_context import root_context
 from execution.core._undo import CHANGED_SINCE
-from execution.core._undo_projection import CallReadings, UndoProjection
+from execution.core._undo_projection import CallReadings, UndoProjection, is_absent
 from execution.core.command import Command, SagaState, StepContext, parse_params, parse_receipt
 from execution.core.nested import failed_names
 from execution.core.outcomes import Absent, CannotTell, Foreign, Present, Receipt, require_value
 from execution.engine._group_snapshots import AS_LEFT, load_snapshots
+from execution.engine._rollback_promises import Footprint
 from execution.ports import Ports
 from execution.store import registry
 from execution.store._saved_values import load_saved_values
@@ -26,13 +27,31 @@ from execution.store._undone import later_successes, undone_by
 from execution.store.connection import Connection
 
 
+@runtime_checkable
+class InverseOfObjects(Inverse, Protocol):
+    """An inverse that knows which objects a call concerns. `DeclaredInverse` explains the members."""
+
+    @property
+    def reads_created_objects(self) -> bool: ...
+    @property
+    def may_refuse(self) -> bool: ...
+    @property
+    def needs_folders(self) -> bool: ...
+
+    def footprint(self, args: Any) -> Footprint: ...
+
+
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Verdict:
-    """`expected` has the readings that the undo will find, if they are known. `is_certain` is false for a guess."""
+    """`expected` has the readings that the undo will find, if they are known. `is_certain` is false for a guess.
+
+    `detail` says what has changed, if that is not the object itself.
+    """
 
     is_unchanged: bool
     expected: Readings | None = None
     is_certain: bool = True
+    detail: str = ""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -41,6 +60,7 @@ class UndoGuard:
 
     original: BoundIntent
     watch: Watch | None
+    inverse: Inverse | None
     ports: Ports
     context: StepContext
 
@@ -63,6 +83,8 @@ class UndoGuard:
             at_end = (await journal.read(partial(load_snapshots, call=root))).at_end
             is_own_change = state == at_end != AS_LEFT if at_end else projection.may_affect(call)
             verdict = Verdict(is_unchanged=is_own_change, is_certain=bool(at_end))
+        if verdict.is_unchanged and (folder := await self._missing_folder(call, projection)):
+            return Verdict(is_unchanged=False, detail=f"The folder {folder} no longer exists. Create it again first.")
         projection.undone.append(call)
         return verdict
 
@@ -109,14 +131,33 @@ class UndoGuard:
             seen.add(left.id)
         return Reading.of(differences).digest if differences else AS_LEFT
 
+    async def _missing_folder(self, call: CallReadings, projection: UndoProjection) -> str | None:
+        """Return the folder into which the undo must put a file back, if someone has removed it."""
+        if not (isinstance(self.inverse, InverseOfObjects) and self.inverse.needs_folders):
+            return None
+        for key, left in call.after.items():
+            folder = left.object.rstrip("/").rpartition("/")[0]
+            if not folder or not is_absent(left) or is_absent(call.before[key]):
+                continue
+            found = projection.locate(call.system, folder)
+            if isinstance(found, str):
+                found = (await self._read_elsewhere({left.object: found}))[key]
+            if is_absent(found):
+                return folder
+        return None
+
+    async def _read_elsewhere(self, names: Mapping[str, str]) -> Readings:
+        """Read the objects as if the command's arguments had named them otherwise."""
+        arguments = _with_replaced(self.context.params["arguments"], names)
+        return await self._read(replace(self.context, params={**self.context.params, "arguments": arguments})) or {}
+
     async def _project(self, call: CallReadings, now: Readings, projection: UndoProjection) -> Readings:
         """Return the readings as the earlier undos will leave them. An object in a moved folder is read there."""
         names = {key: each.object for key, each in call.after.items() if key in now}
         located = {key: projection.locate(call.system, name) for key, name in names.items()}
         moved = {names[key]: at for key, at in located.items() if isinstance(at, str) and at != names[key]}
         if moved:
-            params = {**self.context.params, "arguments": _with_replaced(self.context.params["arguments"], moved)}
-            now = await self._read(replace(self.context, params=params)) or {}
+            now = await self._read_elsewhere(moved)
         expected = {key: at if isinstance(at, Reading) else now[key] for key, at in located.items()}
         if is_same_state(call.after, expected):
             return expected
@@ -170,4 +211,4 @@ def _with_replaced(value: Any, names: Mapping[str, str]) -> Any:
         return {key: _with_replaced(member, names) for key, member in value.items()}
     if isinstance(value, list):
         return [_with_replaced(member, names) for member in value]
-    return names.get(value, value) if isinstance(value, str) else value
+    return names.get(value, names.get(value.rstrip("/"), value)) if isinstance(value, str) else value

@@ -12,7 +12,7 @@ from dataclasses import asdict, dataclass, field, replace
 from typing import Any, Final
 
 from execution.admission._groups import StoredCall
-from execution.catalog import CatalogEntry, UndoOutlook
+from execution.catalog import CatalogEntry
 from execution.core._attachments import SALT, unsealed_plan
 from execution.core._check_fields import ADVISORY_FIELD, DIFF_FIELD
 from execution.core._groups import Reversibility, listed_calls
@@ -25,6 +25,7 @@ from execution.core.definition import CheckFinding, CheckGate
 from execution.core.events import canonical
 from execution.core.outage import is_outage
 from execution.core.outcomes import CannotTell, Receipt
+from execution.engine._rollback_promises import RollbackPromises
 from execution.engine.leased_saga import LeasedSaga, WorkerContext
 from execution.store._groups import load_documents
 from execution.store.connection import Connection
@@ -93,6 +94,7 @@ async def _preview_in_order(
     documents = await env.store.hot(lambda conn: _load_documents(conn, digests))
     previews: list[Preview] = []
     targets: set[str | None] = set()
+    promises = RollbackPromises(env)
     for position, document in enumerate(documents, start=1):
         if document is None:
             return CallRefusal(position, DAMAGED)
@@ -105,7 +107,9 @@ async def _preview_in_order(
             return found
         if isinstance(found, CheckFinding):
             return CallRefusal(position, found.code)
-        outlook = intent.undo.outlook(call.params, found.receipts) if intent.undo else UndoOutlook(kind="final")
+        outlook = await promises.judge(position, intent, call, _context(env, group, call, found.receipts))
+        if isinstance(outlook, CannotTell):
+            return outlook
         tool = env.catalog.server_tool(intent)
         undeclared = tool.undeclared(call.params["arguments"].get("arguments", {})) if tool else ()
         previews.append(replace(found, undeclared=undeclared, undo=outlook.kind, undo_note=outlook.note))

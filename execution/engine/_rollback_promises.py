@@ -4,12 +4,20 @@ from __future__ import annotations
 
 from collections.abc import Mapping
 from dataclasses import dataclass, field
-from typing import Any, Protocol, runtime_checkable
+from typing import Any, Final, Protocol, runtime_checkable
 
 from execution.admission._groups import StoredCall
 from execution.catalog import CatalogEntry, UndoOutlook
+from execution.core._check_fields import OUTLOOK_FIELD
 from execution.core._groups import Reversibility
 from execution.core._undo_projection import may_be_same_name, may_be_within
+from execution.core.command import StepContext
+from execution.core.outage import is_outage
+from execution.core.outcomes import CannotTell
+from execution.engine.leased_saga import WorkerContext
+from execution.ports import Ports
+
+NOT_READ: Final = "Remit could not read the object in advance, so it cannot promise an undo."
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -35,19 +43,48 @@ class FootprintSupport(Protocol):
     def footprint(self, params: Mapping[str, Any]) -> Footprint:
         """Judge a call by its frozen plan."""
 
+    async def read_outlook(self, ports: Ports, context: StepContext, *, is_stale: bool) -> UndoOutlook | None:
+        """Judge a call by the present state of its objects, unless its undo does not depend on that.
+
+        `is_stale` means that an earlier call of the plan may change them first.
+        """
+
 
 class RollbackPromises:
     """The undos that the preview has promised so far, by the objects and targets that they need."""
 
-    def __init__(self) -> None:
+    def __init__(self, env: WorkerContext) -> None:
+        self._env = env
+        self._systems: set[tuple[str, str]] = set()
         self._objects: dict[tuple[str, str], dict[str, tuple[int, bool]]] = {}
         self._targets: dict[str, int] = {}
 
-    def judge(self, position: int, intent: CatalogEntry, call: StoredCall, outlook: UndoOutlook) -> UndoOutlook:
-        """Return the outlook to show. A call that stays is not harmless if it stands in the way of an earlier undo."""
-        if outlook.kind == Reversibility.FINAL or not isinstance(intent.undo, FootprintSupport):
+    async def judge(
+        self, position: int, intent: CatalogEntry, call: StoredCall, context: StepContext
+    ) -> UndoOutlook | CannotTell:
+        """Return the outlook to show. `context` has the results of the call's checks."""
+        support = intent.undo
+        if support is None:
+            return UndoOutlook(kind=Reversibility.FINAL)
+        outlook = support.outlook(call.params, context.receipts)
+        if not isinstance(support, FootprintSupport):
             return outlook
-        footprint = intent.undo.footprint(call.params)
+        system = (call.params["intent"], call.proposal.site)
+        if not call.uses and not any(OUTLOOK_FIELD in each.data for each in context.receipts.values()):
+            reading = support.read_outlook(self._env.performer.ports, context, is_stale=system in self._systems)
+            found = await self._env.performer.read(reading)
+            if isinstance(found, CannotTell):
+                return found if is_outage(found.code) else UndoOutlook(kind=Reversibility.FINAL, note=NOT_READ)
+            outlook = found or outlook
+        self._systems.add(system)
+        if outlook.kind == Reversibility.FINAL:
+            return outlook
+        return self._after_earlier_calls(position, call, support.footprint(call.params), outlook)
+
+    def _after_earlier_calls(
+        self, position: int, call: StoredCall, footprint: Footprint, outlook: UndoOutlook
+    ) -> UndoOutlook:
+        """A call that stays is not harmless if it stands in the way of an earlier undo."""
         if call.uses and footprint.has_conditions:
             return UndoOutlook(kind=Reversibility.FINAL, note="Its undo depends on a value that is not known yet.")
         objects = self._objects.setdefault((call.params["intent"], call.proposal.site), {})

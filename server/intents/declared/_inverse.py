@@ -10,7 +10,7 @@ from typing import Any, Final
 from execution.api._watch import InversePlan
 from execution.api.model import Compensation
 from execution.core._readings import Reading, Readings, is_same_state
-from execution.engine._rollback_promises import Footprint
+from execution.engine._rollback_promises import NOT_READ, Footprint
 from server.intents.declared._watch import DeclaredWatch, missing_value
 from server.intents.declared.expressions import (
     BadValue,
@@ -28,7 +28,6 @@ from server.intents.declared.operations import DeclaredContext, DeclaredOperatio
 from server.intents.declared.schema import Declaration, UndoTable
 
 _INHERITED: Final = ("system", "timeout_s", "max_run_s", "lag_s")
-_NOT_READ: Final = "Remit could not read the object in advance, so it cannot promise an undo."
 
 
 @dataclass(frozen=True)
@@ -62,6 +61,16 @@ class DeclaredInverse:
         reads = self.declaration.reads.values()
         return bool(reads) and all("results" in root_names(read.templates()) for read in reads)
 
+    @property
+    def may_refuse(self) -> bool:
+        """Whether the state that a call finds can rule out its undo."""
+        return any(entry.refuse and entry.when for entry in self.declaration.undo or ())
+
+    @property
+    def needs_folders(self) -> bool:
+        """Whether its objects are files, which can only be put into a folder that exists."""
+        return any(read.inspector == "filesystem" for read in self.declaration.reads.values())
+
     def plan(self, args: Any, before: Readings | None) -> InversePlan:
         entries = self.declaration.undo or []
         remote = [entry for entry in entries if entry.is_remote]
@@ -69,12 +78,7 @@ class DeclaredInverse:
             if not remote:
                 return _outcome_without_calls(entries)
             if args is None or (self.declaration.reads and not self.reads_created_objects):
-                certain = (entry.refuse for entry in entries if entry.refuse and entry.when is None)
-                return InversePlan(
-                    calls=tuple(range(len(remote))),
-                    note=_outcome_without_calls([e for e in entries if e.when is None]).note,
-                    refusal=next(certain, ""),
-                )
+                return self._plan_without_readings()
             before = dict.fromkeys(self.declaration.reads, Reading.of(None))
         if (why := missing_value(before)) and any(map(_reads_before, entries)):
             return InversePlan(refusal=f"The earlier value was not saved, because {why}.")
@@ -87,6 +91,14 @@ class DeclaredInverse:
             return InversePlan(refusal="Its tool declares no undo for such a call.")
         calls = tuple(index for index, entry in enumerate(remote) if any(entry is each for each in chosen))
         return replace(_outcome_without_calls(chosen), calls=calls)
+
+    def _plan_without_readings(self) -> InversePlan:
+        """A `current` is always read before the approval, so its absence means that the read was not possible."""
+        entries = self.declaration.undo or []
+        certain = _outcome_without_calls([entry for entry in entries if entry.when is None])
+        if self.declaration.current or self.may_refuse:
+            return InversePlan(refusal=certain.refusal or NOT_READ)
+        return replace(certain, calls=tuple(range(len(self.tables))))
 
     def _changes_nothing(self, scope: Scope) -> bool:
         current = self.declaration.current

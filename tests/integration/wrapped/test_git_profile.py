@@ -7,6 +7,7 @@ import pytest
 
 from server.intents.declared.expressions import evaluate
 from tests.integration.wrapped.profiled import FILES, git, move, new_repository, plan, serving, undo, write
+from tests.integration.wrapped.test_undo_of_plans import promises
 from tests.testbeds.third_party.servers import installed
 
 pytestmark = [pytest.mark.slow, pytest.mark.services]
@@ -39,6 +40,29 @@ def start_conflict(repository):
         git(repository, "commit", "-qam", str(workers))
         git(repository, "checkout", "-q", "other" if workers == 3 else "-")
     assert subprocess.run(["git", "-C", repository, "merge", "other"], capture_output=True, check=False).returncode
+
+
+async def test_staging_is_the_point_of_no_return_where_unstaging_would_lose_something(desk, folder):
+    async with serving(desk) as agent:
+        start_conflict(merging := new_repository(folder / "merging"))
+        calls = [write(merging / "app.ini", "workers = 5\n"), on(merging, "add", files=["app.ini"]), failing(merging)]
+        stopped = await plan(agent, "Resolve", calls)
+        assert (promises(agent)[:2], stopped["state"]) == (["undoable", "final"], "PARTLY_DONE")
+        assert git(merging, "show", ":app.ini") == ["workers = 5"]
+
+        two = new_repository(folder / "two")
+        for name in "ab":
+            (two / name).write_text(name)
+        await plan(agent, "Two", [on(two, "add", files=["a"]), on(two, "add", files=["b"]), failing(two)])
+        assert promises(agent)[:2] == ["undoable", "final"]
+
+        intended = new_repository(folder / "intended")
+        for name in "ab":
+            (intended / name).write_text(name)
+        git(intended, "add", "-N", "a")
+        done = await plan(agent, "One", [on(intended, "add", files=["b"])])
+        assert (promises(agent), (await undo(agent, done))["code"]) == (["final"], "not_undoable")
+        assert status(intended) == [" A a", "A  b"]
 
 
 async def test_a_plan_with_a_switch_and_staging_is_rolled_back_after_an_ordinary_error(desk, folder):

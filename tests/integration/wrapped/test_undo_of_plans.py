@@ -54,6 +54,37 @@ async def test_an_edit_of_any_file_refuses_the_whole_undo(desk, notes):
     assert contents(notes) == start
 
 
+@pytest.mark.parametrize("created", ["logs", "logs/2026/"])
+async def test_a_new_folder_in_the_place_of_a_moved_one_is_the_point_of_no_return(desk, notes, created):
+    (notes / "logs").mkdir()
+    (notes / "logs/a.log").write_text("a")
+    calls = [
+        ("files_create_directory", {"path": str(notes / "archive")}),
+        move(notes / "logs", notes / "archive/logs"),
+        ("files_create_directory", {"path": f"{notes}/{created}"}),
+    ]
+    async with serving(desk) as agent:
+        done = await plan(agent, "Rotate", calls)
+        assert (done["state"], promises(agent)) == ("SUCCESS", ["stays", "undoable", "final"])
+        refused = await undo(agent, done)
+    assert refused["code"] == "not_undoable"
+    assert "prevents the undo of call 2" in refused["fix"]
+    assert contents(notes) == {"archive/logs/a.log": b"a"}
+
+
+async def test_an_undo_does_not_start_if_a_file_cannot_move_back_into_its_folder(desk, notes):
+    (notes / "inbox").mkdir()
+    (notes / "inbox/a.md").write_text("a")
+    async with serving(desk) as agent:
+        done = await plan(agent, "File", [move(notes / "inbox/a.md", notes / "a.md"), write(notes / "b.md", "b")])
+        (notes / "inbox").rmdir()
+        assert is_refused_as_changed(await undo(agent, done))
+        assert contents(notes) == {"a.md": b"a", "b.md": b"b"}
+        (notes / "inbox").mkdir()
+        assert (await undo(agent, done))["state"] == "SUCCESS"
+    assert contents(notes) == {"inbox/a.md": b"a"}
+
+
 async def test_the_changes_of_later_calls_are_told_from_a_persons_edit(desk, tmp_path):
     def create(name):
         return "memory_create_entities", {"entities": [{"name": name, "entityType": "person", "observations": []}]}
