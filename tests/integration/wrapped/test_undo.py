@@ -145,7 +145,7 @@ async def test_what_cannot_be_restored_is_refused_and_large_files_and_folders_mo
         for name, why in (
             ("latin.txt", "not UTF-8"),
             ("long.txt", "larger than 1 MiB"),
-            ("huge.txt", "could not be read"),
+            ("huge.txt", "too large to read"),
         ):
             refused = await undo(agent, await agent.run(*write(notes / name, "short")))
             assert (refused["code"], why in refused["fix"]) == ("not_undoable", True), refused
