@@ -16,6 +16,7 @@ from server.configuration.home_role import MANIFEST_NAME
 from server.configuration.loader import CONFIG_NAME, POSTGRESQL_MARKER, Config
 from server.configuration.settings import has_password
 from server.exits import CommandFailed
+from server.intents._profile_files import PROFILES_FOLDER
 from server.intents.declared.loader import HISTORY_FOLDER
 from server.intents.registry import build_catalog
 from server.intents.sharing import ensure_key
@@ -84,6 +85,7 @@ def _files_needed_by_role(config: Config, role: str) -> Iterator[str]:
         if name in COMMON_SECTIONS or role == ("issuer" if name in ISSUER_SECTIONS else "worker"):
             yield from _file_settings(section)
     found = list(config.home.glob(f"{HISTORY_FOLDER}/*/*.toml"))
+    found += config.home.glob(f"{PROFILES_FOLDER}/*.toml")
     if role == "worker":
         found.append(ensure_key(config.home))
     if role == "issuer" and settings.issuer and settings.connectors.enabled:

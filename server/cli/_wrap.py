@@ -19,7 +19,6 @@ from server.cli._sign_in import (
     ScopeOption,
     sign_in_options,
 )
-from server.cli._wrap_profile import apply_profile
 from server.cli._wrap_undo import confirm_inverses
 from server.cli.options import HomeOption, JsonOption, with_home
 from server.cli.output import Output, render_table, text_line
@@ -208,34 +207,28 @@ def _wrap_from(
 def _wrap_server(
     name: str, server: _ServerOptions, patterns: dict[str, list[str]], yes: bool, home: Path | None, output: Output
 ) -> None:
+    from server.cli._wrap_profile import ProfileChoice
     from server.cli._wrap_review import ask_for_modes, review_instructions
     from server.cli.setup import create_bare_home
     from server.wrapping import _choices, _install, _instruction_size, _text, _warnings
-    from server.wrapping._source import ToolSource
 
     folder = _existing_home(home)
     config = load_config(home) if (folder / CONFIG_NAME).exists() else None
     before = _install.current_text(config, name)
     saved = tomllib.loads(before or "")
-    tables = saved.get("tools", {})
-    logging.disable(logging.ERROR)  # the error of this command names the cause
-    try:
-        source = server.source or _load_tool_source(name, _as_hidden_before(server, saved), config, tables)
-    finally:
-        logging.disable(logging.NOTSET)
-    if not (found := _choices.tool_choices(name, source.tools if source else None, tables)):
-        raise CommandFailed("no_tools", "The server has no tools.", "Remit does not wrap resources or prompts.")
+    source, found = _source_and_choices(name, server, config, saved)
+    profile = ProfileChoice.load(name, folder, config, source, saved, server.profile)
+    profile.suggest_modes(found)
     _choices.apply_patterns(found, patterns)
     _apply_limits(found, server.limits or {})
     for _, choice in _choices.matching_choices(found, "unchecked-body", patterns.get("unchecked-body", ())):
         choice.unchecked_body = True
     took_rest = not yes and ask_for_modes([choice for choice in found if choice.suggested])
-    source = source or ToolSource(system={})
     keys, notes = review_instructions(name, source.instructions, saved, yes=yes or (took_rest and not saved))
     text = (
         _text.updated_text(before, name, source, found, keys) if before else _text.new_text(name, source, found, keys)
     )
-    text, offers = apply_profile(name, text, wanted=server.profile, is_new=not before, yes=yes)
+    text, offers = profile.apply(text, yes=yes)
     text, guesses = confirm_inverses(text, source, found, server.undo, ask=not (yes or took_rest))
     _install.check_text(name, text)
     if config is None:
@@ -262,6 +255,26 @@ def _wrap_server(
     )
     if not output.as_json:
         _print_next_step(config, home)
+
+
+def _source_and_choices(
+    name: str, server: _ServerOptions, config: Config | None, saved: Mapping[str, Any]
+) -> tuple[ToolSource, list[ToolChoice]]:
+    """Ask the server for its tools, and compare them with its file."""
+    from server.wrapping._choices import tool_choices
+    from server.wrapping._source import ToolSource
+    from server.wrapping._url_secrets import with_path_tokens_as_secrets
+
+    tables = saved.get("tools", {})
+    logging.disable(logging.ERROR)  # the error of this command names the cause
+    try:
+        source = server.source or _load_tool_source(name, _as_hidden_before(server, saved), config, tables)
+    finally:
+        logging.disable(logging.NOTSET)
+    if not (found := tool_choices(name, source.tools if source else None, tables)):
+        raise CommandFailed("no_tools", "The server has no tools.", "Remit does not wrap resources or prompts.")
+    source = source or ToolSource(system={})
+    return server.source or with_path_tokens_as_secrets(source, server.url, saved), found
 
 
 def _apply_limits(found: Sequence[ToolChoice], limits: Mapping[str, Limit]) -> None:

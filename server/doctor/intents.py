@@ -12,11 +12,11 @@ from execution.core._tools import wrapped_tool_name
 from execution.ports import Severity, Symptom
 from server.configuration.home_role import has_role
 from server.configuration.loader import Config, ConfigError
+from server.doctor._wrapped_servers import check_server_file
 from server.doctor.report import UNTESTED
 from server.intents._accounts import sign_ins_of
-from server.intents._profiles import matching_profile
 from server.intents.declared.messages import SIGN_IN_NEEDED
-from server.intents.loading import load_server, server_text
+from server.intents.loading import load_server
 from server.intents.places import secret_sources
 from server.intents.registry import load_custom_intent, load_wrapped_server
 
@@ -41,7 +41,7 @@ def check_intents(config: Config) -> Iterator[Symptom]:
         if server and has_role(config.home, "worker"):
             yield from _check_programs(config, name)
         if server:
-            yield from _offer_profile(config, name)
+            yield from check_server_file(config, name)
         if secrets:
             detail = f"the secrets of {name} are readable, but were not tested against its systems"
             fix = "Check `remit status` after the next proposal."
@@ -55,16 +55,6 @@ def check_intents(config: Config) -> Iterator[Symptom]:
             detail = f"no lookup for {', '.join(unverified)}, so success is accepted but not verified"
             fix = "Add a lookup if the system can report the effect."
             yield Symptom(code="step_unverified", severity=Severity.NOTE, detail=detail, fix=fix)
-
-
-def _offer_profile(config: Config, name: str) -> Iterator[Symptom]:
-    server = load_server(config, name)
-    assert server is not None, "the caller has loaded it"
-    match = matching_profile(server_text(config, name, Path(server.file.source)) or "")
-    if match and not (match.is_applied or match.doubt):
-        detail = f"{name} does not use the {match.profile.name} profile, which adds diffs, recovery and undo"
-        fix = f"Run `remit wrap {name} --profile`."
-        yield Symptom(code="profile_available", severity=Severity.NOTE, detail=detail, fix=fix)
 
 
 def _check_programs(config: Config, name: str) -> Iterator[Symptom]:

@@ -38,7 +38,7 @@ def file_warnings(name: str, text: str, found: Sequence[ToolChoice], kept: tuple
         is_get_read = table["mode"] == "read" and table.get("request", "").startswith("GET ")
         if is_get_read and suggests_change(tool, table["description"].rpartition("\n")[0], in_api=True):
             yield f"{tool} runs without approval, but is named like a change. Try `remit wrap {name} --ask {tool}`."
-    yield from credential_warnings(name, file)
+    yield from (f"{problem}. {fix}" for problem, fix in credential_warnings(name, file))
     for each in found:
         if each.tool and each.tool.body_doubt and each.mode != "off" and not each.unchecked_body:
             yield (
@@ -52,9 +52,9 @@ def file_warnings(name: str, text: str, found: Sequence[ToolChoice], kept: tuple
         )
 
 
-def credential_warnings(name: str, file: Mapping[str, Any]) -> Iterator[str]:
-    """Yield a sentence for each kind of read that can give agents a credential without an approval."""
-    reads = {tool: table for tool, table in file["tools"].items() if table["mode"] == "read"}
+def credential_warnings(name: str, file: Mapping[str, Any]) -> Iterator[tuple[str, str]]:
+    """Yield a problem and its fix for each kind of read that can give agents a credential without an approval."""
+    reads = {tool: table for tool, table in file.get("tools", {}).items() if table["mode"] == "read"}
     risky = [
         tool
         for tool, table in reads.items()
@@ -62,17 +62,16 @@ def credential_warnings(name: str, file: Mapping[str, Any]) -> Iterator[str]:
     ]
     if risky:
         yield (
-            f"Agents can call {name_list(risky)} without approval, and the results may contain credentials. "
-            f"To prevent that, run `remit wrap {name} --off {','.join(risky)}`."
+            f"Agents can call {name_list(risky)} without approval, and the results may contain credentials",
+            f"To prevent that, run `remit wrap {name} --off {','.join(risky)}`.",
         )
     generic = [
         tool for tool, table in reads.items() if reads_any_kind(table["description"], json.loads(table["input_schema"]))
     ]
     if generic:
         yield (
-            f"Agents can read objects of any kind with {name_list(generic)}, including Secrets, whose values Remit "
-            "does not mask. Give the server an account that cannot read Secrets, or run "
-            f"`remit wrap {name} --ask {','.join(generic)}`."
+            f"Agents can read objects of any kind with {name_list(generic)}, including Secrets and their values",
+            f"Deny the server's account access to Secrets, or run `remit wrap {name} --ask {','.join(generic)}`.",
         )
 
 

@@ -53,6 +53,7 @@ _UNVERSIONED_KEYS: Final = (
     "upstream",
     "mask_credentials",
     "allow_masks",
+    "refuse",
 )
 _OWN_KEYS: Final = ("mode", "description", "input_schema", "read_only_hint", *_UNVERSIONED_KEYS)
 _LOG: Final = logging.getLogger("remit.intents")
@@ -82,6 +83,7 @@ class WrappedTool:
     paths, free: see `ServerTool`.
     masks_credentials: its results lose the credentials that are recognized by their form.
     allows_masks: its arguments may contain Remit's masks.
+    refusals: conditions on its arguments under which it cannot be proposed, each with its message.
     """
 
     name: str
@@ -99,6 +101,7 @@ class WrappedTool:
     free: tuple[str, ...] = ()
     masks_credentials: bool = False
     allows_masks: bool = False
+    refusals: tuple[tuple[str, str], ...] = ()
 
     @property
     def version(self) -> str:
@@ -266,6 +269,7 @@ def _parse_tool(head: Mapping[str, Any], name: str, table: Mapping[str, Any]) ->
         runs_each_time=each_time,
         masks_credentials=_switch(table, "mask_credentials"),
         allows_masks=_switch(table, "allow_masks"),
+        refusals=_refusals(own, table),
         repeat_when=_repeat_condition(own, call, table),
         paths=_argument_names(table, "paths", own["arguments"]),
         free=_argument_names(table, "free", own["arguments"]),
@@ -276,6 +280,24 @@ def _parse_tool(head: Mapping[str, Any], name: str, table: Mapping[str, Any]) ->
         connection=history.text_digest("\n".join(toml_lines(head, sort=True))),
         used=validate_declaration(declaration.model_copy(update={"key": roots})),
     )
+
+
+def _refusals(own: Mapping[str, Any], table: Mapping[str, Any]) -> tuple[tuple[str, str], ...]:
+    """Validate each condition like a step's `when`, which also reads only the arguments."""
+    entries = table.get("refuse", [])
+    fix = 'Write refuse = [{ when = "CONDITION", message = "TEXT" }].'
+    require(isinstance(entries, list), "refuse", "must be a list of tables", fix)
+    require(not entries or table["mode"] == "ask", "refuse", "applies only to a tool that asks", "Remove it.")
+    for number, entry in enumerate(entries, 1):
+        has_keys = isinstance(entry, dict) and entry.keys() == {"when", "message"}
+        is_valid = has_keys and all(isinstance(value, str) and value for value in entry.values())
+        require(is_valid, f"refuse.{number}", "must have only when and message", fix)
+        step = {"name": STEP, "system": next(iter(own["systems"])), "tool": STEP, "when": entry["when"]}
+        try:
+            validate_declaration(_write_declaration(own, step, {}))
+        except InvalidDeclaration as error:
+            raise InvalidDeclaration(f"refuse.{number}.when", error.problem, error.fix) from None
+    return tuple((entry["when"], entry["message"]) for entry in entries)
 
 
 def _switch(table: Mapping[str, Any], key: str) -> bool:

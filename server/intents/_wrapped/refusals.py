@@ -9,7 +9,9 @@ from execution.api.model import secret_fields
 from execution.api.redaction import CREDENTIAL_MASK, masks_in
 from execution.proposal import IntakeRefused
 from server.intents._wrapped.file import WrappedFile, WrappedTool
+from server.intents.declared.expressions import BadValue, condition_holds
 
+CALL_REFUSED: Final = "call_refused"
 MASK_IN_ARGUMENTS: Final = "mask_in_arguments"
 
 
@@ -22,6 +24,16 @@ def check_call(file: WrappedFile, tool: WrappedTool, settings: Any, arguments: M
             f"If the text is meant literally, reword it, or an operator can set allow_masks = true for {tool.name}."
         )
         raise IntakeRefused(MASK_IN_ARGUMENTS, field="arguments", detail=detail)
+    for condition, message in tool.refusals:
+        if _may_hold(condition, arguments):
+            raise IntakeRefused(CALL_REFUSED, field="arguments", detail=message)
+
+
+def _may_hold(condition: str, arguments: Mapping[str, Any]) -> bool:
+    try:
+        return condition_holds(condition, {"args": arguments})
+    except BadValue:
+        return True
 
 
 def _mask_written_back(file: WrappedFile, tool: WrappedTool, settings: Any, arguments: Mapping[str, Any]) -> str:

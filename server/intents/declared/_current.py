@@ -15,6 +15,7 @@ from execution.core._readings import CURRENT, Reading
 from execution.core.events import canonical
 from execution.core.outcomes import FailureClass, Unprepared
 from execution.views.titles import TITLE_FIELD, shorten_title
+from server.intents.declared._call_warnings import with_warnings
 from server.intents.declared._outlook import CHANGES_NOTHING, UNSEEN, outlook_fields
 from server.intents.declared._planned_reads import planned_objects, read_as_planned
 from server.intents.declared._watch import CHANGED, DeclaredWatch, is_absent, keep_written_fields, object_name
@@ -37,13 +38,13 @@ _BEFORE_EARLIER_CALLS: Final = "… This is the present value. Earlier calls of 
 def current_check(declaration: Declaration) -> Check | None:
     """Return the check. It ends with the first step, which may itself change the value."""
     if declaration.current is None:
-        if not needs_preview(declaration):
-            return None
-        test: Any = partial(preview_watched_objects, declaration)
+        test: Any = partial(preview_watched_objects, declaration) if needs_preview(declaration) else None
     else:
         compares = _compare_with_reading if declaration.compares_readings else _compare_with_current
         test = partial(compares, declaration, declaration.current)
-    return Check(CHANGED, test, message=_MESSAGE, until=declaration.steps[0].name)
+    if declaration.warn:
+        test = partial(with_warnings, declaration, test)
+    return Check(CHANGED, test, message=_MESSAGE, until=declaration.steps[0].name) if test else None
 
 
 async def _compare_with_current(declaration: Declaration, current: CurrentValueTable, ctx: DeclaredContext) -> Result:

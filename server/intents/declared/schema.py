@@ -223,6 +223,13 @@ class AffectedPathsTable(CallTable):
     value: str
 
 
+class WarningTable(CallTable):
+    """A message for the approver. If the table makes a read, `when` can test its response."""
+
+    when: str | None = None
+    message: str = Field(min_length=1, max_length=1_000)
+
+
 class CurrentValueTable(CallTable):
     """Reads an object that the intent changes: for the approver's diff, for recovery and for an undo."""
 
@@ -332,6 +339,7 @@ class Declaration(DeclarationTable):
     undo: Annotated[list[UndoTable], BeforeValidator(lambda it: [it] if isinstance(it, dict) else it)] | None = None
     affects: AffectedPathsTable | None = None
     not_stored: str | None = None
+    warn: list[WarningTable] = Field(default_factory=list)
     checks: list[CheckTable] = Field(default_factory=list)
     steps: list[StepTable] = Field(min_length=1)
 
@@ -366,6 +374,7 @@ class Declaration(DeclarationTable):
         reads = (each for read in self.reads.values() for each in (read, read.instead, *read.probes.values()) if each)
         for own in (*reads, *filter(None, [self.affects]), *(entry for entry in self.undo or () if entry.is_remote)):
             yield own, self.system_of(own, *self.steps[:1]), None
+        yield from ((each, self.system_of(each, *self.steps[:1]), None) for each in self.warn if each.is_remote)
         for step in self.steps:
             for write in filter(None, (step, step.compensation)):
                 for call in filter(None, (write, write.lookup)):

@@ -95,6 +95,7 @@ class _DeclarationValidator:
                 raise InvalidDeclaration(f"watch.{name}.{field}", "applies only to current", "Remove it.")
             self.check_read(f"watch.{name}", read, names)
         self.check_side_effects(names)
+        self.check_warnings(names)
         for number, entry in enumerate(declaration.undo or (), 1):
             self.check_undo(f"undo.{number}", entry, names | self.state_names("before"), arguments)
 
@@ -110,6 +111,13 @@ class _DeclarationValidator:
             )
             self.check_call("affects", read_paths, names, *declaration.steps[:1])
             self.check_expressions("affects", read_paths, ("value",), {**names, **_RESPONSE})
+
+    def check_warnings(self, names: Names) -> None:
+        for number, warning in enumerate(self.declaration.warn, 1):
+            key = f"warn.{number}"
+            if warning.is_remote:
+                self.check_call(key, warning, names, *self.declaration.steps[:1])
+            self.check_expressions(key, warning, ("when",), {**names, **(_RESPONSE if warning.is_remote else {})})
 
     def state_names(self, *sides: str) -> dict[str, Any]:
         declaration = self.declaration

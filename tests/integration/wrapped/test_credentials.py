@@ -61,7 +61,7 @@ async def test_a_diff_and_the_message_of_a_rejection_are_masked(desk, upstream):
         shown = (await desk.asks("approve", proposed["command_id"], "--show")).stdout
         upstream.answer_with(f"Cannot use {json.dumps(HOOK)}", isError=True)
         failed = await agent.run("notes_save", {"text": "again"})
-    assert failed["state"] == "FAILED"
+    assert (failed["state"], MASK in shown, MASK in str(failed)) == ("FAILED", True, True)
     assert leaked(proposed, shown, failed, stored(desk)) == []
 
 
@@ -92,14 +92,17 @@ async def test_an_existing_file_does_not_start_masking(desk, upstream):
 async def test_a_write_with_a_mask_is_refused_alone_in_a_plan_and_under_a_rule(desk, upstream):
     await desk.wrapped("notes", "--env", "API_TOKEN=server-s3cret", command=upstream.command)
     upstream.answer_with("TOKEN=server-s3cret\nAuthorization: Bearer hook-s3cret")
-    async with desk.serving() as agent:
+    rule = ("--intent", "notes", "--agent", "writer", "--for", "1h", "--count", "9")
+    assert (await desk.asks("rule", "add", "all", *rule)).code == 0
+    async with desk.serving("--allow-rules") as agent:
+        assert (await agent.propose("notes_save", {"text": "by the rule"}))["state"] == "SUCCESS"
         lines = (await agent.read("notes_look"))["untrusted"]["text"].splitlines()
         alone = [await agent.propose("notes_save", {"text": line}) for line in lines]
         calls = [{"tool": "propose_notes_save", "arguments": {"text": text}} for text in ("fine", lines[1])]
         planned = await agent.send("propose_plan", {"title": "Save", "calls": calls})
     assert [each["code"] for each in (*alone, planned)] == ["mask_in_arguments"] * 3
     assert planned["field"].startswith("calls[1]")
-    assert [call["name"] for call in upstream.received()] == ["look"]
+    assert [call["name"] for call in upstream.received()] == ["save", "look"]
 
 
 async def test_the_word_can_be_written_where_it_is_no_mask_or_the_operator_allows_it(desk, upstream):
@@ -147,5 +150,6 @@ def test_setup_warns_of_reads_that_can_return_credentials(desk, upstream):
     assert [table["mode"] for table in tables.values()] == ["off", "read", "read"]
     assert "including Secrets" in notes
     assert "--ask resources_get" in notes
+    assert "read_may_reveal_credentials" in desk.remit("doctor", "--offline").stdout
     notes = " ".join(desk.wrap("k8s", "--yes", "--read", "config*", "--ask", "resources_get").document["notes"])
     assert ("--off configuration_view" in notes, "including Secrets" in notes) == (True, False)

@@ -157,6 +157,17 @@ async def test_a_url_keeps_its_query_and_its_secret_parameters_go_to_files(desk,
     assert TOKEN not in desk.settings.read_text() + (desk.home / "intents/notes.toml").read_text()
 
 
+async def test_a_token_in_a_hosted_servers_path_goes_to_a_file(desk, api):
+    serve_tools(api, lambda _: plain_mcp.text("saved"))
+    token = "Zq81xwLk77paB3nV0cY5"
+    api.routes[f"POST /s/{token}/mcp"] = api.routes.pop("POST /")
+    await desk.wrapped("notes", "--url", f"{api.url}/s/{token}/mcp")
+    await desk.wrapped("notes")
+    async with desk.serving() as agent:
+        assert (await agent.run("notes_make", {"a": 1}))["state"] == "SUCCESS"
+    assert token not in desk.settings.read_text() + (desk.home / "intents/notes.toml").read_text()
+
+
 async def test_an_apis_reads_follow_redirects_within_its_url_and_its_writes_do_not(desk, api, tmp_path):
     name = [{"name": "name", "in": "path", "required": True, "schema": {"type": "string"}}]
     operations = {"get": {"operationId": "get"}, "post": {"operationId": "add"}, "parameters": name}

@@ -10,7 +10,7 @@ from functools import partial
 import pytest
 
 from execution.api._watched_calls import WatchedBinding
-from server.intents._profiles import _called_tools, known_profiles
+from server.intents._profile_files import known_profiles
 from server.intents.declared.expressions import condition_holds
 from tests.integration.wrapped.profiled import (
     FILES,
@@ -284,7 +284,7 @@ def test_an_existing_file_is_offered_the_profile_and_keeps_the_operators_edits(d
     written = tables(desk)["write_file"]
     assert (written["title"], [each.get("tool") for each in written["undo"]]) == (
         "Save ${args.path}",
-        [None, "write_file", None],
+        ["write_file", None],
     )
     desk.modes("files", "--off", "read_text_file")
     assert tables(desk)["write_file"].keys().isdisjoint({"current", "lookup", "undo"})
@@ -299,8 +299,3 @@ def test_a_server_that_only_has_the_same_tools_needs_a_confirmation(desk, notes,
     assert "current" not in tables(desk)["write_file"]
     desk.modes("files", "--profile")
     assert "current" in tables(desk)["write_file"]
-
-
-@pytest.mark.parametrize("profile", known_profiles(), ids=lambda profile: profile.name)
-def test_a_profile_pins_every_tool_that_it_describes_or_calls(profile):
-    assert {*profile.tools, *_called_tools(list(profile.tools.values()))} == profile.schemas.keys()

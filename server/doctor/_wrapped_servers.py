@@ -1,0 +1,45 @@
+"""Checks a wrapped server's file against its profile, and for reads that can return credentials."""
+
+from __future__ import annotations
+
+import tomllib
+from collections.abc import Iterator
+from pathlib import Path
+
+from execution.ports import Severity, Symptom
+from server.configuration.loader import Config, ConfigError
+from server.intents._profile_files import is_described, known_profiles
+from server.intents._profiles import ServerOrigin, matching_profile
+from server.intents.loading import load_server, server_text
+from server.wrapping._warnings import credential_warnings
+
+
+def check_server_file(config: Config, name: str) -> Iterator[Symptom]:
+    """Report on a server whose file loads."""
+    server = load_server(config, name)
+    assert server is not None, "the caller has loaded it"
+    path = Path(server.file.source)
+    text = server_text(config, name, path) or ""
+    file = tomllib.loads(text)
+    for detail, fix in credential_warnings(name, file):
+        yield Symptom(code="read_may_reveal_credentials", severity=Severity.NOTE, detail=detail, fix=fix)
+    url = getattr(next(iter(config.settings.intent[name].places().values())), "url", "")
+    yield from _check_profile(config, name, text, ServerOrigin.of(file, path.parent, str(url or "")))
+
+
+def _check_profile(config: Config, name: str, text: str, origin: ServerOrigin) -> Iterator[Symptom]:
+    try:
+        match = matching_profile(text, known_profiles(config.home), origin)
+    except ConfigError as error:
+        yield Symptom(code="profile_invalid", severity=Severity.WARNING, detail=str(error), fix=error.fix)
+        return
+    if match is None or match.doubt:
+        return
+    if not match.is_applied and any(map(is_described, match.profile.tools.values())):
+        detail = f"{name} does not use the {match.profile.name} profile, which adds diffs, recovery and undo"
+        fix = f"Run `remit wrap {name} --profile`."
+        yield Symptom(code="profile_available", severity=Severity.NOTE, detail=detail, fix=fix)
+    if match.version and match.profile.older:
+        detail = f"{name} runs release {match.version} of {match.profile.packages[0]}. {match.problems}"
+        fix = f"Upgrade the server, then run `remit wrap {name}`."
+        yield Symptom(code="server_outdated", severity=Severity.WARNING, detail=detail, fix=fix)
