@@ -155,11 +155,17 @@ def split(preload: Callable[[], None]) -> ForkServer | Role:
     if os.fork():
         theirs.close()
         return ForkServer(ours)
-    ours.close()
-    _detach(keep=theirs.fileno())
-    preload()
-    gc.freeze()
-    return _serve(theirs)
+    role = None
+    try:
+        ours.close()
+        _detach(keep=theirs.fileno())
+        preload()
+        gc.freeze()
+        role = _serve(theirs)
+        return role
+    finally:
+        if role is None:  # an error must not reach the caller, which would carry on as a second `remit up`
+            os._exit(1)
 
 
 def _detach(*, keep: int) -> None:
