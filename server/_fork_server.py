@@ -15,7 +15,7 @@ import select
 import signal
 import socket
 import sys
-from collections.abc import Callable, Mapping, Sequence
+from collections.abc import Mapping, Sequence
 from contextlib import ExitStack, suppress
 from dataclasses import asdict, dataclass
 from pathlib import Path
@@ -143,8 +143,8 @@ def can_fork() -> bool:
     return False
 
 
-def split(preload: Callable[[], None]) -> ForkServer | Role:
-    """Start the fork server, which calls `preload` first. Raises OSError.
+def split() -> ForkServer | Role:
+    """Start the fork server. Raises OSError.
 
     Like `fork`, this returns more than once: the server to the caller, and in each forked process the role to run.
     """
@@ -159,8 +159,6 @@ def split(preload: Callable[[], None]) -> ForkServer | Role:
     try:
         ours.close()
         _detach(keep=theirs.fileno())
-        preload()
-        gc.freeze()
         role = _serve(theirs)
         return role
     finally:

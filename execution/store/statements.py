@@ -19,6 +19,7 @@ from sqlalchemy import (
     Table,
     bindparam,
     case,
+    create_engine,
     delete,
     func,
     insert,
@@ -235,6 +236,13 @@ def for_connection(conn: Connection) -> CompiledStatements:
     if found is None:
         found = _COMPILED[dialect.name] = CompiledStatements(dialect)
     return found
+
+
+def compile_for_sqlite() -> None:
+    """Compile the statements now, without a connection, so that forked processes share them."""
+    dialect = create_engine("sqlite://").dialect
+    if dialect.name not in _COMPILED:
+        _COMPILED[dialect.name] = CompiledStatements(dialect)
 
 
 class CompiledQuery:

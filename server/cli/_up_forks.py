@@ -8,7 +8,6 @@ from __future__ import annotations
 import gc
 from collections.abc import Iterator, Sequence
 from contextlib import suppress
-from functools import partial
 from importlib import import_module
 from pathlib import Path
 from typing import Final
@@ -18,27 +17,26 @@ from server import _fork_server
 from server._fork_server import ForkServer, Role
 from server.configuration.loader import Config, ConfigError, load_config
 
-_EVERY_PROCESS: Final = (
+_EVERY_HOME: Final = (
     "server.cli.up",
+    "server.cli.renewal",
+    "server.cli._up_notices",
+    "server.child_processes",
     "server.app",
     "server.processes",
     "server.doctor",
     "server.intents.registry",
     "server.intents.sharing",
-    "server.cli.renewal",
-    "server.jobs.waiting",
-)
-_SEVERAL_ROLES: Final = (
+    "server.intents.ports",
     "server.transport.http_server",
-    "server.transport.http_guard",
-    "server.transport.forms",
-    "server.admin.connectors",
-    "server.jobs.digest",
-    "execution.admission.intake",
-    "anyio.streams.tls",
-    "jsonschema",
+    "server.transport.mcp_http",
+    "server.agent_api.preview",
+    "server.agent_api.records",
+    "server.jobs.presence",
+    "server.jobs.audit",
+    "execution.api._read_runner",
 )
-"""`remit up` itself does not need these, so the fork server imports them while it opens the journal."""
+"""Even a module of one role is cheaper here: importing it after the fork would copy many shared pages."""
 
 _server: ForkServer | None = None
 
@@ -72,20 +70,37 @@ def _split(config: Config) -> ForkServer | Role | None:
 
     if is_up_running(config.home) or not _fork_server.can_fork():
         return None
-    _import_all((*_EVERY_PROCESS, *_configured_modules(config)))
-    return _fork_server.split(partial(_import_all, _SEVERAL_ROLES)) if _fork_server.can_fork() else None
+    for module in (*_EVERY_HOME, *_configured_modules(config)):
+        import_module(module)
+    _fill_caches(config)
+    return _fork_server.split() if _fork_server.can_fork() else None
 
 
 def _configured_modules(config: Config) -> Iterator[str]:
     """Users' own code is left out, because importing it may read secrets or start threads."""
-    if config.settings.intent:
-        yield "server.intents._wrapped.compiler"
-    if GrantAction.PUBLISH in config.settings.grants():
+    settings = config.settings
+    if settings.console.enabled:
+        yield "server.console.app"
+    if settings.intent:
+        yield from ("server.intents._wrapped.compiler", "adapters.upstream.mcp_upstream")
+    if GrantAction.PUBLISH in settings.grants():
         yield from ("execution.sagas.publishing.saga", "execution.sagas.withdrawal.saga")
+    if settings.site:
+        yield "adapters.wordpress"
     if not config.uses_postgresql:
         yield "aiosqlite"
 
 
-def _import_all(modules: Sequence[str]) -> None:
-    for module in modules:
-        import_module(module)
+def _fill_caches(config: Config) -> None:
+    """Build what every role would otherwise build first: the journal's SQL and the validators of servers' files."""
+    from execution.store.statements import compile_for_sqlite
+    from server.intents.loading import server_text
+
+    if not config.uses_postgresql:
+        compile_for_sqlite()
+    for name, section in config.settings.intent.items():
+        with suppress(ConfigError):  # `remit up` reports it when it loads the intents
+            if section.file and (text := server_text(config, name, config.path(section.file))):
+                from server.intents._wrapped.file import parse_wrapped_file
+
+                parse_wrapped_file(text, section.file)
