@@ -42,6 +42,7 @@ from execution.integrity.checkpoint import (
 from execution.integrity.inclusion import IncludedEvent, build_proof_document
 from execution.policy.restrictions import freeze_everything
 from execution.store import journal
+from execution.store._idle_poll import IdlePoll
 from execution.store.connection import Connection
 from execution.store.errors import StoreError
 from execution.store.incarnation import current_incarnation
@@ -317,6 +318,7 @@ async def _export_until_cancelled(at: Installation) -> None:
     for an operator to investigate.
     """
     every_s, exporter, frozen = at.config.settings.checkpoints.every_s, CheckpointExporter(at), False
+    idle = idle_poll(at)
     while True:
         try:
             await exporter.export_new()
@@ -330,13 +332,12 @@ async def _export_until_cancelled(at: Installation) -> None:
                 log.warning("no checkpoint could be exported: %s", getattr(error, "code", None) or error)
             await asyncio.sleep(every_s)
         else:
-            await _wait_until_due(at, exporter.position, every_s)
+            await _wait_until_due(at, exporter.position, every_s, idle)
 
 
-async def _wait_until_due(at: Installation, position: int, every_s: float) -> None:
+async def _wait_until_due(at: Installation, position: int, every_s: float, idle: IdlePoll) -> None:
     """Wait for the interval, or until many or important events are unexported."""
     until_s = at.clock.awake_s() + every_s
-    idle = idle_poll(at)
     while (left_s := until_s - at.clock.awake_s()) > 0:
         await asyncio.sleep(min(LOOK_S, left_s))
         if idle.can_skip():

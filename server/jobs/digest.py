@@ -11,7 +11,8 @@ import asyncio
 import json
 import logging
 from collections.abc import Callable, Iterator
-from typing import Final, TypeAlias
+from functools import partial
+from typing import Final, NamedTuple, TypeAlias
 
 from capabilities.issuer import RiskClass
 from execution.core.events import canonical
@@ -81,27 +82,35 @@ def _journal_down_alert(error: StoreError) -> Alert:
 
 async def claim_due_alerts(at: Installation, now_ms: int) -> tuple[Alert, ...]:
     """Return the alerts that this worker should send now, and record them as sent."""
-    found = [await _claim_alert(at, name, topic, now_ms) for name, topic in _TOPICS.items()]
+    due = await at.store.read(partial(_due_topics, at.config.settings, now_ms))
+    found = [await _claim_alert(at, each, now_ms) for each in due]
     found += await outage_alerts(at.store, at.catalog, now_ms)
     found += await loosening_alerts(at, now_ms)
     return tuple(alert for alert in found if alert is not None)
 
 
-async def _claim_alert(at: Installation, name: str, topic: Topic, now_ms: int) -> Alert | None:
-    every_ms = await at.store.read(lambda conn: _interval_ms(conn, at.config.settings, name, now_ms))
+class _DueTopic(NamedTuple):
+    name: str
+    every_ms: int
+    alert: Alert
+    until_ms: int
 
-    def read_topic(conn: Connection) -> tuple[Alert, int] | None:
+
+def _due_topics(settings: Settings, now_ms: int, conn: Connection) -> list[_DueTopic]:
+    """Check all topics in one read, because this runs every few seconds and usually finds nothing."""
+    due = []
+    for name, topic in _TOPICS.items():
+        every_ms = _interval_ms(conn, settings, name, now_ms)
         began_ms = schedule.last_start_ms(conn, name, now_ms)
-        if began_ms > now_ms - every_ms:
-            return None
-        return topic(
-            conn, at.config.settings, _alerted_until_ms(conn, name) if began_ms else 0, now_ms - WRITTEN_WITHIN_MS
-        )
+        if began_ms <= now_ms - every_ms:
+            after_ms = _alerted_until_ms(conn, name) if began_ms else 0
+            if found := topic(conn, settings, after_ms, now_ms - WRITTEN_WITHIN_MS):
+                due.append(_DueTopic(name, every_ms, *found))
+    return due
 
-    found = await at.store.read(read_topic)
-    if found is None:
-        return None
-    alert, until_ms = found
+
+async def _claim_alert(at: Installation, due: _DueTopic, now_ms: int) -> Alert | None:
+    name, every_ms, alert, until_ms = due
 
     def claim_topic(conn: Connection) -> bool:
         ours = schedule.claim_job(conn, name, now_ms=now_ms, every_ms=every_ms)
@@ -206,7 +215,7 @@ def _wal_growth_alert(conn: Connection, settings: Settings, after_ms: int, until
     return Alert(kind="journal.held_back", summary=summary, lines=(line,)), until_ms
 
 
-_TOPICS: Final = {
+_TOPICS: Final[dict[str, Topic]] = {
     periodic_jobs.QUESTIONS: _pending_work_alert,
     periodic_jobs.RETURNED_TOKENS: _replayed_tokens_alert,
     periodic_jobs.LOG: _wal_growth_alert,
