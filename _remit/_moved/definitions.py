@@ -1172,8 +1172,9 @@ RENAMED: Final[Mapping[str, Mapping[str, str]]] = {
     "execution.views.wait_reason": {"Raised": "RaisedBlocker", "blocked": "read_blockers"},
     "remit._compat.proposals": {"Asked": "LegacyRequest", "Judged": "CheckedProposal"},
     "server.admin._approval_request": {
-        "ApprovalScreen.is_long": "has_shortened_diff",
         "ApprovalScreen.texts": "live_and_proposed_text",
+        "RequestScreen.is_long": "has_shortened_diff",
+        "RequestScreen.texts": "live_and_proposed_text",
     },
     "server.admin.apply_act": {
         "carry_out": "apply_signed_act",

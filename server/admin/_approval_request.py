@@ -6,7 +6,7 @@ import json
 import re
 from collections.abc import Collection, Iterator, Mapping
 from dataclasses import dataclass
-from typing import Any, Final
+from typing import TYPE_CHECKING, Any, Final
 
 from execution.api._compare import DIFF_FIELD
 from execution.core._check_fields import WARNING_FIELD
@@ -16,7 +16,6 @@ from execution.core.command import Approval, SagaState
 from execution.core.states import State
 from execution.engine.gates import approval_subject
 from execution.proposal import CommandView
-from execution.sagas.publishing.inline_images import InlineImage, inline_images
 from execution.text.invisible_chars import escape_invisible
 from execution.views.titles import command_title, undeclared_warning
 from server.admin._approval_pictures import ShownPicture, shown_pictures
@@ -25,6 +24,9 @@ from server.admin._lookalikes import LOOKALIKE_HEADING, lookalike_warnings
 from server.admin.diff import LINES_MAX, collapse_whitespace, unified_diff
 from server.admin.html_text import readable_lines
 from server.agent_api.results import format_time
+
+if TYPE_CHECKING:
+    from execution.sagas.publishing.inline_images import InlineImage
 
 _SIDES: Final = ("live", "proposed")
 _NO_CATEGORY: Final = ["Uncategorized"]
@@ -170,8 +172,8 @@ class LiveArticle:
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
-class ApprovalScreen:
-    """One approval request, and its difference from the live article."""
+class RequestScreen:
+    """One approval request of any kind. `proposed` and `live` are empty unless it has content of its own."""
 
     approval: Approval
     subject: dict[str, Any]
@@ -210,8 +212,8 @@ class ApprovalScreen:
 
     @property
     def slug(self) -> str:
-        """The object's short name, which is also accepted as confirmation. An article's is part of its URL."""
-        return str(self.subject["target"]["slug"] or self.saga.root.object_id)
+        """The object's short name, which is also accepted as confirmation."""
+        return self.saga.root.object_id
 
     @property
     def about(self) -> str:
@@ -221,10 +223,8 @@ class ApprovalScreen:
 
     @property
     def action(self) -> str:
-        """What the request does: `edit`, `draft`, `publish_draft` or the target's mode. Empty if it has no target."""
-        if "edits" in self.subject:
-            return "publish_draft" if self.subject.get("status") == "publish" else "edit"
-        return "draft" if self.subject.get("status") == "draft" else self.subject.get("target", {}).get("mode", "")
+        """What the request does, if its kind has several actions."""
+        return ""
 
     def document(self) -> dict[str, Any]:
         """Return the whole request, for `--json`."""
@@ -249,6 +249,68 @@ class ApprovalScreen:
     def sections(self) -> dict[str, list[tuple[str, str]]]:
         """Return the rows, by heading, of signed fields that `facts` leaves out."""
         return {}
+
+    def diff(self, *, whole: bool) -> list[str]:
+        """Return the diff of what would change."""
+        return []
+
+    def text_diff(self, *, whole: bool) -> list[str]:
+        """Return the diff in its most readable form."""
+        return self.diff(whole=whole)
+
+    def cautions(self) -> dict[str, list[str]]:
+        """Return what the approver must not overlook, by heading."""
+        return {}
+
+    def needs_individual_approval(self) -> bool:
+        """Whether a bulk list would hide something."""
+        return True
+
+    def images(self) -> tuple[InlineImage, ...]:
+        """Return the stored images that the content shows."""
+        return ()
+
+    def pictures(self) -> tuple[ShownPicture, ...]:
+        """Return the pictures that the request adds."""
+        return ()
+
+    def changes(self) -> tuple[str, ...]:
+        """Return the fields that have a diff of their own."""
+        return ()
+
+    def difference(self, name: str, *, whole: bool) -> list[str]:
+        """Return the diff of one field."""
+        return unified_diff(*self.live_and_proposed_text(name), _SIDES, whole=whole)
+
+    def live_and_proposed_text(self, name: str) -> tuple[str, str]:
+        """Return one field's present and proposed value as text."""
+        return "", _flatten_fields(self.subject).get(name, "")
+
+    def has_shortened_diff(self) -> bool:
+        """Whether any diff is shortened by default."""
+        every = [
+            self.diff(whole=False),
+            self.text_diff(whole=False),
+            *(self.difference(name, whole=False) for name in self.changes()),
+        ]
+        return any(len(lines) > LINES_MAX for lines in every)
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class ApprovalScreen(RequestScreen):
+    """The request of a built-in intent, and its difference from the live article."""
+
+    @property
+    def slug(self) -> str:
+        """The object's short name, which is also accepted as confirmation. An article's is part of its URL."""
+        return str(self.subject["target"]["slug"] or self.saga.root.object_id)
+
+    @property
+    def action(self) -> str:
+        """What the request does: `edit`, `draft`, `publish_draft` or the target's mode. Empty if it has no target."""
+        if "edits" in self.subject:
+            return "publish_draft" if self.subject.get("status") == "publish" else "edit"
+        return "draft" if self.subject.get("status") == "draft" else self.subject.get("target", {}).get("mode", "")
 
     def diff(self, *, whole: bool) -> list[str]:
         """Return the diff from the live source to the proposed source."""
@@ -303,6 +365,8 @@ class ApprovalScreen:
 
     def images(self) -> tuple[InlineImage, ...]:
         """Return the stored images that the content shows."""
+        from execution.sagas.publishing.inline_images import inline_images
+
         return inline_images(self.proposed)
 
     def pictures(self) -> tuple[ShownPicture, ...]:
@@ -322,10 +386,6 @@ class ApprovalScreen:
         }
         return tuple(name for name in names if name not in _NOT_COMPARED and live.get(name) != subject.get(name))
 
-    def difference(self, name: str, *, whole: bool) -> list[str]:
-        """Return the diff of one field."""
-        return unified_diff(*self.live_and_proposed_text(name), _SIDES, whole=whole)
-
     def live_and_proposed_text(self, name: str) -> tuple[str, str]:
         """Return one field's live and proposed value as text."""
         if self.live and name in ("categories", "tags"):
@@ -334,18 +394,9 @@ class ApprovalScreen:
         before, after = _flatten_fields(self.live.fields if self.live else {}), _flatten_fields(self.subject)
         return before.get(name, ""), after.get(name, "")
 
-    def has_shortened_diff(self) -> bool:
-        """Whether any diff is shortened by default."""
-        every = [
-            self.diff(whole=False),
-            self.text_diff(whole=False),
-            *(self.difference(name, whole=False) for name in self.changes()),
-        ]
-        return any(len(lines) > LINES_MAX for lines in every)
-
 
 @dataclass(frozen=True, slots=True, kw_only=True)
-class CustomApprovalScreen(ApprovalScreen):
+class CustomApprovalScreen(RequestScreen):
     """The request of a custom intent. Values are shown as JSON, so that empty ones and their types are visible."""
 
     @property
@@ -365,7 +416,7 @@ class CustomApprovalScreen(ApprovalScreen):
             }
             for each in self.recent
         ]
-        return ApprovalScreen.document(self) | {"recent_calls": recent}
+        return RequestScreen.document(self) | {"recent_calls": recent}
 
     def diff(self, *, whole: bool) -> list[str]:
         """Return the diffs that checks made. They are signed, so they are never shortened here."""

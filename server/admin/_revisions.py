@@ -14,7 +14,7 @@ from execution.core.command import Approval, Command, SagaState
 from execution.core.states import RejectionReason, State
 from execution.store import _object_history, registry
 from execution.store.connection import Connection
-from server.admin._approval_request import FOR_MACHINES, SHOWN_SEPARATELY, ApprovalScreen, _fact_rows
+from server.admin._approval_request import FOR_MACHINES, SHOWN_SEPARATELY, RequestScreen, _fact_rows
 from server.admin._live_article import with_revision
 from server.admin.diff import read_text, unified_diff
 from server.installation import Installation
@@ -66,7 +66,7 @@ class RevisionComparison:
         }
 
 
-async def compare_with_rejected(at: Installation, shown: ApprovalScreen) -> RevisionComparison | None:
+async def compare_with_rejected(at: Installation, shown: RequestScreen) -> RevisionComparison | None:
     """Return the comparison, or None if the proposal does not follow a rejection."""
     root = shown.saga.root
     candidates = await at.store.read(partial(_rejected_version, root))

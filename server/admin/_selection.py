@@ -20,7 +20,7 @@ class Selection:
         self._previous: str | None = None
 
     async def approve(
-        self, shown: approvals.ApprovalScreen, content_hash: str, name: str, signature: str
+        self, shown: approvals.RequestScreen, content_hash: str, name: str, signature: str
     ) -> ApprovalView:
         """Like `approvals.approve`. A wrapped call runs only once the one before it has succeeded."""
         root = shown.saga.root

@@ -17,7 +17,7 @@ from execution.store import authority
 from server.admin._rule_fields import _usage_error
 from server.admin._rule_scope import intents_by_name, path_arguments, server_tool, snake_case
 from server.admin.approval_rules import SIMILAR_TO, build_terms
-from server.admin.approvals import ApprovalScreen
+from server.admin.approvals import RequestScreen
 from server.installation import Installation
 from server.operators import approvers_for
 
@@ -46,7 +46,7 @@ class SimilarArgument:
 class SimilarCalls:
     """What an operator can choose from. `lifetimes` has a label for each number of seconds."""
 
-    shown: ApprovalScreen
+    shown: RequestScreen
     arguments: tuple[SimilarArgument, ...]
     lifetimes: Mapping[int, str]
     counts: tuple[int, ...] = COUNTS
@@ -101,7 +101,7 @@ class SimilarCalls:
         return terms
 
 
-async def similar_calls(at: Installation, shown: ApprovalScreen, operator: str) -> SimilarCalls | None:
+async def similar_calls(at: Installation, shown: RequestScreen, operator: str) -> SimilarCalls | None:
     """Return the choices, or None if no rule that this operator signs could approve calls like this one."""
     root = shown.saga.root
     tool, intent = server_tool(at, intent_name(root)), intents_by_name(at).get(intent_name(root))
@@ -129,6 +129,6 @@ async def similar_calls(at: Installation, shown: ApprovalScreen, operator: str) 
     return SimilarCalls(shown=shown, arguments=tuple(arguments), lifetimes=lifetimes)
 
 
-def _tool_arguments(shown: ApprovalScreen) -> Mapping[str, Any]:
+def _tool_arguments(shown: RequestScreen) -> Mapping[str, Any]:
     arguments: Mapping[str, Any] = shown.subject["arguments"]["arguments"]
     return arguments

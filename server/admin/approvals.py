@@ -32,6 +32,7 @@ from server.admin._approval_request import (
     ApprovalScreen,
     CustomApprovalScreen,
     LiveArticle,
+    RequestScreen,
     field_label,
 )
 from server.admin._live_article import live_article, referenced_text, with_revision
@@ -53,6 +54,7 @@ __all__ = [
     "ApprovalScreen",
     "CustomApprovalScreen",
     "LiveArticle",
+    "RequestScreen",
     "approve",
     "explain_refusals",
     "field_label",
@@ -69,7 +71,7 @@ RECENT_MS: Final = 7 * 86_400_000
 _RecentCalls = dict[tuple[str, str], tuple[CommandView, ...]]
 
 
-def freeze_delay(at: Installation, shown: ApprovalScreen) -> str | None:
+def freeze_delay(at: Installation, shown: RequestScreen) -> str | None:
     """Return the end of the freeze window that would delay the command if it were approved now."""
     root = shown.saga.root
     definition = at.catalog.find_or_newest(root.command_type, root.definition_version)
@@ -80,7 +82,7 @@ def freeze_delay(at: Installation, shown: ApprovalScreen) -> str | None:
     return closed.until_local if closed else None
 
 
-async def remaining_blockers(at: Installation, shown: ApprovalScreen) -> list[str]:
+async def remaining_blockers(at: Installation, shown: RequestScreen) -> list[str]:
     """Describe everything that blocks or delays the command once it is approved."""
     found = list(await blockers_of(at, shown.saga))
     if (scheduled_ms := shown.saga.root.not_before_ms or 0) > at.clock.now_ms():
@@ -92,7 +94,7 @@ async def remaining_blockers(at: Installation, shown: ApprovalScreen) -> list[st
 
 async def load_pending_approval(
     at: Installation, command_id: str, *, cache: _RecentCalls | None = None
-) -> ApprovalScreen:
+) -> RequestScreen:
     """Load a command's pending approval request. Pass one `cache` for all the requests of a list."""
     async with explain_refusals():
         saga, approval = await at.operations().pending(command_id)
@@ -116,7 +118,7 @@ async def load_pending_approval(
     )
 
 
-async def load_last_request(at: Installation, saga: SagaState) -> ApprovalScreen | None:
+async def load_last_request(at: Installation, saga: SagaState) -> RequestScreen | None:
     """Load what a command's latest request showed, or None if there was none or its values were erased."""
     subject = full_subject(saga, saga.approvals[-1]) if saga.approvals else None
     return None if subject is None else await _signed_content(at, saga, saga.approvals[-1], subject)
@@ -124,7 +126,7 @@ async def load_last_request(at: Installation, saga: SagaState) -> ApprovalScreen
 
 async def _signed_content(
     at: Installation, saga: SagaState, approval: Approval, subject: dict[str, Any]
-) -> ApprovalScreen:
+) -> RequestScreen:
     subject = with_revision(subject)
     is_pending = approval.state is ApprovalState.PENDING
     group = await at.store.read(lambda conn: load_group(conn, saga)) if is_group(saga.root) else None
@@ -156,18 +158,18 @@ async def _recent_calls(at: Installation, saga: SagaState, cache: _RecentCalls) 
     return tuple(view for view in cache[key] if view.command_id != root.command_id)[:RECENT_CALLS_MAX]
 
 
-def statement_to_sign(shown: ApprovalScreen, name: str) -> bytes:
+def statement_to_sign(shown: RequestScreen, name: str) -> bytes:
     """Return the bytes that an operator signs to approve."""
     return approval_statement(shown.approval, f"operator:{name}")
 
 
-def sign_with_local_key(shown: ApprovalScreen, key: OperatorKey) -> str:
+def sign_with_local_key(shown: RequestScreen, key: OperatorKey) -> str:
     """Sign the approval with a local key."""
     return base64url.encode(sign_approval(key, statement_to_sign(shown, key.name)))
 
 
 async def approve(
-    at: Installation, shown: ApprovalScreen, content_hash: str, name: str, signature: str, *, after: str | None = None
+    at: Installation, shown: RequestScreen, content_hash: str, name: str, signature: str, *, after: str | None = None
 ) -> ApprovalView:
     """Verify and record a signed approval. The configuration is reloaded, so newly added operators count."""
     settings = load_config(at.config.home).settings

@@ -18,7 +18,7 @@ from execution.views.status import approval_view
 from server.admin._argument_layout import ArgumentBlock
 from server.admin._plan_screen import PlanApprovalScreen
 from server.admin._revisions import RevisionComparison
-from server.admin.approvals import FOR_MACHINES, SHOWN_SEPARATELY, ApprovalScreen, CustomApprovalScreen, field_label
+from server.admin.approvals import FOR_MACHINES, SHOWN_SEPARATELY, CustomApprovalScreen, RequestScreen, field_label
 from server.admin.diff import truncate_diff
 from server.admin.html_text import readable_lines
 from server.agent_api.results import format_time
@@ -42,7 +42,7 @@ _CHANGES: Final = {"+": "green", "-": "red", "@": "dim"}
 
 
 def render_approval(
-    shown: ApprovalScreen,
+    shown: RequestScreen,
     *,
     whole: bool,
     now_ms: int,
@@ -144,7 +144,7 @@ def _article_label(subject: Mapping[str, Any]) -> str | None:
     return f"{article} version {version} on {site}" if article and version and site else None
 
 
-def render_decision_commands(shown: ApprovalScreen, options: Iterable[str], *, whole: bool) -> list[RenderableType]:
+def render_decision_commands(shown: RequestScreen, options: Iterable[str], *, whole: bool) -> list[RenderableType]:
     """Render the approve and reject commands. `options` are appended to both."""
     approval, source = shown.approval, "the HTML and " if shown.proposed else ""
     approve = [f"remit approve {approval.root_id}", f"--hash {approval.content_hash}", *options]
@@ -160,7 +160,7 @@ def render_decision_commands(shown: ApprovalScreen, options: Iterable[str], *, w
     ]
 
 
-def _render_content(shown: ApprovalScreen, *, whole: bool) -> Iterator[RenderableType]:
+def _render_content(shown: RequestScreen, *, whole: bool) -> Iterator[RenderableType]:
     """Show new content as text and an update as a diff. With `whole`, show the source."""
     if shown.live is None and not shown.proposed:
         return
@@ -173,14 +173,14 @@ def _render_content(shown: ApprovalScreen, *, whole: bool) -> Iterator[Renderabl
     yield _quote_untrusted((shown.diff(whole=True) if whole else shown.text_diff(whole=False)) or ["(no difference)"])
 
 
-def _render_cautions(shown: ApprovalScreen) -> Iterator[RenderableType]:
+def _render_cautions(shown: RequestScreen) -> Iterator[RenderableType]:
     """These come last, next to the prompt, so that a long article cannot scroll them out of view."""
     for heading, items in shown.cautions().items():
         yield text_line(f"\n{heading}:", "bold yellow")
         yield _quote_untrusted(items, {})
 
 
-def _render_changed_field(shown: ApprovalScreen, name: str, *, whole: bool) -> Iterator[RenderableType]:
+def _render_changed_field(shown: RequestScreen, name: str, *, whole: bool) -> Iterator[RenderableType]:
     yield text_line(
         f"\n{field_label(name)[:1].upper()}{field_label(name)[1:]}, compared with the live article:", "bold"
     )

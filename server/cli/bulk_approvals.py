@@ -26,7 +26,7 @@ from server.exits import CommandFailed, ExitCode
 if TYPE_CHECKING:
     from capabilities.keys import OperatorKey
     from execution.store.pending import ApprovalFilter
-    from server.admin.approvals import ApprovalScreen
+    from server.admin.approvals import RequestScreen
     from server.installation import Installation
 
 _WHY: Final = {
@@ -40,7 +40,7 @@ _WHY: Final = {
 class BulkApprovalItem:
     """A pending approval. `apart` is the reason it cannot be approved in bulk, if any."""
 
-    shown: ApprovalScreen
+    shown: RequestScreen
     apart: str | None
 
     @property

@@ -39,7 +39,7 @@ _SELECTED: Final = "approve-"
 class QueueItem:
     """A pending approval. `excluded` says why it must be approved on its own page, if it must."""
 
-    shown: approvals.ApprovalScreen
+    shown: approvals.RequestScreen
     message: str
     excluded: str
     change: Change | None = None
@@ -74,7 +74,7 @@ async def next_page(visit: OperatorRequest, decided_id: str) -> str:
     return f"/approvals/{following[0]}"
 
 
-async def change_shown(shown: approvals.ApprovalScreen | None) -> Change | None:
+async def change_shown(shown: approvals.RequestScreen | None) -> Change | None:
     """Lay out a request that has arguments. Articles and plans have their own layouts."""
     if not isinstance(shown, approvals.CustomApprovalScreen) or isinstance(shown, PlanApprovalScreen):
         return None
@@ -83,7 +83,7 @@ async def change_shown(shown: approvals.ApprovalScreen | None) -> Change | None:
     return await asyncio.to_thread(change_of, arguments, shown.signed_diffs())
 
 
-async def calls_shown(shown: approvals.ApprovalScreen | None) -> list[tuple[CallView, Change, str]]:
+async def calls_shown(shown: approvals.RequestScreen | None) -> list[tuple[CallView, Change, str]]:
     """Lay out each call of a plan, with a note if its old value is unknown."""
 
     def lay_out(call: CallView) -> tuple[CallView, Change, str]:
@@ -106,7 +106,7 @@ async def queue_items(visit: OperatorRequest, command_ids: Sequence[str]) -> lis
     return items
 
 
-async def _queue_item(visit: OperatorRequest, shown: approvals.ApprovalScreen) -> QueueItem:
+async def _queue_item(visit: OperatorRequest, shown: approvals.RequestScreen) -> QueueItem:
     change = await change_shown(shown)
     message = base64url.encode(APPROVAL_DOMAIN + approvals.statement_to_sign(shown, visit.operator))
     return QueueItem(
@@ -114,7 +114,7 @@ async def _queue_item(visit: OperatorRequest, shown: approvals.ApprovalScreen) -
     )
 
 
-async def _exclusion_reason(visit: OperatorRequest, shown: approvals.ApprovalScreen, change: Change | None) -> str:
+async def _exclusion_reason(visit: OperatorRequest, shown: approvals.RequestScreen, change: Change | None) -> str:
     if isinstance(shown, PlanApprovalScreen):
         return f"A plan of {len(shown.group.calls)} call{'s' * (len(shown.group.calls) != 1)}."
     if shown.high_risk:

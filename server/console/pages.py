@@ -227,13 +227,13 @@ async def _place_in_inbox(visit: OperatorRequest, root: Command) -> dict[str, An
     return {"queue": ids, "position": position, "overtakes": await load_views(visit, earlier[:1])}
 
 
-def _revision_diffs(shown: approvals.ApprovalScreen, revision: RevisionComparison) -> dict[str, list[DiffPassage]]:
+def _revision_diffs(shown: approvals.RequestScreen, revision: RevisionComparison) -> dict[str, list[DiffPassage]]:
     """Compare each changed field with the version that was sent back. Only an article's content is HTML."""
     html = None if isinstance(shown, approvals.CustomApprovalScreen) else "content"
     return {name: word_diff(*texts, html=name == html) for name, texts in (revision.changes or {}).items()}
 
 
-def _diffs_against_live(shown: approvals.ApprovalScreen) -> dict[str, list[DiffPassage]]:
+def _diffs_against_live(shown: approvals.RequestScreen) -> dict[str, list[DiffPassage]]:
     """Compare the content and each changed field with the live article."""
     if shown.live is None:
         return {}
@@ -248,7 +248,7 @@ def _diffs_against_live(shown: approvals.ApprovalScreen) -> dict[str, list[DiffP
     return {**fields, "content": word_diff(shown.live.content, shown.proposed, html=True)}
 
 
-async def _diffs_of_edit(visit: OperatorRequest, shown: approvals.ApprovalScreen) -> dict[str, list[DiffPassage]]:
+async def _diffs_of_edit(visit: OperatorRequest, shown: approvals.RequestScreen) -> dict[str, list[DiffPassage]]:
     """Compare an edit with the texts that it replaced, as its approver saw them, unless they were erased."""
     if "edits" not in shown.subject or not shown.subject.get("replaces"):
         return {}
