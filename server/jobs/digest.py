@@ -21,6 +21,7 @@ from execution.store import pending, periodic_jobs, token_replays
 from execution.store.connection import Connection
 from execution.store.diagnostics import WAL_BYTES_MAX, held_back_bytes
 from execution.store.errors import StoreError
+from execution.store.journal import last_position
 from execution.store.pending import APPROVAL, PendingGroup
 from execution.store.token_replays import ReplayedToken
 from execution.text.timestamps import format_timestamp
@@ -34,6 +35,8 @@ from server.jobs.waiting import describe_change
 
 TURN_S: Final = 10.0
 """How often a worker checks for new alerts."""
+IDLE_TURNS: Final = 3
+"""After this many turns without a new event in the journal, only one in this many turns checks."""
 WRITTEN_WITHIN_MS: Final = 10_000
 """Newer items wait for the next alert, because a row is committed slightly after its timestamp."""
 CAUGHT_UP_MS: Final = 60_000
@@ -56,10 +59,16 @@ async def send_digests_periodically(at: Installation, notifier: Notifier) -> Non
     """Run until cancelled. Only one worker sends each alert, except about the journal through which they agree."""
     down_since_s, has_alerted = None, False
     modes = ModeWatch(at)
+    position = None
+    idle_turns = 0
     while True:
         try:
             await modes.check()
-            alerts = await claim_due_alerts(at, at.clock.now_ms())
+            latest = await at.store.hot(last_position)
+            idle_turns = idle_turns + 1 if latest == position and down_since_s is None else 0
+            position = latest
+            is_skipped = idle_turns > IDLE_TURNS and idle_turns % IDLE_TURNS
+            alerts = () if is_skipped else await claim_due_alerts(at, at.clock.now_ms())
             at.store.outage.succeeded("alerts")
             if has_alerted:
                 alerts = (_JOURNAL_BACK_ALERT, *alerts)
