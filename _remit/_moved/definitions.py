@@ -1774,7 +1774,14 @@ RENAMED: Final[Mapping[str, Mapping[str, str]]] = {
         "app_of": "build_mcp_app",
     },
     "server.transport.mcp_server": {
+        "CommandStatus": "server.agent_api.results:CommandStatus",
+        "GatewayTools": "server.agent_api.tools:GatewayTools",
+        "IncomingToolCall": "server.agent_api.tools:IncomingToolCall",
+        "QUERY": "server.agent_api.tools:QUERY",
+        "ToolResponse": "server.agent_api.tools:ToolResponse",
+        "ToolText": "server.agent_api.tools:ToolText",
         "build": "build_mcp_server",
+        "has_outcome": "server.agent_api.tools:has_outcome",
         "listed": "listed_tool",
         "server_of": "remit._compat.serving:server_from_handlers",
     },
@@ -1786,6 +1793,7 @@ RENAMED: Final[Mapping[str, Mapping[str, str]]] = {
         "Refresh": "VerifiedRefreshToken",
     },
     "server.transport.stdio_proxy": {
+        "QUERY": "server.agent_api.tools:QUERY",
         "Remote": "RemoteGateway",
         "RemoteGateway.calling": "call_tool",
         "RemoteGateway.listing": "list_tools",
