@@ -35,7 +35,7 @@ def test_the_title_says_what_changes(changes, title):
         {"article_id": f"post-{number}", "version": 1, "base_version": f"read-{number}-0", **change}
         for number, change in enumerate(changes, start=1)
     ]
-    assert publish_call({"site": "blog", "more_edits": edits}).proposal.title == title
+    assert publish_call({"site": "blog", "more_edits": edits}).title == title
 
 
 def test_one_post_under_two_names_is_refused():
