@@ -11,7 +11,7 @@ from functools import partial
 from execution.api._watch import Watch, for_journal
 from execution.api.calls import AnyContext, BoundIntent, _failed_lookup
 from execution.api.redaction import secrets_of
-from execution.core._check_fields import DIFF_FIELD, STATE_FIELD
+from execution.core._check_fields import CHANGE_FIELD, DIFF_FIELD, STATE_FIELD
 from execution.core._readings import Readings, is_same_state, to_document
 from execution.core._restored_steps import STATE_CHANGED, STATE_NOT_RECORDED
 from execution.core.command import StepContext
@@ -89,6 +89,8 @@ async def _is_as_previewed(
         return found
     if not isinstance(found, Receipt):
         return False
+    if signed.data.get(CHANGE_FIELD) and signed.data[CHANGE_FIELD] == found.data.get(CHANGE_FIELD):
+        return True  # the lines of an edit are untouched, whatever has happened to the rest
     field = STATE_FIELD if STATE_FIELD in signed.data else DIFF_FIELD  # release 0.3.0 signed only the diff of an edit
     return signed.data[field] == found.data.get(field) if signed.data[field] else None
 

@@ -155,17 +155,18 @@ async def test_an_approved_edit_is_applied_once_whether_or_not_it_ran_after_the_
 @pytest.mark.parametrize("has_readings", [True, False], ids=["with_readings", "with_only_the_preview"])
 async def test_an_edit_that_was_changed_again_cannot_be_ruled_absent(desk, notes, has_readings):
     calls = file_calls(notes, "a")[:2]
-    (notes / "untouched").write_text("budget\n")
+    (notes / "untouched").write_text("budget\n1\n2\n3\n")
     async with serving(desk) as agent:
         edited, written = [await agent.propose(*call) for call in calls]
         untouched = await agent.propose(*edit(notes / "untouched", "budget", "budget for 2027"))
         back_up(desk)
         for status in (edited, written):
             assert (await approved(agent, status))["state"] == "SUCCESS"
-    if not has_readings:  # as in a backup of 0.3.0
+    if not has_readings:  # as for a call that a rule approved
         with contextlib.closing(sqlite3.connect(desk.home.parent / "backup.db")) as copy, copy:
             assert copy.execute("DELETE FROM attachments WHERE kind = 'proposed'").rowcount == 3
     (notes / "a-edit").write_text("budget for 2027\nby a person\n")
+    (notes / "untouched").write_text("budget\n1\n2\n3\nby a person\n")
     async with restored(desk) as agent:
         await reaches(agent, written, "SUCCESS")
         await reaches(agent, untouched, "AWAITING_APPROVAL")
