@@ -190,7 +190,7 @@ MoreEdits = Annotated[
     | None,
     Field(description="More edits for the same approval, each with these arguments."),
 ]
-Undo = Annotated[CommandId | None, Field(description="ID of an applied edit to reverse. Send nothing else.")]
+Undo = Annotated[CommandId | None, Field(description="ID to reverse, or withdraw if waiting. Send nothing else.")]
 
 
 class PublishOptions(StrictArguments):

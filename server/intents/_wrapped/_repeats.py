@@ -68,7 +68,8 @@ def _object_names(tool: WrappedTool, arguments: Mapping[str, Any]) -> Iterator[A
         templates.append({"path": path, "query": call.query})
     if declaration.current and not templates:
         read = {key: each for key, each in declaration.current.templates().items() if each}
-        templates.append([declaration.current.tool or "", read])
+        if template_references(read):  # a read without arguments may fetch everything, such as a whole graph
+            templates.append([declaration.current.tool or "", read])
     for template in templates:
         if all(reference[0] == "args" for reference in template_references(template)):
             with suppress(BadValue):
@@ -104,10 +105,10 @@ class _WriteReader:
         return None
 
     async def _compare(self, now: Readings, ctx: DeclaredContext, ports: Ports, context: StepContext) -> bool | None:
-        if missing_value(now):
+        if not all(each.digest for each in now.values()):
             return None
         if self._creates_object():  # an edited object was still created
-            return any(each.value is not None for each in now.values())
+            return any(not each.is_absent for each in now.values())
         watch = DeclaredWatch(self.tool.declaration)
         is_as_proposed = self._is_as_proposed(now, ctx)
         if is_as_proposed or watch.shows_write(ctx, now, now):
@@ -130,7 +131,7 @@ class _WriteReader:
         """Compare the object with what `current` proposes, if that follows from the arguments alone."""
         declaration = self.tool.declaration
         current = declaration.current
-        if current is None or (current.proposed and current.proposes_from_state):
+        if current is None or missing_value(now) or (current.proposed and current.proposes_from_state):
             return None
         proposed = evaluate(current.proposed, _expression_scope(declaration, ctx)) if current.proposed else None
         found = keep_written_fields(proposed, now[CURRENT].value)
