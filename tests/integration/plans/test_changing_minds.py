@@ -44,13 +44,11 @@ async def test_on_off_on_runs_and_retries_do_not(desk, notes):
         await ended(desk, third)
         assert flag.read_text() == "on"
 
-        flag.write_text("by hand")
+        flag.write_bytes("café".encode("latin-1"))
         late = await agent.propose(*on)  # its result was never delivered, so this may be a retry
-        assert (outcome(late), late["command_id"], flag.read_text()) == (
-            NEEDS_ATTENTION,
-            third["command_id"],
-            "by hand",
-        )
+        assert (outcome(late), late["command_id"]) == (NEEDS_ATTENTION, third["command_id"])
+        assert "no longer in effect" in late["say_to_user"]
+        flag.write_text("by hand")
         fourth = await agent.run(*on)
         assert (fourth["live"], flag.read_text()) == (True, "on")
 
@@ -158,6 +156,33 @@ async def test_an_api_returns_to_an_earlier_value_and_creates_nothing_twice(desk
             assert [each["state"] for each in gitea.get(issues, params={"state": "all"}).json()] == ["closed"]
             gitea.patch(f"{issues}/1", json={"state": "open"})
             assert (await agent.propose(*close))["state"] == "AWAITING_APPROVAL"
+
+
+async def test_a_forgotten_entity_is_remembered_again_and_other_entities_are_unrelated(desk, tmp_path):
+    await desk.wrapped("memory", command=servers.memory_server(graph := tmp_path / "graph.jsonl"))
+    remember = ("memory_create_entities", {"entities": [{"name": "Ada", "entityType": "person", "observations": []}]})
+    async with planning(desk) as agent:
+        await agent.run(*remember)
+        assert outcome(await agent.propose(*remember)) == RETRY
+        await agent.propose("memory_delete_entities", {"entityNames": ["Bob"]})
+        forget = await agent.propose("memory_delete_entities", {"entityNames": ["Ada"]})
+        assert "warnings" not in forget
+        await agent.desk.approve(forget)
+        await agent.settled(forget)
+        await agent.run(*remember)
+    assert "Ada" in graph.read_text()
+
+
+async def test_a_tool_with_only_a_current_read_returns_to_an_earlier_value(desk, notes):
+    await desk.wrapped("files", "--no-profile", command=notes.server)
+    current = {"tool": "read_text_file", "arguments": {"path": "${args.path}"}, "proposed": "args.content"}
+    desk.edit("files", "write_file", current=current | {"value": "text"})
+    five, two = (write(notes.folder / "a.md", replicas) for replicas in "52")
+    async with planning(desk) as agent:
+        for each in (five, two, five):
+            await agent.run(*each)
+        assert outcome(await agent.propose(*five)) == RETRY
+    assert notes.files()["a.md"] == "5"
 
 
 async def test_without_a_read_a_repeated_call_is_not_a_bare_success(desk, tmp_path):
