@@ -15,7 +15,8 @@ from unittest.mock import patch
 import sqlalchemy as sa
 
 from adapters.sandbox.running import Sandbox
-from execution.api._undo_calls import _was_replaced
+from execution.api._undo_guard import _was_replaced
+from execution.core._undo_projection import UndoProjection
 from execution.core.identity import generation_suffix
 from execution.sagas.publishing.take_over import check_take_over
 from execution.store import _rule_totals, registry, schema
@@ -184,7 +185,9 @@ class History(Shop):
             assert (found.command_id, found.edit.arguments["version"]) == (newest_version, article.object_version + 1)
 
         def check_undo(conn):
-            assert [_was_replaced(each, conn) for each in (newest_version, self.revised, self.repeated)] == [0, 1, 1]
+            assert [
+                _was_replaced(each, UndoProjection(), conn) for each in (newest_version, self.revised, self.repeated)
+            ] == [0, 1, 1]
 
         async def status():
             assert (await at.status.view(newest_repeat)).state == (await at.status.view(self.repeated)).state
