@@ -187,7 +187,7 @@ def _serve(requests: socket.socket) -> Role:
     signal.set_wakeup_fd(signals_end)
     signal.signal(signal.SIGCHLD, lambda *_: None)
     while True:
-        if signals in select.select([requests, signals], [], [])[0]:
+        if signals in select.select([requests.fileno(), signals], [], [])[0]:
             os.read(signals, 4096)
             _report_exits(reports)
             continue

@@ -35,6 +35,7 @@ FORMER_IMPORTS: Final[Mapping[str, tuple[str, ...]]] = {
     "execution.views.articles": ("execution.sagas.publishing.take_over:check_take_over",),
     "execution.views.deadline": ("execution.policy.signed_acts:REAUTHORIZE",),
     "server.admin.approval_rules": ("execution.policy.approval_rules:ADD",),
+    "server.admin.approvals": ("execution.sagas.publishing._draft_revision:revised_subject",),
     "server.admin.proposals": (
         "execution.sagas.withdrawal.saga:WITHDRAW",
         "execution.sagas.withdrawal.saga:withdrawal_proposal",
@@ -56,8 +57,13 @@ FORMER_IMPORTS: Final[Mapping[str, tuple[str, ...]]] = {
         "server.agent_api.results:ReadResult",
         "server.agent_api.results:output_schema",
     ),
-    "server.agent_api.results": ("execution.proposal:CommandView", "execution.proposal:StepView"),
+    "server.agent_api.results": (
+        "execution.proposal:CommandView",
+        "execution.proposal:StepView",
+        "execution.views._group_status:calls_by_state",
+    ),
     "server.agent_api.tools": ("server.agent_api.results:untrusted_fields",),
+    "server.cli.approval_view": ("server.admin.approvals:ApprovalScreen",),
     "server.configuration.validation": (
         "execution.sagas.publishing.purge_urls:BATCHES_MAX",
         "execution.sagas.publishing.purge_urls:LIVE",
@@ -129,6 +135,7 @@ FORMER_IMPORTS: Final[Mapping[str, tuple[str, ...]]] = {
         "execution.sagas.publishing.purge_urls:is_purge_entry",
     ),
     "server.intents.registry": (
+        "execution.sagas.publishing._site_reads:site_reads",
         "execution.sagas.provisioning.plan:ProvisionSettings",
         "execution.sagas.provisioning.plan:ServiceRules",
         "execution.sagas.publishing.plan:SiteRules",

@@ -106,15 +106,15 @@ def lock_rule(conn: Connection, rule_id: str) -> None:
     conn.execute(update(schema.ACTS).where(schema.ACTS.c.act_id == rule_id).values(at_ms=schema.ACTS.c.at_ms))
 
 
-def revocable_by(grant: Grant) -> tuple[str, ...]:
+def revocable_by(self: Grant) -> tuple[str, ...]:
     """The scopes whose restriction revokes this grant for every step."""
     return (
         FROZEN_ALL,
-        f"freeze:tenant:{grant.tenant}",
-        f"revoked:token:{grant.iss} {grant.jti}",
-        f"revoked:decision:{grant.decision_id}",
-        f"revoked:agent:{grant.sub}",
-        f"revoked:client:{grant.client_id}",
-        f"revoked:key:{grant.kid}",
-        f"revoked:tenant:{grant.tenant}",
+        f"freeze:tenant:{self.tenant}",
+        f"revoked:token:{self.iss} {self.jti}",
+        f"revoked:decision:{self.decision_id}",
+        f"revoked:agent:{self.sub}",
+        f"revoked:client:{self.client_id}",
+        f"revoked:key:{self.kid}",
+        f"revoked:tenant:{self.tenant}",
     )

@@ -159,10 +159,10 @@ async def admit(
     return await self.authorize(asked.proposal(correlation_id, trace_id), caller)
 
 
-async def recent_commands(gateway: Gateway, caller: Caller) -> tuple[CommandView, ...]:
+async def recent_commands(self: Gateway, caller: Caller) -> tuple[CommandView, ...]:
     """The caller's last ten commands; the tenant's for a caller who may ask about all of them."""
-    capability = await gateway.authorize_query(caller)
+    capability = await self.authorize_query(caller)
     claims = capability.claims
     everything = QueryScope() in query_scopes(claims.details)
-    views = await gateway.statuses.recent(claims.tenant, None if everything else claims.sub)
+    views = await self.statuses.recent(claims.tenant, None if everything else claims.sub)
     return tuple(view for view in views if may_see_command(capability, view))
