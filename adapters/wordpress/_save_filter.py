@@ -130,12 +130,15 @@ async def _has_unfiltered_html(reader: WordPressReader) -> bool | CannotTell:
                 return _UNFILTERED_LINK in links
             case CannotTell() if rows.code not in (*NOT_OFFERED, "http_400"):
                 return rows
+            case _:
+                continue
     match await reader.document(f"{API}/users/me", {"context": "edit"}):
         case {"capabilities": dict(granted)}:
             return granted.get("unfiltered_html") is True
         case CannotTell() as failed:
             return failed
-    return CannotTell(code="unreadable_answer")
+        case _:
+            return CannotTell(code="unreadable_answer")
 
 
 def _removed(html: str, rules: MarkupRules, levels: int) -> Iterator[str]:

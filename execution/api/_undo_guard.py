@@ -186,7 +186,7 @@ def restored_versions(root: Command, conn: Connection) -> dict[str, str]:
     link = link_of(root)
     if link is None or link.rollback or registry.find(conn, link.group_id) is None:
         return {}
-    versions = {}
+    versions: dict[str, str] = {}
     for call_id in reversed(progress_of(registry.load_saga(conn, link.group_id)).calls[link.position :]):
         call = registry.find(conn, call_id)
         if call and call.object_kind == root.object_kind and (undo_id := undone_by(conn, call)):

@@ -81,7 +81,7 @@ def _calls_to_read(
     found: list[tuple[SnapshotSupport, SagaState]] = []
     for root in filter(None, (registry.find(conn, call_id) for call_id in call_ids)):
         definition = catalog.find(root.command_type, root.definition_version)
-        support = catalog.intents[definition.intent].undo if definition else None
+        support: object = catalog.intents[definition.intent].undo if definition else None
         if isinstance(support, SnapshotSupport) and support.needs_snapshot(conn, root):
             found.append((support, registry.load_saga(conn, root.command_id)))
     return found

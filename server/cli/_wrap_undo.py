@@ -34,7 +34,8 @@ def confirm_inverses(
         fix = "Give --openapi again if you left it out. Otherwise write the key `undo` in the tool's table."
         raise usage_error("Remit has no guess at how to undo those tools.", fix)
     document: Any = tomlkit.parse(text)
-    is_new, unconfirmed = {choice.name for choice in found if choice.tool}, []
+    is_new = {choice.name for choice in found if choice.tool}
+    unconfirmed: list[str] = []
     outdated: list[str] = []
     for name, guess in guesses.items():
         question = escape_invisible(f"To undo {name}, Remit would {guess.summary}. Is that right for this API?")

@@ -96,7 +96,7 @@ def _parse_older(prefix: str, data: Mapping[str, Any], tools: Tables) -> OlderRe
     require(is_version, f"{prefix}before", "must be a version", 'Write it like before = "1.2.0".')
     fix = 'Say what those releases do, such as problem = "reset permissions".'
     require(isinstance(data.get("problem"), str), f"{prefix}problem", "must be a text", fix)
-    described = {name: {} for name, keys in tools.items() if is_described(keys)} if "all" in data else {}
+    described: Tables = {name: {} for name, keys in tools.items() if is_described(keys)} if "all" in data else {}
     return OlderReleases(before=data["before"], problem=data["problem"], tools=_parse_tools(prefix, data, described))
 
 
