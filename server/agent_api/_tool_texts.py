@@ -37,7 +37,7 @@ PROPOSE: Final = ToolText(
         "For an existing post, read it with query_command_status, then send its `edit.arguments` with only "
         "`replacements`, `append`, `unpublish` or the changed fields; the rest stays. Put further posts in "
         "`more_edits`. Otherwise a version replaces the whole article, and omitted fields are removed. Send "
-        "site, article_id and version, except with `undo`. Comments cannot be read, approved or answered.\n"
+        "site, article_id and version, except with `undo`. Comments are not supported.\n"
         'Example: {"article_id": "article-0028", "version": 1, "site": "blog", "title": "How to brew coffee", '
         '"content": "Use fresh water."}'
     ),

@@ -188,9 +188,9 @@ MoreEdits = Annotated[
         tuple[Annotated[dict[str, Any], WithJsonSchema({"type": "object"})], ...], Field(strict=False, max_length=50)
     ]
     | None,
-    Field(description="More edits for the same approval, each with these arguments."),
+    Field(description="More edits for this approval, with these arguments."),
 ]
-Undo = Annotated[CommandId | None, Field(description="ID to reverse, or withdraw if waiting. Send nothing else.")]
+Undo = Annotated[CommandId | None, Field(description="ID to reverse or withdraw. Send nothing else.")]
 
 
 class PublishOptions(StrictArguments):
@@ -206,7 +206,7 @@ class PublishOptions(StrictArguments):
 class ProposePublish(StrictArguments):
     """Arguments of propose_publish."""
 
-    article_id: Segment = Field(description="Your ID for all its versions: a-z, 0-9, . _ -, e.g. article-0028.")
+    article_id: Segment = Field(description="Your ID for all its versions: a-z, 0-9, . _ -")
     version: int = Field(ge=1, le=1_000_000, description="1 for a new article, else next_version.")
     site: Segment = Field(description="Configured name (not the URL), from query_command_status.")
     base_version: Annotated[str, Field(min_length=1, max_length=200)] | None = Field(
@@ -223,7 +223,7 @@ class ProposePublish(StrictArguments):
         default=None, description="Edit: fields to empty."
     )
     unpublish: bool = Field(
-        default=False, description="Take down or unschedule. Send no changes. It has no rollback, so no more_edits."
+        default=False, description="Take down or unschedule. No rollback, so no changes or more_edits."
     )
     more_edits: MoreEdits = None
     undo: Undo = None
@@ -249,18 +249,18 @@ class ProposePublish(StrictArguments):
     )
     take_over: bool = Field(
         default=False,
-        description="Replace someone else's post at `slug`. Only if the user asks.",
+        description="Replace another's post at `slug`. Only if the user asks.",
     )
     slug: Annotated[str, Field(max_length=200), AfterValidator(_validate_slug)] | None = Field(
         default=None,
-        description="End of the URL: a-z, 0-9 and single hyphens, e.g. how-to-brew.",
+        description="End of the URL: a-z, 0-9 and single hyphens.",
     )
     excerpt: Annotated[str, AfterValidator(_validate_excerpt)] | None = Field(
         default=None, max_length=1_000, description="Teaser, plain text."
     )
     meta_description: Line | None = Field(default=None, max_length=320, description="For search engines, plain text.")
     categories: Terms | None = Field(default=None, description='Existing names, e.g. ["Brewing", "Tea > Green"].')
-    tags: Terms | None = Field(default=None, description='Names, e.g. ["coffee"]. May be new.')
+    tags: Terms | None = Field(default=None, description="Names. May be new.")
     featured_image: (
         Annotated[str, BeforeValidator(_validate_image_source), AfterValidator(_require_stored_image)] | None
     ) = Field(default=None, description="Media ID, URL, data: URL or artifact:// reference.")
@@ -274,9 +274,9 @@ class ProposePublish(StrictArguments):
         description="When to publish: 2026-12-01T09:00:00+01:00 or 2026-12-01T09:00:00[Europe/Berlin].",
     )
     replace_scheduled: bool = Field(default=False, description="Cancel an approved schedule.")
-    notify: Lists | None = Field(default=None, description='List names (not addresses), e.g. ["team"].')
+    notify: Lists | None = Field(default=None, description="Names of lists, not addresses.")
     author: Reference | None = Field(default=None, description="User name or ID.")
-    date: Reference | None = Field(default=None, description="Past date to show, e.g. 2024-05-03.")
+    date: Reference | None = Field(default=None, description="Past date to show: 2024-05-03.")
     parent: Reference | None = Field(default=None, description='Page URL, title, ID or "none".')
     comment_status: Literal["open", "closed"] | None = Field(default=None, description="Allow comments?")
     custom_fields: Annotated[dict[str, Any], AfterValidator(_require_plain_json)] | None = Field(
@@ -303,7 +303,7 @@ class ProposeProvisioning(StrictArguments):
 class QueryCommandStatus(StrictArguments):
     """Arguments of query_command_status."""
 
-    command_id: CommandId | None = Field(default=None, description="ID from a proposal, cmd_….")
+    command_id: CommandId | None = Field(default=None, description="ID from a proposal.")
     idempotency_key: Annotated[str, Field(min_length=1, max_length=400)] | None = Field(
         default=None, description="Instead of command_id."
     )
@@ -315,8 +315,8 @@ class QueryCommandStatus(StrictArguments):
         default=None, description="Next page. Repeat the other arguments."
     )
     wait_seconds: int = Field(default=0, ge=0, le=WAIT_S_MAX, description="Seconds to wait for a change (0 to 20).")
-    until: Literal["done"] | None = Field(default=None, description="Wait through the approval, up to 30 seconds.")
-    attempt: int | None = Field(default=None, ge=0, description="With until: 1, then 2, 3… for each further wait.")
+    until: Literal["done"] | None = Field(default=None, description="Wait through the approval, up to 30 s.")
+    attempt: int | None = Field(default=None, ge=0, description="With until: 1, 2, 3 for each wait.")
     article_id: Segment | None = Field(default=None, description="Its latest status and next_version.")
     object_id: Link | None = Field(default=None, description="The same for other objects.")
     site: Segment | None = Field(default=None, description="Only this site, service or place.")
@@ -329,8 +329,8 @@ class QueryCommandStatus(StrictArguments):
     read: Literal["posts", "pages", "parts", "categories", "tags", "authors", "media"] | None = Field(
         default=None, description="List these. parts: footer, patterns, menus."
     )
-    category: Reference | None = Field(default=None, description="List only posts in this category (name or ID).")
-    tag: Reference | None = Field(default=None, description="The same for a tag.")
+    category: Reference | None = Field(default=None, description="List its posts (name or ID).")
+    tag: Reference | None = Field(default=None, description="Like category.")
 
 
 A = TypeVar("A", bound=StrictArguments)

@@ -316,6 +316,9 @@ class _CompactSchema(GenerateJsonSchema):
         omitted = ("title", "description", "additionalProperties")
         return {key: value for key, value in super().model_schema(schema).items() if key not in omitted}
 
+    def dict_schema(self, schema: Any) -> dict[str, Any]:
+        return {key: value for key, value in super().dict_schema(schema).items() if value is not True}
+
     def field_title_should_be_set(self, schema: object) -> bool:
         return False
 
