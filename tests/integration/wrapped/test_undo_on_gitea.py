@@ -63,3 +63,7 @@ async def test_a_milestone_with_three_issues_is_rolled_back_and_undone_completel
             edits = [{"title": "New"}, {"due_date": "2030-01-01T00:00:00Z"}]
             await run_plan(agent, [call("issue_edit_issue", index=number, body=body) for body in edits])
             assert promises(agent) == ["undoable", "final"]
+
+            ignored = await run_plan(agent, [call("issue_create_issue", body={"title": "Label", "labels": [999]})])
+            assert (ignored["verified"], stored("issues")[0]["labels"]) == (False, [])
+            assert ignored["untrusted"]["results"]["call_1"]["remit_stored"] == '{"labels": []}'
