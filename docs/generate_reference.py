@@ -127,6 +127,10 @@ def error_codes() -> Iterator[str]:
     yield "## Refused tool calls"
     yield code_table(errors._FIXES)
     yield "A refused undo has [codes of its own](../guides/undo.md#later-changes)."
+    yield (
+        "A wrapped tool can also refuse with `call_refused`, by a key of its [profile](../guides/profiles.md), or with "
+        "[`mask_in_arguments`](../explanations/security.md#credentials-in-results)."
+    )
     yield "## Problems with an article"
     yield "These appear in a status as `error_code`. Braces stand for the value at fault."
     yield code_table(articles._PROBLEMS | articles._FAILURES)

@@ -89,6 +89,7 @@ FORMER_IMPORTS: Final[Mapping[str, tuple[str, ...]]] = {
         "execution.sagas.publishing.content:inert_preview_html",
         "execution.sagas.publishing.images:image_type",
     ),
+    "server.doctor.intents": ("server.intents.loading:server_text",),
     "server.intents.declared.http_client": (
         "adapters.transport.http:HttpSystem",
         "adapters.transport.responses:NoReply",
@@ -135,9 +136,9 @@ FORMER_IMPORTS: Final[Mapping[str, tuple[str, ...]]] = {
         "execution.sagas.publishing.purge_urls:is_purge_entry",
     ),
     "server.intents.registry": (
-        "execution.sagas.publishing._site_reads:site_reads",
         "execution.sagas.provisioning.plan:ProvisionSettings",
         "execution.sagas.provisioning.plan:ServiceRules",
+        "execution.sagas.publishing._site_reads:site_reads",
         "execution.sagas.publishing.plan:SiteRules",
     ),
     "server.observability.logs": (

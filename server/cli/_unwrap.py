@@ -28,7 +28,7 @@ def register(app: typer.Typer) -> None:
 
 
 def unwrap(
-    names: Annotated[
+    name: Annotated[
         list[str] | None, typer.Argument(metavar="[NAME]...", help="Wrapped servers, or their original entries.")
     ] = None,
     yes: Annotated[bool, typer.Option("--yes", "-y", help="Do not ask for confirmation.")] = False,
@@ -45,11 +45,11 @@ def unwrap(
     from server.configuration._isolation import isolated_home
     from server.configuration.loader import load_config
 
-    if everything == bool(names):
+    if everything == bool(name):
         raise CommandFailed("usage", "Name the servers, or use --all.", "Use one of the two.", ExitCode.USAGE)
     config = load_config(home)
     record = MovedEntries.of(config.home)
-    chosen = _chosen_servers(config, record, names or ())
+    chosen = _chosen_servers(config, record, name or ())
     entries = [each for each in record.entries if each.server in chosen]
     if entries and (isolation := isolated_home(config.home)):
         fix = f"Run `sudo remit service uninstall --home {isolation.origin}` first, and install it again afterwards."
