@@ -7,7 +7,7 @@ import tomllib
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, replace
 from pathlib import Path
-from typing import TYPE_CHECKING, Annotated, Any, Final
+from typing import TYPE_CHECKING, Annotated, Any
 
 import typer
 
@@ -19,19 +19,17 @@ from server.cli._sign_in import (
     ScopeOption,
     sign_in_options,
 )
-from server.cli._wrap_undo import confirm_inverses
 from server.cli.options import HomeOption, JsonOption, with_home
 from server.cli.output import Output, render_table, text_line
-from server.configuration._tool_modes import loosening_notes
-from server.configuration.loader import CONFIG_NAME, Config, _existing_home, load_config
+from server.configuration.loader import Config, _existing_home
 from server.exits import CommandFailed
 
 if TYPE_CHECKING:
+    from server.cli._wrap_draft import ServerDraft
     from server.wrapping._choices import ToolChoice
     from server.wrapping._client_settings.model import Limit
     from server.wrapping._source import ToolSource
 
-_PREFIXES: Final = {"read": "query", "ask": "propose"}
 Words = list[str] | None
 _OperationOption = Annotated[
     Words, typer.Option(metavar="PATTERN", help="Operation ID, 'METHOD /path' or tag:NAME to wrap. Repeatable.")
@@ -94,6 +92,7 @@ class _ServerOptions:
     hidden: Path | None = None
     source: ToolSource | None = None
     limits: Mapping[str, Limit] | None = None
+    may_ask: bool = False
 
 
 def wrap(
@@ -157,7 +156,7 @@ def wrap(
         output = Output(as_json)
         raise typer.Exit(_wrap_from(origin, names, server, has_modes, yes, trust_folder, home, output, allow_in_client))
     name = _checked_name(name, allow_in_client)
-    server = replace(server, hidden=_existing_home(home), undo=undo or ())
+    server = replace(server, hidden=_existing_home(home), undo=undo or (), may_ask=not yes)
     if not trust_folder:
         check_home_is_private(_existing_home(home), server.command)
         server = replace(server, directory=separate_directory(_existing_home(home), name))
@@ -189,72 +188,76 @@ def _wrap_from(
     allow: bool | None,
 ) -> int:
     from server.authoring.workspace import usage_error
-    from server.cli._wrap_from import RecordedOutput, wrap_from
+    from server.cli._wrap_from import wrap_from
 
     if has_modes or any(value for key, value in vars(server).items() if key not in ("command", "profile")):
         fix = "Change a server afterwards with `remit wrap NAME`."
         raise usage_error("--from takes each server's settings from the client, so it excludes that option.", fix)
 
-    def save(name: str, source: ToolSource, limits: Mapping[str, Limit]) -> dict[str, Any]:
-        recorded = RecordedOutput(True)
+    def draft(name: str, source: ToolSource, limits: Mapping[str, Limit]) -> ServerDraft:
         patterns: dict[str, list[str]] = {"read": [], "ask": [], "off": []}
-        _wrap_server(name, replace(server, source=source, limits=limits), patterns, yes, home, recorded)
-        return recorded.data
+        return _draft_server(name, replace(server, source=source, limits=limits), patterns, home)
 
-    return wrap_from(origin, names, save, home, output, trust_folder=trust_folder, yes=yes, allow=allow)
+    return wrap_from(origin, names, draft, home, output, trust_folder=trust_folder, yes=yes, allow=allow)
 
 
 def _wrap_server(
     name: str, server: _ServerOptions, patterns: dict[str, list[str]], yes: bool, home: Path | None, output: Output
 ) -> None:
+    from server.cli._wrap_login import offer_start_at_login
+    from server.cli._wrap_overview import ServerRow
+    from server.cli._wrap_question import confirm_servers
+    from server.wrapping._source import RoutineNote
+
+    draft = _draft_server(name, server, patterns, home)
+    has_overview = not yes and bool(draft.undecided)
+    if has_overview:
+        confirm_servers([ServerRow(name, draft)])
+    if not (yes or draft.is_reviewed) and (draft.before or not has_overview):
+        draft.review_server()
+    result = draft.save()
+    notes = result["notes"]
+    shown = [render_table(("tool", "mode", "note"), [(t["name"], t["mode"], t["note"]) for t in result["tools"]])]
+    if has_overview:
+        notes = [note for note in notes if note not in draft.shown and not isinstance(note, RoutineNote)]
+        shown = []
+    created = f"Created the home {result['home']}. " if result["created_home"] else ""
+    output.show(result, *shown, text_line(f"\n{created}Wrote {result['file']}.", "bold green"), *map(text_line, notes))
+    if result["created_home"]:
+        offer_start_at_login(home, output, yes=yes)
+    if not output.as_json:
+        _print_next_step(home)
+
+
+def _draft_server(name: str, server: _ServerOptions, patterns: dict[str, list[str]], home: Path | None) -> ServerDraft:
+    """List the tools, and give them the suggested modes or those that the options and the client set."""
+    from server.cli._wrap_draft import ServerDraft, existing_config
     from server.cli._wrap_profile import ProfileChoice
-    from server.cli._wrap_review import ask_for_modes, review_instructions
-    from server.cli.setup import create_bare_home
-    from server.wrapping import _choices, _install, _instruction_size, _text, _warnings
+    from server.wrapping import _choices, _install
 
     folder = _existing_home(home)
-    config = load_config(home) if (folder / CONFIG_NAME).exists() else None
+    config = existing_config(folder)
     before = _install.current_text(config, name)
     saved = tomllib.loads(before or "")
     source, found = _source_and_choices(name, server, config, saved)
     profile = ProfileChoice.load(name, folder, config, source, saved, server.profile)
     profile.suggest_modes(found)
     _choices.apply_patterns(found, patterns)
-    _apply_limits(found, server.limits or {})
     for _, choice in _choices.matching_choices(found, "unchecked-body", patterns.get("unchecked-body", ())):
         choice.unchecked_body = True
-    took_rest = not yes and ask_for_modes([choice for choice in found if choice.suggested])
-    keys, notes = review_instructions(name, source.instructions, saved, yes=yes or (took_rest and not saved))
-    text = (
-        _text.updated_text(before, name, source, found, keys) if before else _text.new_text(name, source, found, keys)
+    draft = ServerDraft(
+        name=name,
+        source=source,
+        found=found,
+        before=before,
+        profile=profile,
+        limits=server.limits or {},
+        undo=server.undo,
+        folder=folder,
+        home=home,
     )
-    text, offers = profile.apply(text, yes=yes)
-    text, guesses = confirm_inverses(text, source, found, server.undo, ask=not (yes or took_rest))
-    _install.check_text(name, text)
-    if config is None:
-        create_bare_home(folder)
-    file = _install.install(folder, name, source, text, before)
-    offered = {c.name: f"{_PREFIXES[c.mode]}_{name}_{c.name}" for c in found if c.mode in _PREFIXES}
-    rows = [(c.name, c.mode, offered.get(c.name), c.note_for(c.mode)) for c in found]
-    tools = [{"name": tool, "mode": mode, "offered_as": to, "note": note} for tool, mode, to, note in rows]
-    warnings = [
-        *offers,
-        *guesses,
-        *_instruction_size.instruction_warnings(config, name, tomllib.loads(text).get("instructions", "")),
-        *loosening_notes(saved, tomllib.loads(text)),
-        *_warnings.file_warnings(name, text, found, None if source.directory else (folder, file)),
-    ]
-    notes = [*source.notes, *(note if "\n" in note else with_home(note, home) for note in (*notes, *warnings))]
-    if before and any(choice.tool and choice.mode == "off" for choice in found):
-        notes.append(with_home(f"To turn a tool on, run `remit wrap {name} --ask TOOL`, or use --read.", home))
-    output.show(
-        {"home": folder, "created_home": config is None, "file": file, "tools": tools, "notes": notes},
-        render_table(("tool", "mode", "note"), [(tool, mode, note) for tool, mode, _, note in rows]),
-        text_line(f"\n{'' if config else f'Created the home {folder}. '}Wrote {file}.", "bold green"),
-        *map(text_line, notes),
-    )
-    if not output.as_json:
-        _print_next_step(config, home)
+    draft.apply_limits()
+    return draft
 
 
 def _source_and_choices(
@@ -277,22 +280,12 @@ def _source_and_choices(
     return server.source or with_path_tokens_as_secrets(source, server.url, saved), found
 
 
-def _apply_limits(found: Sequence[ToolChoice], limits: Mapping[str, Limit]) -> None:
-    """A restriction of the client wins over a suggestion, and the operator is not asked about that tool."""
-    for choice in found:
-        if (limit := limits.get(choice.upstream_name)) and choice.mode != "off":
-            choice.each_time |= choice.mode == "read"  # a repeated read must not return its earlier result
-            choice.mode = limit.mode
-            choice.note = f"as in {limit.source}"
-        if limit:
-            choice.suggested = ""
-
-
-def _print_next_step(config: Config | None, home: Path | None) -> None:
+def _print_next_step(home: Path | None) -> None:
     """The lines are not wrapped, so that the command can be copied."""
     from server.cli._up_protection import has_moved_client
+    from server.cli._wrap_draft import existing_config
 
-    if config and has_moved_client(config):
+    if (config := existing_config(_existing_home(home))) and has_moved_client(config):
         print(with_home("\nNext, run `remit up`, and then restart the client.", home))
     else:
         print(with_home("\nNext, run `remit up --for claude-desktop --install`.", home))
@@ -351,6 +344,7 @@ def _load_tool_source(
 def _api_source(name: str, server: _ServerOptions, config: Config | None, tables: dict[str, Any]) -> ToolSource:
     from adapters.transport.network import DIRECT
     from server.authoring.workspace import usage_error
+    from server.cli._wrap_groups import ask_for_operations
     from server.wrapping._openapi.source import ApiOptions, source_from_description
 
     if server.command or server.env or any("tool" in each for each in tables.values()):
@@ -368,5 +362,6 @@ def _api_source(name: str, server: _ServerOptions, config: Config | None, tables
         header_env=server.header_env,
         known_url=getattr(next(iter(section.places().values())), "url", None) if section else None,
         known_tools=[str(each.get("name")) for each in upstream],
+        choose=ask_for_operations if server.may_ask else None,
     )
     return source_from_description(options, config.network() if config else DIRECT)

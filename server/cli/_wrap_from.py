@@ -14,12 +14,15 @@ from typing import Any
 from execution.text.invisible_chars import escape_invisible
 from server.admin._client_edits import AddedSetting
 from server.admin._client_servers import CLIENTS, ClientEntry, ClientFile, files_with_secrets, project_files
-from server.admin._moved_entries import wrapped_connections, wrapped_systems
+from server.admin._moved_entries import Connection, wrapped_connections, wrapped_systems
 from server.admin.client_config import SERVER, ConnectionMode, GatewayConnection, McpHost, client_configuration
 from server.admin.client_files import config_file_of
 from server.authoring.workspace import usage_error
-from server.cli._questions import confirm
 from server.cli._wrap_allow import offer_allowance
+from server.cli._wrap_draft import ServerDraft, existing_config
+from server.cli._wrap_login import offer_start_at_login
+from server.cli._wrap_overview import ServerRow, grouped_notes
+from server.cli._wrap_question import confirm_servers
 from server.cli.errors import as_failure, expected_errors
 from server.cli.options import with_home
 from server.cli.output import Output, pluralize, render_table, text_line
@@ -32,25 +35,19 @@ from server.wrapping._client_settings.model import MODES, Limit, Restrictions, T
 from server.wrapping._client_settings.search import restrictions_of
 from server.wrapping._client_source import secrets_of, server_name, source_from_client
 from server.wrapping._directory import contains_home
-from server.wrapping._source import ToolSource, name_list
+from server.wrapping._source import RoutineNote, ToolSource
 
-SaveServer = Callable[[str, ToolSource, Mapping[str, Limit]], Mapping[str, Any]]
-"""Reviews and saves a server within the limits for its tools, and returns the JSON result of `remit wrap`."""
-
-
-@dataclass(frozen=True)
-class RecordedOutput(Output):
-    """Keeps the result of wrapping one server, so that all are reported together."""
-
-    data: dict[str, Any] = field(default_factory=dict)
-
-    def show(self, data: Any, *shown: object) -> None:
-        self.data.update(data)
+DraftServer = Callable[[str, ToolSource, Mapping[str, Limit]], ServerDraft]
+"""Suggests the modes of a server's tools, within the limits for them."""
 
 
 @dataclass
 class _Result:
-    """What became of one entry. `status` is moved, failed or skipped."""
+    """What became of one entry. `status` is moved, failed or skipped, or `waiting` until the entry's turn.
+
+    draft: the server to save, unless it was wrapped already.
+    losses: what Remit cannot carry over, and the operator has not given up.
+    """
 
     entry: ClientEntry
     status: str
@@ -60,6 +57,30 @@ class _Result:
     notes: list[str] = field(default_factory=list)
     secrets: set[str] = field(default_factory=set, repr=False)
     settings: list[AddedSetting] = field(default_factory=list)
+    draft: ServerDraft | None = None
+    connection: Connection | None = field(default=None, repr=False)
+    losses: Sequence[str] = ()
+    given_up: Sequence[str] = ()
+    is_shown: bool = False
+
+    @property
+    def needs_answer(self) -> bool:
+        return bool(self.losses or (self.draft and (self.draft.undecided or self.draft.source.instructions)))
+
+    def overview_row(self) -> ServerRow:
+        self.is_shown = True
+        name = self.server or server_name(self.entry.name)
+        if self.losses:
+            advice = f'Remit cannot carry this over. To move the server anyway, type "move {name}".'
+            return ServerRow(name, state="stays in the client", notes=[advice + _indented(self.losses)])
+        if self.status == "failed":
+            return ServerRow(name, state="failed, stays in the client", notes=[self.reason])
+        state = f"stays in the client: {self.reason}" if self.status == "skipped" else self.reason
+        return ServerRow(name, self.draft, state)
+
+    def unread_notes(self) -> list[str]:
+        read = self.draft.shown if self.draft else ()
+        return [note for note in self.notes if note not in read and not isinstance(note, RoutineNote)]
 
     def document(self) -> dict[str, Any]:
         shown = {"entry": self.entry.name, "status": self.status, "name": self.server, "reason": self.reason or None}
@@ -72,10 +93,15 @@ class _Result:
         return self.entry.name, result, tools or (self.reason if self.status != "failed" else "see below")
 
 
+class _CannotCarryOverError(Exception):
+    def __init__(self, losses: Sequence[str]) -> None:
+        self.losses = losses
+
+
 def wrap_from(
     origin: str,
     names: Sequence[str],
-    save: SaveServer,
+    draft: DraftServer,
     home: Path | None,
     output: Output,
     *,
@@ -88,8 +114,8 @@ def wrap_from(
     is_moved = allow and not names and all(entry.is_remit for entry in file.entries()) and _remit_entry(file, folder)
     entries = [] if is_moved else _chosen_entries(file, names)
     _check_client(file, folder)
-    mover = _Mover(file, save, folder, output, are_named=bool(names), trust_folder=trust_folder, yes=yes)
-    results = [mover.move(entry) for entry in entries]
+    mover = _Mover(file, draft, folder, output, are_named=bool(names), trust_folder=trust_folder, yes=yes)
+    results = mover.move(entries)
     moved = [each for each in results if each.server]
     notes: list[str] = []
     if moved:
@@ -99,20 +125,30 @@ def wrap_from(
         is_allowed, about_prompts = offer_allowance(*remit, folder, wanted=allow, yes=yes)
         notes += [with_home(note, home) for note in about_prompts]
     notes += [with_home(note, home) for note in _other_files(file, origin)]
-    lines = [f"\n{each.entry.name}: {each.reason}" for each in results if each.status == "failed"]
-    lines += [*_server_notes(moved), *(f"\n{note}" for note in notes)]
+    unseen = [each for each in results if not each.is_shown]
+    lines = [f"{each.entry.name}: {each.reason}" for each in unseen if each.status == "failed"]
+    lines += [*grouped_notes({each.server or "": each.unread_notes() for each in moved}), *notes]
     if moved:
         lines.append(f"\nMoved {pluralize(len(moved), 'server')} from {file.path} to the home {folder}.")
-        lines.append(with_home("Next, run `remit up`, and then restart the client.", home))
-        lines.append(with_home(f"To take one out again, run `remit unwrap {moved[0].server}`.", home))
+        lines.append(with_home("`remit wrap NAME` lists a server's tools. `remit unwrap NAME` gives it back.", home))
     data = {"home": folder, "client": file.client, "file": file.path, "notes": notes, "allowed_in_client": is_allowed}
     output.show(
         data | {"servers": [each.document() for each in results]},
-        *([render_table(("entry", "result", "tools"), (each.row() for each in results))] if results else []),
+        *([render_table(("entry", "result", "tools"), (each.row() for each in unseen))] if unseen else []),
         *map(text_line, lines),
     )
+    if moved and not output.as_json:
+        _finish(file.client, home, output, yes=yes)
     has_failed = any(each.status == "failed" for each in results) or (allow and not is_allowed)
     return ExitCode.FAILED if has_failed else ExitCode.OK
+
+
+def _finish(client: McpHost, home: Path | None, output: Output, *, yes: bool) -> None:
+    if offer_start_at_login(home, output, yes=yes):
+        step = "Next, run `remit login` to open the console"
+    else:
+        step = "Next, run `remit up`"
+    print(with_home(f"{step}, and then restart {client}.", home))
 
 
 def _replace_entries(file: ClientFile, home: Path, moved: Sequence[_Result]) -> Iterator[str]:
@@ -203,14 +239,60 @@ class _Mover:
     """Wraps the servers of one file. `are_named` says that the command line names them."""
 
     file: ClientFile
-    save: SaveServer
+    draft: DraftServer
     home: Path
     output: Output
     are_named: bool
     trust_folder: bool
     yes: bool
 
-    def move(self, entry: ClientEntry) -> _Result:
+    def move(self, entries: Sequence[ClientEntry]) -> list[_Result]:
+        """An entry for the same server as an earlier one waits until that is saved, and then shares it."""
+        results = [_Result(entry, "waiting") for entry in entries]
+        if entries:
+            self.output.note(f"Listing the tools of {', '.join(entry.name for entry in entries)}...")
+        while turn := [position for position, each in enumerate(results) if each.status == "waiting"]:
+            batch: list[_Result] = []
+            for position in turn:
+                batch.append(self._prepare(entries[position], batch))
+            if not self.yes and any(each.needs_answer for each in batch):
+                self._confirm(batch)
+            for position, result in zip(turn, batch, strict=True):
+                results[position] = self._save(result)
+        return results
+
+    def _confirm(self, batch: list[_Result]) -> None:
+        """Only a person who has read the list can give up a restriction. Without an answer, no draft is saved."""
+
+        def change_entry(verb: str, position: int) -> ServerRow:
+            result = batch[position]
+            others = [each for each in batch if each is not result]
+            if verb == "skip":
+                batch[position] = _Result(result.entry, "skipped", "as you chose")
+            elif result.status != "moved":
+                batch[position] = self._prepare(result.entry, others, [*result.given_up, *result.losses])
+            return batch[position].overview_row()
+
+        try:
+            confirm_servers([each.overview_row() for each in batch], change_entry)
+        except CommandFailed as error:
+            if error.code != "usage":
+                raise
+            unanswered = [each.entry for each in batch if each.draft or each.given_up or each.status == "waiting"]
+            batch[:] = [_failure(each.entry, error) if each.entry in unanswered else each for each in batch]
+
+    def _save(self, result: _Result) -> _Result:
+        if result.draft:
+            try:
+                saved = result.draft.save()
+            except expected_errors() as error:
+                return _failure(result.entry, error)
+            result.tools = saved["tools"]
+            result.notes[:0] = saved["notes"]
+        return result
+
+    def _prepare(self, entry: ClientEntry, others: Sequence[_Result], given_up: Sequence[str] = ()) -> _Result:
+        """List an entry's tools, and write nothing. `others` are the entries that will be saved with it."""
         if not entry.is_enabled and not self.are_named:
             return _Result(entry, "skipped", "disabled in the client")
         if entry.project and entry.project.resolve() != Path.cwd():
@@ -220,55 +302,57 @@ class _Mover:
             restrictions = restrictions_of(self.file, entry)
             if restrictions.disabled and not self.are_named:
                 return _Result(entry, "skipped", restrictions.disabled)
-            self.output.note(f"Wrapping {entry.name}...")
             server = resolve_entry(self.file, entry)
             restrictions.add_limit("off", self.file.path, lambda tool: server.hides(tool.name))
             for key in server.sign_in.unsupported:
                 restrictions.add_obstacle(f"Remit's sign-in has no equivalent of its OAuth setting {key}.")
-            result = self._wrap_or_reuse(entry, server, restrictions)
+            result = self._draft_or_reuse(entry, server, restrictions, others, given_up)
+        except _CannotCarryOverError as error:
+            fix = "Change those settings, or run this without --yes and confirm the move."
+            reason = f"Remit cannot carry this over:{_indented(error.losses)} {fix}"
+            return _Result(entry, "failed", reason, losses=error.losses, given_up=given_up)
         except expected_errors() as error:
-            failure = as_failure(error)
-            if failure.code == "interrupted":
-                raise
-            return _Result(entry, "failed", f"{failure.message} {failure.fix}".strip())
+            return _failure(entry, error)
         finally:
             logging.disable(logging.NOTSET)
+        result.given_up = given_up
         result.secrets = secrets_of(server)
         result.notes += [f"Its secret is still in {each}. Remove it there." for each in server.kept_in]
         self._add_settings(result, server, restrictions)
         return result
 
-    def _wrap_or_reuse(self, entry: ClientEntry, server: ClientServer, restrictions: Restrictions) -> _Result:
+    def _draft_or_reuse(
+        self,
+        entry: ClientEntry,
+        server: ClientServer,
+        restrictions: Restrictions,
+        others: Sequence[_Result],
+        given_up: Sequence[str],
+    ) -> _Result:
         from adapters.transport.network import DIRECT
 
-        accepted = self._accept_losses(entry, restrictions.obstacles(), [])  # before the server is started
-        config = load_config(self.home) if (self.home / CONFIG_NAME).exists() else None
+        twins = (each for each in others if each.connection and server.connection.is_same(each.connection))
+        if twin := next(twins, None):
+            return _Result(entry, "waiting", f"follows {twin.server}, which has the same connection")
+        _check_losses(restrictions.obstacles(), given_up)  # before the server is started
+        config = existing_config(self.home)
         if config and (name := _already_wrapped(config, server)):
             _check_scopes(config, name, server)
             modes = _wrapped_tools(config, name)
             _check_modes_are_strict_enough(config, name, modes, restrictions)
-            self._accept_losses(entry, restrictions.obstacles([tool for tool, _ in modes.values()]), accepted)
+            _check_losses(restrictions.obstacles([tool for tool, _ in modes.values()]), given_up)
             return _Result(entry, "moved", "was wrapped already", name)
         taken = [*config.settings.intent, *(path.stem for path in self.home.glob("intents/*"))] if config else []
-        name = server_name(entry.name, taken)
+        name = server_name(entry.name, [*taken, *(each.server for each in others if each.server)])
         network = config.network() if config else DIRECT
         source = source_from_client(name, server, self.home, network, trust_folder=self.trust_folder)
         tools = [Tool(tool.name, tool.read_only) for tool in source.tools]
         limits = {tool.name: limit for tool in tools if (limit := restrictions.limit_of(tool))}
-        self._accept_losses(entry, restrictions.obstacles(tools), accepted)
-        saved = self.save(name, source, limits)
-        notes = [*_limit_notes(limits), *saved["notes"]]
-        return _Result(entry, "moved", server=name, tools=saved["tools"], notes=notes)
-
-    def _accept_losses(self, entry: ClientEntry, obstacles: list[str], accepted: list[str]) -> list[str]:
-        """Only a person who has read the list can give up a restriction. Raises CommandFailed."""
-        if new := [each for each in obstacles if each not in accepted]:
-            listed = "".join(f"\n  {escape_invisible(each)}" for each in new)
-            question = f"Remit cannot carry this over for {escape_invisible(entry.name)}:{listed}\nMove it anyway?"
-            if self.yes or not confirm(question, default=False):
-                fix = "Change those settings, or run this without --yes and confirm the move."
-                raise CommandFailed("client_entry_unusable", f"Remit cannot carry this over:{listed}", fix)
-        return obstacles
+        _check_losses(restrictions.obstacles(tools), given_up)
+        draft = self.draft(name, source, limits)
+        if not self.yes:
+            draft.preview()  # a mistake in a profile fails this entry, and not the table of all
+        return _Result(entry, "moved", server=name, draft=draft, connection=server.connection)
 
     def _add_settings(self, result: _Result, server: ClientServer, restrictions: Restrictions) -> None:
         client = self.file.client
@@ -290,10 +374,21 @@ class _Mover:
             result.notes.append("A disabled entry takes its place, because another file of the client extends it.")
 
 
-def _limit_notes(limits: Mapping[str, Limit]) -> Iterator[str]:
-    for limit in dict.fromkeys(limits.values()):
-        tools = name_list([name for name, each in limits.items() if each == limit])
-        yield f"{'Off' if limit.mode == 'off' else 'With approval'}, as in {limit.source}: {tools}."
+def _check_losses(obstacles: Sequence[str], given_up: Sequence[str]) -> None:
+    if losses := [each for each in obstacles if each not in given_up]:
+        raise _CannotCarryOverError(losses)
+
+
+def _indented(losses: Sequence[str]) -> str:
+    return "".join(f"\n  {escape_invisible(each)}" for each in losses)
+
+
+def _failure(entry: ClientEntry, error: BaseException) -> _Result:
+    """Return the result of an entry that stays. An interruption ends the whole command."""
+    failure = as_failure(error)
+    if failure.code == "interrupted":
+        raise error
+    return _Result(entry, "failed", f"{failure.message} {failure.fix}".strip())
 
 
 def _wrapped_tools(config: Config, name: str) -> dict[str, tuple[Tool, str]]:
@@ -362,16 +457,3 @@ def _may_have_servers(path: Path, client: McpHost) -> bool:
     except expected_errors():
         return True
     return any(each.command or "url" in str(each.values).lower() for each in entries)
-
-
-def _server_notes(moved: Sequence[_Result]) -> Iterator[str]:
-    """Yield each note once, under the servers to which it applies."""
-    servers: dict[str, list[str]] = {}
-    for result in moved:
-        for note in result.notes:
-            servers.setdefault(note, []).append(result.server or "")
-    groups: dict[str, list[str]] = {}
-    for note, names in servers.items():
-        groups.setdefault(", ".join(names), []).append(note)
-    for heading, notes in groups.items():
-        yield "\n  ".join([f"\n{heading}:", *(line for note in notes for line in note.split("\n"))])

@@ -22,7 +22,7 @@ from server.intents._profiles import (
 from server.intents._wrapped.file import MODES, parse_wrapped_file
 from server.wrapping._choices import ToolChoice
 from server.wrapping._install import wrapped_server_file
-from server.wrapping._source import ToolSource
+from server.wrapping._source import RoutineNote, ToolSource
 
 _BENEFITS: Final = "short titles, diffs, protection of later edits, recovery from lost responses and undo"
 
@@ -89,7 +89,8 @@ class ProfileChoice:
             return text, [*unfit, f"{offer} To use it, run `remit wrap {self.name} --profile`."]
         profiled, notes = with_profile(text, match.profile)
         _check_profiled_text(text, profiled, match.profile)
-        added = [f"Added the {match.profile.name} profile: {_BENEFITS}."] if has_keys and not match.is_applied else []
+        is_added = has_keys and not match.is_applied
+        added = [RoutineNote(f"Added the {match.profile.name} profile: {_BENEFITS}.")] if is_added else []
         return profiled, [*unfit, *added, *self._release_advice(match), *notes]
 
     def _without_profile(self, text: str, unfit: list[str]) -> tuple[str, list[str]]:

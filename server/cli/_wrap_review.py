@@ -13,6 +13,12 @@ from server.intents.declared.history import text_digest
 from server.wrapping._choices import ToolChoice
 
 
+class InstructionsNote(str):
+    """A note that quotes the server's instructions after its first line."""
+
+    __slots__ = ()
+
+
 def ask_for_modes(found: Sequence[ToolChoice]) -> bool:
     """Ask for the mode of each tool. Returns whether the operator chose to take all remaining suggestions."""
     if found:
@@ -49,7 +55,8 @@ def review_instructions(
     shown = "\n".join(f"  {escape_invisible(line)}" for line in saved.splitlines())
     notes = [f"Only the first {len(saved):,} characters of the server's instructions were kept."] * (saved != text)
     if yes:
-        notes.append(f"Agents get the server's instructions, which you can edit in that file:\n{shown}")
+        heading = "Agents get the server's instructions, which you can edit in its file:"
+        notes.append(InstructionsNote(f"{heading}\n{shown}"))
     else:
         print(f"\nThe server has these instructions for agents:\n{shown}", file=sys.stderr)
         if _prompt("Pass them on? yes or no", ("yes", "no"), "yes") == "no":
@@ -57,13 +64,23 @@ def review_instructions(
     return {"instructions": saved, "upstream": {"instructions": digest}}, notes
 
 
+def read_answer(question: str) -> str:
+    """Return the line that the operator types. Raises CommandFailed if there is no input."""
+    print(question, end="", file=sys.stderr, flush=True)
+    try:
+        typed = sys.stdin.readline()
+    except OSError:
+        typed = ""
+    if not typed:
+        print(file=sys.stderr)
+        fix = "Nothing was written. Run this in a terminal, or add --yes to take the suggestions."
+        raise CommandFailed("usage", "The suggestions were not confirmed.", fix, ExitCode.USAGE)
+    return typed.strip()
+
+
 def _prompt(question: str, answers: Sequence[str], suggested: str) -> str:
     while True:
-        print(f"  {question} [{suggested}]: ", end="", file=sys.stderr, flush=True)
-        if not (typed := sys.stdin.readline()):
-            print(file=sys.stderr)
-            fix = "Nothing was written. Run this in a terminal, or add --yes to take the suggestions."
-            raise CommandFailed("usage", "The suggestions were not confirmed.", fix, ExitCode.USAGE)
+        typed = read_answer(f"  {question} [{suggested}]: ").lower()
         for answer in answers:
-            if (typed.strip().lower() or suggested) in (answer, answer[0]):
+            if (typed or suggested) in (answer, answer[0]):
                 return answer

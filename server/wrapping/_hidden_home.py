@@ -12,6 +12,7 @@ from typing import Final
 from _remit import _hide_home
 from execution.core.outcomes import Unprepared
 from server.wrapping._containers import runs_container
+from server.wrapping._source import RoutineNote
 
 PROGRAM_SUFFIXES: Final = (".py", ".js", ".mjs", ".cjs", ".ts", ".sh", ".rb", ".php", ".jar")
 
@@ -27,7 +28,7 @@ def try_hiding(
         return {}, ["The server runs in a container, from which Remit cannot hide its home. Do not mount the home."]
     if not _hide_home.is_supported():
         return {}, [f"{exposed}: hiding it needs Linux 5.19 or later with Landlock."]
-    note = "The server cannot read Remit's home (hide_home in its file)."
+    note: str = RoutineNote("The server cannot read Remit's home (hide_home in its file).")
     if not _can_mount(home):
         parents = _hide_home.parents_of(str(home))
         if needed := _needed_parent(parents, [*command[1:], *values], directory):

@@ -36,6 +36,7 @@ from server.wrapping._environment import argument_templates, looks_secret, sort_
 from server.wrapping._hidden_home import try_hiding
 from server.wrapping._sign_in import describe_sign_in, sign_in
 from server.wrapping._source import (
+    RoutineNote,
     SourceTool,
     ToolSource,
     http_source,
@@ -103,9 +104,9 @@ def source_from_command(
     system |= {"env": variables} if variables else {}
     notes = [*listed.notes, *_variable_notes(list(plain), [*values, *in_arguments]), *about_home]
     if directory and hidden and (isolated_home(hidden) or not separate_directory(hidden, directory.name)):
-        notes.append(f"The server runs in {directory}.")
+        notes.append(RoutineNote(f"The server runs in {directory}."))
     elif directory:
-        notes.append(f"The server runs in {directory}, because the current folder contains Remit's home.")
+        notes.append(RoutineNote(f"The server runs in {directory}, because the current folder contains Remit's home."))
     secrets = {secret_key(name): value for name, value in values.items()} | in_arguments
     return replace(listed, system=system, secrets=secrets, notes=notes, directory=directory or Path.cwd())
 
@@ -123,7 +124,8 @@ def _variable_notes(plain: Sequence[str], secret: Sequence[str]) -> Iterator[str
     if plain:
         yield f"Saved as plain settings: {', '.join(plain)}."
     if secret:
-        yield f"Saved as secrets, and removed from results if they have 8 characters or more: {', '.join(secret)}."
+        names = ", ".join(secret)
+        yield RoutineNote(f"Saved as secrets, and removed from results if they have 8 characters or more: {names}.")
 
 
 def source_from_url(
@@ -244,12 +246,12 @@ def _ask_server(**server: Any) -> ToolSource:
 async def _describe_server(session: ClientSession, tools: Sequence[Tool]) -> ToolSource:
     """Return the tools and instructions, with a note about what agents will not get."""
     extras = await _unwrapped_features(session)
-    left_out = f"Only tools are wrapped. Left out: {'; '.join(extras)}." if extras else "Only tools are wrapped."
+    left_out = f"Only tools are wrapped. Left out: {'; '.join(extras)}." if extras else ""
     return ToolSource(
         system={},
         tools=list(map(_source_tool, tools)),
         instructions=session.instructions or "",
-        notes=[f"{left_out} {_NO_REQUESTS}"],
+        notes=[left_out or RoutineNote("Only tools are wrapped."), RoutineNote(_NO_REQUESTS)],
     )
 
 

@@ -13,6 +13,12 @@ from server.authoring.workspace import check_address, usage_error
 from server.configuration.loader import environment_variable
 
 
+class RoutineNote(str):
+    """A note that holds for most servers and needs no decision. An overview leaves it out, and shows all others."""
+
+    __slots__ = ()
+
+
 @dataclass(frozen=True)
 class GuessedInverse:
     """Keys that would let Remit undo a tool. `summary` completes "Remit would …". `calls` is the operation used.

@@ -45,6 +45,12 @@ class ApiOperation:
     def tags(self) -> list[str]:
         return [f"tag:{tag}" for tag in self.data.get("tags") or ()]
 
+    @property
+    def groups(self) -> list[str]:
+        """Its tags or, without any, the first segment of its path that names a resource."""
+        segments = (each for each in self.path.split("/") if not re.fullmatch(r"|api|rest|v?[\d.]+|\{.*", each))
+        return [str(tag) for tag in self.data.get("tags") or ()] or [next(segments, "other")]
+
     def matches(self, pattern: str) -> bool:
         """Whether a pattern of `--operation` selects it."""
         names = (self.name, str(self.data.get("operationId")), self.line, self.path, *self.tags)

@@ -4,13 +4,14 @@ from __future__ import annotations
 
 import base64
 from collections import Counter
-from collections.abc import Collection, Sequence
+from collections.abc import Callable, Collection, Mapping, Sequence
 from dataclasses import dataclass, replace
 from typing import Any, Final
 from urllib.parse import urljoin
 
 from adapters.transport.network import NetworkSettings
 from server.authoring.workspace import check_address, usage_error
+from server.exits import CommandFailed
 from server.intents.declared.schema import suggest_spelling
 from server.wrapping._openapi.document import (
     OpenApiDocument,
@@ -24,7 +25,7 @@ from server.wrapping._openapi.tools import tool_for_operation
 from server.wrapping._source import SourceTool, ToolSource, http_source, required_variable
 
 UNCHOSEN_MAX: Final = 100
-"""A description with more operations needs `--operation`, because models handle only so many tools."""
+"""A description with more operations needs a choice among them, because models handle only so many tools."""
 LISTED_MAX: Final = 30
 _REJECTED: Final = [403, 409, 412, 423]
 """These refusals go back to the agent. By default they would open a review or be retried for a day."""
@@ -34,7 +35,10 @@ _MALFORMED: Final = (AttributeError, LookupError, TypeError, ValueError, Recursi
 
 @dataclass(frozen=True, kw_only=True)
 class ApiOptions:
-    """The command line's options. `known_url` and `known_tools` come from an earlier run for the same name."""
+    """The command line's options. `known_url` and `known_tools` come from an earlier run for the same name.
+
+    choose: asks which tools of a large API to keep, and returns their names, or None if nobody answers.
+    """
 
     location: str
     patterns: Sequence[str] = ()
@@ -44,6 +48,7 @@ class ApiOptions:
     header_env: Sequence[str] = ()
     known_url: str | None = None
     known_tools: Collection[str] = ()
+    choose: Callable[[Sequence[SourceTool], Mapping[str, ApiOperation]], Collection[str] | None] | None = None
 
     @property
     def has_credentials(self) -> bool:
@@ -74,19 +79,27 @@ def _build_source(document: OpenApiDocument, options: ApiOptions) -> ToolSource:
     url = (options.url or options.known_url or _base_url(document, options)).rstrip("/")
     credentials = {(each["in"], each["name"].lower()) for each in schemes if each.get("type") == "apiKey"}
     credentials |= {("header", each.partition("=")[0].lower()) for each in options.header_env}
-    tools, notes = list[SourceTool](), []
+    tools: list[SourceTool] = []
+    skipped: dict[str, str] = {}
     for name, operation in operations.items():
         try:
             _check_server(operation, url)
             tools.append(replace(tool_for_operation(operation, credentials), name=name))
         except UnsupportedOperation as error:
-            notes.append(f"Skipped {operation.line}: {error}.")
+            skipped[name] = f"Skipped {operation.line}: {error}."
         except _MALFORMED:
-            notes.append(f"Skipped {operation.line}: its parameters or body are malformed.")
+            skipped[name] = f"Skipped {operation.line}: its parameters or body are malformed."
     if not tools:
         raise invalid_description_error(
-            "has no operation that can be wrapped", " ".join(notes[:3]) or 'Check its "paths".'
+            "has no operation that can be wrapped", " ".join(list(skipped.values())[:3]) or 'Check its "paths".'
         )
+    if len(operations) > UNCHOSEN_MAX and not (options.patterns or options.known_tools):
+        if not (chosen := options.choose and options.choose(tools, operations)):
+            raise _too_many_operations_error(operations)
+        tools = [tool for tool in tools if tool.name in chosen]
+        groups = {group for name in chosen for group in operations[name].groups}
+        skipped = {name: note for name, note in skipped.items() if groups.intersection(operations[name].groups)}
+    notes = list(skipped.values())
     notes += [f"{name} is not in this description." for name in options.known_tools if name not in operations]
     notes.append(f"Requests go to {url}.")
     if options.known_url and not options.has_credentials:  # keep the login that the file has
@@ -107,17 +120,27 @@ def _selected_operations(document: OpenApiDocument, options: ApiOptions) -> dict
     named = {each.name if counts[each.name] == 1 else f"{each.name} {each.line}": each for each in listed}
     patterns = [each.strip() for option in options.patterns for each in option.split(",")]
     tags = Counter(tag for each in listed for tag in each.tags)
-    examples = [f"{tag} ({count})" for tag, count in tags.most_common(LISTED_MAX)] or list(named)[:LISTED_MAX]
-    fix = f"Pass --operation with an ID, a pattern such as 'GET /users/*', or one of: {', '.join(examples)}."
+    fix = _advice_on_choosing(named)
     for pattern in (pattern for pattern in patterns if not any(each.matches(pattern) for each in listed)):
         close = suggest_spelling(pattern.lower(), [*named, *tags])
         raise usage_error(f'--operation "{pattern}" matches no operation.', close if close.endswith("?") else fix)
     if patterns or options.known_tools:
         wanted = {*options.known_tools, *(name for name, each in named.items() if any(map(each.matches, patterns)))}
         return {name: each for name, each in named.items() if name in wanted}
-    if len(named) > UNCHOSEN_MAX:
-        raise usage_error(f"The API has {len(named)} operations. With more than {UNCHOSEN_MAX}, choose some.", fix)
+    if len(named) > UNCHOSEN_MAX and options.choose is None:
+        raise _too_many_operations_error(named)
     return named
+
+
+def _too_many_operations_error(named: Mapping[str, ApiOperation]) -> CommandFailed:
+    problem = f"The API has {len(named)} operations. With more than {UNCHOSEN_MAX}, choose some."
+    return usage_error(problem, _advice_on_choosing(named))
+
+
+def _advice_on_choosing(named: Mapping[str, ApiOperation]) -> str:
+    tags = Counter(tag for each in named.values() for tag in each.tags)
+    examples = [f"{tag} ({count})" for tag, count in tags.most_common(LISTED_MAX)] or list(named)[:LISTED_MAX]
+    return f"Pass --operation with an ID, a pattern such as 'GET /users/*', or one of: {', '.join(examples)}."
 
 
 def _source_and_headers(url: str, options: ApiOptions) -> tuple[ToolSource, dict[str, str]]:

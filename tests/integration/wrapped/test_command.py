@@ -29,10 +29,10 @@ def test_only_harmless_reads_are_suggested_and_the_new_home_has_no_site(desk, tm
 
 def test_the_operator_confirms_each_tool(desk, tmp_path, monkeypatch):
     upstream = Upstream(tmp_path / "server", *map(tool, "abcdef"))
-    monkeypatch.setattr(sys, "stdin", io.StringIO("read\n"))
+    monkeypatch.setattr(sys, "stdin", io.StringIO("review\nread\n"))
     assert desk.wrap("notes", command=upstream.command).error == "usage"
     assert not desk.home.exists()
-    monkeypatch.setattr(sys, "stdin", io.StringIO("r\nmaybe\noff\n\nrest\n"))
+    monkeypatch.setattr(sys, "stdin", io.StringIO("review\nr\nmaybe\noff\n\nrest\n"))
     tools = desk.wrap("notes", "--off", "f", command=upstream.command).document["tools"]
     assert [each["mode"] for each in tools] == ["read", "off", "ask", "ask", "ask", "off"]
 

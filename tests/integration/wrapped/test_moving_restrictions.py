@@ -145,7 +145,7 @@ def test_a_person_can_give_up_a_hook_but_is_not_offered_a_denied_tool(account, m
     account.write(
         {"~/.claude/settings.json": hook("PostToolUse", "mcp__web__save") | permissions(deny=["mcp__web__get_*"])}
     )
-    monkeypatch.setattr("sys.stdin", io.StringIO("y\nread\n"))
+    monkeypatch.setattr("sys.stdin", io.StringIO("move web\nread *\nask get_time\ny\n"))
     assert account.move("claude-code", "web")["status"] == "moved"
     assert account.modes() == {"get_salaries": "off", "get_notes": "off", "get_time": "off", "save": "read"}
 

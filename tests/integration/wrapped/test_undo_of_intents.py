@@ -144,7 +144,7 @@ def test_each_guess_is_confirmed_separately(desk, tmp_path, monkeypatch):
     item = {"get": {"responses": {"200": note}}, "put": {"operationId": "replace", **write}, "delete": {}}
     paths = {"/notes": {"post": {"operationId": "create", **write}}, "/notes/{noteId}": item}
     (file := tmp_path / "api.json").write_text(json.dumps({"openapi": "3.0.3", "paths": paths}))
-    answer_prompts(monkeypatch, "\n\nn\ny\n")
+    answer_prompts(monkeypatch, "review\n\n\nn\ny\n")
     done = desk.wrap("notes", "--openapi", str(file), "--url", "https://notes.example", "--operation", "create,replace")
     assert done.code == 0, done.stdout
     text = (desk.home / "intents/notes.toml").read_text()
