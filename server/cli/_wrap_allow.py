@@ -21,8 +21,8 @@ def offer_allowance(
         if (setting := missing_allowance(file, remit)) is None:
             return True, []
         question = (
-            f"{file.client} asks before it calls a tool, and Remit asks again before a write. If you allow Remit's "
-            f"tools in {setting.file}, only Remit asks, and reads run without a question.\nAllow them?"
+            f"{file.client} asks before each tool call, and Remit again before a write. Allow Remit's tools in "
+            f"{setting.file}, so that only Remit asks and reads run without a question?"
         )
         if wanted is False:
             return False, []

@@ -129,7 +129,7 @@ def wrap_from(
     lines = [f"{each.entry.name}: {each.reason}" for each in unseen if each.status == "failed"]
     lines += [*grouped_notes({each.server or "": each.unread_notes() for each in moved}), *notes]
     if moved:
-        lines.append(f"\nMoved {pluralize(len(moved), 'server')} from {file.path} to the home {folder}.")
+        lines.append(f"Moved {pluralize(len(moved), 'server')} from {file.path} to the home {folder}.")
         lines.append(with_home("`remit wrap NAME` lists a server's tools. `remit unwrap NAME` gives it back.", home))
     data = {"home": folder, "client": file.client, "file": file.path, "notes": notes, "allowed_in_client": is_allowed}
     output.show(

@@ -50,7 +50,7 @@ def show_overview(rows: Sequence[ServerRow]) -> None:
         notes[row.name] = [*_tool_notes(row.draft, names_all=len(rows) == 1), *_short_notes(preview.notes)]
         row.draft.shown.update(preview.notes)
     table = render_table(("server", *MODES, ""), cells)
-    show_on_stderr(text_line(""), table, text_line(_LEGEND, "dim"), *map(text_line, grouped_notes(notes)))
+    show_on_stderr(table, text_line(_LEGEND, "dim"), *map(text_line, grouped_notes(notes)))
 
 
 def show_details(draft: ServerDraft) -> None:
