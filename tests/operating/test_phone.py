@@ -139,10 +139,14 @@ async def test_an_outage_of_the_journal_raises_one_alert_and_its_end_another(off
     async def alert(sent):
         kinds.append(sent.kind)
 
+    async def read_position(work):
+        return clock.passed_s
+
     clock = SimpleNamespace(passed_s=0, now_ms=lambda: 0, awake_s=lambda: clock.passed_s)
     monkeypatch.setattr(digest, "claim_due_alerts", claim)
     monkeypatch.setattr(digest, "TURN_S", 0)
-    at = SimpleNamespace(clock=clock, catalog=SimpleNamespace(servers={}), store=SimpleNamespace(outage=OutageLog()))
+    store = SimpleNamespace(outage=OutageLog(), hot=read_position)
+    at = SimpleNamespace(clock=clock, catalog=SimpleNamespace(servers={}), store=store)
     with suppress(asyncio.CancelledError):
         await digest.send_digests_periodically(at, SimpleNamespace(alert=alert))
     assert kinds == ["journal.unavailable", "journal.available"]

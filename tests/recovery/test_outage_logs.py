@@ -49,6 +49,7 @@ async def test_the_end_of_each_outage_is_logged(at, two_outages, caplog, monkeyp
 
 
 async def test_the_heartbeat_logs_each_outage_once(at, two_outages, caplog, monkeypatch):
+    at.config = SimpleNamespace(uses_postgresql=True)
     monkeypatch.setattr(heartbeat, "TICK_S", 0)
     monkeypatch.setattr(heartbeat, "record_tick", two_outages)
     with pytest.raises(asyncio.CancelledError):
