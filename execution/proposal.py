@@ -10,6 +10,7 @@ from collections.abc import Mapping
 from dataclasses import dataclass, field
 from typing import Any, Final
 
+from execution.core._changes import ChangeList
 from execution.core._references import Reference
 from execution.core.kinds import kind_of
 
@@ -314,6 +315,7 @@ class CallView:
 
     facts: what checks other than the diff have read. references: sentences about the values that are not signed.
     undo: undoable, stays or final; empty before the preview. undoes: the command that it reverses, if any.
+    changes: what it will do to which objects, once it has a preview.
     """
 
     position: int
@@ -335,6 +337,7 @@ class CallView:
     command_id: str | None = None
     undo_command_id: str | None = None
     error_code: str | None = None
+    changes: ChangeList | None = None
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -342,6 +345,7 @@ class GroupView:
     """A plan. `pivot` is the position of its point of no return. It is `complete` unless a document is missing.
 
     paused_at: in a status, the call or undo that it is waiting for.
+    left: for an undo that has not started, the titles of the original plan's calls that stay as they are.
     """
 
     title: str
@@ -349,6 +353,7 @@ class GroupView:
     pivot: int | None
     complete: bool
     paused_at: str | None = None
+    left: tuple[str, ...] = ()
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)

@@ -8,8 +8,9 @@ from dataclasses import dataclass, replace
 from functools import partial
 from typing import Any, Final
 
-from execution.api._compare import plain_diff
+from execution.api._compare import own_result, plain_diff
 from execution.api._restored_calls import read_for_restore
+from execution.api._undo_changes import undo_fields
 from execution.api._undo_guard import UndoGuard, context_of, restored_versions
 from execution.api._watch import Inverse, UndoContext, Watch
 from execution.api.calls import AnyContext, BoundIntent, _failed_lookup, _seal_if_erasable
@@ -121,7 +122,7 @@ class UndoBinding(BoundIntent):
         if not verdict.is_certain:
             shown = replace(shown, data={**shown.data, "warning": _UNCERTAIN})
         state = hashlib.sha256(canonical([to_document(ctx.before), context.params.get(CALLS)]).encode()).hexdigest()
-        return replace(shown, data={**shown.data, STATE_FIELD: state}).receipt()
+        return own_result(ctx, {**undo_fields(ctx, self.inverse), **shown.data, STATE_FIELD: state}).receipt()
 
     def guard(self, ports: Ports, earlier: StepContext) -> UndoGuard:
         """Return the guard of the original command that has this context."""

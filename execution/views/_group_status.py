@@ -17,6 +17,7 @@ from execution.core.states import ApprovalState, Blocker, RejectionReason, State
 from execution.proposal import CallView, CommandView, GroupView
 from execution.store import registry
 from execution.store.connection import Connection
+from execution.views._change_lists import plan_sum
 from execution.views._group_effects import GroupEffects, group_effects
 from execution.views._groups import CallState, load_group
 from execution.views._responses import step_results
@@ -138,8 +139,11 @@ def _before_first_call(view: CommandView, group: GroupView) -> CommandView:
         )
     if view.state == Blocker.AWAITING_APPROVAL and view.waiting_for and view.approval.state == ApprovalState.PENDING:
         said = f"{_NAME} is waiting for {view.waiting_for.what}, which covers {_all_calls(group)}."
+        said += " None has run."
+        if all(call.changes for call in group.calls):
+            said += f" If approved: {plan_sum(group.calls)}"
         warnings = tuple(f"Call {call.position}: {text}" for call in group.calls for text in call.warnings)
-        return replace(view, say_to_user=f"{said} None has run.", warnings=(*view.warnings, *warnings))
+        return replace(view, say_to_user=said, warnings=(*view.warnings, *warnings))
     if not view.done and view.ending is None and view.approval.state == "NOT_REQUESTED":
         said = f"{_NAME} is being prepared for approval. None of its calls has run."
         cause = view.say_to_user.removeprefix(f"{_NAME} is not completed.").replace(WORKING, "").strip()

@@ -19,6 +19,7 @@ from execution.core._groups import (
     Progress,
     Reversibility,
     error_code_of,
+    link_of,
     listed_calls,
     may_have_lost_calls,
     outcome_of,
@@ -35,6 +36,7 @@ from execution.store import registry
 from execution.store._groups import load_documents
 from execution.store._undone import undone_by
 from execution.store.connection import Connection
+from execution.views._change_lists import is_undo, signed_changes
 from execution.views.titles import TITLE_FIELD, shorten_title, undeclared_warning
 
 
@@ -82,7 +84,20 @@ def load_group(conn: Connection, saga: SagaState, *, contents: bool = True) -> G
             complete = complete and bool(document and preview)
         calls.append(call)
     title = shorten_title(str(unsealed_plan(saga)["title"])) or f"Plan of {len(calls)} calls"
-    return GroupView(title=title, calls=tuple(calls), pivot=pivot, complete=complete)
+    left = _calls_left(conn, calls) if is_undo(calls) and not progress.calls and not saga.root.is_terminal else ()
+    return GroupView(title=title, calls=tuple(calls), pivot=pivot, complete=complete, left=left)
+
+
+def _calls_left(conn: Connection, undos: Sequence[CallView]) -> tuple[str, ...]:
+    """Return the titles of the finished calls that the undo of a plan does not reverse."""
+    reversed_ids = {call.undoes for call in undos}
+    original = registry.find(conn, undos[0].undoes or "")
+    link = link_of(original) if original else None
+    if link is None or registry.find(conn, link.group_id) is None:
+        return ()
+    calls = load_group(conn, registry.load_saga(conn, link.group_id)).calls
+    standing = (call for call in calls if call.state in (CallState.DONE, CallState.UNCERTAIN, CallState.UNDO_FAILED))
+    return tuple(call.title for call in standing if call.command_id not in reversed_ids)
 
 
 def _signed_lists(saga: SagaState, progress: Progress) -> tuple[Sequence[Mapping[str, str]], Sequence[Any]]:
@@ -135,6 +150,7 @@ def _with_preview(call: CallView, preview: Preview) -> CallView:
         if DIFF not in each.data and not has_only_own_fields(each.data)
     }
     losses = [str(each.data[WARNING_FIELD]) for each in receipts.values() if WARNING_FIELD in each.data]
+    losses += [str(each.data["warning"]) for each in receipts.values() if call.undoes and "warning" in each.data]
     return replace(
         call,
         title=next((str(each.data[TITLE_FIELD]) for each in receipts.values() if TITLE_FIELD in each.data), call.title),
@@ -146,6 +162,7 @@ def _with_preview(call: CallView, preview: Preview) -> CallView:
             for gate, each in facts.items()
         },
         undo_note=preview.undo_note,
+        changes=signed_changes((each.data for each in receipts.values()), preview.diff),
     )
 
 

@@ -5,6 +5,7 @@ from __future__ import annotations
 from typing import Final
 
 from execution.core._attachments import full_receipt
+from execution.core._check_fields import CHANGES_FIELD, DIFF_FIELD, STATE_FIELD
 from execution.core._order import held_after
 from execution.core._projection import ADVISORY_FIELD
 from execution.core._restored_steps import asks_whether_it_ran
@@ -32,7 +33,7 @@ def approval_notes(conn: Connection, saga: SagaState, now_ms: int) -> tuple[str,
     notes += _open_reviews(saga)
     notes += _outdated_diff(conn, saga, now_ms)
     notes += notes_for_approver(conn, root)
-    if not wrapped_tool_name(root.command_type):
+    if not wrapped_tool_name(root.command_type) or _reads_its_objects(saga):
         return tuple(notes)
     if others := _attention.calls_by_others(conn, root):
         calls = ", ".join(f"{count} by {name.removeprefix('agent:')}" for name, count in sorted(others.items()))
@@ -46,6 +47,12 @@ def approval_notes(conn: Connection, saga: SagaState, now_ms: int) -> tuple[str,
             "in memory, such as an open page or a login."
         )
     return tuple(notes)
+
+
+def _reads_its_objects(saga: SagaState) -> bool:
+    """Such a call names what it acts on, so it does not depend on what the server keeps in memory."""
+    receipts = (full_receipt(saga, parse_receipt(row.receipt)) for row in saga.members if row.receipt)
+    return any(receipt.data.keys() & {CHANGES_FIELD, DIFF_FIELD, STATE_FIELD} for receipt in receipts)
 
 
 def _open_reviews(saga: SagaState) -> list[str]:

@@ -8,10 +8,13 @@ from typing import Any, Final
 
 from execution.proposal import CallView, GroupView
 from execution.text.invisible_chars import escape_invisible
+from execution.views._change_lists import is_undo, plan_sum
 from server.admin._approval_request import CustomApprovalScreen, _exact_rows
 from server.admin._argument_layout import ArgumentBlock, argument_blocks
 from server.admin._lookalikes import LOOKALIKE_HEADING, lookalike_warnings
+from server.admin._plan_summary import PlanSummary, summarize_plan
 
+_LEFT_NAMED_MAX: Final = 3
 _UNDO: Final = {
     "undoable": "undone if a later call fails",
     "stays": "stays if a later call fails, which is harmless",
@@ -35,7 +38,18 @@ class PlanApprovalScreen(CustomApprovalScreen):
 
     def document(self) -> dict[str, Any]:
         calls = [asdict(call) for call in self.group.calls]
-        return CustomApprovalScreen.document(self) | {"calls": calls, "point_of_no_return": self.group.pivot}
+        own = {"calls": calls, "point_of_no_return": self.group.pivot, "sum": plan_sum(self.group.calls)}
+        return CustomApprovalScreen.document(self) | own
+
+    def summary(self) -> PlanSummary:
+        """Return what the screen opens with."""
+        return summarize_plan(self.group.calls)
+
+    def what_stays(self) -> str:
+        """For the undo of a plan, return one sentence on the calls that it leaves as they are."""
+        titles = self.group.left
+        more = f" and {len(titles) - _LEFT_NAMED_MAX} more" if len(titles) > _LEFT_NAMED_MAX else ""
+        return f"Not undone: {', '.join(titles[:_LEFT_NAMED_MAX])}{more}." if titles else ""
 
     def facts(self, without: Collection[str] = ()) -> list[tuple[str, str]]:
         hidden = {*without, "calls", "intent", "object_id", "version"}
@@ -51,7 +65,8 @@ class PlanApprovalScreen(CustomApprovalScreen):
 
     def call_heading(self, call: CallView) -> str:
         """Return the line that introduces a call."""
-        return f"Call {call.position} of {len(self.group.calls)}" + " (point of no return)" * call.is_pivot
+        is_pivot = call.is_pivot and not is_undo(self.group.calls)
+        return f"Call {call.position} of {len(self.group.calls)}" + " (point of no return)" * is_pivot
 
     def call_blocks(self, call: CallView) -> Iterator[ArgumentBlock]:
         """Yield everything about a call except its diff."""
@@ -93,7 +108,7 @@ class PlanApprovalScreen(CustomApprovalScreen):
             "Point of no return": [
                 f"Call {call.position} cannot be undone. Once it has run, a failure undoes nothing."
                 for call in calls
-                if call.is_pivot and call.position < len(calls)
+                if call.is_pivot and call.position < len(calls) and not is_undo(calls)
             ],
             "Deliberate repeat": [
                 f"Call {call.position} runs again, although {call.repeat_of} made it before."

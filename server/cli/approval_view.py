@@ -16,7 +16,9 @@ from execution.admission.repeat import describe_proposer
 from execution.text.timestamps import format_age
 from execution.views.status import approval_view
 from server.admin._argument_layout import ArgumentBlock
+from server.admin._call_summary import summarize_call
 from server.admin._plan_screen import PlanApprovalScreen
+from server.admin._plan_summary import NAMED_MAX
 from server.admin._revisions import RevisionComparison
 from server.admin.approvals import FOR_MACHINES, SHOWN_SEPARATELY, CustomApprovalScreen, RequestScreen, field_label
 from server.admin.diff import truncate_diff
@@ -76,6 +78,7 @@ def render_approval(
         *(_render_revision(revision, whole=whole) if revision else ()),
         *(text_line(f"\n{note}", "yellow") for note in shown.notes),
         *_render_cautions(shown),
+        *_render_summary(shown),
         text_line(""),
     ]
 
@@ -114,6 +117,32 @@ def _render_plan(shown: PlanApprovalScreen) -> Iterator[RenderableType]:
         if call.diff:
             yield text_line(f"\nChanges by call {call.position}:", "bold")
             yield _quote_untrusted(call.diff.split("\n"))
+
+
+def _render_summary(shown: RequestScreen) -> Iterator[RenderableType]:
+    """A terminal shows the end of its output, so the sum comes last, next to the prompt."""
+    if isinstance(shown, PlanApprovalScreen):
+        yield from _render_plan_summary(shown)
+    elif isinstance(shown, CustomApprovalScreen):
+        summary = summarize_call(shown)
+        if lines := [*filter(None, [summary.counts]), *summary.losses, *summary.notes]:
+            yield from (text_line("\nIn sum:", "bold"), _quote_untrusted(lines, {}))
+
+
+def _render_plan_summary(shown: PlanApprovalScreen) -> Iterator[RenderableType]:
+    summary = shown.summary()
+    yield text_line(f"\n{summary.sum}", "bold")
+    lines = [f"{line.text} ({line.detail})" if line.detail else line.text for line in summary.lines]
+    if lines := [*lines, *filter(None, [shown.what_stays()])]:
+        yield _quote_untrusted(lines, {})
+    if summary.highlights:
+        yield text_line("\nLook at these calls:", "bold yellow")
+    for each in summary.highlights:
+        first, *others = each.calls
+        named = ", ".join(str(call.position) for call in others[:NAMED_MAX])
+        more = f" and {len(others) - NAMED_MAX} more" if len(others) > NAMED_MAX else ""
+        likewise = f" Likewise: {named}{more}." if others else ""
+        yield _quote_untrusted([f"Call {first.position}, {first.title}: {each.reasons}{likewise}"], {})
 
 
 def _render_block(block: ArgumentBlock) -> Iterator[RenderableType]:

@@ -56,7 +56,6 @@ async def request_undo(visit: OperatorRequest, _: Mapping[str, str]) -> str:
     if not _may_undo(visit, root):
         raise CommandFailed("role_missing", "You cannot undo this command.", "Ask one of its approvers.", ExitCode.AUTH)
     undo = await start_undo(visit.at, root.command_id, operator=OPERATOR + visit.operator)
-    visit.session.told = " ".join(undo.left)
     for _poll in range(int(_PREVIEW_WAIT_S / _POLL_S)):
         saga = await saga_of(visit.at, undo.command_id)
         if saga.approvals or saga.root.is_terminal:

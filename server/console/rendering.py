@@ -18,8 +18,10 @@ from starlette.responses import HTMLResponse, Response
 from execution.text.invisible_chars import escape_invisible
 from execution.views.causes import explain_transport_error
 from execution.views.outages import describe_outage, outage_advice
+from server.admin._call_summary import summarize_call
 from server.admin.event_text import event_summary
 from server.console import _times, wording
+from server.console._call_tables import with_tables
 from server.console.sessions import ConsoleSession
 from server.installation import Installation
 from server.transport.http_guard import json_response
@@ -87,6 +89,8 @@ _TEMPLATES: Final = Environment(
 )
 _TEMPLATES.filters |= {
     "shown": wording.render_untrusted,
+    "with_tables": with_tables,
+    "call_summary": summarize_call,
     "moment": _times.render_moment,
     "age": wording.format_duration,
     "said": wording.state_label,

@@ -16,7 +16,7 @@ from server.intents.declared.loader import _read_intent_file
 from server.intents.declared.schema import require, suggest_spelling
 
 PROFILES_FOLDER: Final = "profiles"
-NEED_READS: Final = ("current", "watch", "lookup", "undo", "affects", "not_stored", "lag_s", "max_run_s")
+NEED_READS: Final = ("current", "watch", "lookup", "undo", "affects", "not_stored", "lag_s", "max_run_s", "changes")
 BEHAVIOUR: Final = ("rejected", "unknown", "success", *NEED_READS)
 """These work only together, so a table that has one of its own gets none of them."""
 OPTIONAL: Final = ("title", "paths", "free", "repeat_when", "refuse", "warn")

@@ -12,13 +12,15 @@ from execution.core.command import parse_params
 from execution.store import registry
 from execution.store.connection import Connection
 from execution.store.errors import CommandNotFound
+from execution.views._change_lists import plan_sum
+from execution.views._groups import load_group
 from execution.views.titles import command_title
 
 _LINK: Final = re.compile(r"\S*://\S*|\bwww\.\S+|[\w.-]+\.[a-z]{2,}[/?]\S*", re.IGNORECASE)
 
 
 def describe_change(conn: Connection, root_id: str) -> str:
-    """Return a command's title. Its URLs are broken up, because mail and chat programs would make them clickable.
+    """Return a command's title, with a plan's sum. URLs are broken up, because mail and chat programs link them.
 
     An intent that its author made erasable gets no title, because a message cannot be erased. Plans and the calls of
     wrapped servers are erasable whatever they contain, so `[alerts] titles` decides about theirs.
@@ -30,4 +32,6 @@ def describe_change(conn: Connection, root_id: str) -> str:
     is_call_or_plan = is_group(saga.root) or wrapped_tool_name(saga.root.command_type) not in ("", "undo")
     if SEALED in parse_params(saga.root.params or "{}") and not is_call_or_plan:
         return f"A change in {saga.root.object_kind}"
-    return _LINK.sub(lambda link: link[0].replace(".", "[.]").replace(":", "[:]"), command_title(saga))
+    title = _LINK.sub(lambda link: link[0].replace(".", "[.]").replace(":", "[:]"), command_title(saga))
+    calls = load_group(conn, saga).calls if is_group(saga.root) else ()
+    return f"{title} ({plan_sum(calls)})" if calls and all(call.changes for call in calls) else title

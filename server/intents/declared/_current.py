@@ -9,6 +9,7 @@ from typing import Any, Final
 from execution.api._compare import compare, describe_write, edit_digest, own_result, require_safe_write
 from execution.api.model import Check, Result
 from execution.api.redaction import mask_secrets, secrets_of
+from execution.core._changes import ChangeList
 from execution.core._check_fields import CHANGE_FIELD, DIFF_FIELD, FOLLOWS_FIELD, NAMED_FIELD, STATE_FIELD
 from execution.core._projection import active_projection
 from execution.core._readings import CURRENT, Reading
@@ -16,6 +17,7 @@ from execution.core.events import canonical
 from execution.core.outcomes import FailureClass, Unprepared
 from execution.views.titles import TITLE_FIELD, shorten_title
 from server.intents.declared._call_warnings import with_warnings
+from server.intents.declared._declared_changes import changes_field, named_changes, value_change
 from server.intents.declared._outlook import CHANGES_NOTHING, UNSEEN, outlook_fields
 from server.intents.declared._planned_reads import planned_objects, read_as_planned
 from server.intents.declared._watch import CHANGED, DeclaredWatch, is_absent, keep_written_fields, object_name
@@ -68,7 +70,7 @@ async def _compare_with_reading(declaration: Declaration, current: CurrentValueT
     """Return what the approver is shown, with the digests that the write must find again."""
     scope = _expression_scope(declaration, ctx)
     if current.dry_run and condition_holds(current.dry_run, scope):
-        return own_result(ctx, CHANGES_NOTHING)
+        return own_result(ctx, CHANGES_NOTHING | changes_field(ctx, ChangeList()))
     watch = DeclaredWatch(declaration)
     reading = await read_as_planned(declaration, current, ctx, scope)
     value, proposed = watch.sides(ctx, reading or Reading.unreadable())
@@ -82,7 +84,8 @@ async def _compare_with_reading(declaration: Declaration, current: CurrentValueT
     data: dict[str, Any] = {STATE_FIELD: reading.digest, NAMED_FIELD: bool(reading.object)}
     if _depends_on_earlier_call(declaration, current, ctx, proposed, is_absent=reading.is_absent):
         outlook = {} if reading.is_absent else outlook_fields(declaration, ctx, {CURRENT: reading}, is_stale=True)
-        return own_result(ctx, {**data, FOLLOWS_FIELD: True, **outlook})
+        listed = changes_field(ctx, named_changes(declaration, scope))
+        return own_result(ctx, {**data, FOLLOWS_FIELD: True, **outlook, **listed})
     sides = (value, proposed) if is_predicted else None
     data |= describe_write(ctx, reading, sides, is_saved=declaration.undo is not None)
     if not current.guard and DIFF_FIELD in data:
@@ -91,6 +94,8 @@ async def _compare_with_reading(declaration: Declaration, current: CurrentValueT
     if is_stale:
         data |= {FOLLOWS_FIELD: True, DIFF_FIELD: f"{data[DIFF_FIELD]}\n{_BEFORE_EARLIER_CALLS}"}
     data |= outlook_fields(declaration, ctx, {CURRENT: reading}, is_stale=is_stale)
+    listed = value_change(declaration, scope, reading, (value, None if is_stale else proposed))
+    data |= changes_field(ctx, listed)
     return own_result(ctx, data | _title_field(current, ctx, scope, reading))
 
 

@@ -2,15 +2,18 @@
 
 from __future__ import annotations
 
+import re
 from collections.abc import Sequence
 from contextlib import suppress
 from dataclasses import dataclass, replace
 from typing import Any, Final
 
-from execution.api._watch import InversePlan
+from execution.api._watch import InversePlan, UndoContext
 from execution.api.model import Compensation
-from execution.core._readings import Reading, Readings, is_same_state
+from execution.core._changes import Change, ChangeAction, ChangeList
+from execution.core._readings import CURRENT, Reading, Readings, is_same_state
 from execution.engine._rollback_promises import NOT_READ, Footprint
+from server.intents.declared._declared_changes import named_changes, value_change, watched_changes
 from server.intents.declared._watch import DeclaredWatch, missing_value
 from server.intents.declared.expressions import (
     BadValue,
@@ -127,11 +130,36 @@ class DeclaredInverse:
             return table.tool, render_templates(table.arguments, scope)
         return "request", render_templates({name: each for name, each in table.templates().items() if each}, scope)
 
+    def original_changes(self, ctx: UndoContext) -> ChangeList | None:
+        """Return what the command changed, judged by the values that it replaced."""
+        declaration = self.declaration
+        scope = _expression_scope(declaration, ctx)
+        with suppress(BadValue):
+            if declaration.changes:
+                return named_changes(declaration, scope, scope["before"])
+            if len(ctx.calls) == 1 and (created := _deleted_by(self.tables[ctx.calls[0]], scope)):
+                return created
+            if declaration.current is None:
+                return watched_changes(declaration, scope, ctx.before)
+            before = ctx.before[CURRENT]
+            return value_change(declaration, scope, before, (before.value, None))
+        return None
+
     def shows_call(self, index: int, ctx: DeclaredContext, before: Readings, after: Readings) -> bool:
         match = self.tables[index].match
         return is_same_state(before, after) or bool(
             match and DeclaredWatch(self.declaration).holds(match, ctx, before, after)
         )
+
+
+def _deleted_by(entry: UndoTable, scope: Scope) -> ChangeList | None:
+    """An undo that sends `DELETE /issues/${ID}` reverses the creation of that issue."""
+    found = re.fullmatch(r"DELETE .*/([A-Za-z_-]{2,}[^s/}])s/(\$\{[^}]*\})/?", entry.request or "")
+    if found is None:
+        return None
+    kind = re.sub(r"ie$", "y", re.sub(r"(?<=ch|sh|ss|us)e$", "", found[1]))
+    name = render_text(found[2], scope)
+    return ChangeList((Change(kind=re.sub("[_-]", " ", kind), name=name, action=ChangeAction.CREATE),))
 
 
 def _reads_before(entry: UndoTable) -> bool:

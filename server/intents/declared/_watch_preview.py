@@ -15,6 +15,7 @@ from execution.core._planned_objects import PlannedObjects
 from execution.core._projection import active_projection
 from execution.core._readings import Reading
 from execution.views.titles import shorten_title
+from server.intents.declared._declared_changes import changes_field, moves_of, watched_changes
 from server.intents.declared._outlook import UNKNOWN_STATE, UNSEEN, outlook_field, outlook_fields
 from server.intents.declared._planned_reads import planned_objects, present_name, read_as_planned
 from server.intents.declared._watch import DeclaredWatch, as_saved, object_name
@@ -25,22 +26,25 @@ from server.intents.declared.schema import Declaration
 
 def needs_preview(declaration: Declaration) -> bool:
     """Whether a declaration without `current` has the check. A released version must not gain one."""
-    return declaration.affects is not None or any(each.proposed or each.preview for each in declaration.watch.values())
+    is_described = declaration.affects is not None or declaration.changes is not None
+    return is_described or any(each.proposed or each.preview for each in declaration.watch.values())
 
 
 async def preview_watched_objects(declaration: Declaration, ctx: DeclaredContext) -> Result | bool:
     """Return True if the approver has nothing to learn from the objects."""
     scope = _expression_scope(declaration, ctx)
-    moves = _moves(declaration)
+    moves = moves_of(declaration)
     objects = planned_objects(declaration, ctx)
     if objects is None and not moves and not any(entry.refuse for entry in declaration.undo or ()):
-        return True
+        listed = changes_field(ctx, watched_changes(declaration, scope, {}))
+        return own_result(ctx, listed) if listed else True
     before = {
         name: await read_as_planned(declaration, table, ctx, scope, is_moved=name in {*moves, *moves.values()})
         for name, table in declaration.watch.items()
     }
     known = {name: each for name, each in before.items() if each is not None}
     data = await _describe(declaration, ctx, scope, known)
+    data = data | changes_field(ctx, watched_changes(declaration, scope, known))
     if objects is not None:
         _project(declaration, objects, scope, known)
     await note_affected_objects(declaration, ctx, scope)
@@ -58,17 +62,10 @@ async def note_affected_objects(declaration: Declaration, ctx: DeclaredContext, 
     projection.disturb([path for path in paths if isinstance(path, str)] if isinstance(paths, list) else [])
 
 
-def _moves(declaration: Declaration) -> dict[str, str]:
-    """Return the source of each entry that takes over another entry's object."""
-    tables = declaration.watch
-    emptied = {f"before.{name}": name for name, table in tables.items() if table.proposed == "`null`"}
-    return {name: emptied[table.proposed] for name, table in tables.items() if table.proposed in emptied}
-
-
 async def _describe(
     declaration: Declaration, ctx: DeclaredContext, scope: Scope, known: Mapping[str, Reading]
 ) -> dict[str, Any]:
-    moves = _moves(declaration)
+    moves = moves_of(declaration)
     if moves.keys() - known.keys():
         return UNSEEN
     data: dict[str, Any] = {state_field(name): known[name].digest for name in moves}
@@ -84,7 +81,7 @@ async def _describe(
 async def _move_warning(
     declaration: Declaration, ctx: DeclaredContext, scope: Scope, known: Mapping[str, Reading]
 ) -> str:
-    for destination, source in _moves(declaration).items():
+    for destination, source in moves_of(declaration).items():
         if not known[destination].is_absent:
             state = "could not be read" if known[destination].missing else "already exists"
             return f"The destination {state}. Unless the system refuses the move, what is there is lost for good."
@@ -100,7 +97,7 @@ async def _move_warning(
 
 
 def _project(declaration: Declaration, objects: PlannedObjects, scope: Scope, known: Mapping[str, Reading]) -> None:
-    moves = _moves(declaration)
+    moves = moves_of(declaration)
     names = {entry: object_name(table, scope) for entry, table in declaration.watch.items()}
     for destination, source in moves.items():
         if names[source] and names[destination]:

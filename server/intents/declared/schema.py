@@ -230,6 +230,14 @@ class WarningTable(CallTable):
     message: str = Field(min_length=1, max_length=1_000)
 
 
+class ChangesTable(DeclarationTable):
+    """Says what a call does to which objects, where its reads do not show that. `names` is an expression."""
+
+    kind: str = Field(pattern=r"^[A-Za-z][A-Za-z ]{0,39}$")
+    action: Literal["create", "change", "delete"]
+    names: str
+
+
 class CurrentValueTable(CallTable):
     """Reads an object that the intent changes: for the approver's diff, for recovery and for an undo."""
 
@@ -339,6 +347,7 @@ class Declaration(DeclarationTable):
     undo: Annotated[list[UndoTable], BeforeValidator(lambda it: [it] if isinstance(it, dict) else it)] | None = None
     affects: AffectedPathsTable | None = None
     not_stored: str | None = None
+    changes: ChangesTable | None = None
     warn: list[WarningTable] = Field(default_factory=list)
     checks: list[CheckTable] = Field(default_factory=list)
     steps: list[StepTable] = Field(min_length=1)
@@ -357,7 +366,9 @@ class Declaration(DeclarationTable):
     def compares_readings(self) -> bool:
         """Whether its check uses the saved reading. A plain `current` keeps the result that commands have stored."""
         is_plain = self.current is not None and self.current.model_fields_set.isdisjoint(_READING_KEYS)
-        return bool(self.reads) and not (is_plain and self.undo is None and not (self.state_lookup or self.not_stored))
+        return bool(self.reads) and not (
+            is_plain and self.undo is None and not (self.state_lookup or self.not_stored or self.changes)
+        )
 
     def state_value(self, readings: Readings) -> Any:
         """Return readings as expressions see them."""

@@ -114,7 +114,7 @@ async def test_plans_and_their_calls_run_again_once_they_no_longer_show(desk, no
         toggle = await agent.run_plan(notes.write("b.md", "off"), on[2])
         assert (toggle["state"], notes.files()) == ("SUCCESS", {"a.md": "on", "b.md": "on"})
         titles = [each["title"] for each in (await undo(agent, toggle))["untrusted"]["results"].values()]
-        assert titles == ["Undo: Overwrite b.md"] * 2
+        assert titles == ["Revert the changes to b.md"] * 2
 
 
 async def test_git_stages_and_commits_again_after_new_edits(desk, notes, tmp_path):

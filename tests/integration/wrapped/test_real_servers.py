@@ -95,7 +95,7 @@ async def test_remit_wrap_and_remit_up_serve_one_and_then_two_wrapped_servers(tm
             add = await agent.propose("git_add", at | {"files": ["app.ini"], "id": 2**53 + 1})
             assert str(2**53 + 1) in (await desk.asks("approve", add["command_id"], "--show")).stdout
             undo = await agent.send("propose_undo", {"command_id": corrected["command_id"], "wait_seconds": 20})
-            assert "Undo: Edit app.ini" in (await agent.settled(undo))["say_to_user"]
+            assert "Revert the changes to app.ini" in (await agent.settled(undo))["say_to_user"]
             rule = ("--intent", "files", "--under", str(repository), "--agent", "writer", "--for", "1h", "--count", "1")
             await run("rule", "add", "app", *rule)
             assert (await agent.propose("files_create_directory", {"path": f"{repository}/new"}))["state"] == "SUCCESS"

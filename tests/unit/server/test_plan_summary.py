@@ -1,0 +1,89 @@
+"""The sum of a plan, and the calls that it points out."""
+
+import pytest
+
+from execution.core._changes import Change, ChangeAction, ChangeList
+from execution.core._check_fields import DIFF_FIELD
+from execution.proposal import CallView
+from execution.text._lost_text import describe_loss
+from execution.views._change_lists import plan_sum, signed_changes
+from server.admin._plan_summary import summarize_plan
+
+
+def plan(*calls):
+    shared = {"tool": "t", "intent": "t", "site": "default", "title": "Call", "state": "PENDING", "undo": "undoable"}
+    return [CallView(position=number, **(shared | each)) for number, each in enumerate(calls, start=1)]
+
+
+def move(source, destination):
+    change = Change(kind="file", name=source, destination=destination, action=ChangeAction.MOVE)
+    return {"changes": ChangeList((change,))}
+
+
+def edit(name, old, new):
+    change = Change(kind="file", name=name, action=ChangeAction.CHANGE)
+    return {"changes": ChangeList((change,)), "diff": f"--- current\n+++ proposed\n@@ -1 +1 @@\n-{old}\n+{new}"}
+
+
+def pointed_out(calls):
+    return [call.position for each in summarize_plan(calls).highlights for call in each.calls]
+
+
+MOVES = [move(f"/w/new/{number}.txt", f"/w/old/{number}.txt") for number in range(11)]
+EDITS = [edit(f"/w/{number}.ini", "workers = 2", "workers = 8") for number in range(11)]
+
+
+@pytest.mark.parametrize(
+    ("usual", "odd"),
+    [
+        (MOVES, move("/w/new/x.txt", "/w/public/x.txt")),
+        (MOVES, move("/w/keys/x.txt", "/w/old/x.txt")),
+        (MOVES, move("/w/new/x.txt", "/w/old/x.sh")),
+        (MOVES[:2], move("/w/new/x.txt", "/w/.trash/x.txt")),
+        (MOVES, {"changes": None}),
+        (MOVES, MOVES[0] | {"undo": "final"}),
+        (EDITS, edit("/w/x.ini", "workers = 2", "workers = 0")),
+        (EDITS, edit("/w/x.ini", "tls = on", "tls = off")),
+    ],
+)
+def test_the_one_call_that_differs_is_pointed_out(usual, odd):
+    assert pointed_out(plan(*usual)) == []
+    assert pointed_out(plan(usual[0], odd, *usual[1:])) == [2]
+
+
+def test_sorting_into_many_folders_is_not_unusual():
+    assert pointed_out(plan(*(move(f"/w/new/{n}.txt", f"/w/{n}/{n}.txt") for n in range(12)))) == []
+
+
+def test_many_calls_with_one_reason_do_not_hide_a_single_one():
+    final = [MOVES[0] | {"undo": "final"}] * 150
+    lost = MOVES[0] | {"warnings": ("What is there is lost for good.",)}
+    highlights = summarize_plan(plan(*final, lost, *final)).highlights
+    assert [len(each.calls) for each in highlights] == [1, 300]
+
+
+def test_the_sum_counts_unknown_calls_and_admits_an_incomplete_list():
+    rows = ChangeList((Change(kind="row", name="", action=ChangeAction.DELETE, count=9_950),), is_complete=False)
+    calls = plan({"changes": rows}, {"undo": "final"})
+    assert (
+        plan_sum(calls) == "9,950 rows deleted, 1 call of unknown effect, and possibly more. 1 call cannot be undone."
+    )
+
+
+@pytest.mark.parametrize(
+    ("diff", "action"),
+    [
+        ("--- current (missing or unreadable)\n+++ proposed\n@@ -0,0 +1 @@\n+a", "create"),
+        ("--- current\n+++ proposed\n@@ -1 +1 @@\n-a\n+b", "change"),
+        ("--- current\n+++ proposed\n@@ -1,2 +0,0 @@\n-a\n-b", "delete"),
+    ],
+)
+def test_a_signed_diff_without_a_list_is_a_list_of_one(diff, action):
+    assert [change.action for change in signed_changes([{DIFF_FIELD: diff}]).changes] == [action]
+
+
+def test_a_loss_is_measured_in_words_so_that_a_long_line_can_be_edited():
+    paragraph = " ".join(f"word{number}" for number in range(80))
+    assert describe_loss(paragraph, paragraph.replace("word7 ", "other ")) == ""
+    assert describe_loss(paragraph, "word1") == "removes all of its text"
+    assert describe_loss("a\nb\n", "\n") == "removes all 2 lines"
