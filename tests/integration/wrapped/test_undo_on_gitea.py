@@ -57,6 +57,8 @@ async def test_a_milestone_with_three_issues_is_rolled_back_and_undone_completel
             assert len(stored("issues")) == 4
             gitea.delete(f"{BASE}/issues/{added['number']}")
             assert (await undo(agent, done))["state"] == "SUCCESS"
+            titles = [each.title for each in agent.desk.shown.group.calls]
+            assert [title.rpartition(" ")[0] for title in titles] == ["Delete issue"] * 3 + ["Delete milestone"]
             assert (stored("milestones"), stored("issues")) == ([], [])
 
             number = gitea.post(f"{BASE}/issues", json={"title": "Old"}).json()["number"]
