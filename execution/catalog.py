@@ -229,6 +229,8 @@ class ServerTool:
     undeclared: returns the dotted paths of the arguments that the schema allows but does not declare.
     runs_each_time: the same call is a new command once the previous result was delivered.
     paths, free: the arguments that a rule for similar calls keeps inside a folder, and those that it lets differ.
+    is_mcp: it calls an MCP server rather than an HTTP API.
+    has_diff, has_undo: it declares them. A particular call may still lack either.
     """
 
     name: str
@@ -241,6 +243,9 @@ class ServerTool:
     runs_each_time: bool = False
     paths: tuple[str, ...] = ()
     free: tuple[str, ...] = ()
+    is_mcp: bool = False
+    has_diff: bool = False
+    has_undo: bool = False
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -255,6 +260,8 @@ class ToolServer:
     ports: Callable[[], Any]
     write_order: WriteOrder = WriteOrder.PER_AGENT
     instructions: str = ""
+    off: tuple[str, ...] = ()
+    """The tools that agents do not get."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)

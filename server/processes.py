@@ -128,9 +128,10 @@ async def run_gateway(
             tools = at.tools(wake=bus.offer if isinstance(bus, NetworkBus) else bus.publish, stop=stop)
             tasks = [asyncio.create_task(front(at, tools, stop), name="gateway")]
             if with_worker:
-                tasks.append(
-                    asyncio.create_task(_run_worker_and_jobs(at, stop, formatter, bus, grace_s), name="worker")
-                )
+                # A stdio gateway starts with each session of its client, which is too often to start every server.
+                is_shared = isinstance(endpoint, socket.socket)
+                working = _run_worker_and_jobs(at, stop, formatter, bus, grace_s, checks_servers=is_shared)
+                tasks.append(asyncio.create_task(working, name="worker"))
             await _until_one_ends(tasks, stop)
 
 
@@ -213,11 +214,14 @@ async def _run_worker_and_jobs(
     bus: Bus,
     grace_s: float,
     health_listener: socket.socket | None = None,
+    *,
+    checks_servers: bool = True,
 ) -> None:
     from execution.api._read_runner import ReadRunner
     from server.doctor.clock import record_clock_readings
     from server.intents.ports import configured_secrets, worker_systems
     from server.jobs._saved_values import expire_periodically
+    from server.jobs._server_checks import ServerWatch
     from server.jobs.presence import report_presence, share_intent_versions
 
     formatter.hide(configured_secrets(at.config))
@@ -239,6 +243,8 @@ async def _run_worker_and_jobs(
         duties |= _background_jobs(at, outside.ports, worker.env.pace) | _checkpoint_jobs(at)
         duties["saved values"] = partial(expire_periodically, at)
         duties |= _schedule_check_jobs(at, outside.ports, worker.env)
+        if checks_servers and at.catalog.servers:
+            duties["server checks"] = ServerWatch(at, outside.ports).run
         supervised = partial(restart_on_failure, outage=at.store.outage)
         beside = [asyncio.create_task(supervised(name, duty), name=name) for name, duty in duties.items()]
         try:

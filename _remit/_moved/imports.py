@@ -72,6 +72,8 @@ FORMER_IMPORTS: Final[Mapping[str, tuple[str, ...]]] = {
         "server.configuration.listeners:LOOPBACK",
     ),
     "server.console.pages": (
+        "execution.store.registry:PageCursor",
+        "server.console.health:systems_health",
         "execution.views.review_case:VerdictOption",
         "server.admin.approval_rules:list_rules",
         "server.console.pending:load_pending_work",

@@ -169,6 +169,16 @@ class McpServerConnection:
     def has_sent_roots(self) -> bool:
         return self._current is not None and self._current.sent_roots.is_set()
 
+    @property
+    def is_connected(self) -> bool:
+        """Whether a session is open or opening."""
+        return self._current is not None and not self._current.retired
+
+    def disconnect(self) -> None:
+        """Close the session once no call uses it. The next call opens another."""
+        if self._current is not None:
+            self._current.retire()
+
     async def authenticate(self) -> None:
         """Renew the access token if it is due. Requests never do that, so it cannot happen after the fence."""
         if self.credentials:

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import asyncio
 from collections.abc import Iterable
+from contextlib import suppress
 from dataclasses import dataclass, field, replace
 from typing import Final
 
@@ -46,6 +47,8 @@ class McpUpstream:
         self._listed: _Listing | None = None
         self._checked: _Listing | None = None
         self._checked_in: object = None
+        self._observed: list[Tool] | str | None = None
+        self._uses = 0
 
     async def read(self, call: ToolRequest) -> CallResponse:
         result = await self._read_once(call)
@@ -77,6 +80,21 @@ class McpUpstream:
         """Return the server's current tools."""
         return (await self._listing(None)).tools
 
+    async def survey(self) -> None:
+        """List the tools for `take_observation`. A session that was opened only for this is closed again."""
+        was_connected = self.connection.is_connected
+        own_use = self._uses + 1
+        with suppress(Unprepared):
+            await self._listing(None)
+            if not was_connected and self._uses == own_use:
+                self.connection.disconnect()
+
+    def take_observation(self) -> list[Tool] | str | None:
+        """Return the tools or the error code of the latest listing, once."""
+        observed = self._observed
+        self._observed = None
+        return observed
+
     async def check_tools(self, calls: Iterable[ToolRequest]) -> None:
         """Compare the calls with a new list of tools, which the next write then uses too."""
         run = current_run()
@@ -90,11 +108,17 @@ class McpUpstream:
         return await self._tool_call(call, listing).run(call.timeout_s)
 
     async def _listing(self, known: _Listing | None, age_max_s: float = FRESH_S) -> _Listing:
+        self._uses += 1
         now_s = asyncio.get_running_loop().time()
         if known and now_s - known.at_s <= age_max_s and self.connection.is_open(known.session):
             return known
         self._listed = self._checked = None
-        session, tools = await self.connection.tools()
+        try:
+            session, tools = await self.connection.tools()
+        except Unprepared as error:
+            self._observed = error.code
+            raise
+        self._observed = tools
         self._listed = _Listing(asyncio.get_running_loop().time(), session, tools)
         return self._listed
 

@@ -13,6 +13,7 @@ from typing import Final
 from adapters.desktop import DesktopNotifier
 from execution.store import pending, registry
 from execution.store.connection import Connection
+from server.admin._server_problems import server_problems
 from server.cli.options import with_home
 from server.configuration.loader import Config, environment_variable
 from server.installation import Installation
@@ -45,6 +46,32 @@ def describe_alerts(config: Config) -> str:
     lists, desktop = config.settings.alerts.notify, ["this desktop"] if desktop_of(config) else []
     places = ", ".join([*desktop, *lists]) or "only this terminal"
     return places if lists else f"{places}. To get them on a phone, run `remit operator add-phone`."
+
+
+class ServerNotices:
+    """Announces each broken or changed server once, and its recovery. Checks from before this start are ignored."""
+
+    def __init__(self, at: Installation, home: Path | None) -> None:
+        self._at = at
+        self._home = home
+        self._since_ms = at.clock.now_ms()
+        self._announced: dict[tuple[str, str], str] = {}
+
+    async def announce(self) -> None:
+        """Announce what is new. Raises StoreError."""
+        if not self._at.catalog.servers:
+            return
+        current = {
+            (each.check.server, each.check.place): f"{each.headline} {each.cause} {each.fix}"
+            for each in await self._at.store.read(partial(server_problems, self._at))
+            if each.check.at_ms >= self._since_ms
+        }
+        for key, text in current.items():
+            if self._announced.get(key) != text:
+                log.warning("%s", with_home(text, self._home))
+        for server in {server for server, _ in self._announced} - {server for server, _ in current}:
+            log.info("Server %s works again.", server)
+        self._announced = current
 
 
 class WaitingNotices:

@@ -263,10 +263,11 @@ class UpSession:
     async def _serve_until_restart(self, children: ChildSupervisor) -> None:
         from execution.store._idle_poll import IDLE_MAX_MS
         from execution.store.errors import StoreError
-        from server.cli._up_notices import WaitingNotices
+        from server.cli._up_notices import ServerNotices, WaitingNotices
         from server.jobs._idle import idle_poll
 
         self.output.note("Starting Remit...")
+        servers = ServerNotices(self.at, self.renewal.home)
         processes = await children.start()
         await self._renew_token()
         await self._print_startup_summary(processes)
@@ -280,6 +281,7 @@ class UpSession:
                     await self._renew_token()
                     with suppress(StoreError):  # the renewal reports an unavailable journal
                         await notices.announce()
+                        await servers.announce()
                         if self.renewal.problem is None and not notices.has_unshown:
                             idle.found_nothing()
                 await asyncio.sleep(min(CHECK_S, self.renewal.ttl_s / 4))

@@ -16,6 +16,7 @@ from execution.store import authority
 from execution.store._attention import WaitingRequest, versions_of
 from server.admin import approvals
 from server.admin._access import agents_access
+from server.admin._server_problems import server_problems
 from server.console._loosening import load_loosening
 from server.console._queue import queue_items
 from server.console.pending import cleared_cookie_name, load_attention
@@ -34,10 +35,11 @@ async def inbox_page(visit: OperatorRequest) -> Response:
     ending = [access for access in await agents_access(at) if access.is_due]
     frozen = await active_restrictions(visit)
     loosened = await load_loosening(visit)
+    broken = await at.store.read(partial(server_problems, at))
     command_ids = [*needs.command_ids, *visit.session.decided]
     versions = await at.store.read(lambda conn: versions_of(conn, [*command_ids, *(row.command_id for row in listed)]))
     state = (needs, versions, frozen, [each.system for each in outages], len(ending), visit.now_ms // _REDRAW_MS)
-    digest = hashlib.sha256(repr((state, loosened)).encode()).hexdigest()[:16]
+    digest = hashlib.sha256(repr((state, loosened, broken)).encode()).hexdigest()[:16]
     if not visit.active and visit.request.query_params.get("digest") == digest:
         return Response(status_code=204)
     views = {view.command_id: view for view in await load_views(visit, command_ids)}
@@ -56,6 +58,7 @@ async def inbox_page(visit: OperatorRequest) -> Response:
         frozen=frozen,
         loosened=loosened,
         outages=outages,
+        broken=broken,
         digest=digest,
         cleared_cookie=cleared_cookie_name(visit),
         technical=approvals.FOR_MACHINES | approvals.SHOWN_SEPARATELY,

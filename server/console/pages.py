@@ -20,9 +20,8 @@ from execution.core.command import Command, Review
 from execution.core.kinds import kind_of
 from execution.core.orphan import BY_HAND, OPTIONS
 from execution.proposal import CommandView
-from execution.store import authority, orphans, workers
+from execution.store import authority, orphans
 from execution.store.acts import recent
-from execution.store.registry import PageCursor
 from execution.store.search import OPEN
 from execution.views.causes import causes_of
 from execution.views.review_case import load_review_case
@@ -43,12 +42,13 @@ from server.admin.names import workflows_named
 from server.admin.signing import OPERATOR, act_json
 from server.configuration.roles import ROLES, OperatorVerb
 from server.console import signing
-from server.console._inbox import active_restrictions, inbox_page, load_views
+from server.console._history import history_page, parse_cursor
+from server.console._inbox import inbox_page, load_views
 from server.console._queue import calls_shown, change_shown, sequence_of
 from server.console._rules import rules_page
 from server.console._rulings import Answer, answers_of, name_the_call, question_of
+from server.console._systems import systems_page as systems_page
 from server.console._undo import undo_offer, undo_outlook, undone_call
-from server.console.health import systems_health
 from server.console.pending import load_attention
 from server.console.rendering import OperatorRequest, render_page
 from server.console.timeline import passed_checks, timeline_of
@@ -113,19 +113,11 @@ async def _search_results(visit: OperatorRequest, *, latest_only: bool) -> dict[
         latest_only=latest_only,
     )
     found, older = await at.store.read(
-        lambda conn: search(conn, wanted, LISTED_MAX, _parse_cursor(query.get("after", "")))
+        lambda conn: search(conn, wanted, LISTED_MAX, parse_cursor(query.get("after", "")))
     )
     views = [await at.status.view(command_id) for command_id in found]
     states = [OPEN, *(state for state in STATES if state not in _NOT_FILTERED)]
     return {"views": views, "older": older, "chosen": chosen, "kinds": kinds, "sites": sites, "states": states}
-
-
-def _parse_cursor(text: str) -> PageCursor | None:
-    """Parse a pagination cursor."""
-    at_ms, _, command_id = text.partition(".")
-    return (
-        PageCursor(created_at_ms=int(at_ms), command_id=command_id) if at_ms.isdecimal() and len(at_ms) < 16 else None
-    )
 
 
 async def command_page(visit: OperatorRequest) -> Response:
@@ -310,13 +302,6 @@ def _review_version(review: Review) -> str:
     return hashlib.sha256(repr((review.owner, review.facts, review.verdicts)).encode()).hexdigest()
 
 
-async def systems_page(visit: OperatorRequest) -> Response:
-    """Show the health of the connected systems and the live workers."""
-    found = await visit.at.store.read(partial(systems_health, visit.at, visit.now_ms))
-    live = await visit.at.store.read(lambda conn: workers.live_workers(conn, visit.now_ms))
-    return render_page("systems.html", visit, systems=found, workers=live, frozen=await active_restrictions(visit))
-
-
 async def freezes_page(visit: OperatorRequest) -> Response:
     """List active restrictions, with a form to add a freeze."""
     found = await visit.at.store.read(authority.restrictions)
@@ -361,6 +346,7 @@ Page = Callable[[OperatorRequest], Awaitable[Response]]
 PAGES: Final[Mapping[str, Page]] = MappingProxyType(
     {
         "/": overview_page,
+        "/history": history_page,
         "/commands": commands_page,
         "/commands/{command_id}": command_page,
         "/approvals/{command_id}": approval_page,

@@ -185,9 +185,8 @@ class History(Shop):
             assert (found.command_id, found.edit.arguments["version"]) == (newest_version, article.object_version + 1)
 
         def check_undo(conn):
-            assert [
-                _was_replaced(each, UndoProjection(), conn) for each in (newest_version, self.revised, self.repeated)
-            ] == [0, 1, 1]
+            roots = [registry.find(conn, each) for each in (newest_version, self.revised, self.repeated)]
+            assert [_was_replaced(root, UndoProjection(), conn) for root in roots] == [0, 1, 1]
 
         async def status():
             assert (await at.status.view(newest_repeat)).state == (await at.status.view(self.repeated)).state
@@ -210,6 +209,7 @@ class History(Shop):
             "status of a repeat": status,
             "an agent's own changes": own_changes,
             "check before an undo": lambda: at.store.read(check_undo),
+            "history": partial(page, "/history", "Times are in"),
             "inbox": partial(page, "/", self.waiting.command_id),
         }
 

@@ -87,7 +87,8 @@ async def test_an_outage_is_shown_until_it_ends(world, office, olivia):
     world.sandbox.faults.clear()
     world.clock.move_on(200)
     assert (await world.settle(command_id)).live
-    assert "Publish WordPress post , done healthy" in text(await olivia.get("/systems"))
+    systems = text(await olivia.get("/systems"))
+    assert '"How to brew coffee" , Publish WordPress post, done healthy' in systems
     stale_link = await olivia.get(f"/approvals/{command_id}")
     assert "for approval Approved by olivia" in text(await olivia.get(stale_link.headers["location"]))
 

@@ -16,5 +16,8 @@ function showLocalTimes() {
   }
 }
 
+// History is grouped by day on the server, which therefore needs the zone.
+document.cookie = `remit-zone=${fullTime.resolvedOptions().timeZone}; path=/; max-age=31536000; samesite=strict`;
+
 showLocalTimes();
 new MutationObserver(showLocalTimes).observe(document.body, { childList: true, subtree: true });

@@ -20,15 +20,19 @@ from execution.api.clients import Clients, Connectable
 from execution.api.compiler import compile_intent
 from execution.api.model import Check, Context, Intent
 from execution.api.redaction import with_credential_masking
+from execution.api.user_code import UserCodeError
 from execution.catalog import Place, Plan, PreviousVersion, ServerTool, ToolServer
 from execution.core._order import WriteOrder
 from execution.core.events import canonical
+from execution.core.outcomes import Unprepared
 from execution.proposal import IntakeRefused, Proposal
+from server.intents._wrapped._health import SECRET_UNREADABLE, ServerFinding, examine, mcp_tools_by_system
 from server.intents._wrapped._repeats import with_repeats
 from server.intents._wrapped.file import STEP, WrappedFile, WrappedTool, locate_errors
 from server.intents._wrapped.reads import read_operation
 from server.intents._wrapped.refusals import check_call
 from server.intents._wrapped.undeclared import split_undeclared
+from server.intents.declared._watch_preview import needs_preview
 from server.intents.declared.expressions import BadValue, render_text
 from server.intents.declared.history import text_digest
 from server.intents.declared.loader import _build_intent
@@ -52,9 +56,24 @@ class _Connector:
 class _SharedClients(Clients):
     """Gives tools with the same systems the same client, so that a worker starts the server only once."""
 
-    def __init__(self, connectors: Mapping[int | str, _Connector]) -> None:
+    def __init__(
+        self, connectors: Mapping[int | str, _Connector], tools: Sequence[WrappedTool], places: Mapping[str, Place]
+    ) -> None:
         super().__init__()
         self._connectors = connectors
+        self._tools = tools
+        self._places = places
+
+    async def examine(self, place: str, *, contact: bool) -> ServerFinding | None:
+        """Check the server through the connection that its calls use, so that no second process runs beside it."""
+        settings = self._places[place].settings
+        tools = [tool for tool in self._tools if _place_allows_tool(settings, tool.name)]
+        try:
+            systems = await self.client_for_tool(tools[0].version, place, settings)
+        except (UserCodeError, Unprepared):
+            return ServerFinding(SECRET_UNREADABLE)
+        assert isinstance(systems, SystemConnections), "every connector opens these"
+        return await examine(systems, mcp_tools_by_system(tools), contact=contact)
 
     async def get(self, intent: Connectable, place: str, settings: Any, *, threads: bool) -> object:
         return await self.client_for_tool(intent.version, place, settings)
@@ -133,9 +152,10 @@ class WrappedServer:
             intents=tuple(tool_entry(name, intent) for name, intent in self.intents(retired=True).items()),
             reads=tuple(read_operation(tool, allowed[tool.name]) for tool in file.tools if tool.is_read),
             tools={tool.name: _server_tool(tool, allowed[tool.name]) for tool in file.tools if allowed[tool.name]},
-            ports=partial(_SharedClients, connectors),
+            ports=partial(_SharedClients, connectors, file.tools, places),
             write_order=_write_order(file),
             instructions=file.instructions,
+            off=(*file.off, *(name for name, where in allowed.items() if not where)),
         )
 
     def connect(self, settings: BaseModel) -> SystemConnections:
@@ -245,7 +265,16 @@ def _server_tool(tool: WrappedTool, places: Collection[str]) -> ServerTool:
         runs_each_time=tool.runs_each_time,
         paths=tool.paths,
         free=tool.free,
+        is_mcp=bool(mcp_tools_by_system([tool])),
+        has_diff=tool.declaration.current is not None or needs_preview(tool.declaration),
+        has_undo=_has_undo(tool.declaration),
     )
+
+
+def _has_undo(declaration: Declaration) -> bool:
+    if declaration.undo is not None:
+        return any(entry.is_remote for entry in declaration.undo)
+    return bool(declaration.steps) and all(step.compensation for step in declaration.steps)
 
 
 def _name_after_tool(

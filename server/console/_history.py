@@ -1,0 +1,155 @@
+"""The History page: one row for each job, grouped by the day on which it was proposed."""
+
+from __future__ import annotations
+
+from collections.abc import Mapping
+from contextlib import suppress
+from dataclasses import dataclass
+from datetime import UTC, date, datetime, time, timedelta, tzinfo
+from functools import partial
+from itertools import groupby
+from typing import Final
+from zoneinfo import ZoneInfo, ZoneInfoNotFoundError
+
+from starlette.responses import Response
+
+from execution.core._groups import is_group, listed_calls
+from execution.core.command import Command
+from execution.proposal import CommandView
+from execution.store.registry import PageCursor
+from execution.views._jobs import find_jobs, kinds_of_plan
+from execution.views.search import SearchCriteria
+from server.console._undo import undo_offer
+from server.console.rendering import OperatorRequest, render_page
+from server.operators import approvers_for
+
+JOBS_MAX: Final = 30
+BATCHES_MAX: Final = 8
+QUERY_CHARS_MAX: Final = 200
+CHECKED_CALLS_MAX: Final = 25
+"""Whether a longer plan can be undone is only checked when the operator asks for it."""
+ZONE_COOKIE: Final = "remit-zone"
+RESULTS: Final = {
+    "done": "Done",
+    "failed": "Went wrong",
+    "stopped": "Rejected or cancelled",
+    "undone": "Undone",
+    "open": "Unfinished",
+}
+_STOPPED: Final = ("rejected", "cancelled", "approval_expired", "superseded", "revoked", "withdrawn")
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class JobRow:
+    """`calls` is 0 unless the job is a plan. `ended_at` is None while it is unfinished."""
+
+    view: CommandView
+    proposed_at: datetime
+    ended_at: datetime | None
+    calls: int
+    servers: tuple[str, ...]
+    offers_undo: bool
+
+
+async def history_page(visit: OperatorRequest) -> Response:
+    """List the jobs that match the query string, newest first."""
+    query = visit.request.query_params
+    settings = visit.at.config.settings
+    zone = _browser_zone(visit)
+    chosen = {name: query.get(name, "").strip()[:QUERY_CHARS_MAX] for name in ("q", "result", "kind", "agent", "until")}
+    after = parse_cursor(query.get("after", "")) or _end_of_day(chosen["until"], zone)
+    jobs, older = await _matching_jobs(visit, chosen, after)
+    rows = [await _job_row(visit, root, view, zone) for root, view in jobs]
+    today = datetime.fromtimestamp(visit.now_ms / 1000, zone).date()
+    days = groupby(rows, key=lambda row: row.proposed_at.date())
+    configured = {"article": settings.site, "service": settings.service, **settings.intent}
+    return render_page(
+        "history.html",
+        visit,
+        days=[(_day_heading(day, today), list(of_day)) for day, of_day in days],
+        older=older,
+        chosen=chosen,
+        results=RESULTS,
+        kinds=[kind for kind, section in configured.items() if section],
+        zone=str(zone),
+    )
+
+
+def parse_cursor(text: str) -> PageCursor | None:
+    """Parse a pagination cursor."""
+    at_ms, _, command_id = text.partition(".")
+    return (
+        PageCursor(created_at_ms=int(at_ms), command_id=command_id) if at_ms.isdecimal() and len(at_ms) < 16 else None
+    )
+
+
+async def _matching_jobs(
+    visit: OperatorRequest, chosen: Mapping[str, str], after: PageCursor | None
+) -> tuple[list[tuple[Command, CommandView]], PageCursor | None]:
+    """Only a command's view knows its result, so that filter is applied to a few batches of jobs."""
+    agent = chosen["agent"]
+    wanted = SearchCriteria(
+        tenant=visit.at.tenant,
+        text=chosen["q"],
+        object_kind=chosen["kind"],
+        principal=f"agent:{agent}" if agent and not agent.startswith(("agent:", "operator:")) else agent,
+    )
+    jobs: list[tuple[Command, CommandView]] = []
+    for _ in range(BATCHES_MAX):
+        roots, after = await visit.at.store.read(partial(find_jobs, wanted=wanted, limit=JOBS_MAX, after=after))
+        for root in roots:
+            view = await visit.at.status.view(root.command_id)
+            if view is not None and chosen["result"] in ("", _result_of(root, view)):
+                jobs.append((root, view))
+        if after is None or len(roots) < JOBS_MAX or len(jobs) >= JOBS_MAX:
+            break
+    return jobs, after
+
+
+def _result_of(root: Command, view: CommandView) -> str:
+    """Return a key of `RESULTS`."""
+    if not root.is_terminal:
+        return "open"
+    if view.undone_by:
+        return "undone"
+    if view.state == "SUCCESS":
+        return "done"
+    return "stopped" if view.state in ("FAILED", "COMPENSATED") and view.ending in _STOPPED else "failed"
+
+
+async def _job_row(visit: OperatorRequest, root: Command, view: CommandView, zone: tzinfo) -> JobRow:
+    calls = listed_calls(root) if is_group(root) else []
+    if view.undone_by or _result_of(root, view) in ("open", "stopped"):
+        offers_undo = False
+    elif len(calls) > CHECKED_CALLS_MAX:
+        is_approver = visit.operator in approvers_for(visit.at.config.settings, root)
+        offers_undo = is_approver and view.state in ("SUCCESS", "PARTLY_DONE")
+    else:
+        offers_undo = await undo_offer(visit, root) is None
+    return JobRow(
+        view=view,
+        proposed_at=datetime.fromtimestamp(root.created_at_ms / 1000, zone),
+        ended_at=datetime.fromtimestamp(root.completed_at_ms / 1000, zone) if root.completed_at_ms else None,
+        calls=len(calls),
+        servers=kinds_of_plan(root) if calls else (),
+        offers_undo=offers_undo,
+    )
+
+
+def _browser_zone(visit: OperatorRequest) -> tzinfo:
+    """Return the time zone that `times.js` stored in a cookie, or UTC."""
+    with suppress(ZoneInfoNotFoundError, ValueError, OSError):
+        return ZoneInfo(visit.request.cookies.get(ZONE_COOKIE, "")[:QUERY_CHARS_MAX])
+    return UTC
+
+
+def _end_of_day(text: str, zone: tzinfo) -> PageCursor | None:
+    with suppress(ValueError, OverflowError):
+        midnight = datetime.combine(date.fromisoformat(text) + timedelta(days=1), time.min, zone)
+        return PageCursor(created_at_ms=int(midnight.timestamp() * 1000), command_id="")
+    return None
+
+
+def _day_heading(day: date, today: date) -> str:
+    name = {0: "Today", 1: "Yesterday"}.get((today - day).days, f"{day:%A}")
+    return f"{name}, {day.day} {day:%B}" + (f" {day.year}" if day.year != today.year else "")

@@ -1,0 +1,84 @@
+"""The Systems page: each wrapped server with its tools, the other systems, and the workers."""
+
+from __future__ import annotations
+
+from collections.abc import Mapping, Sequence
+from dataclasses import dataclass
+from functools import partial
+
+from starlette.responses import Response
+
+from execution.catalog import ServerTool, ToolServer
+from execution.store import workers
+from execution.store._server_checks import ServerCheck
+from server.admin._server_problems import ServerProblem, current_checks, server_problems
+from server.console._inbox import active_restrictions, load_views
+from server.console.health import SystemHealth, systems_health
+from server.console.rendering import OperatorRequest, render_page
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class ServerCard:
+    """A wrapped server. `systems` has what its calls have shown, for each place."""
+
+    name: str
+    writes: Mapping[str, ServerTool]
+    reads: Mapping[str, ServerTool]
+    off: Sequence[str]
+    checks: Sequence[ServerCheck]
+    problems: Sequence[ServerProblem]
+    systems: Sequence[SystemHealth]
+
+    @property
+    def is_mcp(self) -> bool:
+        """Whether a worker checks it. An HTTP API is only contacted for calls."""
+        return any(tool.is_mcp for tool in (*self.writes.values(), *self.reads.values()))
+
+    @property
+    def badge(self) -> tuple[str, str]:
+        """The label and CSS class of its condition."""
+        if self.problems:
+            return self.problems[0].condition, "ask" if self.problems[0].check.tools else "bad"
+        if waiting := [each for each in self.systems if each.outage or each.pause]:
+            return waiting[0].badge
+        if self.checks:
+            return "works", "good"
+        written = [each for each in self.systems if each.last_write]
+        return written[0].badge if written else ("not checked", "quiet")
+
+
+async def systems_page(visit: OperatorRequest) -> Response:
+    """Show the health of the connected systems and the live workers."""
+    at = visit.at
+    systems = await at.store.read(partial(systems_health, at, visit.now_ms))
+    checks = await at.store.read(partial(current_checks, at))
+    problems = await at.store.read(partial(server_problems, at))
+    cards = [_server_card(server, checks, problems, systems) for server in at.catalog.servers.values()]
+    on_cards = {system.name for card in cards for system in card.systems}
+    written = await load_views(visit, [system.last_write.root_id for system in systems if system.last_write])
+    return render_page(
+        "systems.html",
+        visit,
+        servers=sorted(cards, key=lambda card: (not card.problems, card.name)),
+        systems=[system for system in systems if system.name not in on_cards],
+        titles={view.command_id: view.short_title for view in written},
+        workers=await at.store.read(lambda conn: workers.live_workers(conn, visit.now_ms)),
+        frozen=await active_restrictions(visit),
+    )
+
+
+def _server_card(
+    server: ToolServer,
+    checks: Sequence[ServerCheck],
+    problems: Sequence[ServerProblem],
+    systems: Sequence[SystemHealth],
+) -> ServerCard:
+    return ServerCard(
+        name=server.grant,
+        writes={name: tool for name, tool in server.tools.items() if not tool.read_only},
+        reads={name: tool for name, tool in server.tools.items() if tool.read_only},
+        off=server.off,
+        checks=[each for each in checks if each.server == server.grant],
+        problems=[each for each in problems if each.check.server == server.grant],
+        systems=[each for each in systems if each.name.partition("/")[0] in (server.grant, *server.systems)],
+    )

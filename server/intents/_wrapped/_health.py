@@ -1,0 +1,75 @@
+"""Finds out whether a wrapped MCP server starts and still has the tools that were reviewed. It calls no tool."""
+
+from __future__ import annotations
+
+from collections.abc import Mapping, Sequence
+from dataclasses import dataclass
+from typing import TYPE_CHECKING, Final
+
+from execution.core.outcomes import Unprepared
+from server.intents._wrapped.file import WrappedTool
+from server.intents.declared.schema import CallTable
+from server.intents.declared.systems import SCHEMA_CHANGED, SystemConnections
+
+if TYPE_CHECKING:
+    from mcp_types import Tool
+
+SECRET_UNREADABLE: Final = "secret_unreadable"  # noqa: S105 (an error code)
+
+
+@dataclass(frozen=True, slots=True)
+class ServerFinding:
+    """`code` is empty if the server works. `tools` are those that it has changed or removed.
+
+    Nothing that the server printed is included, because its output may contain secrets.
+    """
+
+    code: str = ""
+    tools: tuple[str, ...] = ()
+
+
+def mcp_tools_by_system(tools: Sequence[WrappedTool]) -> dict[str, list[WrappedTool]]:
+    """Group the tools that call an MCP server. An HTTP API has no list of tools to compare."""
+    found: dict[str, list[WrappedTool]] = {}
+    for tool in tools:
+        if (call := _call_of(tool)).tool:
+            found.setdefault(tool.declaration.system_of(call), []).append(tool)
+    return found
+
+
+async def examine(
+    systems: SystemConnections, tools: Mapping[str, Sequence[WrappedTool]], *, contact: bool
+) -> ServerFinding | None:
+    """Without `contact`, use what the latest call saw, and return None if there was none since the previous look."""
+    changed: list[str] = []
+    has_news = False
+    for system, expected in tools.items():
+        try:
+            upstream = systems[system].mcp_upstream()
+        except Unprepared as error:
+            return ServerFinding(error.code)
+        if contact:
+            await upstream.survey()
+        seen = upstream.take_observation()
+        if isinstance(seen, str):
+            return ServerFinding(seen)
+        if seen is not None:
+            has_news = True
+            offered = {tool.name: tool for tool in seen}
+            changed += [tool.name for tool in expected if _has_changed(tool, offered.get(_call_of(tool).tool or ""))]
+    return ServerFinding(SCHEMA_CHANGED if changed else "", tuple(changed)) if has_news else None
+
+
+def _has_changed(reviewed: WrappedTool, offered: Tool | None) -> bool:
+    from adapters.upstream.mcp_client import schema_digest
+
+    if offered is None:
+        return True
+    is_read_only = offered.annotations and offered.annotations.read_only_hint
+    if reviewed.is_read and reviewed.read_only_hint and not is_read_only:
+        return True
+    return _call_of(reviewed).schema_digest not in (None, schema_digest(offered))
+
+
+def _call_of(tool: WrappedTool) -> CallTable:
+    return tool.declaration.checks[0] if tool.is_read else tool.declaration.steps[0]
