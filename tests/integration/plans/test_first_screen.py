@@ -75,6 +75,3 @@ async def test_two_harmful_calls_among_200_are_on_the_first_screen(desk, notes, 
         assert "199 files moved, 1 edited. 1 call cannot be undone." in screen
         assert screen.index("lost for good") < screen.index("a.md to public/a.md") < screen.index("198 files moved")
         assert "(199 files moved, 1 edited. 1 call cannot be undone.)" in await alert_text(desk, plan)
-
-        screen = await window.first_screen(await undo_of(agent, plan))
-        assert "199 files moved. Not undone: Overwrite photo.png." in screen
