@@ -5,17 +5,23 @@ from __future__ import annotations
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass
 from functools import partial
-from typing import Any
+from typing import Any, Final
 
 from execution.api._compare import edit_digest, require_safe_write
 from execution.api._watch import AnyContext, Watch
 from execution.api.redaction import contains_secret, secrets_of
-from execution.core._check_fields import CHANGE_FIELD, STATE_FIELD, WARNING_FIELD
+from execution.core._attachments import unsealed_plan
+from execution.core._check_fields import CHANGE_FIELD, PARTS_FIELD, STATE_FIELD, WARNING_FIELD
 from execution.core._readings import CURRENT, Reading, Readings
 from execution.core.outcomes import FailureClass, Unprepared
+from execution.core.states import State
 from execution.ports import Ports
-from execution.store._saved_values import SavedValues, writes_while_waiting
+from execution.store import registry
+from execution.store._saved_values import SavedValues, calls_while_waiting, writes_while_waiting
+from execution.store.connection import Connection
 from execution.text._changed_lines import changes_same_place
+
+_PART_CHARS: Final = 12
 
 
 @dataclass(frozen=True, slots=True)
@@ -42,9 +48,33 @@ async def require_approved_state(watch: Watch, now: Readings, ctx: AnyContext, p
             continue
         if name == CURRENT and _is_same_edit(watch, ctx, approved, found):
             continue
+        if name == CURRENT and PARTS_FIELD in approved and await _has_only_own_additions(ctx, ports, approved, found):
+            continue
         own = await _own_changes(ctx, ports, found.object, approved[state_field(name)])
         if own.digest != found.digest or (name == CURRENT and not _may_follow(watch, ctx, approved, own, found)):
             raise Unprepared(FailureClass.BUSINESS, guard)
+
+
+def part_digests(value: Any) -> list[str]:
+    """Return the sorted digests of the strings, numbers and booleans in a JSON value."""
+    if isinstance(value, dict | list):
+        members = value.values() if isinstance(value, dict) else value
+        return sorted({digest for member in members for digest in part_digests(member)})
+    return [Reading.of(value).digest[:_PART_CHARS]]
+
+
+async def _has_only_own_additions(ctx: AnyContext, ports: Ports, approved: Mapping[str, Any], found: Reading) -> bool:
+    """Whether earlier proposals ran meanwhile, and the object has only values that were shown or that they wrote."""
+    if found.missing or ports.journal is None or contains_secret(found.value, secrets_of(ctx.settings)):
+        return False
+    written = await ports.journal.read(partial(_arguments_while_waiting, ctx.command_id))
+    known = {*approved[PARTS_FIELD].split(), *part_digests(written)}
+    return bool(written) and known.issuperset(part_digests(found.value))
+
+
+def _arguments_while_waiting(root_id: str, conn: Connection) -> list[Any]:
+    calls = (registry.load_saga(conn, each) for each in calls_while_waiting(conn, root_id))
+    return [unsealed_plan(call).get("arguments") for call in calls if call.root.state is State.SUCCESS]
 
 
 def _is_same_edit(watch: Watch, ctx: AnyContext, approved: Mapping[str, Any], found: Reading) -> bool:

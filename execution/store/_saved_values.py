@@ -47,7 +47,12 @@ def _position(conn: Connection, step_id: str) -> int:
 
 
 def writes_while_waiting(conn: Connection, root_id: str) -> list[SavedValues]:
-    """Return the readings of the agent's earlier calls to the system that had not ended when this one was made."""
+    """Return the readings of the calls that `calls_while_waiting` finds."""
+    return [load_saved_values(conn, each) for each in calls_while_waiting(conn, root_id)]
+
+
+def calls_while_waiting(conn: Connection, root_id: str) -> list[str]:
+    """Return the agent's earlier calls to the system that had not ended when this one was made."""
     root = registry.find(conn, root_id)
     if root is None:
         return []
@@ -59,7 +64,7 @@ def writes_while_waiting(conn: Connection, root_id: str) -> list[SavedValues]:
         .limit(EARLIER_MAX)
     )
     ended = sorted((math.inf if at_ms is None else at_ms, each) for each, at_ms in conn.execute(found))
-    return [load_saved_values(conn, each) for at_ms, each in ended if at_ms >= root.created_at_ms]
+    return [each for at_ms, each in ended if at_ms >= root.created_at_ms]
 
 
 def expired_saved_values(conn: Connection, before_ms: int, limit: int) -> list[str]:

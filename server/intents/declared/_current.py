@@ -7,10 +7,19 @@ from functools import partial
 from typing import Any, Final
 
 from execution.api._compare import compare, describe_write, edit_digest, own_result, require_safe_write
+from execution.api._write_guard import part_digests
 from execution.api.model import Check, Result
 from execution.api.redaction import mask_secrets, secrets_of
 from execution.core._changes import ChangeList
-from execution.core._check_fields import CHANGE_FIELD, DIFF_FIELD, FOLLOWS_FIELD, NAMED_FIELD, STATE_FIELD
+from execution.core._check_fields import (
+    CHANGE_FIELD,
+    DIFF_FIELD,
+    FOLLOWS_FIELD,
+    NAMED_FIELD,
+    PARTS_FIELD,
+    STATE_FIELD,
+    WARNING_FIELD,
+)
 from execution.core._projection import active_projection
 from execution.core._readings import CURRENT, Reading
 from execution.core.events import canonical
@@ -34,6 +43,7 @@ from server.intents.declared.operations import DeclaredContext, _expression_scop
 from server.intents.declared.schema import CurrentValueTable, Declaration
 
 _MESSAGE: Final = "The value changed after the approver's diff was made. Read it again before you propose again."
+_PARTS_MAX: Final = 2_000
 _BEFORE_EARLIER_CALLS: Final = "… This is the present value. Earlier calls of the plan may change it first."
 
 
@@ -89,7 +99,7 @@ async def _compare_with_reading(declaration: Declaration, current: CurrentValueT
     sides = (value, proposed) if is_predicted else None
     data |= describe_write(ctx, reading, sides, is_saved=declaration.undo is not None)
     if not current.guard and DIFF_FIELD in data:
-        data[CHANGE_FIELD] = edit_digest(ctx, value, proposed)
+        data |= _edit_fields(ctx, reading, (value, proposed), is_warned=WARNING_FIELD in data)
     is_stale = _may_follow_other_tool(declaration, current, ctx) and DIFF_FIELD in data
     if is_stale:
         data |= {FOLLOWS_FIELD: True, DIFF_FIELD: f"{data[DIFF_FIELD]}\n{_BEFORE_EARLIER_CALLS}"}
@@ -97,6 +107,14 @@ async def _compare_with_reading(declaration: Declaration, current: CurrentValueT
     listed = value_change(declaration, scope, reading, (value, None if is_stale else proposed))
     data |= changes_field(ctx, listed)
     return own_result(ctx, data | _title_field(current, ctx, scope, reading))
+
+
+def _edit_fields(ctx: DeclaredContext, reading: Reading, sides: tuple[Any, Any], *, is_warned: bool) -> dict[str, str]:
+    """Return what lets a call follow other changes. Those to an object with a name are traced by that name."""
+    fields = {CHANGE_FIELD: edit_digest(ctx, *sides)}
+    if not (reading.object or is_warned):
+        fields[PARTS_FIELD] = " ".join(part_digests(reading.value)[:_PARTS_MAX])
+    return fields
 
 
 def _title_field(current: CurrentValueTable, ctx: DeclaredContext, scope: Scope, reading: Reading) -> dict[str, str]:

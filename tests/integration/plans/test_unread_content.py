@@ -185,7 +185,10 @@ async def test_the_memory_server_deletes_only_what_was_shown_and_says_what_it_ig
         planned = await agent.run_plan(remember("L"), remember("K", "newer"))
         assert "Call 2 ran, but" in planned["say_to_user"]
 
+        fact = {"observations": [{"entityName": "K", "contents": ["own"]}]}
+        own = await agent.propose("memory_add_observations", fact)
         forget = await agent.propose("memory_delete_entities", {"entityNames": ["K"]})
+        assert (await approved(agent, own))["state"] == "SUCCESS"
         file.write_text(file.read_text().replace('"old"', '"old","mine"'))
         assert ((await approved(agent, forget))["error_code"], "mine" in file.read_text()) == (
             "current_value_changed",

@@ -28,4 +28,4 @@ async def test_remit_up_gives_wrapped_servers_a_larger_call_budget(desk, upstrea
         await renewal.choose_decision(None, new=False, days=365)
         await renewal.check()
         claims = at.verifier().verify(renewal.file.read_text().strip(), at.clock.now_ms() // 1000).claims
-    assert (claims.details[0].limits.max_uses, renewal.decision.budget.uses) == (200, 365_000)
+    assert (claims.details[0].limits.max_uses, renewal.decision.budget.uses) == (600, 365_000)

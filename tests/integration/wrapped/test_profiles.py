@@ -97,12 +97,12 @@ async def test_calls_on_one_file_that_are_approved_together_all_succeed_in_order
         final.write_text("three\nand a person's line\n")
         for each in (first, second):
             await agent.desk.approve(each)
-        assert (await agent.settled(second))["error_code"] == "current_value_changed"
+        assert [(await agent.settled(each))["error_code"] for each in (first, second)] == ["current_value_changed"] * 2
     assert {file.name: file.read_text() for file in notes.iterdir()} == {
         "todo.md": "".join(f"[x] {n}\n" for n in range(6)),
         "journal.md": "fresh\n",
         "old.md": "archived\n",
-        "final.md": "four\nand a person's line\n",
+        "final.md": "three\nand a person's line\n",
     }
 
 
@@ -184,7 +184,8 @@ async def test_every_change_of_the_memory_graph_is_undone_without_touching_the_r
     async with serving(desk) as agent:
         for tool, arguments in calls:
             done = await agent.run(f"memory_{tool}", arguments)
-            assert (done["state"], done["verified"], graph(file) != start) == ("SUCCESS", True, True), tool
+            is_all_stored = tool != "create_entities"  # Ann exists, so the server ignores her new fact
+            assert (done["state"], done["verified"], graph(file) != start) == ("SUCCESS", is_all_stored, True), tool
             undone = await undo(agent, done)
             assert (undone["state"], undone["verified"], graph(file)) == ("SUCCESS", True, start), tool
         failed = await agent.run(
