@@ -120,14 +120,14 @@ def _delete_by_field(
 
     fields = _response_fields(read)
     former = with_watch(f"omit(body, {_literal([name for name in fields if _FORMERLY_OMITTED.fullmatch(name)])})")
-    return GuessedInverse(summary, with_watch(_lost_by_deletion(read, body)), calls=delete.line, former_keys=former)
+    return GuessedInverse(summary, with_watch(lost_by_deletion(read, body)), calls=delete.line, former_keys=former)
 
 
 def _needs_more_than_its_path(operation: ApiOperation) -> bool:
     return any(each.get("required") for each in operation.parameters("query", "header", "body"))
 
 
-def _lost_by_deletion(read: ApiOperation, body: Any) -> str:
+def lost_by_deletion(read: ApiOperation, body: Any) -> str:
     """Return the expression that selects the fields which the call wrote, and those that a deletion would lose."""
     document = read.document
     fields = _response_fields(read)

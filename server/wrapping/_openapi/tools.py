@@ -16,6 +16,7 @@ from server.wrapping._openapi.document import UnsupportedOperation
 from server.wrapping._openapi.examples import body_doubt
 from server.wrapping._openapi.inverses import guess_inverse
 from server.wrapping._openapi.operations import FORM, JSON, MULTIPART, PLACEHOLDER, ApiOperation
+from server.wrapping._openapi.previews import preview_keys
 from server.wrapping._openapi.schemas import fields_of, is_read_only, json_schema
 from server.wrapping._openapi.slashes import reserved_beginnings
 from server.wrapping._source import SourceTool, literal_template
@@ -75,13 +76,17 @@ def tool_for_operation(operation: ApiOperation, credentials: Collection[tuple[st
         sent = f"The body is sent as {kind}. {meaning}".strip()
         builder.refinements |= {"description": f"{description}\n{sent}", "summary": f"{operation.line}. {sent}"}
         builder.refinements["title"] = f"{summary} ({label or re.sub('[${}]', '', kind)}){title[len(summary) :]}"
+    call = builder.call | builder.refinements
+    body = builder.properties.get("body")
+    if not is_get and "current" not in call:
+        builder.refinements |= preview_keys(operation, call, body)
     return SourceTool(
         name=operation.name,
         description=description,
         input_schema=(schema := json_schema(operation.document, builder.schema())),
         call=builder.call,
         read_only=is_read,
-        inverse=guess_inverse(operation, builder.call | builder.refinements, builder.properties.get("body")),
+        inverse=guess_inverse(operation, call, body),
         line=operation.line,
         body_doubt=builder.body_doubt,
         refinements=builder.refinements | _without_advice_to_encode(schema, builder.path_arguments),

@@ -1,0 +1,131 @@
+"""Builds the `current` read for a deletion, a file in Base64 or a replaced list, from the GET on the same path."""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Mapping
+from typing import Any, Final
+
+from server.wrapping._openapi.document import UnsupportedOperation
+from server.wrapping._openapi.inverses import lost_by_deletion
+from server.wrapping._openapi.operations import JSON, PLACEHOLDER, ApiOperation
+from server.wrapping._openapi.schemas import fields_of
+from server.wrapping._suggestions import credential_risk, suggests_change
+
+_AFTER_EARLIER_CALLS: Final = {"guard": False, "save": False}
+"""Earlier calls of a plan may change the object through other paths. The displayed lines are still guarded."""
+_NO_FILE: Final = (
+    "This file does not exist there now. If an earlier call creates its branch, this call may replace or delete "
+    "lines that Remit cannot show."
+)
+
+
+def preview_keys(operation: ApiOperation, call: Mapping[str, Any], body: Any) -> dict[str, Any]:
+    """`call` has the keys of the tool's table, and `body` is the schema of its request body."""
+    if not isinstance(operation.item.get("get"), dict):
+        return {}
+    try:
+        return _keys(operation, ApiOperation(operation.document, "GET", operation.path, operation.item), call, body)
+    except (UnsupportedOperation, AttributeError, LookupError, TypeError):  # a malformed GET only costs the diff
+        return {}
+
+
+def _keys(operation: ApiOperation, get: ApiOperation, call: Mapping[str, Any], body: Any) -> dict[str, Any]:
+    if (read := _read_call(get, call)) is None:
+        return {}
+    document = operation.document
+    response = document.resolve((get.data.get("responses") or {}).get("200"))
+    returned = document.resolve((response.get("content") or {}).get(JSON, response).get("schema"))
+    sent = fields_of(document, body)[0] if "json" in call else {}
+    is_file = _returns_file(get, returned)
+    if operation.method == "DELETE":
+        names_item = PLACEHOLDER.fullmatch(operation.path.rstrip("/").rpartition("/")[2])
+        if not names_item and (body is not None or "query" in call):  # it may delete only some of what GET lists
+            return {}
+        if is_file:
+            return _file_keys(operation, get, read, sent)
+        value = f"type(body) == 'object' && {lost_by_deletion(get, None)} || not_null(body, text)"
+        return {"current": {**read, "value": value, **_AFTER_EARLIER_CALLS}}
+    if is_file and "base64" in str(document.resolve(sent.get("content"))).lower():
+        return _file_keys(operation, get, read, sent)
+    if operation.method == "PUT" and "json" in call and "query" not in call and returned.get("type") == "array":
+        sides = _list_sides(operation, returned, body)
+        return {"current": {**read, **sides, **_AFTER_EARLIER_CALLS}} if sides else {}
+    return {}
+
+
+def _read_call(get: ApiOperation, call: Mapping[str, Any]) -> dict[str, Any] | None:
+    """Return the GET with the parameters that it shares with the write, or None if it is not safe or not possible."""
+    summary = str(get.data.get("summary") or get.data.get("description") or "")
+    if credential_risk(get.name, summary, get.line) or suggests_change(get.name, summary, in_api=True):
+        return None
+    statuses = [str(status) for status in get.data.get("responses") or ()]
+    types = get.response_types()
+    if (statuses and "200" not in statuses) or (types and not any("json" in each for each in types)):
+        return None
+    read: dict[str, Any] = {"request": f"GET {call['request'].partition(' ')[2]}"}
+    for parameter in get.parameters("query", "header", "cookie"):
+        table = {"query": "query", "header": "headers"}.get(parameter["in"], "")
+        name = parameter["name"]
+        if name in call.get(table, ()) and not name.lower().startswith("if-"):
+            read.setdefault(table, {})[name] = call[table][name]
+        elif parameter.get("required"):
+            return None
+    return read
+
+
+def _returns_file(get: ApiOperation, returned: Mapping[str, Any]) -> bool:
+    variants = [returned, *(each for name in ("oneOf", "anyOf") for each in returned.get(name) or ())]
+    return any({"content", "encoding"} <= fields_of(get.document, each)[0].keys() for each in variants)
+
+
+def _file_keys(
+    operation: ApiOperation, get: ApiOperation, read: dict[str, Any], sent: Mapping[str, Any]
+) -> dict[str, Any]:
+    """The read has no other keys, so Remit does not read the file back: the write may go to a new branch."""
+    if "branch" in sent and any(each["name"] == "ref" for each in get.parameters("query")):
+        read = {**read, "query": {**read.get("query", {}), "ref": "${args.body.branch}"}}
+    elif "branch" in sent:
+        return {}
+    has_text = "body.encoding == 'base64' && type(body.content) == 'string'"
+    content = _as_text(f"{has_text} && body.content || ''")
+    other = "join('', ['The API did not return a file in Base64, but: ', to_string(body)])"
+    current = {**read, "value": f"!({has_text} || body.size == `0`) && {other} || {content}"}
+    if operation.method != "DELETE":
+        current["proposed"] = _as_text("args.body.content || ''")
+    if operation.method == "POST":
+        return {"current": current}
+    when = "status == `404`" + (" && args.body.sha" if "sha" in sent else "")
+    warn = {"warn": [{**read, "when": when, "message": _NO_FILE}]} if "branch" in sent else {}
+    return {"current": {**current, "partial": True}, **warn}  # in a plan, a missing file follows from an earlier call
+
+
+def _as_text(encoded: str) -> str:
+    """A binary file stays in Base64, because a decoded one would look like text that was damaged."""
+    text = f"from_base64({encoded})"
+    return f"(contains({text}, `\"\\ufffd\"`) && join('', ['Not text. In Base64: ', {encoded}]) || {text})"
+
+
+def _list_sides(operation: ApiOperation, returned: Mapping[str, Any], body: Any) -> dict[str, str]:
+    """A request often has the IDs or names of the objects that GET lists."""
+    document = operation.document
+    fields = fields_of(document, body)[0]
+    name = next(iter(fields)) if len(fields) == 1 else ""
+    schema = document.resolve(fields[name] if name else body)
+    if schema.get("type") != "array" or (name and not re.fullmatch(r"[A-Za-z_]\w*", name, re.ASCII)):
+        return {}
+    given = f"not_null(args.body{name and f'.{name}'}, `[]`)"
+    listed = fields_of(document, returned.get("items"))[0]
+    written = fields_of(document, schema.get("items"))[0]
+    if not listed:
+        return {"value": "body", "proposed": given}
+    if written:
+        shared = [each for each in written if each in listed and re.fullmatch(r"[A-Za-z_]\w*", each, re.ASCII)]
+        selection = ", ".join(f"{each}: {each}" for each in shared)
+        return {"value": f"body[].without_nulls({{{selection}}})", "proposed": given} if shared else {}
+    if not (keys := [each for each in ("id", "name") if each in listed]):
+        return {}
+    before = "not_null(before, `[]`)"
+    kept = f"having({before}, [{', '.join(map(repr, keys))}], {given})"
+    added = f"without({given}, {before}[].[{', '.join(keys)}][])"
+    return {"value": f"body[].{{{', '.join(f'{key}: {key}' for key in keys)}}}", "proposed": f"[{kept}, {added}][]"}
