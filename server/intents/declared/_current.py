@@ -62,7 +62,13 @@ def current_check(declaration: Declaration) -> Check | None:
 async def _compare_with_current(declaration: Declaration, current: CurrentValueTable, ctx: DeclaredContext) -> Result:
     """An outage is waited out. Any other error does not block the write, but the approver is warned of it."""
     scope = _expression_scope(declaration, ctx)
-    response = await ctx.client[declaration.system_of(current, declaration.steps[0])].read(current, scope)
+    try:
+        response = await ctx.client[declaration.system_of(current, declaration.steps[0])].read(current, scope)
+    except Unprepared as error:
+        if error.code != "answer_too_large":
+            raise
+        await note_affected_objects(declaration, ctx, scope)
+        return compare(ctx, None, None, unreadable=True)
     if response.is_rate_limited or response.status in (401, 408) or (response.status or 0) >= 500:
         raise Unprepared(FailureClass.TRANSIENT, response.retry_code, response.retry_after_s)
     proposed = evaluate(current.proposed, scope) if current.proposed else None

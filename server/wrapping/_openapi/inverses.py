@@ -92,7 +92,19 @@ def _delete_created(operation: ApiOperation, call: Mapping[str, Any], body: Any)
             needs_more = _needs_more_than_its_path(delete)
             if not needs_more and (field := _identifying_field(name[1], _response_fields(operation))):
                 return _delete_by_field(delete, call, field, body, has_id="id" in _response_fields(operation))
+            if not needs_more and _is_branch(delete, _response_fields(operation)):
+                return _delete_by_field(delete, call, "name", body, has_id=False, has_slashes=True)
     return None
+
+
+def _is_branch(delete: ApiOperation, fields: Mapping[str, Any]) -> bool:
+    """A branch is safe to delete only if GET shows its commit, and no slash in its name can reach another path."""
+    paths = delete.document.resolve(delete.document.data.get("paths"))
+    has_other_paths = any(path.startswith(f"{delete.path}/") for path in paths)
+    if not delete.path.endswith("/branches/{branch}") or has_other_paths or "get" not in delete.item:
+        return False
+    read = ApiOperation(delete.document, "GET", delete.path, delete.item)
+    return "name" in fields and "commit" in _response_fields(read) and not _needs_more_than_its_path(read)
 
 
 def _identifying_field(placeholder: str, fields: Mapping[str, Any]) -> str | None:
@@ -103,9 +115,10 @@ def _identifying_field(placeholder: str, fields: Mapping[str, Any]) -> str | Non
 
 
 def _delete_by_field(
-    delete: ApiOperation, call: Mapping[str, Any], field: str, body: Any, *, has_id: bool
+    delete: ApiOperation, call: Mapping[str, Any], field: str, body: Any, *, has_id: bool, has_slashes: bool = False
 ) -> GuessedInverse:
-    path = f"{call['request'].partition(' ')[2].rstrip('/')}/${{results.call.created}}"
+    created = "with_slashes(results.call.created)" if has_slashes else "results.call.created"
+    path = f"{call['request'].partition(' ')[2].rstrip('/')}/${{{created}}}"
     keys: dict[str, Any] = {"result": {"created": f"item.{field}"}}
     keys["undo"] = [{"request": f"DELETE {path}"}]
     summary = f"{delete.line}, with the `{field}` that it returns"

@@ -6,11 +6,12 @@ import tomllib
 
 import pytest
 
-from tests.integration.wrapped.profiled import approved, plan, serving
+from tests.integration.wrapped.profiled import approved, plan, serving, undo
 from tests.testbeds.third_party import servers
 
 BASE = "/api/v1/repos/acme/ops"
 OPERATIONS = "repo*eFile,repoCreateBranch,issueDelete,issueCreateComment,issueReplaceLabels"
+NAMES = ("anna/kept", "anna/dropped")
 LINES = [f"line {number}\n" for number in range(40)]
 
 
@@ -47,12 +48,22 @@ async def test_the_approver_sees_what_a_call_on_gitea_removes(desk, monkeypatch)
             gitea.post(f"{BASE}/issues", json={"title": title, "labels": labels[:2]})
         monkeypatch.setenv("GITEA_TOKEN", gitea.headers["Authorization"].split()[1])
         source = ("gitea", "--openapi", f"{gitea.base_url}/swagger.v1.json", "--bearer-env", "GITEA_TOKEN")
-        await desk.wrapped(*source, "--operation", OPERATIONS)
+        await desk.wrapped(*source, "--operation", OPERATIONS, "--undo", "repo_create_branch")
         async with serving(desk) as agent:
             body = {"content": encoded("".join(LINES))}
             assert '"+line 39"' in await run("repo_create_file", filepath="docs/run.md", body=body)
             assert '"-line 39"' in await run("repo_update_file", **update("docs/run.md", "".join(LINES[:5])))
             assert "Not text" in await run("repo_update_file", **update("logo.png", b"\x89PNG\xfe"))
+
+            gitea.post(f"{BASE}/contents/big.txt", json={"content": encoded("0123456789\n" * 800_000)})
+            assert "does not know the current content" in await run("repo_update_file", **update("big.txt", "Small"))
+
+            kept, dropped = [await agent.run(*call("repo_create_branch", body={"new_branch_name": n})) for n in NAMES]
+            gitea.post(f"{BASE}/contents/mine.md", json={"content": encoded("Mine"), "branch": NAMES[0]})
+            refused = await undo(agent, kept)
+            assert (refused["state"], "changed_since" in json.dumps(refused)) == ("FAILED", True), refused
+            assert (await undo(agent, dropped))["state"] == "SUCCESS"
+            assert [gitea.get(f"{BASE}/branches/{name}").status_code for name in NAMES] == [200, 404]
 
             branch = call("repo_create_branch", body={"new_branch_name": "fix"})
             edit = call("repo_update_file", **update("docs/run.md", "", branch="fix"))
