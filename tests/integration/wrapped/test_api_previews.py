@@ -63,7 +63,7 @@ async def test_the_approver_sees_what_a_call_on_gitea_removes(desk, monkeypatch)
             refused = await undo(agent, kept)
             assert (refused["state"], "changed_since" in json.dumps(refused)) == ("FAILED", True), refused
             assert (await undo(agent, dropped))["state"] == "SUCCESS"
-            assert [gitea.get(f"{BASE}/branches/{name}").status_code for name in NAMES] == [200, 404]
+            assert {each["name"] for each in gitea.get(f"{BASE}/branches").json()} == {"main", NAMES[0]}
 
             branch = call("repo_create_branch", body={"new_branch_name": "fix"})
             edit = call("repo_update_file", **update("docs/run.md", "", branch="fix"))
