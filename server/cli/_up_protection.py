@@ -29,13 +29,13 @@ def bypass_line(config: Config) -> str:
     return _bypasses.summarize(codes) + advice * bool(codes)
 
 
-def has_moved_client(config: Config) -> bool:
-    """Whether `remit wrap --from` has already connected a client."""
+def moved_clients(config: Config) -> list[str]:
+    """Return the clients that `remit wrap --from` has already connected."""
     from server.admin._moved_entries import MovedEntries
 
     with suppress(CommandFailed):
-        return bool(MovedEntries.of(config.home).entries)
-    return False
+        return list(dict.fromkeys(each.place.client.value for each in MovedEntries.of(config.home).entries))
+    return []
 
 
 def console_name_warning(config: Config) -> str:

@@ -353,11 +353,12 @@ class UpSession:
         from server.admin.client_files import install
         from server.configuration.loader import own_command
 
+        if self.host is None and (moved := _up_protection.moved_clients(self.at.config)):
+            return {}, [f"Next, restart {' and '.join(moved)}, and ask for a change. You approve it in the console."]
         if self.host is None:
             hosts = ", ".join(each for each in McpHost if each not in (McpHost.CLAUDE_DESKTOP, McpHost.INSPECTOR))
             command = f"{self._up_command} --for claude-desktop --install"
-            which = "another" if _up_protection.has_moved_client(self.at.config) else "an"
-            step = f"To connect {which} MCP client, run `{command}` in another terminal."
+            step = f"To connect an MCP client, run `{command}` in another terminal."
             return {}, [self._add_home_option_to_advice(step), f"--for also accepts {hosts}."]
         token_file = _up_protection.client_token_file(self.at.config, self.renewal.file)
         reach = GatewayConnection(remit=own_command(), url=self.url, home=self.at.config.home, token_file=token_file)
