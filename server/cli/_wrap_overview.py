@@ -37,7 +37,7 @@ class ServerRow:
 
 def show_overview(rows: Sequence[ServerRow]) -> None:
     """Print the counts of each server, and each note that is not routine."""
-    cells = []
+    cells: list[tuple[object, ...]] = []
     notes: dict[str, list[str]] = {}
     for row in rows:
         if row.draft is None:
