@@ -23,6 +23,16 @@ def call(tool, **arguments):
     return f"gitea_{tool}", {"owner": "acme", "repo": "ops", **arguments}
 
 
+def create_repository(gitea):
+    """Return the IDs of its three labels. Its two issues have the first two."""
+    gitea.post("/api/v1/user/repos", json={"name": "ops", "auto_init": True})
+    gitea.post(f"{BASE}/contents/logo.png", json={"content": encoded(b"\x89PNG\xff")})
+    labels = [gitea.post(f"{BASE}/labels", json={"name": name, "color": "#00aabb"}).json()["id"] for name in "abc"]
+    for title in ("Outage", "Old"):
+        gitea.post(f"{BASE}/issues", json={"title": title, "labels": labels[:2]})
+    return labels
+
+
 @pytest.mark.slow
 @pytest.mark.services
 async def test_the_approver_sees_what_a_call_on_gitea_removes(desk, monkeypatch):
@@ -41,11 +51,7 @@ async def test_the_approver_sees_what_a_call_on_gitea_removes(desk, monkeypatch)
         return {"filepath": path, "body": {"sha": file(path)["sha"], "content": encoded(content), **more}}
 
     with servers.gitea() as gitea:
-        gitea.post("/api/v1/user/repos", json={"name": "ops", "auto_init": True})
-        gitea.post(f"{BASE}/contents/logo.png", json={"content": encoded(b"\x89PNG\xff")})
-        labels = [gitea.post(f"{BASE}/labels", json={"name": name, "color": "#00aabb"}).json()["id"] for name in "abc"]
-        for title in ("Outage", "Old"):
-            gitea.post(f"{BASE}/issues", json={"title": title, "labels": labels[:2]})
+        labels = create_repository(gitea)
         monkeypatch.setenv("GITEA_TOKEN", gitea.headers["Authorization"].split()[1])
         source = ("gitea", "--openapi", f"{gitea.base_url}/swagger.v1.json", "--bearer-env", "GITEA_TOKEN")
         await desk.wrapped(*source, "--operation", OPERATIONS, "--undo", "repo_create_branch")
