@@ -33,6 +33,15 @@ def create_repository(gitea):
     return labels
 
 
+async def check_undo_of_branches(agent, gitea):
+    kept, dropped = [await agent.run(*call("repo_create_branch", body={"new_branch_name": n})) for n in NAMES]
+    gitea.post(f"{BASE}/contents/mine.md", json={"content": encoded("Mine"), "branch": NAMES[0]})
+    refused = await undo(agent, kept)
+    assert (refused["state"], "changed_since" in json.dumps(refused)) == ("FAILED", True), refused
+    assert (await undo(agent, dropped))["state"] == "SUCCESS"
+    assert {each["name"] for each in gitea.get(f"{BASE}/branches").json()} == {"main", NAMES[0]}
+
+
 @pytest.mark.slow
 @pytest.mark.services
 async def test_the_approver_sees_what_a_call_on_gitea_removes(desk, monkeypatch):
@@ -64,12 +73,7 @@ async def test_the_approver_sees_what_a_call_on_gitea_removes(desk, monkeypatch)
             gitea.post(f"{BASE}/contents/big.txt", json={"content": encoded("0123456789\n" * 800_000)})
             assert "does not know the current content" in await run("repo_update_file", **update("big.txt", "Small"))
 
-            kept, dropped = [await agent.run(*call("repo_create_branch", body={"new_branch_name": n})) for n in NAMES]
-            gitea.post(f"{BASE}/contents/mine.md", json={"content": encoded("Mine"), "branch": NAMES[0]})
-            refused = await undo(agent, kept)
-            assert (refused["state"], "changed_since" in json.dumps(refused)) == ("FAILED", True), refused
-            assert (await undo(agent, dropped))["state"] == "SUCCESS"
-            assert {each["name"] for each in gitea.get(f"{BASE}/branches").json()} == {"main", NAMES[0]}
+            await check_undo_of_branches(agent, gitea)
 
             branch = call("repo_create_branch", body={"new_branch_name": "fix"})
             edit = call("repo_update_file", **update("docs/run.md", "", branch="fix"))
