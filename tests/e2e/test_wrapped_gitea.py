@@ -8,7 +8,6 @@ import time
 
 import pytest
 
-from tests.e2e.agent_home import advised
 from tests.e2e.test_examples import COMMAND_MAX_S, Deployment
 from tests.e2e.world import REMIT, Home, answer, environment
 from tests.repo.tree import text
@@ -75,7 +74,7 @@ async def test_gitea_is_read_and_changed_and_no_fault_repeats_an_effect(remit):
         await remit.write("issue_edit_issue", close)
         assert {'-  "state": "open"', '+  "state": "closed"'} <= set(remit.shown["diff"])
         await remit.write("issue_edit_issue", issue | {"body": {"state": "open"}})
-        await remit.write("issue_edit_issue", close, **advised(await remit.propose("issue_edit_issue", close)))
+        await remit.write("issue_edit_issue", close)
 
         attachment = {"filename": "dump.zip", "base64": base64.b64encode(BINARY).decode()}
         await remit.write("issue_create_issue_attachment", issue | {"body": {"attachment": attachment}})
