@@ -110,8 +110,8 @@ async def _compare_with_reading(declaration: Declaration, current: CurrentValueT
     if is_stale:
         data |= {FOLLOWS_FIELD: True, DIFF_FIELD: f"{data[DIFF_FIELD]}\n{_BEFORE_EARLIER_CALLS}"}
     data |= outlook_fields(declaration, ctx, {CURRENT: reading}, is_stale=is_stale)
-    listed = value_change(declaration, scope, reading, (value, None if is_stale else proposed))
-    data |= changes_field(ctx, listed)
+    changes = value_change(declaration, scope, reading, (value, None if is_stale else proposed))
+    data |= changes_field(ctx, changes)
     return own_result(ctx, data | _title_field(current, ctx, scope, reading))
 
 

@@ -107,7 +107,8 @@ class _DeclarationValidator:
             self.check_references("not_stored", declaration.not_stored, states, template=False)
         if changes := declaration.changes:
             require(declaration.reads, "changes", "has no objects that are read", "Add current or watch.")
-            self.check_references("changes.names", changes.names, names | self.state_names("before"), template=False)
+            known = {**names, **self.state_names("before")}
+            self.check_references("changes.names", changes.names, known, template=False)
         if read_paths := declaration.affects:
             require(
                 read_paths.is_remote, "affects", "has nothing to call", 'Add request = "GET /path" or tool = "NAME".'
