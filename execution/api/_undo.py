@@ -22,8 +22,8 @@ from execution.api.compiler import _compile_definition
 from execution.api.model import Check, Compensation, DefinitionError, Effect, Intent, Operation, Step
 from execution.api.redaction import secrets_of
 from execution.catalog import CatalogEntry, Plan, PreviousVersion, StatusWording, UndoOutlook
-from execution.core._attachments import is_erased, unsealed_plan
-from execution.core._check_fields import OUTLOOK_FIELD
+from execution.core._attachments import full_receipt, is_erased, unsealed_plan
+from execution.core._check_fields import OUTLOOK_FIELD, WARNING_FIELD
 from execution.core._readings import from_document, is_same_state
 from execution.core._tools import has_tool_error
 from execution.core._undo import (
@@ -36,7 +36,7 @@ from execution.core._undo import (
     UNDOES,
     undo_object_id,
 )
-from execution.core.command import Command, SagaState, StepContext
+from execution.core.command import Command, SagaState, StepContext, parse_receipt
 from execution.core.events import canonical
 from execution.core.outcomes import CannotTell, Receipt
 from execution.core.request import Prepared
@@ -325,7 +325,18 @@ def _plan_calls(conn: Connection, binding: UndoBinding, saga: SagaState) -> Inve
         raise _refusal(plan.refusal)
     if not plan.calls:
         raise _refusal(plan.note or "There is nothing to undo.", NOTHING_TO_UNDO)
+    if warning := _warning_of_final_call(saga):
+        raise _refusal(f"Its approver was told that it cannot be undone. {warning}")
     return plan
+
+
+def _warning_of_final_call(saga: SagaState) -> str:
+    """A preview can find an obstacle that the saved values do not show, such as a link."""
+    for row in saga.members:
+        data = full_receipt(saga, parse_receipt(row.receipt)).data if row.receipt else {}
+        if WARNING_FIELD in data and json.loads(str(data.get(OUTLOOK_FIELD, "{}"))).get("kind") == "final":
+            return str(data[WARNING_FIELD])
+    return ""
 
 
 def _steps_to_reverse(saga: SagaState) -> Sequence[str]:

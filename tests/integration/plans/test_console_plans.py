@@ -67,10 +67,10 @@ async def test_the_page_names_the_call_whose_diff_is_out_of_date(desk, notes):
             while not await operator.at.store.read(partial(was_compared, plan)):
                 await operator.proposal(plan)
         assert "out of date, because" not in text(await operator.proposal(plan))
-        (notes.folder / "a.md").write_text("first\nby a person\n")
-        assert "runs on the new content" in await notice("call 1 is out of date")
         (notes.folder / "b.md").write_text("by a person\n")
         assert "nothing is written" in await notice("call 4 is out of date")
+        (notes.folder / "a.md").write_text("first\nby a person\n")
+        assert "nothing is written" in await notice("call 1 is out of date")
         await operator.approves(plan)
         assert (await agent.settled(plan))["error_code"] == "changed_since_preview"
     assert notes.files() == {"a.md": "first\nby a person\n", "b.md": "by a person\n"}
