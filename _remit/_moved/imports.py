@@ -73,9 +73,9 @@ FORMER_IMPORTS: Final[Mapping[str, tuple[str, ...]]] = {
     ),
     "server.console.pages": (
         "execution.store.registry:PageCursor",
-        "server.console.health:systems_health",
         "execution.views.review_case:VerdictOption",
         "server.admin.approval_rules:list_rules",
+        "server.console.health:systems_health",
         "server.console.pending:load_pending_work",
         "server.jobs.outages:current_outages",
     ),
