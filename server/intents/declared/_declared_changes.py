@@ -16,8 +16,8 @@ from server.intents.declared.expressions import BadValue, Scope, evaluate
 from server.intents.declared.operations import DeclaredContext
 from server.intents.declared.schema import CurrentValueTable, Declaration
 
-_FOLDER_READING: Final = {"file": False}
-"""What the filesystem profile reads for a folder that is moved."""
+_FOLDER_DIGEST: Final = Reading.of({"file": False}).digest
+"""The digest of what the filesystem profile reads for a folder that is moved."""
 
 
 def changes_field(ctx: DeclaredContext, changes: ChangeList | None) -> dict[str, str]:
@@ -72,7 +72,7 @@ def watched_changes(declaration: Declaration, scope: Scope, known: Mapping[str, 
     tables = declaration.watch
     moves = tuple(
         Change(
-            kind="folder" if source in known and known[source].value == _FOLDER_READING else _kind(tables[source]),
+            kind="folder" if source in known and known[source].digest == _FOLDER_DIGEST else _kind(tables[source]),
             name=object_name(tables[source], scope),
             action=ChangeAction.MOVE,
             destination=object_name(tables[destination], scope),

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Mapping
+from dataclasses import replace
 from typing import Any
 
 from execution.api._compare import own_result
@@ -44,7 +45,10 @@ async def preview_watched_objects(declaration: Declaration, ctx: DeclaredContext
     }
     known = {name: each for name, each in before.items() if each is not None}
     data = await _describe(declaration, ctx, scope, known)
-    data = data | changes_field(ctx, watched_changes(declaration, scope, known))
+    changes = watched_changes(declaration, scope, known)
+    if changes and objects is not None and any(known[name].is_absent for name in moves.values() if name in known):
+        changes = replace(changes, notes=("Its source will not exist at its turn, so expect the plan to fail here.",))
+    data = data | changes_field(ctx, changes)
     if objects is not None:
         _project(declaration, objects, scope, known)
     await note_affected_objects(declaration, ctx, scope)

@@ -151,7 +151,9 @@ async def test_a_plan_follows_moved_folders_and_refuses_two_names_for_one_file(d
         inside = call("files_write_file", path="s/a.md", content="2")
         assert (await agent.plan(notes.move("p", "s"), inside))["error_code"] == "two_names_for_one_object"
 
-        done = await agent.run_plan(notes.mkdir("new"), notes.write("new/n.md", "n"))
+        done = await agent.run_plan(notes.mkdir("new"), notes.write("new/n.md", "n"), notes.move("new", "newer"))
+        undo = await agent.settled(await agent.send("propose_undo", {"command_id": done["command_id"]}))
+        assert '"kind": "folder"' in json.dumps((await page(desk, undo))["calls"][0]["changes"])
     assert (done["state"], (root / "p/a.md").read_text()) == ("SUCCESS", "old\n  indented\nmine\nmine\n")
 
 
@@ -166,6 +168,7 @@ async def test_a_dry_run_has_no_effect_on_its_plan(desk, notes):
         waiting = await agent.plan(*dry_runs, notes.write("empty.md", "real"), notes.move("gone", "x"))
         shown = await page(desk, waiting)
         assert (shown["point_of_no_return"], "previewed" in shown["calls"][2]["diff"]) == (None, False)
+        assert "will not exist" in json.dumps(shown["calls"][3]["changes"])
         ended = await approved(agent, waiting)
     assert (ended["state"], ended["calls"]["FAILED"]) == ("FAILED", "4")
     assert [(notes.folder / name).read_bytes() for name in ("app.ini", "empty.md")] == [LATIN_1, b""]
