@@ -7,7 +7,7 @@ from collections.abc import Awaitable, Callable
 from execution.api._compare import own_result
 from execution.api.model import Result
 from execution.core._check_fields import WARNING_FIELD
-from server.intents.declared._planned_reads import _with_other_object, present_name
+from server.intents.declared._planned_reads import present_name, with_other_object
 from server.intents.declared._watch import DeclaredWatch, object_name
 from server.intents.declared.expressions import Scope, condition_holds
 from server.intents.declared.operations import DeclaredContext, _expression_scope
@@ -33,7 +33,7 @@ def _present_scope(declaration: Declaration, ctx: DeclaredContext) -> Scope:
     scope = _expression_scope(declaration, ctx)
     name = object_name(declaration.current, scope) if declaration.current else ""
     present = name and present_name(declaration, ctx, name)
-    return _with_other_object(scope, name, present) if present else scope
+    return with_other_object(scope, name, present) if present else scope
 
 
 async def _applies(declaration: Declaration, entry: WarningTable, ctx: DeclaredContext, scope: Scope) -> bool:

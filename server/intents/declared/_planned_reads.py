@@ -41,7 +41,7 @@ async def read_as_planned(
     real_name = _normalized((inspector and await inspector.real_name(state.name)) or state.name)
     if objects.has_other_spelling(state.name, real_name, is_moved=is_moved):
         raise Unprepared(FailureClass.BUSINESS, TWO_SPELLINGS)
-    at_origin = _with_other_object(scope, name, state.name)
+    at_origin = with_other_object(scope, name, state.name)
     if objects.is_disturbed(real_name) or object_name(table, at_origin) != state.name:
         return None
     return (await watch.read_object(table, ctx, at_origin)).named(name)
@@ -58,7 +58,7 @@ def _normalized(name: str) -> str:
     return unicodedata.normalize("NFC", posixpath.normpath(name))
 
 
-def _with_other_object(scope: Scope, name: str, other: str) -> Scope:
+def with_other_object(scope: Scope, name: str, other: str) -> Scope:
     """Put the other name in the arguments that give the object's name."""
     if name == other:
         return scope
