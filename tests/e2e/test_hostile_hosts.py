@@ -34,7 +34,7 @@ from tests.e2e.test_traces import collecting
 from tests.e2e.world import ARTICLE, Home
 
 END_MAX_S: Final = 60.0
-PUBLISHED: Final = "b4aa5531bf9216918d0ff60f218ccbd8d6902cc7acc3de81af4ee3e916991f89"
+PUBLISHED: Final = "2ca449029c3ba5cc154dd662936b9833538cfedd8fdb54a2e02ae2d2395cf258"
 """SHA-256 of what `tools/list` says in a home as `init` makes it. Agents act on these words: they change on purpose."""
 FLOOD: Final = 150
 OWN_PLACES: Final = ("tokens", "operators", "keys", "secrets", "clients")
