@@ -111,8 +111,12 @@ def test_a_worker_is_unhealthy_while_its_login_is_rejected_and_recovers_from_the
         assert systemd.recv(100) == b"WATCHDOG=1"
         worker.wait_for(lambda: compose_health_check(port))
 
+        def is_unhealthy():
+            database.disconnect()  # a connection that was being opened during the rotation survives it
+            return cluster.http.get(f"http://127.0.0.1:{port}/healthz").status_code == 503
+
         database.rotate("hunter2")
-        cluster.wait_for("503", lambda: cluster.http.get(f"http://127.0.0.1:{port}/healthz").status_code == 503)
+        cluster.wait_for("503", is_unhealthy)
         assert not compose_health_check(port)
         database.write("hunter2")
         cluster.wait_for("recovery", lambda: compose_health_check(port))

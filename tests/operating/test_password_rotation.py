@@ -36,6 +36,9 @@ class Database:
 
     def rotate(self, password):
         self.sql(f"ALTER ROLE {self.name} PASSWORD '{password}'")
+        self.disconnect()
+
+    def disconnect(self):
         self.sql(f"SELECT pg_terminate_backend(pid, 60000) FROM pg_stat_activity WHERE datname = '{self.name}'")
 
 
