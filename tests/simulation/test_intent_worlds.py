@@ -4,7 +4,7 @@ from types import SimpleNamespace
 
 import pytest
 
-from execution.api import _undo_calls
+from execution.api import _undo_guard
 from execution.core import _groups, compensation, decide, nested
 from execution.core._order import SelectionStep
 from execution.core.quiescence import Bounds
@@ -101,7 +101,7 @@ def continues_from_a_restored_journal(patch):
 
 
 def undoes_over_a_later_change(patch):
-    patch.setattr(_undo_calls, "is_same_state", lambda *_: True)
+    patch.setattr(_undo_guard, "is_same_state", lambda *_: True)
 
 
 NO_ROWS = ("SELECT 1 WHERE 0", ())
