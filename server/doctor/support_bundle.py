@@ -20,6 +20,8 @@ from pathlib import Path
 from typing import Any, Final
 
 from capabilities.credential import redact
+from execution.core._check_fields import CHANGES_FIELD, PARTS_FIELD, WARNING_FIELD
+from execution.core._read_back import NOT_STORED, STORED
 from execution.core.command import Approval, Command, SagaState
 from execution.core.events import JournalEvent, canonical
 from execution.engine._group_preview import DIFF
@@ -40,6 +42,7 @@ from server.observability.logs import HIDDEN, SECRET_CHARS_MIN
 ROOT: Final = "remit-bundle"
 FILE_MODE: Final = 0o600
 LEFT_OUT: Final = "[left out: --with-content]"
+_CONTENT_FIELDS: Final = (DIFF, TITLE_FIELD, CHANGES_FIELD, WARNING_FIELD, PARTS_FIELD, STORED, NOT_STORED)
 PACKAGES: Final = ("mcp", "pydantic", "sqlalchemy", "httpx", "aiosmtplib", "pyjwt", "cryptography")
 _TELLING: Final = frozenset(
     {
@@ -180,8 +183,8 @@ def _event_json(event: JournalEvent, saga: SagaState, *, with_content: bool) -> 
 
 
 def _without_diff_and_title(fields: dict[str, Any]) -> dict[str, Any]:
-    """The checks of an intent that is not erasable store these in their receipts."""
-    return fields | {name: LEFT_OUT for name in (DIFF, TITLE_FIELD) if name in fields}
+    """The checks and steps of an intent that is not erasable store these in their receipts."""
+    return fields | {name: LEFT_OUT for name in _CONTENT_FIELDS if name in fields}
 
 
 def _command_json(row: Command, *, with_content: bool) -> dict[str, Any]:
