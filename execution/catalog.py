@@ -246,6 +246,8 @@ class ServerTool:
     is_mcp: bool = False
     has_diff: bool = False
     has_undo: bool = False
+    similar_facts: tuple[str, ...] = ()
+    """For a connector's write, the facts of its preview that a rule for similar calls keeps."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)

@@ -11,7 +11,8 @@ Example::
     )
 
 Start with `Intent` and `Step`, and test with `remit.testing.Harness`. `Prepared`, `Bounds` and the outcome types are
-for adapters that manage their own connections. Names load on first use, because every Remit process imports this file.
+for adapters that manage their own connections. A `Connector` gives a whole system reads, previews and undo.
+Names load on first use, because every Remit process imports this file.
 """
 
 from importlib import import_module
@@ -21,6 +22,7 @@ import _remit._moved  # noqa: F401 - installs the aliases for old import paths
 
 if TYPE_CHECKING:
     from execution.api._compare import compare
+    from execution.api._connector import Call, Connector, Done, Preview, Read, Undo, Write
     from execution.api.model import (
         Check,
         Compensation,
@@ -37,6 +39,7 @@ if TYPE_CHECKING:
         Step,
         Unavailable,
     )
+    from execution.core._changes import Change, ChangeAction, ChangeList
     from execution.core.outcomes import (
         Absent,
         CannotTell,
@@ -59,12 +62,18 @@ if TYPE_CHECKING:
 __all__ = [
     "Absent",
     "Bounds",
+    "Call",
     "CannotTell",
+    "Change",
+    "ChangeAction",
+    "ChangeList",
     "Check",
     "Compensation",
     "Conflict",
+    "Connector",
     "Context",
     "DefinitionError",
+    "Done",
     "Effect",
     "Failed",
     "FailureClass",
@@ -76,6 +85,8 @@ __all__ = [
     "Pending",
     "Prepared",
     "Present",
+    "Preview",
+    "Read",
     "Receipt",
     "Refused",
     "Rejected",
@@ -85,8 +96,10 @@ __all__ = [
     "Secret",
     "Step",
     "Unavailable",
+    "Undo",
     "Unprepared",
     "Unsent",
+    "Write",
     "compare",
 ]
 _MODULES = (
@@ -96,6 +109,8 @@ _MODULES = (
     "execution.core.request",
     "execution.core.retry",
     "execution.api._compare",
+    "execution.api._connector",
+    "execution.core._changes",
 )
 
 if not TYPE_CHECKING:  # a visible __getattr__ would make type checkers accept misspelled names

@@ -1,0 +1,203 @@
+"""The types that describe a connector: several reads and previewed writes on one connection to a system."""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Mapping, MutableMapping, Sequence
+from dataclasses import KW_ONLY, dataclass, field
+from typing import Any, Final, TypeVar
+
+from pydantic import BaseModel
+
+from execution.api.model import ArgsT, ClientT, Context, DefinitionError, Result
+from execution.core._changes import ChangeList
+
+Fact = str | int | Sequence[str]
+STATE_BYTES_MAX: Final = 65_536
+_T = TypeVar("_T")
+_Function = Callable[["Call[Any, Any]"], Any]
+_NAME_CHARS_MAX: Final = 24
+
+
+@dataclass(frozen=True, kw_only=True)
+class Done:
+    """A finished write, as its undo sees it.
+
+    Attributes:
+        key: The write's `call.key`.
+        approved: The `state` of its preview.
+        saved: What its `save` returned.
+        result: What its `apply` or `lookup` returned, without `output`.
+    """
+
+    key: str
+    approved: Any
+    saved: Any
+    result: Result
+
+
+@dataclass(frozen=True, kw_only=True)
+class Call(Context[ArgsT, ClientT]):
+    """The argument of a connector's functions. It is a `Context` with four more attributes.
+
+    In an undo, `args` are those of the original write, and `key` is the undo's own. A read has no `key`.
+
+    Attributes:
+        approved: The `state` of the approved preview. None in a preview.
+        saved: What `save` returned before the write was first sent. It is None if a restore of the journal lost it.
+        original: In an undo, the write that it reverses.
+        planned: Lets the previews of a plan, or of a plan's undo, account for the calls before them. They share this
+            mapping, and each records in it what its call will leave. It is empty for a single call.
+    """
+
+    approved: Any = None
+    saved: Any = None
+    original: Done | None = None
+    planned: MutableMapping[str, Any] = field(default_factory=dict, repr=False)
+
+
+@dataclass(frozen=True)
+class Preview:
+    """What a write will do, as read from the system now. The approver sees it and signs it.
+
+    Args:
+        changes: The objects that change. If one is `irreversible`, the write cannot be undone.
+        state: JSON of at most 64 KiB that pins what is approved, such as a digest of the objects before and after. Two
+            previews with equal states count as the same. `apply` gets it as `call.approved`.
+        facts: What approval rules can test, such as `{"tables": ["customer"], "rows": 1}`.
+        warning: Says what the write may do that `changes` cannot show. It is shown first, and no rule approves.
+        is_provisional: In a plan, an earlier call may change what this one does in a way that is not known yet. If the
+            state differs at the call's turn, a person is asked again.
+    """
+
+    changes: ChangeList
+    _: KW_ONLY
+    state: Any
+    facts: Mapping[str, Fact] = field(default_factory=dict)
+    warning: str = ""
+    is_provisional: bool = False
+
+
+@dataclass(frozen=True, kw_only=True)
+class Undo:
+    """How a write is previewed, made and found again. Each function takes a `Call`, and may be async.
+
+    Any of them can raise `Rejected` with a message for the agent, or `Unavailable` while the system is down.
+
+    Args:
+        preview: Returns a `Preview`, and must not write. Remit runs it again just before the write, and stops unless
+            the state is the approved one. In an undo, it raises `Rejected("changed_since")` after someone's change.
+        apply: Makes the write and returns a `Result`. The system itself must refuse the write unless the objects are
+            still as approved, and must not apply it twice, because it is sent again if `lookup` finds nothing.
+            Exceptions other than `Rejected`, `Unavailable` and `Conflict` leave the outcome unknown.
+        lookup: Runs after an unknown outcome. Returns the `Result` if the write took effect, and None if it can be sent
+            again. Raises `Conflict` if only a person can tell.
+        save: Runs just before `apply`, and returns JSON of at most 1 MiB. That is stored before anything is sent, and
+            is kept for the undo until it expires or is erased. It is not run again after an unknown outcome.
+        timeout_s: How long to wait for `apply`.
+    """
+
+    preview: _Function
+    apply: _Function
+    lookup: _Function
+    save: _Function | None = None
+    timeout_s: float = 60.0
+
+
+@dataclass(frozen=True)
+class Write(Undo):
+    """The tool `propose_SYSTEM_NAME`. It takes the options of `Undo`, which documents its functions, and these:
+
+    Args:
+        name: A lower-case identifier.
+        summary: What it does, for agents.
+        arguments: The pydantic model of the tool's arguments.
+        title: Takes the arguments and the settings, and returns a heading for the approver.
+        undo: Reverses the write. Without it, the write is a plan's point of no return.
+        parts: Takes the arguments and returns those of several calls, which then run as one plan. It must not do I/O.
+        similar: The facts that a rule for similar calls keeps. It keeps texts, and takes numbers as upper limits.
+    """
+
+    name: str
+    _: KW_ONLY
+    summary: str
+    arguments: type[BaseModel]
+    title: Callable[[Any, Any], str]
+    undo: Undo | None = None
+    parts: Callable[[Any], Sequence[BaseModel]] | None = None
+    similar: tuple[str, ...] = ()
+
+
+@dataclass(frozen=True)
+class Read:
+    """The tool `query_SYSTEM_NAME`. It needs no approval, so the system itself should keep it from writing.
+
+    Args:
+        name: A lower-case identifier.
+        run: Takes a `Call` and returns JSON or text. Raises `Rejected` or `Unavailable` with a message for the agent.
+        summary: What it returns, for agents.
+        arguments: The pydantic model of the tool's arguments.
+    """
+
+    name: str
+    run: _Function
+    _: KW_ONLY
+    summary: str
+    arguments: type[BaseModel]
+
+
+@dataclass(frozen=True, kw_only=True)
+class Connector:
+    """A kind of system that Remit speaks to itself. `[intent.NAME]` in remit.toml makes one of them the system NAME.
+
+    Args:
+        settings: The pydantic model of `[intent.NAME.PLACE]`. Use `Secret` for credentials.
+        connect: Takes the settings and returns `call.client`, as for an `Intent`. All tools share that client.
+        tools: Its reads and writes. A read and a write may have the same name.
+        target: Takes the settings and names the system for approvers, such as `database shop on db.example.com`.
+        check: Takes the client, and raises `Rejected` or `Unavailable` if the system cannot be used.
+        instructions: Advice for agents that applies to all of its tools.
+        version: Change it when unfinished commands must not run the new code.
+
+    Raises:
+        DefinitionError: The connector is invalid.
+    """
+
+    settings: type[BaseModel]
+    connect: Callable[[Any], object]
+    tools: Sequence[Read | Write]
+    target: Callable[[Any], str]
+    check: Callable[[Any], object] | None = None
+    instructions: str = ""
+    version: int | str = 1
+
+    def __post_init__(self) -> None:
+        if not self.tools or not all(isinstance(tool, Read | Write) for tool in self.tools):
+            raise DefinitionError("A connector needs a list of remit.Read and remit.Write as its tools.")
+        for tools in (self.reads, self.writes):
+            _validate_names([tool.name for tool in tools])
+        for model in (self.settings, *(tool.arguments for tool in self.tools)):
+            if not (isinstance(model, type) and issubclass(model, BaseModel)):
+                raise DefinitionError("A connector's settings and its tools' arguments must be pydantic models.")
+
+    @property
+    def reads(self) -> list[Read]:
+        """Its read tools."""
+        return self._tools_of(Read)
+
+    @property
+    def writes(self) -> list[Write]:
+        """Its write tools."""
+        return self._tools_of(Write)
+
+    def _tools_of(self, kind: type[_T]) -> list[_T]:
+        return [tool for tool in self.tools if isinstance(tool, kind)]
+
+
+def _validate_names(names: Sequence[str]) -> None:
+    for name in names:
+        if not (name.isascii() and name.isidentifier() and name.islower() and len(name) <= _NAME_CHARS_MAX):
+            raise DefinitionError(
+                f"Tool name {name!r} must have 1 to {_NAME_CHARS_MAX} characters from a-z, 0-9 and _."
+            )
+        if names.count(name) > 1:
+            raise DefinitionError(f'The connector has two tools named "{name}". Rename one.')
