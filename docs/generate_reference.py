@@ -18,6 +18,7 @@ from execution.core._undo import CHANGED_SINCE
 from execution.views import _group_status, articles, causes
 from server.agent_api import errors
 from server.cli.help_text import parser_with_examples, walk_commands
+from server.cli.index import current_name
 from server.cli.main import app
 from server.configuration.settings import RateLimitedSection, Settings, TimeBoundedSection
 from server.intents._wrapped import compiler as wrapped_compiler
@@ -124,6 +125,8 @@ def cli() -> Iterator[str]:
     yield "`--home DIR` selects the home and `--json` prints JSON."
     yield "See [Scripting](../guides/operations.md#scripting) for the exit codes."
     for words, command in sorted(walk_commands(parser_with_examples(app))):
+        if words != current_name(words):
+            continue
         yield f"## `remit {words}`"
         yield inspect.cleandoc(command.help or "").replace("\b\n", "")
         rows = [

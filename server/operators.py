@@ -98,7 +98,8 @@ def check_role(settings: Settings, name: str, verb: OperatorVerb) -> None:
             if others
             else f'Add "{role}" to an operator\'s roles in remit.toml.'
         )
-        raise CommandFailed("role_missing", f'Operator {name} needs the {role} role for "{verb}".', fix, ExitCode.AUTH)
+        typed = "reports add" if verb is OperatorVerb.INBOX_ADD else verb  # signed actions keep the released name
+        raise CommandFailed("role_missing", f'Operator {name} needs the {role} role for "{typed}".', fix, ExitCode.AUTH)
 
 
 def operators_with_role(settings: Settings, role: OperatorRole) -> tuple[str, ...]:

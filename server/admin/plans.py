@@ -1,4 +1,4 @@
-"""The dry runs and stored plans behind `remit plan`. They need no token and write nothing."""
+"""The dry runs and stored plans behind `remit preview`. They need no token and write nothing."""
 
 from __future__ import annotations
 

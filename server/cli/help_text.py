@@ -11,7 +11,7 @@ from typing import TYPE_CHECKING, Final
 import typer
 from typer.core import TyperGroup
 
-from server.cli.index import _EVERYDAY, SECTIONS
+from server.cli.index import _EVERYDAY, SECTIONS, current_name
 
 if TYPE_CHECKING:
     from server.cli._typer_internals import Command, Context, HelpFormatter
@@ -60,11 +60,11 @@ journal COMMAND
 acts --limit 20
 approvals --since 90d --csv
 reads
-plan publish proposal.json --content article.md
-plan propose refund arguments.json
-plan withdraw COMMAND
-plan repeat COMMAND
-plan show COMMAND
+preview publish proposal.json --content article.md
+preview propose refund arguments.json
+preview withdraw COMMAND
+preview repeat COMMAND
+preview show COMMAND
 card SEO_ARTICLE_PUBLISH
 approve COMMAND
 approve COMMAND --show
@@ -79,8 +79,8 @@ review take REVIEW
 review assign REVIEW anna
 review rule REVIEW continue --reason "the site is up again"
 review rule --kind OUTCOME_UNKNOWN --as present --older-than 1h --dry-run
-inbox add gone --about COMMAND --note "the page returns 404"
-inbox ls --unmatched
+reports add gone --about COMMAND --note "the page returns 404"
+reports ls --unmatched
 freeze on --scope site:blog --reason "the site is moving"
 freeze on --all --reason "something is wrong"
 freeze off --scope site:blog
@@ -190,7 +190,7 @@ def parser_with_examples(app: typer.Typer) -> Command:
     """Build the parser and add examples to each command's help."""
     root = typer.main.get_command(app)
     for words, verb in walk_commands(root):
-        shown = [f"  remit {line}" for line in EXAMPLES if f"{line} ".startswith(f"{words} ")]
+        shown = [f"  remit {line}" for line in EXAMPLES if f"{line} ".startswith(f"{current_name(words)} ")]
         verb.epilog = "\n".join(("\b", "Example:" if len(shown) == 1 else "Examples:", *shown))
     root.epilog = "\b\n`remit COMMAND --help` shows options and examples.\n`remit help --all` lists every command."
     return root

@@ -1,4 +1,4 @@
-"""`remit inbox`: records and lists outside reports about a command's effects. A report never triggers a write."""
+"""`remit reports`: records and lists outside reports about a command's effects. A report never triggers a write."""
 
 from __future__ import annotations
 
@@ -19,7 +19,7 @@ if TYPE_CHECKING:
 
 inbox = new_command_group("Record or list reports such as a missing post or a bounce.")
 
-_EXAMPLE = "remit inbox add gone --about cmd_…`, or `remit inbox add gone --message 'mail=<ID>' --code bounced"
+_EXAMPLE = "remit reports add gone --about cmd_…`, or `remit reports add gone --message 'mail=<ID>' --code bounced"
 _FIXES = {
     "unknown_command": WHICH_COMMAND,
     "unknown_step": "Run `remit status COMMAND` to list the step names.",
@@ -37,7 +37,8 @@ _INVALID = {
 
 
 def register(app: typer.Typer) -> None:
-    app.add_typer(inbox, name="inbox")
+    app.add_typer(inbox, name="reports")
+    app.add_typer(inbox, name="inbox", hidden=True)
 
 
 @inbox.command("add")

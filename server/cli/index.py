@@ -35,7 +35,7 @@ SECTIONS: Final = {
         "reads": CommandIndexEntry("_reads", "List what agents have read from your systems."),
         "approvals": CommandIndexEntry("_approvals", "List or export who approved or rejected what."),
         "acts": CommandIndexEntry("acts", "List operator actions and check their signatures."),
-        "plan": CommandIndexEntry("plan", "Preview a command's steps without running them."),
+        "preview": CommandIndexEntry("plan", "Preview a command's steps without running them."),
         "card": CommandIndexEntry("plan", "Describe a workflow's steps, guarantees and time limits."),
     },
     "Approve and repair": {
@@ -44,7 +44,7 @@ SECTIONS: Final = {
         "request-changes": CommandIndexEntry("approve", "Send a proposal back to its agent with a comment."),
         "unapprove": CommandIndexEntry("approve", "Withdraw an approval."),
         "review": CommandIndexEntry("review", "Resolve problems that need an operator's ruling."),
-        "inbox": CommandIndexEntry("inbox", "Record or list reports such as a missing post or a bounce."),
+        "reports": CommandIndexEntry("inbox", "Record or list reports such as a missing post or a bounce."),
         "freeze": CommandIndexEntry("freeze", "Pause all writes, or those of one site, system or tenant."),
         "hold": CommandIndexEntry("freeze", "Pause a command before its next write."),
         "resume": CommandIndexEntry("freeze", "Resume a command that is on hold."),
@@ -102,4 +102,13 @@ _EVERYDAY: Final = {
     "If something goes wrong": ("freeze", "doctor"),
 }
 """What `remit --help` shows. `remit help --all` shows `SECTIONS`."""
-COMMANDS: Final = {name: entry for section in SECTIONS.values() for name, entry in section.items()}
+RENAMED: Final = {"plan": "preview", "inbox": "reports"}
+"""Released names and their replacements. They still work, but help and completion do not offer them."""
+_LISTED: Final = {name: entry for section in SECTIONS.values() for name, entry in section.items()}
+COMMANDS: Final = _LISTED | {old: _LISTED[new] for old, new in RENAMED.items()}
+
+
+def current_name(words: str) -> str:
+    """Return a command's full name, such as `reports add`, in today's spelling."""
+    first, space, rest = words.partition(" ")
+    return RENAMED.get(first, first) + space + rest

@@ -1,4 +1,4 @@
-"""`remit plan` and `card`: dry runs, stored plans and workflow descriptions. These commands write nothing."""
+"""`remit preview` and `card`: dry runs, stored plans and workflow descriptions. These commands write nothing."""
 
 from __future__ import annotations
 
@@ -30,7 +30,8 @@ CommandArgument = Annotated[str, typer.Argument(help="Command ID, ID prefix or o
 
 
 def register(app: typer.Typer) -> None:
-    app.add_typer(plan, name="plan")
+    app.add_typer(plan, name="preview")
+    app.add_typer(plan, name="plan", hidden=True)
     app.command("card")(card)
 
 

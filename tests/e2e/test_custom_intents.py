@@ -212,8 +212,8 @@ async def test_the_approver_sees_every_argument_and_is_warned_of_a_repeat(desk):
 
 def test_an_operator_previews_a_proposal(desk):
     (desk.home / "arguments.json").write_text(json.dumps(REFUND))
-    assert desk.remit("plan", "propose", "refund", str(desk.home / "arguments.json")).document["pivot"] == "PAY"
-    assert desk.remit("plan", "propose", "credit", str(desk.home / "arguments.json")).error == "missing_argument"
+    assert desk.remit("preview", "propose", "refund", str(desk.home / "arguments.json")).document["pivot"] == "PAY"
+    assert desk.remit("preview", "propose", "credit", str(desk.home / "arguments.json")).error == "missing_argument"
 
 
 async def test_a_revision_corrects_a_failed_proposal_but_not_a_successful_one(desk):

@@ -266,5 +266,5 @@ def _outputs(home: Home, command_id: str) -> str:
     """What every verb that tells something says, for people and for programs."""
     words: list[tuple[str, ...]] = [(verb, command_id) for verb in ("status", "why", "journal")]
     words += [("ls",), ("ls", "--articles"), ("review", "ls"), ("decision", "ls"), ("token", "ls"), ("keys", "ls")]
-    words += [("verify",), ("doctor",), ("freeze", "ls"), ("inbox", "ls"), ("audit", "--since", "1d")]
+    words += [("verify",), ("doctor",), ("freeze", "ls"), ("reports", "ls"), ("audit", "--since", "1d")]
     return "\n".join(home.remit(*each, as_json=as_json).stdout for each in words for as_json in (True, False))

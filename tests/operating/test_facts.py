@@ -9,14 +9,14 @@ from tests.integration.world import World, proposal
 @pytest.mark.behaviour("inbox.once")
 async def test_contradicting_operator_report_is_stored_once_and_opens_a_review(world: World, office: Desk) -> None:
     command_id = await world.published()
-    seen = ("inbox", "add", "gone", "--about", command_id, "--code", "page_missing")
+    seen = ("reports", "add", "gone", "--about", command_id, "--code", "page_missing")
     first = (await office.asks(*seen)).document
     assert (first["outcome"], first["again"], first["source"]) == ("contradicts", False, "operator:olivia")
     assert (await office.asks("review", "show", first["review_id"])).code == 0
     assert (await office.asks(*seen)).document == {**first, "again": True}
     told = await office.asks(*seen, as_json=False)
     assert f"remit review show {first['review_id']}" in told.stdout
-    listed = (await office.asks("inbox", "ls")).document["facts"]
+    listed = (await office.asks("reports", "ls")).document["facts"]
     assert [(fact["delivery_id"], fact["says"], fact["code"]) for fact in listed] == [
         (first["delivery_id"], "gone", "page_missing")
     ]
@@ -27,11 +27,11 @@ async def test_contradicting_operator_report_is_stored_once_and_opens_a_review(w
 async def test_bounce_is_matched_to_its_command_by_message_id(world: World, office: Desk) -> None:
     command_id = await world.published(proposal(notify=["team"]))
     message = (await world.step(command_id, "SEND_NOTIFICATION")).external_resource_id
-    bounce = ("inbox", "add", "gone", "--code", "bounced", "--message")
+    bounce = ("reports", "add", "gone", "--code", "bounced", "--message")
     assert (await office.asks(*bounce, f"mail={message}")).document["root_id"] == command_id
     assert (await office.asks(*bounce, "mail=<nobody@x>")).document["outcome"] == "unmatched"
     assert "matches no command" in (await office.asks(*bounce, "mail=<nobody@x>", as_json=False)).stdout
-    unmatched = (await office.asks("inbox", "ls", "--unmatched")).document["facts"]
+    unmatched = (await office.asks("reports", "ls", "--unmatched")).document["facts"]
     assert [fact["about"] for fact in unmatched] == ["mail=<nobody@x>"]
 
 
@@ -51,10 +51,10 @@ async def test_inbox_add_refuses_invalid_reports(
     world: World, office: Desk, words: tuple[str, ...], code: int, error: str
 ) -> None:
     command_id = await world.accepted()
-    assert (await office.asks("inbox", "add", "there", "--about", command_id, "--delivery", "one")).code == 0
-    done = await office.asks("inbox", "add", *(command_id if word == "CMD" else word for word in words))
+    assert (await office.asks("reports", "add", "there", "--about", command_id, "--delivery", "one")).code == 0
+    done = await office.asks("reports", "add", *(command_id if word == "CMD" else word for word in words))
     assert (done.code, done.error) == (code, error)
-    assert len((await office.asks("inbox", "ls")).document["facts"]) == 1
+    assert len((await office.asks("reports", "ls")).document["facts"]) == 1
 
 
 @pytest.mark.behaviour("article.content")

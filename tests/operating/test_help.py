@@ -6,9 +6,10 @@ from pathlib import Path
 import pytest
 
 from server.cli.help_text import EXAMPLES, WANTED, walk_commands
+from server.cli.index import current_name
 from server.cli.main import parser, run
 
-VERBS = dict(walk_commands(parser))
+VERBS = {words: verb for words, verb in walk_commands(parser) if words == current_name(words)}
 LEAVES = [words for words, verb in VERBS.items() if not hasattr(verb, "commands")]
 
 

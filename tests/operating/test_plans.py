@@ -41,7 +41,7 @@ async def test_a_publication_is_planned_with_target_times_keys_and_approval(offi
     office.rewrite("[site.blog]", '[site.blog]\ntimezone = "Europe/Berlin"')
     year = datetime.now(UTC).year + 3
     at = f"{year}-07-01T12:00:00[Europe/Berlin]"
-    done = await office.asks("plan", "publish", noted(tmp_path, publish_at=at))
+    done = await office.asks("preview", "publish", noted(tmp_path, publish_at=at))
     plan = done.document
     assert (done.code, plan["accepted"], plan["mode"], plan["slug"]) == (0, False, "first", "how-to-brew-coffee")
     assert (plan["publish_at"], plan["publish_at_local"]) == (
@@ -56,7 +56,7 @@ async def test_a_publication_is_planned_with_target_times_keys_and_approval(offi
     assert steps[plan["pivot"]]["effect"] == "PIVOT"
     assert await commands(office) == []
 
-    told = (await office.asks("plan", "publish", noted(tmp_path, publish_at=at), as_json=False)).stdout
+    told = (await office.asks("preview", "publish", noted(tmp_path, publish_at=at), as_json=False)).stdout
     above, below = told.split("-- pivot: no rollback from here --")
     assert "CREATE_WORDPRESS_DRAFT" in above
     assert "PUBLISH_WORDPRESS_POST" in below
@@ -70,7 +70,7 @@ async def test_a_plan_has_every_step_that_is_configured_and_asked_for(desk: Desk
     picture.write_bytes(png(1))
     image = (await desk.asks("artifact", "put", str(picture))).document["ref"]
     whole = noted(tmp_path, featured_image=image, notify=["team", "hook"])
-    steps = (await desk.asks("plan", "publish", whole)).document["steps"]
+    steps = (await desk.asks("preview", "publish", whole)).document["steps"]
     assert [(step["name"], step["effect"], step.get("undone_by")) for step in steps] == [
         ("ARCHIVE_CONTENT_VERSION", "COMPENSABLE", "DELETE_ARCHIVE_BRANCH"),
         ("OPEN_ARCHIVE_PULL_REQUEST", "COMPENSABLE", "CLOSE_ARCHIVE_PULL_REQUEST"),
@@ -86,20 +86,20 @@ async def test_a_plan_has_every_step_that_is_configured_and_asked_for(desk: Desk
         ("SEND_NOTIFICATION", "IRREVERSIBLE", None),
         ("SEND_WEBHOOK", "IRREVERSIBLE", None),
     ]
-    less = (await desk.asks("plan", "publish", noted(tmp_path))).document["steps"]
+    less = (await desk.asks("preview", "publish", noted(tmp_path))).document["steps"]
     asked_for = {"UPLOAD_FEATURED_IMAGE", "SEND_NOTIFICATION", "SEND_WEBHOOK"}
     assert {step["name"] for step in steps} - {step["name"] for step in less} == asked_for
 
 
 async def test_plan_reads_arguments_from_stdin(office: Desk, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr("sys.stdin", io.TextIOWrapper(io.BytesIO(json.dumps(ARGUMENTS).encode())))
-    assert (await office.asks("plan", "publish", "-")).document["slug"] == "how-to-brew-coffee"
+    assert (await office.asks("preview", "publish", "-")).document["slug"] == "how-to-brew-coffee"
 
 
 async def test_plan_reads_content_from_a_separate_file(office: Desk, tmp_path: Path) -> None:
     text = tmp_path / "text.md"
     text.write_text("# Brew\n")
-    done = await office.asks("plan", "publish", noted(tmp_path, content=None), "--content", str(text))
+    done = await office.asks("preview", "publish", noted(tmp_path, content=None), "--content", str(text))
     assert (done.code, done.document["content_bytes"]) == (0, len("# Brew\n"))
 
 
@@ -117,7 +117,7 @@ async def test_plan_reads_content_from_a_separate_file(office: Desk, tmp_path: P
 async def test_plan_refuses_an_invalid_proposal_with_its_error_code(
     office: Desk, tmp_path: Path, changed: dict[str, Any], code: str
 ) -> None:
-    done = await office.asks("plan", "publish", noted(tmp_path, **changed))
+    done = await office.asks("preview", "publish", noted(tmp_path, **changed))
     assert done.code != 0
     assert done.error == code
 
@@ -126,25 +126,25 @@ async def test_plan_refuses_an_invalid_proposal_with_its_error_code(
 async def test_plan_arguments_must_be_a_json_object(office: Desk, tmp_path: Path, text: str) -> None:
     file = tmp_path / "arguments.json"
     file.write_text(text)
-    done = await office.asks("plan", "publish", str(file))
+    done = await office.asks("preview", "publish", str(file))
     assert (done.code, done.error) == (2, "usage")
 
 
 @pytest.mark.behaviour("operator.plan")
 async def test_a_withdrawal_and_a_repetition_are_planned_and_nothing_is_written(world: World, office: Desk) -> None:
     publication = await world.published(proposal(notify=["team"]))
-    plan = (await office.asks("plan", "withdraw", publication)).document
+    plan = (await office.asks("preview", "withdraw", publication)).document
     assert (plan["pivot"], plan["base_version"]) == (
         "UNPUBLISH_WORDPRESS_POST",
         (await world.view(publication)).external_version,
     )
-    assert (await office.asks("plan", "repeat", publication)).document["pivot"] == "PUBLISH_WORDPRESS_POST"
+    assert (await office.asks("preview", "repeat", publication)).document["pivot"] == "PUBLISH_WORDPRESS_POST"
     waiting = await world.until_approval(proposal(article="article-0029", slug="another"))
-    assert (await office.asks("plan", "withdraw", waiting)).error == "not_live"
-    assert (await office.asks("plan", "repeat", waiting)).error == "not_repeatable_yet"
+    assert (await office.asks("preview", "withdraw", waiting)).error == "not_live"
+    assert (await office.asks("preview", "repeat", waiting)).error == "not_repeatable_yet"
     await office.asks("cancel", waiting)
     await world.settle(waiting)
-    again = (await office.asks("plan", "repeat", waiting)).document
+    again = (await office.asks("preview", "repeat", waiting)).document
     assert again["idempotency_key"].startswith("acme:remit:publish:blog:article-0029:v1#")
     assert {row["command_id"] for row in await commands(office)} == {publication, waiting}
     assert len(world.reality().live) == 1
@@ -152,12 +152,12 @@ async def test_a_withdrawal_and_a_repetition_are_planned_and_nothing_is_written(
 
 async def test_plan_show_prints_the_stored_plan_of_a_command(world: World, office: Desk) -> None:
     command_id = await world.accepted()
-    plan = (await office.asks("plan", "show", command_id)).document
+    plan = (await office.asks("preview", "show", command_id)).document
     assert plan["command_id"] == command_id
     assert [step["name"] for step in plan["steps"]] == [
         row.command_type for row in (await world.saga(command_id)).members
     ]
-    assert (await office.asks("plan", "show", "cmd_none")).error == "unknown_command"
+    assert (await office.asks("preview", "show", "cmd_none")).error == "unknown_command"
 
 
 async def test_card_lists_definitions_and_shows_ten_blocks_by_name_or_intent(desk: Desk) -> None:
@@ -184,7 +184,7 @@ async def test_cli_reports_a_freeze_window_and_reauthorize_can_override_it(
     lines = f"from = {begins.isoformat()}\nuntil = {ends.isoformat()}"
     office.settings.write_text(f'{office.settings.read_text()}\n[[window]]\nzone = "UTC"\n{lines}\n')
     until = f"{ends:%Y-%m-%dT%H:%M:%SZ} ({ends.isoformat()}[UTC])"
-    foreseen = (await office.asks("plan", "publish", noted(tmp_path))).document
+    foreseen = (await office.asks("preview", "publish", noted(tmp_path))).document
     assert f"It would wait for the end of a freeze window, {until}." in foreseen["say_to_user"]
     listed = await office.asks("freeze", "ls", as_json=False)
     assert f"Freeze window: publications on every site, until {ends.isoformat()}[UTC]." in listed.stdout

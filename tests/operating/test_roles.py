@@ -43,7 +43,7 @@ WORDS: dict[OperatorVerb, tuple[str, ...]] = {
     OperatorVerb.REVIEW_TAKE: ("review", "take", "rev_1"),
     OperatorVerb.REVIEW_ASSIGN: ("review", "assign", "rev_1", OPERATOR),
     OperatorVerb.REVIEW_RULE: ("review", "rule", "rev_1", "present"),
-    OperatorVerb.INBOX_ADD: ("inbox", "add", "there", "--about", "cmd_1"),
+    OperatorVerb.INBOX_ADD: ("reports", "add", "there", "--about", "cmd_1"),
     OperatorVerb.ARTIFACT_PUT: ("artifact", "put", "remit.toml"),
     OperatorVerb.ARTIFACT_ERASE: ("artifact", "erase", f"artifact://sha256/{'0' * 64}", "--yes"),
     OperatorVerb.ARCHIVE: ("archive", "--older-than", "180d"),

@@ -38,7 +38,7 @@ def test_input_files_are_read_in_every_encoding_and_line_ending(desk, tmp_path, 
     for file in (desk.settings, token, plan, content, *kept):
         file.write_bytes(FORMS[form](file.read_text()))
     assert (secrets(desk), read_token(token), load_config(desk.home).settings) == before
-    assert desk.remit("plan", "publish", str(plan), "--content", str(content)).document["slug"] == "cafe"
+    assert desk.remit("preview", "publish", str(plan), "--content", str(content)).document["slug"] == "cafe"
     for command in (("artifact", "put", str(content)), ("checkpoint",), ("verify",), ("doctor", "--offline"), issue):
         done = desk.remit(*command)
         assert done.code == 0, done.stdout
@@ -58,7 +58,7 @@ def test_input_files_are_read_in_every_encoding_and_line_ending(desk, tmp_path, 
 )
 def test_an_unusable_plan_file_is_explained(desk, tmp_path, raw, cause):
     (tmp_path / "plan.json").write_bytes(raw)
-    done = desk.remit("plan", "publish", str(tmp_path / "plan.json"))
+    done = desk.remit("preview", "publish", str(tmp_path / "plan.json"))
     assert done.code == 2
     assert cause in done.stdout
 
@@ -70,8 +70,8 @@ def test_empty_and_oversized_files_are_refused_by_name(desk, tmp_path, size, cau
     file.touch()
     os.truncate(file, size)
     for done in (
-        desk.remit("plan", "publish", str(file)),
-        desk.remit("plan", "publish", str(plan), "--content", str(file)),
+        desk.remit("preview", "publish", str(file)),
+        desk.remit("preview", "publish", str(plan), "--content", str(file)),
         desk.checks(file, desk.home / "checkpoints" / "journal.pub"),
     ):
         assert f"{file} {cause}" in done.document["error"]["message"]

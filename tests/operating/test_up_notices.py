@@ -8,7 +8,7 @@ from tests.integration.world import proposal
 
 async def test_each_approval_and_review_gets_a_console_link(world, office, caplog):
     published = await world.published()
-    review = (await office.asks("inbox", "add", "gone", "--about", published)).document["review_id"]
+    review = (await office.asks("reports", "add", "gone", "--about", published)).document["review_id"]
     waiting = await world.until_approval(proposal(article="next", slug="next"))
     office.rewrite("[gateway]", "[alerts]\ndesktop = false\n[console]\nenabled = true\nport = 8767\n[gateway]")
     async with open_installation(load_config(office.home)) as at:

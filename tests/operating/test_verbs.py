@@ -104,7 +104,7 @@ async def test_sole_operator_can_request_and_approve_a_withdrawal(world: World, 
     again = (await office.asks("withdraw", publication, "--reason", "a wrong name", as_json=False)).stdout
     assert f"{command_id} is AWAITING_APPROVAL" in again
     assert f"remit approve {command_id}" in again
-    planned = (await office.asks("plan", "withdraw", publication)).document
+    planned = (await office.asks("preview", "withdraw", publication)).document
     assert (planned["command_id"], command_id in planned["say_to_user"]) == (command_id, True)
     standing = (await office.asks("status", command_id, as_json=False)).stdout
     assert ("PUBLISHED (live)" in standing, "not live" in standing) == (True, False)

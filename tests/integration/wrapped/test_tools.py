@@ -98,8 +98,8 @@ async def test_a_tool_error_reaches_the_agent_and_is_not_called_a_failure(desk, 
 
 def test_an_operator_previews_one_tool(desk, upstream, tmp_path):
     (file := tmp_path / "call.json").write_text('{"arguments": {"text": "a"}}')
-    assert desk.remit("plan", "propose", "notes.save", str(file)).document["steps"]
-    assert desk.remit("plan", "propose", "notes", str(file)).document["error"]["fix"] == "Tools: save, drop."
+    assert desk.remit("preview", "propose", "notes.save", str(file)).document["steps"]
+    assert desk.remit("preview", "propose", "notes", str(file)).document["error"]["fix"] == "Tools: save, drop."
 
 
 async def test_up_adds_a_later_server_only_to_a_decision_that_is_still_open(desk, upstream):
