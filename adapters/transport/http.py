@@ -74,6 +74,8 @@ class HttpSystem:
     public_only: refuse a write if the host resolves to a private address.
     at: the IP address for writes, if the caller has already resolved the host.
     ca_file: certificates to trust instead of the operating system's.
+    tls: replaces the TLS context that `ca_file` gives, for example to present a client certificate.
+    tls_name: the name that the server's certificate must have, if it is not the URL's host.
     """
 
     def __init__(
@@ -90,6 +92,8 @@ class HttpSystem:
         at: str | None = None,
         ca_file: str | None = None,
         network: NetworkSettings = DIRECT,
+        tls: ssl.SSLContext | None = None,
+        tls_name: str = "",
     ) -> None:
         try:
             base = httpx.URL(url.rstrip("/"))
@@ -106,7 +110,8 @@ class HttpSystem:
         self._headers.update(headers)
         self._connect_s, self._read_s, self._body_bytes_max = connect_s, read_s, body_bytes_max
         self._public_only, self._at = public_only, at
-        self._tls = tls_context(only=ca_file, also=network.ca_file) if base.scheme == "https" else _NO_TLS
+        self._tls = tls or (tls_context(only=ca_file, also=network.ca_file) if base.scheme == "https" else _NO_TLS)
+        self._tls_name = tls_name or base.raw_host.decode()
         self._proxy = network.proxy_for(base.host)
         secure_proxy = self._proxy is not None and self._proxy.url.startswith("https:")
         self._proxy_tls = tls_context(also=network.ca_file) if secure_proxy else None
@@ -249,7 +254,7 @@ class HttpSystem:
             elif public_only and not is_public(str(stream.get_extra_info("server_addr")[0])):
                 return None
             if self._base.scheme == "https":
-                stream = await stream.start_tls(self._tls, server_hostname=self._base.raw_host.decode())
+                stream = await stream.start_tls(self._tls, server_hostname=self._tls_name)
             on_failure.pop_all()
         return HttpConnection(stream)
 

@@ -1,0 +1,82 @@
+"""The keys of `[intent.NAME]` for a Kubernetes cluster."""
+
+from __future__ import annotations
+
+import base64
+import re
+import ssl
+from typing import Final
+
+from pydantic import BaseModel, ConfigDict, Field, field_validator
+
+from adapters.transport.http import HttpSystem
+from execution.api.model import Secret
+from execution.core.quiescence import Bounds
+
+ALL_NAMESPACES: Final = "*"
+_NAMESPACE: Final = re.compile(r"[a-z0-9]([-a-z0-9]{0,61}[a-z0-9])?")
+
+
+class Settings(BaseModel):
+    """One cluster, the account that Remit uses there, and what agents may reach.
+
+    Attributes:
+        server: The URL of the API server.
+        context: The name of the kubeconfig context that the settings were copied from. It is only a label.
+        cluster: The name of that context's cluster. It is only a label.
+        namespaces: The namespaces that agents may use. The first is the default, and `*` allows all.
+        cluster_wide: Whether agents may use objects that have no namespace.
+        credential: A bearer token, or a kubeconfig's `user` entry as one line of JSON.
+        certificate_authority_data: Base64 of the PEM certificates to trust instead of the operating system's.
+        tls_server_name: The name in the server's certificate, if it is not the URL's host.
+        insecure_skip_tls_verify: Accept any certificate.
+        proxy: The URL of an HTTP proxy. It is a secret because it may contain a password.
+    """
+
+    model_config = ConfigDict(frozen=True, extra="forbid")
+
+    server: str
+    context: str = ""
+    cluster: str = ""
+    namespaces: tuple[str, ...] = Field(min_length=1)
+    cluster_wide: bool = False
+    credential: Secret
+    certificate_authority_data: str = ""
+    tls_server_name: str = ""
+    insecure_skip_tls_verify: bool = False
+    proxy: Secret | None = None
+
+    @field_validator("server")
+    @classmethod
+    def _check_server(cls, server: str) -> str:
+        return HttpSystem(server, bounds=Bounds(), headers={}, tls=ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT)).url
+
+    @field_validator("namespaces")
+    @classmethod
+    def _check_namespaces(cls, names: tuple[str, ...]) -> tuple[str, ...]:
+        for name in names:
+            if name != ALL_NAMESPACES and not _NAMESPACE.fullmatch(name):
+                raise ValueError(f'"{name}" is not a namespace name, which has up to 63 of a-z, 0-9 and -')
+        return names
+
+    @field_validator("certificate_authority_data")
+    @classmethod
+    def _check_certificates(cls, data: str) -> str:
+        if data:
+            try:
+                trust_certificates(ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT), data)
+            except (ValueError, OSError):
+                raise ValueError("the certificate authority contains no PEM certificate") from None
+        return data
+
+
+def trust_certificates(context: ssl.SSLContext, data: str) -> None:
+    """Add the certificates in base64-encoded PEM text to a TLS context."""
+    context.load_verify_locations(cadata=base64.b64decode(data).decode("ascii", "ignore"))
+
+
+def target(settings: Settings) -> str:
+    """Name the cluster for approvers."""
+    named = f"cluster {settings.cluster}" if settings.cluster else "the cluster"
+    context = f" (context {settings.context})" if settings.context not in ("", settings.cluster) else ""
+    return f"{named} at {settings.server}{context}"
