@@ -1,0 +1,89 @@
+"""The settings of one database, which `remit wrap NAME --database` writes to remit.toml."""
+
+from __future__ import annotations
+
+from pathlib import Path
+from typing import Final, Self
+
+import psycopg
+from psycopg.conninfo import conninfo_to_dict
+from pydantic import BaseModel, ConfigDict, Field, model_validator
+
+from execution.api.model import Secret
+
+SQLITE_SCHEMA: Final = "main"
+MARKER_TABLE: Final = "remit_writes"
+
+
+class Settings(BaseModel):
+    """A PostgreSQL database (`url`) or a SQLite file (`path`)."""
+
+    model_config = ConfigDict(frozen=True, extra="forbid", hide_input_in_errors=True)
+
+    url: str = Field("", description="The PostgreSQL URL, without a login.")
+    path: str = Field("", description="The absolute path of the SQLite file.")
+    reader: str = Field("", description="The login for reads and previews.")
+    reader_password: Secret | None = None
+    writer: str = Field("", description="The login for approved writes.")
+    writer_password: Secret | None = None
+    marker_schema: str = Field("remit", description="The PostgreSQL schema that holds the marker table.")
+    search_path: tuple[str, ...] = Field((), description="The schemas in which unqualified names are looked up.")
+    leave_out: tuple[str, ...] = Field((), description="Each is SCHEMA, SCHEMA.TABLE or SCHEMA.TABLE.COLUMN.")
+    include: tuple[str, ...] = Field((), description="Names that setup must not leave out by default.")
+    read_rows_max: int = Field(1000, ge=1, le=100_000)
+    read_timeout_s: float = Field(15.0, gt=0, le=300)
+    write_timeout_s: float = Field(45.0, gt=0, le=3600)
+    lock_timeout_s: float = Field(3.0, gt=0, le=300)
+
+    @model_validator(mode="after")
+    def _validate_target(self) -> Self:
+        if bool(self.url) == bool(self.path):
+            raise ValueError("set either url (PostgreSQL) or path (SQLite)")
+        if self.path and not Path(self.path).is_absolute():
+            raise ValueError("path must be absolute")
+        if self.url and not (self.reader and self.writer):
+            raise ValueError("set reader and writer to the names of two logins")
+        try:
+            parameters = conninfo_to_dict(self.url)
+        except psycopg.Error:
+            raise ValueError("url is not a PostgreSQL URL") from None
+        if {"password", "sslpassword"} & set(parameters):
+            raise ValueError("url must not contain a password; use reader_password_file and writer_password_file")
+        return self
+
+    @property
+    def is_sqlite(self) -> bool:
+        """Whether the database is a SQLite file."""
+        return bool(self.path)
+
+    @property
+    def marker(self) -> str:
+        """The marker table's qualified and quoted name."""
+        return quoted(SQLITE_SCHEMA if self.is_sqlite else self.marker_schema, MARKER_TABLE)
+
+    def hides(self, *name: str) -> bool:
+        """Return whether agents must not see this schema, table or column. SQLite's schema is `main`."""
+        prefixes = {".".join(name[:length]) for length in range(1, len(name) + 1)}
+        if not self.is_sqlite:
+            return name[0] == self.marker_schema or not prefixes.isdisjoint(self.leave_out)
+        hidden = {entry.lower() for entry in (*self.leave_out, f"{SQLITE_SCHEMA}.{MARKER_TABLE}")}
+        return any(prefix.lower() in hidden for prefix in prefixes)
+
+    def describe(self) -> str:
+        """Name the database for approvers."""
+        if self.is_sqlite:
+            return f"SQLite database {self.path}"
+        parameters = conninfo_to_dict(self.url)
+        host = parameters.get("host") or parameters.get("hostaddr") or "this machine"
+        port = parameters.get("port", "5432")
+        return f"PostgreSQL database {parameters.get('dbname', '')} on {host}" + ("" if port == "5432" else f":{port}")
+
+
+def quoted(*name: str) -> str:
+    """Return a qualified SQL identifier."""
+    return ".".join('"' + part.replace('"', '""') + '"' for part in name)
+
+
+def literal(text: str) -> str:
+    """Return a SQL string literal. PostgreSQL needs `standard_conforming_strings`, which every session here sets."""
+    return "'" + text.replace("'", "''") + "'"

@@ -1,0 +1,126 @@
+"""A user's database for one test, with an owner who can change it behind Remit's back."""
+
+import base64
+import hashlib
+import hmac
+import sqlite3
+import uuid
+from contextlib import closing
+
+import psycopg
+from psycopg.conninfo import conninfo_to_dict, make_conninfo
+
+from adapters._database import setup_sql
+from adapters._database.connection import Database
+from adapters._database.settings import Settings
+from adapters._database.setup_survey import postgresql_relations
+from execution.api.model import Secret
+
+OWNER_PASSWORD = "owner p@ss/w:rd%1"
+PASSWORD = "login-password-for-tests"
+# One SCRAM iteration makes the many logins of a test run cheap.
+CHEAP_SCRAM_ITERATIONS = 1
+
+
+def verifier(password):
+    salt = b"0123456789abcdef"
+    salted = hashlib.pbkdf2_hmac("sha256", password.encode(), salt, CHEAP_SCRAM_ITERATIONS)
+    stored = hashlib.sha256(hmac.digest(salted, b"Client Key", "sha256")).digest()
+    parts = [base64.b64encode(part).decode() for part in (salt, stored, hmac.digest(salted, b"Server Key", "sha256"))]
+    return f"SCRAM-SHA-256${CHEAP_SCRAM_ITERATIONS}:{parts[0]}${parts[1]}:{parts[2]}"
+
+
+class Bed:
+    """`sql(script)` runs as the owner. `connect()` grants on the tables that exist now, and returns a client."""
+
+    is_sqlite = False
+
+    def __init__(self):
+        self.clients = []
+
+    def connect(self, **options):
+        client = Database(self.settings(**options))
+        self.clients.append(client)
+        return client
+
+    async def aclose(self):
+        for client in self.clients:
+            await client.aclose()
+
+
+class PostgresqlBed(Bed):
+    """A new database whose owner has CREATEROLE but is no superuser, as on a managed service."""
+
+    def __init__(self, server_url):
+        super().__init__()
+        self.name = f"t{uuid.uuid4().hex[:12]}"
+        self.owner = f"{self.name}_owner"
+        self._server_url = server_url
+        address = {key: value for key, value in conninfo_to_dict(server_url).items() if key in ("host", "port")}
+        self.url = f"postgresql:///{self.name}?" + "&".join(f"{key}={value}" for key, value in address.items())
+        self.owner_url = make_conninfo(self.url, user=self.owner, password=OWNER_PASSWORD)
+        self.superuser_url = make_conninfo(server_url, dbname=self.name)
+        self._has_logins = False
+        with psycopg.connect(server_url, autocommit=True) as server:
+            server.execute(f"CREATE ROLE {self.owner} LOGIN CREATEROLE PASSWORD '{verifier(OWNER_PASSWORD)}'")
+            server.execute(f"CREATE DATABASE {self.name} OWNER {self.owner}")
+
+    def sql(self, script, *, as_superuser=False):
+        """Run statements, and return the rows of the last one."""
+        with psycopg.connect(self.superuser_url if as_superuser else self.owner_url, autocommit=True) as connection:
+            cursor = connection.execute(script)
+            while cursor.nextset():
+                pass
+            return cursor.fetchall() if cursor.description else []
+
+    def settings(self, **options):
+        reader, writer = setup_sql.own_logins(f"remit_{self.name}")
+        defaults = {
+            "url": self.url,
+            "marker_schema": f"remit_{self.name}",
+            "reader": reader,
+            "writer": writer,
+            "reader_password": Secret(PASSWORD),
+            "writer_password": Secret(PASSWORD),
+        }
+        settings = Settings(**defaults | options)
+        with psycopg.connect(self.owner_url) as connection:
+            logins = [] if self._has_logins else [reader, writer]
+            statements = [setup_sql.login_statement(login, verifier(PASSWORD)) for login in logins]
+            statements += setup_sql.marker_statements(settings)
+            statements += setup_sql.grant_statements(settings, postgresql_relations(connection))
+            connection.execute("; ".join(statements))
+        self._has_logins = True
+        return settings
+
+    def drop(self):
+        with psycopg.connect(self._server_url, autocommit=True) as server:
+            server.execute(f"DROP DATABASE {self.name} WITH (FORCE)")
+
+
+class SqliteBed(Bed):
+    is_sqlite = True
+
+    def __init__(self, folder):
+        super().__init__()
+        self.path = folder / "shop.db"
+        self.sql("PRAGMA user_version = 1")
+
+    def sql(self, script):
+        """Run statements with foreign keys on, and return the rows of the last one."""
+        with closing(sqlite3.connect(self.path, isolation_level=None)) as connection:
+            connection.executescript("PRAGMA foreign_keys = ON; PRAGMA synchronous = OFF")
+            rows = []
+            statement = ""
+            for piece in script.split(";"):
+                statement += piece + ";"
+                if sqlite3.complete_statement(statement):
+                    if statement.strip(" \n;"):
+                        rows = connection.execute(statement).fetchall()
+                    statement = ""
+            return rows
+
+    def settings(self, **options):
+        settings = Settings(path=str(self.path), **options)
+        self.sql("; ".join(setup_sql.marker_statements(settings)))
+        return settings
