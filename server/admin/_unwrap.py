@@ -116,7 +116,7 @@ def _own_files(config: Config, name: str) -> list[Path]:
     """Return the server's file, secrets and sign-ins, if they are in the home and nothing else uses them."""
     settings = config.settings.model_dump()
     section = settings["intent"].pop(name)
-    own = [config.path(each) for each in (section["file"], *_file_settings(section))]
+    own = [config.path(each) for each in (section["file"], *_file_settings(section)) if each]
     own += config.home.glob(f"secrets/{name}.env_*")  # also variables that the server no longer gets
     shared = {config.path(each) for each in _file_settings(settings)}
     for other in config.settings.intent:

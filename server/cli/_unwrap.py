@@ -136,9 +136,12 @@ class _Departure:
 def _chosen_servers(config: Config, record: MovedEntries, typed: Sequence[str]) -> list[str]:
     """Return the named servers, or all if none is named."""
     from server.intents.loading import server_text
+    from server.wrapping._install import connector_of
 
     def is_wrapped(name: str) -> bool:
         file = config.settings.intent[name].file
+        if connector_of(config, name):
+            return True
         return bool(file and (not config.path(file).exists() or server_text(config, name, config.path(file))))
 
     def server_named(word: str) -> str:

@@ -19,7 +19,7 @@ from server.cli._sign_in import (
     ScopeOption,
     sign_in_options,
 )
-from server.cli.options import HomeOption, JsonOption, with_home
+from server.cli.options import HomeOption, JsonOption
 from server.cli.output import Output, render_table, text_line
 from server.configuration.loader import Config, _existing_home
 from server.exits import CommandFailed
@@ -176,6 +176,15 @@ def _checked_name(name: str, allow_in_client: bool | None) -> str:
     return name
 
 
+def _refuse_server_options(option: str, server: _ServerOptions, *others: object) -> None:
+    """A connector starts no server and has fixed tools, so the options for those do not apply."""
+    from server.authoring.workspace import usage_error
+
+    if any(others) or any(vars(server).values()):
+        problem = f"With {option}, Remit connects to the system itself, so no command, URL or tool option applies."
+        raise usage_error(problem, "Remove those, or wrap the server under another name.")
+
+
 def _wrap_from(
     origin: str,
     names: Sequence[str],
@@ -204,7 +213,7 @@ def _wrap_from(
 def _wrap_server(
     name: str, server: _ServerOptions, patterns: dict[str, list[str]], yes: bool, home: Path | None, output: Output
 ) -> None:
-    from server.cli._wrap_login import offer_start_at_login
+    from server.cli._wrap_login import offer_start_at_login, print_next_step
     from server.cli._wrap_overview import ServerRow
     from server.cli._wrap_question import confirm_servers
     from server.wrapping._source import RoutineNote
@@ -226,7 +235,7 @@ def _wrap_server(
     if result["created_home"]:
         offer_start_at_login(home, output, yes=yes)
     if not output.as_json:
-        _print_next_step(home)
+        print_next_step(home)
 
 
 def _draft_server(name: str, server: _ServerOptions, patterns: dict[str, list[str]], home: Path | None) -> ServerDraft:
@@ -278,18 +287,6 @@ def _source_and_choices(
         raise CommandFailed("no_tools", "The server has no tools.", "Remit does not wrap resources or prompts.")
     source = source or ToolSource(system={})
     return server.source or with_path_tokens_as_secrets(source, server.url, saved), found
-
-
-def _print_next_step(home: Path | None) -> None:
-    """The lines are not wrapped, so that the command can be copied."""
-    from server.cli._up_protection import moved_clients
-    from server.cli._wrap_draft import existing_config
-
-    if (config := existing_config(_existing_home(home))) and moved_clients(config):
-        print(with_home("\nNext, run `remit up`, and then restart the client.", home))
-    else:
-        print(with_home("\nNext, run `remit up --for claude-desktop --install`.", home))
-        print("--for also accepts claude-code, codex, cursor, gemini, opencode and vscode.")
 
 
 def _as_hidden_before(server: _ServerOptions, saved: Mapping[str, Any]) -> _ServerOptions:

@@ -1,4 +1,4 @@
-"""Offers to start Remit at login at the end of `remit wrap`."""
+"""The end of `remit wrap`: offers to start Remit at login, and names the next command."""
 
 from __future__ import annotations
 
@@ -28,6 +28,19 @@ def offer_start_at_login(home: Path | None, output: Output, *, yes: bool) -> boo
         output.note(with_home(f"Remit will not start at login. {failure.message} {failure.fix}", home))
         return False
     return True
+
+
+def print_next_step(home: Path | None) -> None:
+    """The lines are not wrapped, so that the command can be copied."""
+    from server.cli._up_protection import moved_clients
+    from server.cli._wrap_draft import existing_config
+    from server.configuration.loader import _existing_home
+
+    if (config := existing_config(_existing_home(home))) and moved_clients(config):
+        print(with_home("\nNext, run `remit up`, and then restart the client.", home))
+    else:
+        print(with_home("\nNext, run `remit up --for claude-desktop --install`.", home))
+        print("--for also accepts claude-code, codex, cursor, gemini, opencode and vscode.")
 
 
 def _is_supported() -> bool:

@@ -98,6 +98,36 @@ def install(home: Path, name: str, source: ToolSource, text: str, before: str | 
     return config.path(keys["file"])
 
 
+def connector_of(config: Config | None, name: str) -> str | None:
+    """Return the bundled connector that `[intent.NAME]` uses, if any."""
+    return getattr(config.settings.intent.get(name), "connector", None) if config else None
+
+
+def install_connector(
+    home: Path, name: str, connector: str, settings: Mapping[str, Any], secrets: Mapping[str, str | None]
+) -> None:
+    """Write a connector's secrets and section. None removes a setting or a secret."""
+    files = {key: f"secrets/{name}.{key}" for key in secrets}
+    keys = {"connector": connector, **settings}
+    keys |= {f"{key}_file": None if value is None else files[key] for key, value in secrets.items()}
+    removed = [key for key, value in keys.items() if value is None]
+    kept = {key: value for key, value in keys.items() if value is not None}
+    with (home / "wrap.lock").open("a") as lock, ExitStack() as undo:
+        _platform.lock_file(lock.fileno(), wait=True)
+        config = load_config(home)
+        if name in config.settings.intent and connector_of(config, name) != connector:
+            raise CommandFailed("exists", f'"{name}" is already an intent of this home.', "Choose another name.")
+        for key, value in secrets.items():
+            if value is not None:
+                _write_with_undo(undo, home / files[key], f"{value}\n")
+        _write_with_undo(undo, home / CONFIG_NAME, _with_section(home, name, kept, removed))
+        build_catalog(load_config(home))
+        undo.pop_all()
+    for key, value in secrets.items():
+        if value is None:
+            (home / files[key]).unlink(missing_ok=True)
+
+
 def _with_section(home: Path, name: str, keys: Mapping[str, Any], removed: Sequence[str] = ()) -> str:
     """Return the text of remit.toml with those keys in `[intent.NAME]`, and without the `removed` ones."""
     text = _files.read_text(home / CONFIG_NAME, bytes_max=CONFIG_BYTES_MAX)
