@@ -248,11 +248,13 @@ class ServerTool:
     has_undo: bool = False
     similar_facts: tuple[str, ...] = ()
     """For a connector's write, the facts of its preview that a rule for similar calls keeps."""
+    parts: Callable[[str, Mapping[str, Any]], tuple[str, list[dict[str, Any]]]] | None = None
+    """`parts(place, arguments)` returns a title, and the arguments of the calls to make. Raises IntakeRefused."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class ToolServer:
-    """A wrapped server. Its intents and reads share one grant and the clients that `ports` builds."""
+    """A wrapped server or a connector. Its intents and reads share one grant and the clients that `ports` builds."""
 
     grant: str
     systems: tuple[str, ...]
@@ -264,6 +266,8 @@ class ToolServer:
     instructions: str = ""
     off: tuple[str, ...] = ()
     """The tools that agents do not get."""
+    targets: Mapping[str, str] = field(default_factory=dict)
+    """For a connector, what each place is connected to."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)

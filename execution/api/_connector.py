@@ -94,6 +94,8 @@ class Undo:
         save: Runs just before `apply`, and returns JSON of at most 1 MiB. That is stored before anything is sent, and
             is kept for the undo until it expires or is erased. It is not run again after an unknown outcome.
         timeout_s: How long to wait for `apply`.
+        max_run_s: A limit, enforced by the system, on how long after `timeout_s` the write can still take effect.
+            Without it, an operator decides about a lost write that the system refuses when it is sent again.
     """
 
     preview: _Function
@@ -101,6 +103,7 @@ class Undo:
     lookup: _Function
     save: _Function | None = None
     timeout_s: float = 60.0
+    max_run_s: float | None = None
 
 
 @dataclass(frozen=True)
@@ -114,6 +117,9 @@ class Write(Undo):
         title: Takes the arguments and the settings, and returns a heading for the approver.
         undo: Reverses the write. Without it, the write is a plan's point of no return.
         parts: Takes the arguments and returns those of several calls, which then run as one plan. It must not do I/O.
+        labels: Arguments that only describe the call, such as a title. Calls that differ only in them are one command.
+        is_idempotent: The call sets a state, instead of adding to it. An identical call is then a new proposal once
+            its preview shows a change again. It may be a function of the arguments.
         similar: The facts that a rule for similar calls keeps. It keeps texts, and takes numbers as upper limits.
     """
 
@@ -124,6 +130,8 @@ class Write(Undo):
     title: Callable[[Any, Any], str]
     undo: Undo | None = None
     parts: Callable[[Any], Sequence[BaseModel]] | None = None
+    labels: tuple[str, ...] = ()
+    is_idempotent: bool | Callable[[Any], bool] = False
     similar: tuple[str, ...] = ()
 
 

@@ -6,10 +6,10 @@ An undo is approved and run like any command. Its object is named after the orig
 from __future__ import annotations
 
 import json
-from collections.abc import Mapping, Sequence
+from collections.abc import Callable, Mapping, Sequence
 from dataclasses import dataclass, fields, replace
 from functools import partial
-from typing import Any, Final
+from typing import Any, Final, NamedTuple
 
 from pydantic import BaseModel
 
@@ -51,9 +51,20 @@ from execution.views.titles import command_title
 
 _CHANGED: Final = "The object was changed after this command, and undoing it would overwrite that change."
 _UNGUARDED: Final = "Remit cannot tell whether the object was changed since."
+_UNFINISHED: Final = "The command is unfinished, or a request of it may still take effect. Try again when it is done."
 
 
-class _UndoArguments(BaseModel):
+class FrozenUndo(NamedTuple):
+    """The steps that an undo will run, the inverse calls that they make, and a note for the approver."""
+
+    steps: Sequence[str]
+    calls: tuple[int, ...] = ()
+    note: str = ""
+
+
+class UndoArguments(BaseModel):
+    """The arguments of an undo."""
+
     command_id: str
 
 
@@ -65,7 +76,7 @@ def with_undo(entry: CatalogEntry, intent: Intent, hooks: Hooks | None = None) -
             continue
         name = f"{entry.name}.undo" if each is intent else f"{entry.name}.undo.{definition.version}"
         versions[definition.version] = name, binding
-        entries.append(_undo_entry(entry, name, binding))
+        entries.append(undo_entry(entry, name, binding, is_erasable=each.erasable))
     if not entries:
         return entry
     return replace(entry, undo=_UndoSupport(entry.definition.version, versions), undo_entries=tuple(entries))
@@ -94,7 +105,7 @@ def _undo_binding(original: BoundIntent) -> UndoBinding | None:
         undo = Intent(
             intent.name,
             summary=f"Undo a command of {intent.name}.",
-            arguments=_UndoArguments,
+            arguments=UndoArguments,
             key="command_id",
             steps=[replace(step, effect=Effect.RETRYABLE) if index else step for index, step in enumerate(steps)],
             checks=[*(watched.undo_checks if watched else ()), changed],
@@ -147,7 +158,8 @@ def _inverse_steps(intent: WatchedIntent) -> list[Step]:
     return [Step(slot_name(index), **shared, system=system, summary=summary) for index in range(len(calls) or 1)]
 
 
-def _undo_entry(entry: CatalogEntry, name: str, binding: UndoBinding) -> CatalogEntry:
+def undo_entry(entry: CatalogEntry, name: str, binding: BoundIntent, *, is_erasable: bool) -> CatalogEntry:
+    """Return the intent that undoes the commands of `entry`. `binding` has its checks and steps."""
     limits = {"approval_ttl_s": entry.definition.approval_ttl_s, "deadline_s": entry.definition.deadline_s}
     own: dict[str, Any] = {"name": f"{entry.definition.name}.UNDO", "intent": name, **limits}
     messages = {check.name: check.message for check in binding.intent.checks}
@@ -157,7 +169,7 @@ def _undo_entry(entry: CatalogEntry, name: str, binding: UndoBinding) -> Catalog
         system=entry.system,
         object_kind=entry.object_kind,
         definition=replace(_compile_definition(binding), **own),
-        plan=partial(_plan_undo, binding),
+        plan=partial(_plan_undo, binding, is_erasable),
         policy=entry.policy,
         least=entry.least,
         grant=entry.grant,
@@ -168,8 +180,10 @@ def _undo_entry(entry: CatalogEntry, name: str, binding: UndoBinding) -> Catalog
     )
 
 
-def _plan_undo(binding: UndoBinding, proposed: Proposal, sha256: str, previous: PreviousVersion) -> Plan:
-    """Only `_UndoSupport.proposal` makes the proposals of this intent."""
+def _plan_undo(
+    binding: BoundIntent, is_erasable: bool, proposed: Proposal, sha256: str, previous: PreviousVersion
+) -> Plan:
+    """Only `undo_proposal` makes the proposals of this intent."""
     given = json.loads(proposed.content or b"{}")
     if proposed.site not in binding.places or "steps" not in given:
         raise IntakeRefused(NOT_UNDOABLE, detail="Propose the undo of the original command again.")
@@ -188,8 +202,7 @@ def _plan_undo(binding: UndoBinding, proposed: Proposal, sha256: str, previous: 
         CALLS: given["calls"],
         UNDOES: proposed.arguments["command_id"],
     }
-    erasable = binding.original.intent.erasable
-    return Plan(params=params, resources=(planning.locked_resource(params),), erasable=erasable)
+    return Plan(params=params, resources=(planning.locked_resource(params),), erasable=is_erasable)
 
 
 @dataclass(frozen=True)
@@ -254,27 +267,38 @@ class _UndoSupport:
     def proposal(self, conn: Connection, original: SagaState) -> Proposal:
         root = original.root
         if root.definition_version not in self.versions:
-            raise _refusal("The version of the tool that this command ran declares no way to undo it.")
+            raise undo_refusal("The version of the tool that this command ran declares no way to undo it.")
         name, binding = self.versions[root.definition_version]
-        earlier = undos_of(conn, root)
-        standing = next((each for each in earlier if not each.is_terminal or each.state is State.SUCCESS), None)
-        proposal = Proposal(
-            intent=name,
-            site=root.site,
-            object_id=undo_object_id(root.command_id),
-            version=standing.object_version if standing else max((0, *(each.object_version for each in earlier))) + 1,
-            arguments={"command_id": root.command_id},
-            content=b"{}",
-            content_media_type="application/json",
-        )
-        if standing is not None and standing.is_terminal:  # a duplicate, even after the saved values have expired
-            return proposal
-        _require_finished(original)
-        plan = _plan_calls(conn, binding, original)
-        steps = list(map(slot_name, range(len(plan.calls)))) if binding.inverse else _steps_to_reverse(original)
-        note = " ".join(filter(None, (plan.note, "" if _is_guarded(binding, unsealed_plan(original)) else _UNGUARDED)))
-        frozen = {"title": f"Undo: {command_title(original)}", "steps": steps, "calls": plan.calls, "note": note}
-        return replace(proposal, content=canonical(frozen).encode())
+        return undo_proposal(conn, original, name, partial(_frozen_undo, conn, binding, original))
+
+
+def undo_proposal(conn: Connection, original: SagaState, intent: str, freeze: Callable[[], FrozenUndo]) -> Proposal:
+    """Return the proposal of a command's undo. `freeze` chooses its steps, or raises IntakeRefused."""
+    root = original.root
+    earlier = undos_of(conn, root)
+    standing = next((each for each in earlier if not each.is_terminal or each.state is State.SUCCESS), None)
+    proposal = Proposal(
+        intent=intent,
+        site=root.site,
+        object_id=undo_object_id(root.command_id),
+        version=standing.object_version if standing else max((0, *(each.object_version for each in earlier))) + 1,
+        arguments={"command_id": root.command_id},
+        content=b"{}",
+        content_media_type="application/json",
+    )
+    if standing is not None and standing.is_terminal:  # a duplicate, even after the saved values have expired
+        return proposal
+    frozen = {"title": f"Undo: {command_title(original)}", **freeze()._asdict()}
+    return replace(proposal, content=canonical(frozen).encode())
+
+
+def _frozen_undo(conn: Connection, binding: UndoBinding, original: SagaState) -> FrozenUndo:
+    _require_settled(original)
+    require_success(original)
+    plan = _plan_calls(conn, binding, original)
+    steps = list(map(slot_name, range(len(plan.calls)))) if binding.inverse else _steps_to_reverse(original)
+    note = " ".join(filter(None, (plan.note, "" if _is_guarded(binding, unsealed_plan(original)) else _UNGUARDED)))
+    return FrozenUndo(steps=steps, calls=plan.calls, note=note)
 
 
 def _is_guarded(binding: UndoBinding, params: Mapping[str, Any]) -> bool:
@@ -284,20 +308,26 @@ def _is_guarded(binding: UndoBinding, params: Mapping[str, Any]) -> bool:
     return binding.watch is not None or planned[-1].lookup is not None
 
 
-def _refusal(detail: str, code: str = NOT_UNDOABLE) -> IntakeRefused:
+def undo_refusal(detail: str, code: str = NOT_UNDOABLE) -> IntakeRefused:
+    """Return the error for a command that cannot be undone."""
     return IntakeRefused(code, field="command_id", detail=detail)
 
 
-def _require_finished(saga: SagaState) -> None:
-    if not saga.root.is_terminal or any(each.settlement is AttemptSettlement.OPEN for each in saga.attempts):
-        detail = "The command is unfinished, or a request of it may still take effect. Try again when it is done."
-        raise IntakeRefused(NOT_YET, field="command_id", retryable=True, detail=detail)
+def _require_settled(saga: SagaState) -> None:
+    if any(each.settlement is AttemptSettlement.OPEN for each in saga.attempts):
+        raise IntakeRefused(NOT_YET, field="command_id", retryable=True, detail=_UNFINISHED)
+
+
+def require_success(saga: SagaState) -> None:
+    """Raise IntakeRefused unless the command has succeeded and its arguments are still stored."""
+    if not saga.root.is_terminal:
+        raise IntakeRefused(NOT_YET, field="command_id", retryable=True, detail=_UNFINISHED)
     if saga.root.state is not State.SUCCESS:
-        raise _refusal("The command did not succeed, so there is nothing to undo.", NOTHING_TO_UNDO)
+        raise undo_refusal("The command did not succeed, so there is nothing to undo.", NOTHING_TO_UNDO)
     if has_tool_error(saga):
-        raise _refusal("The tool returned an error, so Remit does not know what it changed.")
+        raise undo_refusal("The tool returned an error, so Remit does not know what it changed.")
     if is_erased(saga):
-        raise _refusal("The command's arguments were erased or archived.")
+        raise undo_refusal("The command's arguments were erased or archived.")
 
 
 def _plan_calls(conn: Connection, binding: UndoBinding, saga: SagaState) -> InversePlan:
@@ -306,27 +336,29 @@ def _plan_calls(conn: Connection, binding: UndoBinding, saga: SagaState) -> Inve
         saved = load_saved_values(conn, saga.root.command_id)
         before, after = from_document(saved.before), from_document(saved.after)
         if before is None:
-            raise _refusal(
+            raise undo_refusal(
                 f"Remit has no copy of the earlier value. It keeps one for {SAVED_DAYS} days, unless erased."
             )
         if after is None or not all(each.digest for each in after.values()):
-            raise _refusal(
+            raise undo_refusal(
                 "Remit could not read the object after the write, so it cannot tell if it has changed since."
             )
         if binding.inverse and is_same_state(before, after):
             if isinstance(binding.inverse, InverseOfObjects) and binding.inverse.reads_created_objects:
-                raise _refusal("Remit did not find the new object after the write, so it cannot check it for changes.")
-            raise _refusal("The command changed nothing, so there is nothing to undo.", NOTHING_TO_UNDO)
+                raise undo_refusal(
+                    "Remit did not find the new object after the write, so it cannot check it for changes."
+                )
+            raise undo_refusal("The command changed nothing, so there is nothing to undo.", NOTHING_TO_UNDO)
     if binding.inverse is None:
         return InversePlan()
     args = planning.frozen_arguments(binding.original.intent, unsealed_plan(saga)["arguments"])
     plan = binding.inverse.plan(args, before or {})
     if plan.refusal:
-        raise _refusal(plan.refusal)
+        raise undo_refusal(plan.refusal)
     if not plan.calls:
-        raise _refusal(plan.note or "There is nothing to undo.", NOTHING_TO_UNDO)
+        raise undo_refusal(plan.note or "There is nothing to undo.", NOTHING_TO_UNDO)
     if warning := _warning_of_final_call(saga):
-        raise _refusal(f"Its approver was told that it cannot be undone. {warning}")
+        raise undo_refusal(f"Its approver was told that it cannot be undone. {warning}")
     return plan
 
 

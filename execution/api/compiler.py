@@ -10,7 +10,7 @@ import inspect
 from collections.abc import Mapping, Sequence
 from dataclasses import replace
 from functools import partial
-from typing import Any, Final
+from typing import Any, Final, Protocol, runtime_checkable
 
 from execution import catalog
 from execution.api import planning
@@ -57,6 +57,11 @@ _MESSAGES: Final = {
 }
 
 
+@runtime_checkable
+class _BindsItself(Protocol):
+    def bind(self, places: Mapping[str, Place], hooks: Hooks) -> BoundIntent: ...
+
+
 def compile_intent(
     intent: Intent,
     places: Mapping[str, Place],
@@ -99,6 +104,8 @@ def compile_intent(
 
 
 def _bind(intent: Intent, places: Mapping[str, Place], hooks: Hooks) -> BoundIntent:
+    if isinstance(intent, _BindsItself):
+        return intent.bind(places, hooks)
     if isinstance(intent, WatchedIntent) and intent.watch is not None:
         return WatchedBinding(intent=intent, places=places, hooks=hooks, watch=intent.watch)
     return BoundIntent(intent=intent, places=places, hooks=hooks)

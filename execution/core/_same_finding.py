@@ -8,6 +8,7 @@ from typing import Any
 
 from execution.core._check_fields import (
     ADVISORY_FIELD,
+    APPROVED_FIELD,
     CHANGE_FIELD,
     DIFF_FIELD,
     FOLLOWS_FIELD,
@@ -38,7 +39,7 @@ def same_finding(signed: Receipt, real: Receipt) -> bool:
 
 def covers_turn(signed: Receipt, real: Receipt, *, is_high_risk: bool) -> bool:
     """Whether a plan's approval covers what a check finds at its call's turn, after the earlier calls have run."""
-    if not is_provisional(signed):
+    if not is_provisional(signed) or APPROVED_FIELD in signed.data:
         return same_finding(signed, real)
     if is_high_risk or WARNING_FIELD in real.data or _loses_undo(signed.data, real.data):
         return False
@@ -48,8 +49,13 @@ def covers_turn(signed: Receipt, real: Receipt, *, is_high_risk: bool) -> bool:
 
 
 def replaces_unseen_object(real: Receipt) -> bool:
-    """Whether a call that had no preview would lose something, or replace an object that may not be the plan's own."""
-    return WARNING_FIELD in real.data or bool(real.data.get(NAMED_FIELD) and real.data[STATE_FIELD] != ABSENT.digest)
+    """Whether a call that had no preview would lose something, or replace an object that may not be the plan's own.
+
+    A connector writes only what a person has seen, so that always holds for its calls.
+    """
+    if WARNING_FIELD in real.data or APPROVED_FIELD in real.data:
+        return True
+    return bool(real.data.get(NAMED_FIELD) and real.data[STATE_FIELD] != ABSENT.digest)
 
 
 def is_provisional(signed: Receipt) -> bool:

@@ -184,11 +184,17 @@ class StepDefinition(Generic[P]):
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class CheckFinding:
-    """One thing that a check found wrong. `code` is stable; `where` names the field."""
+    """One thing that a check found wrong. `code` is stable; `where` names the field.
+
+    message: the system's own explanation. It is untrusted, and is stored where it can be erased.
+    is_final: it ends the command like the codes in `CheckGate.ends`, also in a plan.
+    """
 
     code: str
     where: str
     detail: str = ""
+    message: str = ""
+    is_final: bool = False
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)

@@ -75,10 +75,11 @@ class Preview:
 
 @dataclass(frozen=True, slots=True)
 class CallRefusal:
-    """The call at this position cannot run."""
+    """The call at this position cannot run. `message` is the system's explanation."""
 
     position: int
     code: str
+    message: str = ""
 
 
 async def preview_calls(env: WorkerContext, group: Command) -> list[Preview] | CallRefusal | CannotTell:
@@ -106,7 +107,7 @@ async def _preview_in_order(
         if isinstance(found, CannotTell):
             return found
         if isinstance(found, CheckFinding):
-            return CallRefusal(position, found.code)
+            return CallRefusal(position, found.code, found.message)
         outlook = await promises.judge(position, intent, call, _context(env, group, call, found.receipts))
         if isinstance(outlook, CannotTell):
             return outlook
@@ -176,7 +177,8 @@ async def _preview_call(
             warnings.append(_UNCHECKED.format(name=name, what="cannot run"))
             break
         elif found:
-            if found[0].code in gate.ends and (is_independent or found[0].code in _ALWAYS_FATAL):
+            is_fatal = found[0].code in gate.ends and (is_independent or found[0].code in _ALWAYS_FATAL)
+            if is_fatal or found[0].is_final:
                 return found[0]
             warnings.append(f"{_UNCHECKED.format(name=name, what='fails')} {found[0].detail}".strip())
             break

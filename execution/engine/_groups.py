@@ -35,7 +35,7 @@ from execution.core._groups import (
 from execution.core._readings import Readings
 from execution.core._references import is_usable, like_sample, value_at, with_value
 from execution.core._undo import NOT_UNDOABLE, NOTHING_TO_UNDO
-from execution.core.apply import record_receipt, void_approvals
+from execution.core.apply import record_message, record_receipt, void_approvals
 from execution.core.command import DueSaga, SagaState, parse_params
 from execution.core.definition import CheckGate
 from execution.core.events import FactType, canonical
@@ -109,6 +109,7 @@ async def _record_failed_preview(drive: LeasedSaga, gate_id: str, found: CallRef
             _retry_unread_gate(drive, draft, gate_id, gate, found)
             return
         _save(draft, Progress(refused_at=found.position, refusal=found.code))
+        record_message(draft, gate_id, CannotTell(code=found.code, message=found.message))
         body = {"code": found.code, "call": found.position}
         draft.move(gate_id, Trigger.REFUSED, body, error_class=FailureClass.BUSINESS, error_code=found.code)
         if draft.root.ending is None:

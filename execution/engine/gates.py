@@ -65,8 +65,10 @@ async def _run_check_gate(drive: LeasedSaga, command_id: str) -> Next:
         if isinstance(found, Receipt):
             record_receipt(draft, command_id, found, verified=False)
             draft.move(command_id, Trigger.SUCCEEDED, {"receipt": receipt_json(found)})
-        elif code := next((finding.code for finding in found if finding.code in gate.ends), None):
+        elif final := next((finding for finding in found if finding.is_final or finding.code in gate.ends), None):
+            code = final.code
             _note_findings(draft, command_id, found)
+            record_message(draft, command_id, CannotTell(code=code, message=final.message))
             failed = StepDecision(moves=(Trigger.REFUSED,), failure=FailureClass.BUSINESS, code=code, unwind=True)
             apply_decision(draft, command_id, failed, drive.decision_context(draft.saga))
         elif found:

@@ -110,6 +110,8 @@ def with_group_status(
         if (command_id := call.undo_command_id or call.command_id)
         for message in status_of(command_id).messages
     )
+    if progress.refused_at:
+        messages += tuple(replace(message, step=f"call_{progress.refused_at}") for message in view.messages)
     return _after_stop(replace(view, messages=messages), saga, group, [_problem(call, catalog) for call in faulty])
 
 

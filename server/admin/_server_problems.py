@@ -85,6 +85,11 @@ def _explain(at: Installation, check: ServerCheck) -> ServerProblem:
         cause = f"It has changed or removed {tools}, so Remit may refuse those calls."
         fix = f"Run `remit wrap {name}` to review the change, and then `remit up`."
         return ServerProblem(check=check, condition="has changed", cause=cause, fix=fix)
+    if check.code not in _EXPLANATIONS and (target := at.catalog.servers[name].targets.get(check.place)):
+        cause = f"The check of {target} failed with `{check.code}`."
+        return ServerProblem(
+            check=check, condition="is unavailable", cause=cause, fix="Run `remit doctor` for details."
+        )
     if check.code not in _EXPLANATIONS:
         cause = f"Listing its tools failed with `{check.code}`. {explain_transport_error(check.code)}".strip()
         fix = f"Run `remit wrap {name}` to test it and see the details."

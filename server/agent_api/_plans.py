@@ -4,7 +4,9 @@ from __future__ import annotations
 
 from collections.abc import Iterator, Mapping, Sequence
 from contextlib import contextmanager
+from dataclasses import replace
 from functools import partial
+from itertools import accumulate
 from typing import Annotated, Any, Final
 
 from pydantic import Field, ValidationError
@@ -214,14 +216,24 @@ def _plan_request(tools: Mapping[str, ProposeTool], given: Mapping[str, Any]) ->
             calls.append(_parse_call(tools, each))
     return PlanCall(
         title=options.title,
-        calls=tuple(calls),
+        calls=_joined(calls),
         repeat_of=options.repeat_of,
         wait_s=options.wait_seconds,
         preview=options.preview,
     )
 
 
-def _parse_call(tools: Mapping[str, ProposeTool], given: Any) -> ListedCall:
+def _joined(calls: Sequence[Sequence[ListedCall]]) -> tuple[ListedCall, ...]:
+    """Put the parts of all calls in one list. A reference to a call with several parts means its last part."""
+    ends = dict(enumerate(accumulate(map(len, calls)), start=1))
+    return tuple(
+        replace(part, uses=tuple(replace(use, call=ends.get(use.call, 0)) for use in part.uses))
+        for parts in calls
+        for part in parts
+    )
+
+
+def _parse_call(tools: Mapping[str, ProposeTool], given: Any) -> Sequence[ListedCall]:
     if not isinstance(given, dict):
         raise GatewayRefused(
             standard_refusal("invalid_argument", fix="It must be an object with `tool` and `arguments`.")
@@ -236,15 +248,20 @@ def _parse_call(tools: Mapping[str, ProposeTool], given: Any) -> ListedCall:
     is_nested = _is_whole_call(offer, call.arguments)
     own = {"arguments": call.arguments} if isinstance(offer, WrappedProposeTool) and not is_nested else call.arguments
     request = offer.request(offer.normalize({**options, **own}))
-    assert isinstance(request, ProposalCall), "the tool of an intent makes one proposal"
+    assert isinstance(request, ProposalCall | PlanCall), "a plan cannot name the tool for undos"
     if request.preview:
         fix = "A single call cannot be a dry run. Set `preview` on the plan."
         raise GatewayRefused(standard_refusal("invalid_argument", field="preview", fix=fix))
+    if isinstance(request, PlanCall):
+        if call.use or call.repeat_of:
+            fix = "This call changes several objects, so it cannot have `use` or `repeat_of`. Make one call for each."
+            raise GatewayRefused(standard_refusal("invalid_argument", field="use", fix=fix))
+        return request.calls
     uses = tuple(
         Reference(call=use.call, source=use.source, target=use.into.removeprefix("/arguments" * is_nested))
         for use in call.use
     )
-    return ListedCall(tool=offer.text.name, proposal=request.proposal, uses=uses)
+    return [ListedCall(tool=offer.text.name, proposal=request.proposal, uses=uses)]
 
 
 def _is_whole_call(offer: ProposeTool, arguments: Mapping[str, Any]) -> bool:

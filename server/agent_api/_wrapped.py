@@ -19,6 +19,7 @@ from execution import catalog
 from execution.catalog import ServerTool
 from execution.proposal import IntakeRefused
 from server.agent_api._instructions import WRAPPED_TOO as WRAPPED_TOO
+from server.agent_api._requests import ListedCall, PlanCall
 from server.agent_api.arguments import check_nesting, explain_validation_error, normalize_arguments
 from server.agent_api.custom_arguments import ProposalOptions
 from server.agent_api.errors import GatewayRefused, intake_refusal, standard_refusal
@@ -156,12 +157,22 @@ def _parse_call(
 
 def _proposal_request(
     intent: catalog.CatalogEntry, tool: ServerTool, text: ToolText, given: Mapping[str, Any]
-) -> ProposalCall:
+) -> ProposalCall | PlanCall:
+    """A connector may divide a call into parts, which run as a plan."""
     assert intent.tool is not None, "a tool that is offered can be proposed"
     options, arguments = _parse_call(tool, text, given)
     try:
-        own = intent.tool.arguments(arguments=arguments, revision=options.revision)
-        proposal = intent.tool.proposal(options.place, own)
+        title, parts = tool.parts(options.place, arguments) if tool.parts else ("", [arguments])
+        models = (intent.tool.arguments(arguments=part, revision=options.revision) for part in parts)
+        proposals = [intent.tool.proposal(options.place, each) for each in models]
     except IntakeRefused as error:
         raise GatewayRefused(intake_refusal(error)) from None
-    return ProposalCall(replace(proposal, repeat_of=options.repeat_of), options.wait_seconds, options.preview)
+    if len(proposals) == 1:
+        return ProposalCall(replace(proposals[0], repeat_of=options.repeat_of), options.wait_seconds, options.preview)
+    return PlanCall(
+        title=title,
+        calls=tuple(ListedCall(tool=text.name, proposal=each) for each in proposals),
+        repeat_of=options.repeat_of,
+        wait_s=options.wait_seconds,
+        preview=options.preview,
+    )

@@ -43,7 +43,10 @@ class RestartRequests:
     def __init__(self, at: Installation) -> None:
         self._loaded, self._request = at.config.home / "up.servers", at.config.home / "up.restart"
         sections = [at.config.settings.intent[name] for name in at.catalog.servers]
-        parts = (each.model_dump_json().encode() + at.config.path(each.file or "").read_bytes() for each in sections)
+        parts = (
+            each.model_dump_json().encode() + (at.config.path(each.file).read_bytes() if each.file else b"")
+            for each in sections
+        )
         links = [
             each.encode() for each in (at.config.settings.console.public_url, *at.config.settings.alerts.notify) if each
         ]

@@ -38,9 +38,10 @@ def check_intents(config: Config) -> Iterator[Symptom]:
         for place in (place for place, stored in sign_ins if not stored.is_usable()):
             detail, fix = f"the sign-in of {name} for {place} is missing or has ended", f"Run `remit sign-in {name}`."
             yield Symptom(code=SIGN_IN_NEEDED, severity=Severity.PROBLEM, detail=detail, fix=fix)
-        if server and has_role(config.home, "worker"):
+        is_wrapped = server is not None and not server.targets
+        if is_wrapped and has_role(config.home, "worker"):
             yield from _check_programs(config, name)
-        if server:
+        if is_wrapped:
             yield from check_server_file(config, name)
         if secrets:
             detail = f"the secrets of {name} are readable, but were not tested against its systems"

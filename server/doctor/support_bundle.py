@@ -20,7 +20,7 @@ from pathlib import Path
 from typing import Any, Final
 
 from capabilities.credential import redact
-from execution.core._check_fields import CHANGES_FIELD, PARTS_FIELD, WARNING_FIELD
+from execution.core._check_fields import APPROVED_FIELD, CHANGES_FIELD, FACTS_FIELD, PARTS_FIELD, WARNING_FIELD
 from execution.core._read_back import NOT_STORED, STORED
 from execution.core.command import Approval, Command, SagaState
 from execution.core.events import JournalEvent, canonical
@@ -42,7 +42,17 @@ from server.observability.logs import HIDDEN, SECRET_CHARS_MIN
 ROOT: Final = "remit-bundle"
 FILE_MODE: Final = 0o600
 LEFT_OUT: Final = "[left out: --with-content]"
-_CONTENT_FIELDS: Final = (DIFF, TITLE_FIELD, CHANGES_FIELD, WARNING_FIELD, PARTS_FIELD, STORED, NOT_STORED)
+_CONTENT_FIELDS: Final = (
+    APPROVED_FIELD,
+    FACTS_FIELD,
+    DIFF,
+    TITLE_FIELD,
+    CHANGES_FIELD,
+    WARNING_FIELD,
+    PARTS_FIELD,
+    STORED,
+    NOT_STORED,
+)
 PACKAGES: Final = ("mcp", "pydantic", "sqlalchemy", "httpx", "aiosmtplib", "pyjwt", "cryptography")
 _TELLING: Final = frozenset(
     {

@@ -9,12 +9,14 @@ from execution.core.outcomes import Unprepared
 from server.configuration.loader import Config, ConfigError
 from server.intents._wrapped.compiler import WrappedServer
 from server.intents.declared.systems import SystemConnections
-from server.intents.loading import load_intent, load_server
+from server.intents.loading import load_connector, load_intent, load_server
 from server.intents.places import places_of
 
 
 def sign_ins_of(config: Config, name: str) -> Iterator[tuple[str, StoredSignIn]]:
     """Yield each sign-in with its place. Contacts no system and runs no Python intent's code. Raises ConfigError."""
+    if load_connector(config, name):
+        return
     loaded = load_server(config, name) or load_intent(config, name)
     if not (isinstance(loaded, WrappedServer) or getattr(loaded.connect, "func", None) is SystemConnections):
         return

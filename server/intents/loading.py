@@ -12,13 +12,14 @@ import traceback
 from collections.abc import Callable, Iterator
 from contextlib import contextmanager, redirect_stdout
 from dataclasses import replace
-from functools import lru_cache
+from functools import cache, lru_cache
 from importlib.metadata import EntryPoint, entry_points
 from pathlib import Path
 from types import ModuleType
 from typing import TYPE_CHECKING, Final
 
 from _remit import _files
+from execution.api._connector import Connector
 from execution.api.model import DefinitionError, Intent
 from server.configuration.loader import CONFIG_BYTES_MAX, CONFIG_NAME, Config, ConfigError
 
@@ -33,6 +34,12 @@ BUNDLED: Final[dict[str, str]] = {
 }
 """Intents that ship with Remit, in the syntax of entry points. One may be a function of the `Config`."""
 MODULES_KEPT_MAX: Final = 256
+CONNECTOR_KEY: Final = "connector"
+_CONNECTOR_GROUP: Final = "remit.connectors"
+_BUNDLED_CONNECTORS: Final = {
+    "database": "adapters._database:connector",
+    "kubernetes": "adapters._kubernetes:connector",
+}
 
 
 def load_intent(config: Config, name: str) -> Intent:
@@ -140,6 +147,47 @@ def _intent_runtime(config: Config | None) -> IntentRuntime:
         if config
         else IntentRuntime()
     )
+
+
+def connector_name(config: Config, name: str) -> str | None:
+    """Return the value of `connector` in `[intent.NAME]`, unless that key is one of an intent's own settings."""
+    section = config.settings.intent[name]
+    named = (section.model_extra or {}).get(CONNECTOR_KEY)
+    if section.file is not None or not isinstance(named, str):
+        return None
+    return None if name in BUNDLED or name in _installed_intent_names() else named
+
+
+@cache
+def _installed_intent_names() -> frozenset[str]:
+    return frozenset(entry_points(group=GROUP).names)
+
+
+def load_connector(config: Config, name: str) -> Connector | None:
+    """Load the connector that `[intent.NAME]` names, or that its Python file defines. Raises ConfigError."""
+    if (named := connector_name(config, name)) is not None:
+        return _load_installed_connector(named, f"{config.home / CONFIG_NAME}, [intent.{name}]")
+    path = config.path(config.settings.intent[name].file or "")
+    if path.suffix != ".py":
+        return None
+    with _explain_file_errors(config, name, path):
+        found = vars(_import_file(path, _files.read_text(path, bytes_max=CONFIG_BYTES_MAX))).get(CONNECTOR_KEY)
+    return found if isinstance(found, Connector) else None
+
+
+def _load_installed_connector(name: str, where: str) -> Connector:
+    value = _BUNDLED_CONNECTORS.get(name)
+    if value is None:
+        installed = {point.name: point.value for point in entry_points(group=_CONNECTOR_GROUP)}
+        if (value := installed.get(name)) is None:
+            known = ", ".join(sorted({*_BUNDLED_CONNECTORS, *installed}))
+            raise ConfigError(where, f'there is no connector "{name}"', f"Install its package, or use one of: {known}.")
+    with _explain_import_errors(where, value.partition(":")[0].replace(".", os.sep)):
+        found = EntryPoint(name, value, _CONNECTOR_GROUP).load()
+    if not isinstance(found, Connector):
+        fix = 'Make the entry point name the object, for example "my_package:connector".'
+        raise ConfigError(where, f"the entry point {value} is not a remit.Connector", fix)
+    return found
 
 
 def _load_python_file(config: Config | None, name: str, path: Path) -> Intent:

@@ -17,7 +17,7 @@ from execution.catalog import Place
 from server.configuration.loader import CONFIG_NAME, Config, ConfigError, ConfigSecret
 from server.configuration.policy import risk_minimum_of
 from server.configuration.settings import PlaceSection
-from server.intents.loading import load_intent, load_server
+from server.intents.loading import CONNECTOR_KEY, connector_name, load_connector, load_intent, load_server
 from server.observability.logs import hide_in_logs
 
 if TYPE_CHECKING:
@@ -60,19 +60,24 @@ class _SecretReader:
 
 def places_of(config: Config, intent: api.Intent | WrappedServer) -> dict[str, Place]:
     """Return the intent's places with validated settings. Raises ConfigError."""
+    return validated_places(config, intent.name, intent.settings)
+
+
+def validated_places(config: Config, name: str, model: type[BaseModel] | None) -> dict[str, Place]:
+    """Return the places of `[intent.NAME]` with their settings as instances of the model. Raises ConfigError."""
     return {
         place: Place(
-            settings=_validate_settings(config, intent.settings, section, values),
-            least=risk_minimum_of(config.settings, place, intent.name),
+            settings=_validate_settings(config, model, section, values),
+            least=risk_minimum_of(config.settings, place, name),
         )
-        for place, section, values in _place_sections(config, intent.name)
+        for place, section, values in _place_sections(config, name)
     }
 
 
 def secret_sources(config: Config, *names: str) -> Iterator[SecretSource]:
     """Yield the secrets of those intents, or of all, without reading them. Raises ConfigError."""
     for name in names or config.settings.intent:
-        model = (load_server(config, name) or load_intent(config, name)).settings
+        model = (load_connector(config, name) or load_server(config, name) or load_intent(config, name)).settings
         for _, section, values in _place_sections(config, name):
             yield from _secret_sources_of(config, model, section, values) if model else ()
 
@@ -86,8 +91,10 @@ def known_secret_sources(config: Config) -> Iterator[SecretSource]:
 
 def _place_sections(config: Config, name: str) -> Iterator[tuple[str, str, Mapping[str, Any]]]:
     enabled = config.settings.intent[name]
+    own_key = CONNECTOR_KEY if connector_name(config, name) else None
     for place, section in enabled.places().items():
-        yield place, f"intent.{name}.{place}" if enabled.tables() else f"intent.{name}", section.model_extra or {}
+        values = {key: value for key, value in (section.model_extra or {}).items() if key != own_key}
+        yield place, f"intent.{name}.{place}" if enabled.tables() else f"intent.{name}", values
 
 
 def _secret_sources_of(

@@ -114,10 +114,14 @@ def _load_provisioning(config: Config) -> CatalogEntry:
 
 
 def load_wrapped_server(config: Config, name: str) -> ToolServer | None:
-    """Load, configure and compile `[intent.NAME]` if it is a wrapped server. Raises ConfigError."""
-    from server.intents.loading import load_server
+    """Load, configure and compile `[intent.NAME]` if it is a wrapped server or a connector. Raises ConfigError."""
+    from server.intents.loading import load_connector, load_server
     from server.intents.places import places_of
 
+    if connector := load_connector(config, name):
+        from server.intents._connectors import compile_connector
+
+        return compile_connector(config, name, connector)
     if (server := load_server(config, name)) is None:
         return None
     engine, places = config.settings.engine, places_of(config, server)

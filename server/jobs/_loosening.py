@@ -32,7 +32,7 @@ class ModeWatch:
 
     async def check(self) -> None:
         """Record a notice for each server with a tool that became less restricted. Raises StoreError."""
-        for name in self._at.catalog.servers:
+        for name in (name for name, server in self._at.catalog.servers.items() if not server.targets):
             config = self._at.config
             path = config.path(config.settings.intent[name].file or "")
             with suppress(OSError, ConfigError):  # a broken file takes no effect

@@ -77,9 +77,10 @@ class ServerWatch:
 
 
 def checked_places(at: Installation) -> list[tuple[str, str]]:
-    """Return each server with each place in which one of its MCP tools is on."""
+    """Return each server with each place in which one of its MCP tools is on, and each connector with its places."""
     return [
         (name, place)
         for name, server in at.catalog.servers.items()
-        for place in dict.fromkeys(place for tool in server.tools.values() if tool.is_mcp for place in tool.places)
+        for place in server.targets
+        or dict.fromkeys(place for tool in server.tools.values() if tool.is_mcp for place in tool.places)
     ]

@@ -1,0 +1,251 @@
+"""Runs one write of a connector, or its undo: the preview as a check, and the conditional write as the only step.
+
+The system itself refuses a second application, so a write whose outcome is unknown is looked up and then sent again.
+"""
+
+from __future__ import annotations
+
+import json
+import math
+from collections.abc import Mapping, MutableMapping, Sequence
+from dataclasses import asdict, dataclass, replace
+from functools import partial
+from typing import Any, Final
+from weakref import WeakKeyDictionary
+
+from pydantic import BaseModel
+
+from execution.api._change_results import show_changes
+from execution.api._connector import STATE_BYTES_MAX, Call, Connector, Preview, Undo, Write
+from execution.api._watch import for_journal
+from execution.api._watched_calls import saved_values
+from execution.api.calls import AnyContext, BoundIntent, Hooks, WrappedRequest
+from execution.api.model import Check, Compensation, Intent, Result, Step
+from execution.api.redaction import mask_secrets, secrets_of
+from execution.api.user_code import UserCodeError, catch_user_errors
+from execution.catalog import Place, UndoOutlook
+from execution.core._attachments import SEALED, seal_receipt
+from execution.core._changes import ChangeList
+from execution.core._check_fields import (
+    APPROVED_FIELD,
+    FACTS_FIELD,
+    OUTLOOK_FIELD,
+    STATE_FIELD,
+    UNSEEN_FIELD,
+    WARNING_FIELD,
+)
+from execution.core._projection import Projection, active_projection
+from execution.core._read_back import READ_BACK, UNCHANGED
+from execution.core._readings import Reading, from_document, to_document
+from execution.core._same_finding import same_finding
+from execution.core.command import StepContext
+from execution.core.definition import Action, CheckFinding
+from execution.core.events import canonical
+from execution.core.outage import is_outage
+from execution.core.outcomes import Absent, CannotTell, FailureClass, LookupResult, Present, Receipt, Unprepared
+from execution.core.request import Prepared
+from execution.ports import Ports
+
+STEP: Final = "call"
+CHANGED: Final = "current_value_changed"
+NOT_SAVED: Final = "not_saved"
+_SAVED: Final = "saved"
+_NO_EFFECT: Final = canonical(asdict(UndoOutlook(kind="stays", note="It changes nothing.")))
+_PLANNED: Final = WeakKeyDictionary[Projection, dict[tuple[str, str], dict[str, Any]]]()
+_Finding = tuple[CheckFinding, ...] | Receipt | CannotTell
+
+
+class CallArguments(BaseModel):
+    """The arguments of a connector's write, nested like those of a wrapped tool."""
+
+    arguments: dict[str, Any]
+
+
+@dataclass(frozen=True)
+class ConnectorIntent(Intent):
+    """The intent that runs one write of a connector."""
+
+    connector: Connector | None = None
+    write: Write | None = None
+
+    def bind(self, places: Mapping[str, Place], hooks: Hooks) -> ConnectorBinding:
+        """Return the functions that the engine calls."""
+        assert self.connector is not None and self.write is not None
+        return ConnectorBinding(intent=self, places=places, hooks=hooks, connector=self.connector, write=self.write)
+
+
+def conditional_step(name: str, operation: Undo, summary: str) -> Step:
+    """Return the step that makes a write or its undo."""
+    return Step(
+        name,
+        operation.apply,
+        lookup=operation.lookup,
+        idempotent=True,
+        key_lifetime_s=math.inf,
+        lag_s=0.0,
+        timeout_s=operation.timeout_s,
+        max_run_s=operation.max_run_s,
+        summary=summary,
+    )
+
+
+def saved_value(document: Mapping[str, Any] | None) -> Any:
+    """Return what `save` returned, given the stored readings. None if they were erased or never stored."""
+    reading = (from_document(document) or {}).get(_SAVED)
+    return None if reading is None else reading.value
+
+
+def approved_state(check: Result | None) -> Any:
+    """Return the state of the preview that a check has recorded."""
+    return None if check is None else json.loads(check.data[APPROVED_FIELD])
+
+
+def changes_nothing(data: Mapping[str, Any]) -> bool:
+    """Whether a check's result shows no change at all."""
+    return bool(data.get(OUTLOOK_FIELD) == _NO_EFFECT)
+
+
+@dataclass(frozen=True, kw_only=True)
+class ConnectorBinding(BoundIntent):
+    """`intent` has one check, whose test is the preview, and one step."""
+
+    connector: Connector
+    write: Write
+
+    @property
+    def operation(self) -> Undo:
+        """The functions that this binding runs."""
+        return self.write
+
+    def adapt(self, action: Action[Ports], name: str, operation: Step | Compensation) -> Action[Ports]:
+        observe = partial(self._recover, name, operation)
+        return replace(
+            action, observe=observe, verify=_accept, looks_first=False, rechecked=False, trusts_refusals=True
+        )
+
+    async def context(self, name: str, ports: Ports, context: StepContext) -> Call[Any, Any]:
+        """Build the argument of the connector's functions. Raises Unprepared."""
+        ctx = await super().context(name, ports, context)
+        try:
+            args = self.write.arguments.model_validate_json(canonical(ctx.args.arguments))
+        except ValueError:
+            raise Unprepared(FailureClass.PERMANENT, "arguments_model_changed") from None
+        return await self._with_own_values(Call(**(vars(ctx) | {"args": args})), ports, context)
+
+    async def _with_own_values(self, call: Call[Any, Any], ports: Ports, context: StepContext) -> Call[Any, Any]:
+        guard = self.intent.checks[0].name
+        if call.step == guard:
+            return replace(call, approved=None, saved=None, planned=self._planned(context.site))
+        saved = saved_value((await saved_values(ports, context.root_id)).before) if context.unproven else None
+        return replace(call, approved=approved_state(self.results(context).get(guard)), saved=saved)
+
+    def _planned(self, place: str) -> MutableMapping[str, Any]:
+        projection = active_projection()
+        return (
+            {} if projection is None else _PLANNED.setdefault(projection, {}).setdefault((self.intent.name, place), {})
+        )
+
+    async def _run_check(self, check: Check, ports: Ports, context: StepContext) -> _Finding:
+        call = await self.context(check.name, ports, context)
+        try:
+            preview = await self._call_user_code("check", self.operation.preview, call)
+            with catch_user_errors(f"showing the preview of {self.intent.name}"):
+                return self._shown(call, preview).receipt()
+        except UserCodeError as error:
+            return CannotTell(code="check_raised" if error.is_bug else "connection_failed")
+        except Unprepared as error:
+            if error.failure is FailureClass.TRANSIENT or is_outage(error.code):
+                return CannotTell(
+                    code=error.code, retry_after_s=error.retry_after_s, outage=True, message=error.message
+                )
+            where = context.params["object_id"]
+            return (CheckFinding(code=error.code, where=where, message=error.message, is_final=True),)
+
+    def _shown(self, call: Call[Any, Any], preview: Preview) -> Result:
+        secrets = secrets_of(call.settings)
+        state = Reading.of(preview.state)
+        stored = canonical(preview.state)
+        assert len(stored.encode()) <= STATE_BYTES_MAX, "the state of a preview is limited in size"
+        assert not for_journal(state, secrets).missing, "the state of a preview must not contain a secret"
+        fields: dict[str, Any] = {
+            STATE_FIELD: state.digest,
+            APPROVED_FIELD: stored,
+            FACTS_FIELD: mask_secrets(canonical(dict(preview.facts)), secrets),
+        }
+        if preview.warning:
+            fields[WARNING_FIELD] = mask_secrets(preview.warning, secrets)
+        if preview.is_provisional:
+            fields[UNSEEN_FIELD] = True
+        changes = preview.changes
+        if not changes.changes and changes.is_complete and not preview.is_provisional:
+            fields[OUTLOOK_FIELD] = _NO_EFFECT
+        elif self.write.undo is not None and not any(each.irreversible for each in changes.changes):
+            fields[OUTLOOK_FIELD] = canonical(asdict(UndoOutlook(kind="undoable")))
+        notes = (f"This runs on {self.connector.target(call.settings)}.", *changes.notes)
+        return show_changes(call, ChangeList(changes.changes, changes.is_complete, notes), fields=fields)
+
+    async def prepare(
+        self, name: str, operation: Step | Compensation, checks: Sequence[Check], ports: Ports, context: StepContext
+    ) -> Prepared:
+        """A write with an unknown outcome may itself have changed the objects, so they are not compared again."""
+        if not context.unproven:
+            await self._require_approved_state(ports, context)
+        return await super().prepare(name, operation, (), ports, context)
+
+    async def _require_approved_state(self, ports: Ports, context: StepContext) -> None:
+        check = self.intent.checks[0]
+        found = await self._run_check(check, ports, context)
+        if isinstance(found, CannotTell):
+            raise Unprepared(FailureClass.TRANSIENT, found.code, found.retry_after_s, message=found.message)
+        if not isinstance(found, Receipt):
+            raise Unprepared(FailureClass.BUSINESS, check.name, message=found[0].message, system_code=found[0].code)
+        if not same_finding(context.receipts[self.gate_name(check.name)], found):
+            raise Unprepared(FailureClass.BUSINESS, check.name)
+
+    async def _prepare_request(
+        self, operation: Step | Compensation, ctx: AnyContext, context: StepContext, ports: Ports
+    ) -> Prepared:
+        assert isinstance(ctx, Call)
+        saved = None
+        if self.operation.save is not None and ctx.saved is None:
+            saved = await self._save(ctx)
+            ctx = replace(ctx, saved=saved.value)
+        step = replace(operation, action=self._apply)
+        request = WrappedRequest(await super()._prepare_request(step, ctx, context, ports))
+        if saved is not None:
+            request.before = to_document({_SAVED: saved})
+        return request
+
+    async def _save(self, call: Call[Any, Any]) -> Reading:
+        assert self.operation.save is not None
+        try:
+            value = await self._call_user_code("prepare", self.operation.save, call)
+        except UserCodeError as error:
+            failure = FailureClass.PERMANENT if error.is_bug else FailureClass.TRANSIENT
+            raise Unprepared(failure, "prepare_raised" if error.is_bug else "connection_failed") from None
+        saved = for_journal(Reading.of(value), secrets_of(call.settings))
+        if saved.missing:
+            raise Unprepared(FailureClass.BUSINESS, NOT_SAVED, message=f"It was not saved because {saved.missing}.")
+        return saved
+
+    async def _apply(self, call: Call[Any, Any]) -> object:
+        result = await self._call_user_code("action", self.operation.apply, call)
+        check = call.results.get(self.intent.checks[0].name)
+        if isinstance(result, Result) and check is not None and changes_nothing(check.data):
+            return replace(result, data={**result.data, READ_BACK: UNCHANGED})
+        return result
+
+    async def _recover(
+        self, name: str, operation: Step | Compensation, ports: Ports, context: StepContext
+    ) -> LookupResult:
+        """Only a write without a response is looked up. A later change of its objects is no drift."""
+        if (known := context.receipts.get(name.upper())) is not None:
+            return Present(
+                receipt=seal_receipt(known, context.params) if SEALED in context.params else known, seen=False
+            )
+        return await self.lookup(name, operation, ports, context) if context.unproven else Absent()
+
+
+async def _accept(ports: Ports, context: StepContext, receipt: Receipt) -> LookupResult:
+    """The system has confirmed a write that it makes only on the approved objects."""
+    return Present(receipt=receipt)

@@ -1,0 +1,138 @@
+"""The undo of a connector's write: a second command with its own preview and conditional write."""
+
+from __future__ import annotations
+
+import json
+from collections.abc import Mapping
+from dataclasses import dataclass, replace
+from functools import partial
+from typing import Any, Final
+
+from execution.api import planning
+from execution.api._connector import Call, Done, Undo
+from execution.api._connector_calls import (
+    CHANGED,
+    STEP,
+    ConnectorBinding,
+    approved_state,
+    changes_nothing,
+    conditional_step,
+    saved_value,
+)
+from execution.api._undo import FrozenUndo, UndoArguments, require_success, undo_entry, undo_proposal, undo_refusal
+from execution.api._undo_guard import context_of
+from execution.api.model import Check, Intent
+from execution.catalog import CatalogEntry, UndoOutlook
+from execution.core._check_fields import OUTLOOK_FIELD
+from execution.core._undo import CHANGED_SINCE, NOTHING_TO_UNDO, SAVED_DAYS, UNDOES
+from execution.core.command import Command, SagaState, StepContext
+from execution.core.events import canonical
+from execution.core.outcomes import FailureClass, Receipt, Unprepared, require_value
+from execution.ports import Ports
+from execution.proposal import Proposal
+from execution.store import registry
+from execution.store._saved_values import load_saved_values
+from execution.store._undone import undone_by
+from execution.store.connection import Connection
+
+_UNDO_STEP: Final = f"undo_{STEP}"
+_CHANGED_SINCE: Final = "Something was changed after this command, and undoing it would overwrite that change."
+
+
+def with_connector_undo(entry: CatalogEntry, original: ConnectorBinding) -> CatalogEntry:
+    """Return the entry with its undo, if the write has one."""
+    undo = original.write.undo
+    if undo is None:
+        return entry
+    intent = Intent(
+        original.intent.name,
+        summary=f"Undo a command of {original.intent.name}.",
+        arguments=UndoArguments,
+        key="command_id",
+        steps=[conditional_step(_UNDO_STEP, undo, "restore the earlier state")],
+        checks=[Check(CHANGED_SINCE, undo.preview, message=_CHANGED_SINCE)],
+        version=canonical(["undo", planning.definition_version(original.intent)]),
+    )
+    shared: dict[str, Any] = {name: getattr(original, name) for name in ("places", "hooks", "connector", "write")}
+    binding = _UndoBinding(intent=intent, original=original, **shared)
+    name = f"{entry.name}.undo"
+    support = _UndoSupport(name, entry.definition.version, original)
+    return replace(entry, undo=support, undo_entries=(undo_entry(entry, name, binding, is_erasable=True),))
+
+
+@dataclass(frozen=True, kw_only=True)
+class _UndoBinding(ConnectorBinding):
+    original: ConnectorBinding
+
+    @property
+    def operation(self) -> Undo:
+        assert self.write.undo is not None
+        return self.write.undo
+
+    def gate_name(self, name: str) -> str:
+        return f"UNDO_{name}".upper() if name == "approval" else super().gate_name(name)
+
+    async def context(self, name: str, ports: Ports, context: StepContext) -> Call[Any, Any]:
+        """The key derives from the original command, so two undos of it cannot both take effect."""
+        journal = require_value(ports.journal, "artifact_missing")
+        saga, saved = await journal.read(partial(_load_original, context.params[UNDOES]))
+        call = await self.original.context(STEP, ports, context_of(saga, context.installation))
+        if STEP not in call.results or (saved is None and self.write.save is not None):
+            raise Unprepared(FailureClass.PERMANENT, "artifact_missing")
+        done = Done(
+            key=call.key, approved=approved_state(call.results.get(CHANGED)), saved=saved, result=call.results[STEP]
+        )
+        own = replace(
+            call,
+            step=name,
+            key=call.key_of(_UNDO_STEP),
+            results=self.results(context),
+            command_id=context.root_id,
+            attempt=context.attempt_number,
+            is_resend=context.unproven > 0,
+            original=done,
+        )
+        return await self._with_own_values(own, ports, context)
+
+
+def _load_original(root_id: str, conn: Connection) -> tuple[SagaState, Any]:
+    return registry.load_saga(conn, root_id), saved_value(load_saved_values(conn, root_id).before)
+
+
+@dataclass(frozen=True)
+class _UndoSupport:
+    """`version` is that of the write's definition."""
+
+    intent: str
+    version: int
+    original: ConnectorBinding
+
+    def outlook(self, params: Mapping[str, Any], results: Mapping[str, Receipt]) -> UndoOutlook:
+        found = next((each.data[OUTLOOK_FIELD] for each in results.values() if OUTLOOK_FIELD in each.data), None)
+        return UndoOutlook(**json.loads(str(found))) if found else UndoOutlook(kind="undoable")
+
+    def is_undone(self, conn: Connection, root: Command) -> bool:
+        return undone_by(conn, root) is not None
+
+    def proposal(self, conn: Connection, original: SagaState) -> Proposal:
+        if original.root.definition_version != self.version:
+            raise undo_refusal("The command ran on another version of the connector, which can no longer undo it.")
+        return undo_proposal(conn, original, self.intent, partial(self._freeze, conn, original))
+
+    def _freeze(self, conn: Connection, saga: SagaState) -> FrozenUndo:
+        """An attempt that is still open does not delay the undo, because the system applies the write only once."""
+        require_success(saga)
+        context = context_of(saga, "")
+        results = self.original.results(context)
+        if CHANGED not in results or STEP not in results:
+            raise undo_refusal("Remit has no result of the write, so it does not know what was stored.")
+        if changes_nothing(results[CHANGED].data):
+            raise undo_refusal("The command changed nothing, so there is nothing to undo.", NOTHING_TO_UNDO)
+        outlook = self.outlook(context.params, context.receipts)
+        if outlook.kind == "final":
+            raise undo_refusal(f"Its approver was told that it cannot be undone. {outlook.note}")
+        if self.original.write.save is not None and load_saved_values(conn, saga.root.command_id).before is None:
+            raise undo_refusal(
+                f"Remit has no copy of the earlier value. It keeps one for {SAVED_DAYS} days, unless erased."
+            )
+        return FrozenUndo(steps=[_UNDO_STEP])

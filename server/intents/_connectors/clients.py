@@ -1,0 +1,66 @@
+"""A worker's clients for one connector. All of its tools share them."""
+
+from __future__ import annotations
+
+import asyncio
+from collections.abc import Callable, Mapping
+from dataclasses import dataclass
+from functools import partial
+from typing import Any, Final
+
+from execution.api._connector import Connector
+from execution.api._excerpts import excerpt
+from execution.api.clients import Clients, Connectable
+from execution.api.redaction import secrets_of
+from execution.api.user_code import UserCodeError, call_user_code
+from execution.catalog import Place
+from execution.core.outcomes import Unprepared
+
+CHECK_TIMEOUT_S: Final = 20.0
+
+
+@dataclass(frozen=True)
+class _Opener:
+    name: str
+    version: int | str
+    connect: Callable[[Any], object]
+
+
+@dataclass(frozen=True, slots=True)
+class ConnectorFinding:
+    """`code` is empty if the system works. A connector's tools never change, so `tools` is always empty."""
+
+    code: str = ""
+    message: str = ""
+    tools: tuple[str, ...] = ()
+
+
+class ConnectorClients(Clients):
+    """Opens one client for each place."""
+
+    def __init__(self, name: str, connector: Connector, places: Mapping[str, Place]) -> None:
+        super().__init__()
+        self._opener = _Opener(name, connector.version, connector.connect)
+        self._check = connector.check
+        self._places = places
+
+    async def get(self, intent: Connectable, place: str, settings: Any, *, threads: bool) -> object:
+        return await super().get(self._opener, place, settings, threads=threads)
+
+    async def client(self, place: str) -> object:
+        """Return the client of a place. Raises Unprepared or UserCodeError."""
+        return await self.get(self._opener, place, self._places[place].settings, threads=True)
+
+    async def examine(self, place: str, *, contact: bool) -> ConnectorFinding | None:
+        """Run the connector's check. Returns None if it has none, or if the system is not to be contacted."""
+        if not contact or self._check is None:
+            return None
+        try:
+            async with asyncio.timeout(CHECK_TIMEOUT_S):
+                check = partial(self._check, await self.client(place))
+                await call_user_code(f"check of {self._opener.name}", check, threads=True)
+        except Unprepared as error:
+            return ConnectorFinding(error.code, excerpt(error.message, secrets_of(self._places[place].settings)))
+        except (UserCodeError, TimeoutError):
+            return ConnectorFinding("connection_failed")
+        return ConnectorFinding()

@@ -1,0 +1,68 @@
+"""Runs the read tools of a connector in a worker."""
+
+from __future__ import annotations
+
+from collections.abc import Mapping
+from functools import partial
+from typing import Any, Final
+
+from execution.api._connector import Call, Read
+from execution.api._excerpts import excerpt
+from execution.api.redaction import secrets_of
+from execution.api.user_code import UserCodeError, call_user_code
+from execution.catalog import Place
+from execution.core.outcomes import FailureClass, Unprepared
+from execution.ports import Ports
+from execution.ports._reads import ReadFailed, ReadOperation, ReadRequest
+from server.intents._connectors.arguments import ToolModel
+
+_TIMEOUT_S: Final = 45.0
+
+
+def read_operation(system: str, name: str, read: Read, places: Mapping[str, Place]) -> ReadOperation:
+    """Return the operation of a read tool."""
+    return ReadOperation(
+        name=name,
+        system=system,
+        run=partial(_run_read, system, read, ToolModel(read.arguments), places),
+        secrets=lambda place: secrets_of(places[place].settings) if place in places else (),
+        timeout_s=_TIMEOUT_S,
+    )
+
+
+async def _run_read(
+    system: str, read: Read, model: ToolModel, places: Mapping[str, Place], ports: Ports, request: ReadRequest
+) -> Mapping[str, Any]:
+    """The place and the arguments are checked again, because anyone who can write to the journal can request a read."""
+    if request.place not in places:
+        raise ReadFailed("tool_turned_off", "This tool is not available in that place.")
+    try:
+        args = model.parse(request.arguments)
+    except ValueError:
+        raise ReadFailed("invalid_argument", "The arguments do not fit the worker's version of this tool.") from None
+    settings = places[request.place].settings
+    try:
+        client = await ports.intents[f"propose_{system}"].client(request.place)
+    except UserCodeError:
+        raise ReadFailed("secret_unreadable", "An operator must run `remit doctor`.") from None
+    call = Call(
+        args=args,
+        client=client,
+        settings=settings,
+        place=request.place,
+        step=read.name,
+        key="",
+        key_of=lambda step: "",
+        results={},
+        command_id="",
+    )
+    try:
+        value = await call_user_code(f"the read {read.name} of {system}", partial(read.run, call), threads=True)
+    except Unprepared as error:
+        if error.failure is FailureClass.TRANSIENT:
+            advice = f"{system} is not available now. Try again. If that lasts, an operator must run `remit doctor`."
+            raise ReadFailed("unavailable", advice, retryable=True, retry_after_s=error.retry_after_s) from None
+        return {"is_error": True, "code": error.code, "message": excerpt(error.message, secrets_of(settings))}
+    if isinstance(value, Mapping):
+        return value
+    return {"text" if isinstance(value, str) else "value": value}

@@ -1,0 +1,62 @@
+"""Runs a connector in this process, through the real gateway, journal and worker."""
+
+import contextlib
+import json
+
+import tomlkit
+
+from tests.desk import furnish
+from tests.integration.plans.conftest import Planner, call
+from tests.integration.wrapped.conftest import WrapDesk
+
+__all__ = ["ConnectorAgent", "call", "connected", "connector_home", "message"]
+
+
+def connector_home(home, secrets=None, **systems):
+    """Return the desk of a new home with one `[intent.NAME]` for each keyword.
+
+    `secrets` maps file names to their text, as in connector_home(path, {"key": "abc"}, shop={"token_file": "key"}).
+    """
+    home.mkdir(parents=True, exist_ok=True)
+    settings = furnish(home, installation="test", url="", smtp_port=1).settings
+    own = tomlkit.dumps({"engine": {"sweep_s": 0.05}, "intent": systems})
+    settings.write_text(settings.read_text().partition("[site.blog]")[0] + own)
+    for name, text in (secrets or {}).items():
+        (home / name).touch(mode=0o600)
+        (home / name).write_text(text)
+    desk = WrapDesk(home)
+    migrated = desk.remit("migrate")
+    assert migrated.code == 0, migrated.stdout
+    return desk
+
+
+class ConnectorAgent(Planner):
+    """`read`, `propose`, `run`, `plan` and `run_plan` take tool names such as "shop_sql"."""
+
+    async def propose_undo(self, status):
+        undo = await self.send("propose_undo", {"command_id": status["command_id"], "wait_seconds": 20})
+        return await self.settled(undo) if undo.get("next_action") == "wait" else undo
+
+    async def undo(self, status):
+        return await self.approve(await self.propose_undo(status))
+
+    async def approve(self, status):
+        """Approve a waiting command, and return its status once it has ended or needs a person."""
+        await self.desk.approve(status)
+        return await self.settled(status)
+
+    async def page(self, status):
+        """Return what `remit approve` shows, as JSON text."""
+        shown = await self.desk.asks("approve", status["command_id"], "--show")
+        return json.dumps(shown.document, ensure_ascii=False)
+
+
+@contextlib.asynccontextmanager
+async def connected(desk, *token_options):
+    async with desk.serving("--uses", "200", *token_options) as agent:
+        yield ConnectorAgent(desk, agent.send, agent.tools)
+
+
+def message(status):
+    """Return the system's explanations of a failed call."""
+    return " ".join(each["text"] for each in status.get("untrusted", {}).get("messages", ()))
