@@ -248,6 +248,8 @@ class ServerTool:
     has_undo: bool = False
     similar_facts: tuple[str, ...] = ()
     """For a connector's write, the facts of its preview that a rule for similar calls keeps."""
+    facts_schema: Mapping[str, Any] | None = None
+    """For a connector's write, the JSON Schema of its facts. It is empty if the connector does not describe them."""
     parts: Callable[[str, Mapping[str, Any]], tuple[str, list[dict[str, Any]]]] | None = None
     """`parts(place, arguments)` returns a title, and the arguments of the calls to make. Raises IntakeRefused."""
 

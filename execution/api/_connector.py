@@ -120,7 +120,9 @@ class Write(Undo):
         labels: Arguments that only describe the call, such as a title. Calls that differ only in them are one command.
         is_idempotent: The call sets a state, instead of adding to it. An identical call is then a new proposal once
             its preview shows a change again. It may be a function of the arguments.
-        similar: The facts that a rule for similar calls keeps. It keeps texts, and takes numbers as upper limits.
+        similar: The facts that a rule for similar calls keeps. It keeps texts, and takes numbers as upper limits. All
+            other facts may differ. Rules are never erased, so these facts must not hold personal data.
+        facts: A pydantic model that describes the facts of its previews, so that mistakes in a rule are refused.
     """
 
     name: str
@@ -133,6 +135,7 @@ class Write(Undo):
     labels: tuple[str, ...] = ()
     is_idempotent: bool | Callable[[Any], bool] = False
     similar: tuple[str, ...] = ()
+    facts: type[BaseModel] | None = None
 
 
 @dataclass(frozen=True)
@@ -186,6 +189,8 @@ class Connector:
         for model in (self.settings, *(tool.arguments for tool in self.tools)):
             if not (isinstance(model, type) and issubclass(model, BaseModel)):
                 raise DefinitionError("A connector's settings and its tools' arguments must be pydantic models.")
+        for write in self.writes:
+            _validate_facts(write)
 
     @property
     def reads(self) -> list[Read]:
@@ -199,6 +204,15 @@ class Connector:
 
     def _tools_of(self, kind: type[_T]) -> list[_T]:
         return [tool for tool in self.tools if isinstance(tool, kind)]
+
+
+def _validate_facts(write: Write) -> None:
+    if write.facts is None:
+        return
+    if not (isinstance(write.facts, type) and issubclass(write.facts, BaseModel)):
+        raise DefinitionError(f'The facts of "{write.name}" must be described by a pydantic model.')
+    if unknown := [name for name in write.similar if name not in write.facts.model_fields]:
+        raise DefinitionError(f'"{write.name}" has "{unknown[0]}" in `similar`, but not in its `facts`.')
 
 
 def _validate_names(names: Sequence[str]) -> None:

@@ -20,6 +20,7 @@ from execution.core._tools import intent_name
 from execution.core.command import SagaState
 from execution.core.events import canonical
 from execution.policy import signed_acts
+from execution.policy._rule_facts import FactLimit, fact_mismatch, parse_limits, preview_needs_person
 from execution.policy._rule_folders import is_under
 from execution.policy.approvers import Approvers, eligible_approvers, proposers
 from execution.store import _rule_totals, acts, rule_usage
@@ -33,7 +34,7 @@ FACTS: Final = "facts."
 """`facts.CHECK.KEY` names a value in a check's result. Any other field is a dotted path into the arguments."""
 SHORT_RULE_S: Final = 3_600
 """The longest life of a rule that a token with `short_rule_or_human` accepts."""
-_OPTIONAL_TERMS: Final = ("repeats", "under", "same", "tools")
+_OPTIONAL_TERMS: Final = ("repeats", "under", "same", "tools", "preview")
 _TOOL_TERMS: Final = frozenset({"definition", "places", "under", "free"})
 _MISSING: Final = object()
 _AMOUNT: Final = re.compile(r"[0-9]{1,15}(\.[0-9]{1,9})?")
@@ -71,6 +72,7 @@ class RuleTerms:
     under: the folders inside which some fields must be. same: the `value_digest` that some arguments must have.
     free: the only arguments allowed besides those that other terms name, or None to allow any.
     tools: for several tools of a server, the terms that differ for each. They share one budget.
+    preview: the signed `FactLimit`s on the facts of a connector's preview. Without any, the facts are not tested.
     """
 
     name: str
@@ -92,6 +94,15 @@ class RuleTerms:
     same: Mapping[str, str] = field(default_factory=dict)
     free: Sequence[str] | None = None
     tools: Mapping[str, Mapping[str, Any]] = field(default_factory=dict)
+    preview: Sequence[Mapping[str, Any]] = ()
+
+    def __post_init__(self) -> None:
+        parse_limits(self.preview)
+
+    @property
+    def fact_limits(self) -> list[FactLimit]:
+        """The limits in `preview`."""
+        return parse_limits(self.preview)
 
     def signed(self) -> dict[str, Any]:
         """Return the terms to sign. Unused ones are left out, because a release ignores rules with unknown terms."""
@@ -104,7 +115,7 @@ class RuleTerms:
         return tools or {subject: self}
 
     def argument_mismatch(self, subject: Mapping[str, Any]) -> str | None:
-        """Return why the request's arguments are outside these terms, or None."""
+        """Return why the request's arguments, or the facts of its preview, are outside these terms, or None."""
         arguments = _arguments(subject)
         differing = [
             *(name for name, allowed in self.where.items() if _subject_field_text(subject, name) not in allowed),
@@ -124,7 +135,7 @@ class RuleTerms:
         named = {*self.same, *(name.partition(".")[0] for name in (*self.where, *self.under))}
         if self.free is not None and not named.union(self.free).issuperset(arguments):
             return "it does not cover all of these arguments"
-        return None
+        return fact_mismatch(self.fact_limits, subject) if self.preview else None
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -183,7 +194,7 @@ class ApprovalRule:
             return "its signer cannot approve this intent or place"
         if (root.definition_version, subject["policy_hash"]) != (terms.definition, terms.places[root.site]):
             return REASONS[RuleState.OUTDATED]
-        if why := terms.argument_mismatch(subject):
+        if why := preview_needs_person(subject) or terms.argument_mismatch(subject):
             return why
         amount = self.amount_of(subject)
         if terms.amount is not None and not amount:

@@ -29,7 +29,7 @@ def check_fields(intent: CatalogEntry, terms: RuleTerms) -> None:
     for field, values in terms.where.items():
         options = _schemas_of_field(intent, field)
         for value in values:
-            if not any(_schema_accepts(option, value) for option in options):
+            if not any(schema_accepts(option, value) for option in options):
                 choices = [str(choice) for option in options for choice in option.get("enum", ())]
                 rules = " or ".join(json.dumps(_value_rules(option)) for option in options)
                 fix = f"Use one of: {', '.join(choices)}." if choices else f"Use a value that matches {rules}."
@@ -59,7 +59,7 @@ def currency_warnings(intent: CatalogEntry, terms: RuleTerms) -> tuple[str, ...]
 
 def _currency_fields(node: _Schema, root: _Schema, path: tuple[str, ...]) -> Iterator[str]:
     name = path[-1].lower() if path else ""
-    for option in _schema_alternatives(node, root):
+    for option in schema_alternatives(node, root):
         if "properties" in option and len(path) < _CURRENCY_DEPTH_MAX:
             for key, value in option["properties"].items():
                 yield from _currency_fields(value, root, (*path, key))
@@ -67,7 +67,7 @@ def _currency_fields(node: _Schema, root: _Schema, path: tuple[str, ...]) -> Ite
             yield ".".join(path)
 
 
-def _schema_accepts(option: _Schema, text: str) -> bool:
+def schema_accepts(option: _Schema, text: str) -> bool:
     """Rules compare a string as it is, and any other value as canonical JSON."""
     readings: list[Any] = [text]
     with suppress(ValueError):
@@ -99,7 +99,7 @@ def _schemas_of_field(intent: CatalogEntry, field: str) -> list[_Schema]:
             raise _usage_error(f'"{field}" does not name the result of a check.', fix)
         return [{}]
     schema = _argument_schema(intent)
-    options = _schema_alternatives(schema, schema)
+    options = schema_alternatives(schema, schema)
     for name in field.split("."):
         known = {key: value for option in options for key, value in option.get("properties", {}).items()}
         if name not in known:
@@ -107,11 +107,12 @@ def _schemas_of_field(intent: CatalogEntry, field: str) -> list[_Schema]:
                 return [{}]
             fix = f"Use one of: {', '.join(known)}." if known else "A path can lead into objects only."
             raise _usage_error(f'{intent.grant} has no argument "{field}".', fix)
-        options = _schema_alternatives(known[name], schema)
+        options = schema_alternatives(known[name], schema)
     return options
 
 
-def _schema_alternatives(node: _Schema, schema: _Schema) -> list[_Schema]:
+def schema_alternatives(node: _Schema, schema: _Schema) -> list[_Schema]:
+    """Return the schemas of which a value must match one."""
     node = _resolve_reference(node, schema)
     options = node.get("anyOf") or node.get("oneOf") or [{}]
     return [{**node, **_resolve_reference(each, schema)} for each in options]

@@ -11,6 +11,7 @@ from typing import Any, Final
 from execution.catalog import CatalogEntry, ServerTool
 from execution.policy._rule_folders import is_folder
 from execution.policy.approval_rules import RuleTerms
+from server.admin._rule_facts import check_limits
 from server.admin._rule_fields import _argument_schema, _usage_error, check_fields
 from server.exits import CommandFailed
 from server.installation import Installation
@@ -69,6 +70,8 @@ def fitted_terms(at: Installation, terms: Mapping[str, RuleTerms]) -> dict[str, 
         try:
             own = _with_folders(name, intents[name], server_tool(at, name), each)
             check_fields(intents[name], own)
+            if own.preview:
+                check_limits(name, server_tool(at, name), own.fact_limits)
             fitted[name] = own
         except CommandFailed as error:
             errors.append(error)

@@ -1,4 +1,7 @@
-"""Derives an approval rule from a waiting call: the same agent, tool and place, with its paths kept in folders."""
+"""Derives an approval rule from a waiting call: the same agent, tool and place.
+
+The rule keeps a wrapped tool's paths in folders. For a connector's write, it keeps the facts of the preview instead.
+"""
 
 from __future__ import annotations
 
@@ -10,10 +13,12 @@ from typing import Any, Final
 from capabilities.details import RULE_OR_HUMAN
 from execution.core._tools import intent_name, wrapped_tool_name
 from execution.engine.rule_approval import is_beyond_rules, rule_permission
+from execution.policy._rule_facts import FactLimit, preview_facts, preview_needs_person
 from execution.policy._rule_folders import enclosing_folders
 from execution.policy.approval_rules import SHORT_RULE_S, RuleTerms, value_digest
 from execution.policy.approvers import approvers_needed
 from execution.store import authority
+from server.admin._rule_facts import describe_limits, limits_from_example
 from server.admin._rule_fields import _usage_error
 from server.admin._rule_scope import intents_by_name, path_arguments, server_tool, snake_case
 from server.admin.approval_rules import SIMILAR_TO, build_terms
@@ -44,12 +49,24 @@ class SimilarArgument:
 
 @dataclass(frozen=True, kw_only=True)
 class SimilarCalls:
-    """What an operator can choose from. `lifetimes` has a label for each number of seconds."""
+    """What an operator can choose from. `lifetimes` has a label for each number of seconds.
+
+    If there are `limits` on the facts of the preview, they take the place of `arguments`.
+    """
 
     shown: RequestScreen
     arguments: tuple[SimilarArgument, ...]
     lifetimes: Mapping[int, str]
     counts: tuple[int, ...] = COUNTS
+    limits: tuple[FactLimit, ...] = ()
+
+    @property
+    def condition(self) -> str:
+        return describe_limits(self.limits)
+
+    @property
+    def free_facts(self) -> list[str]:
+        return [limit.name for limit in self.limits if limit.is_free]
 
     @property
     def is_short_only(self) -> bool:
@@ -77,9 +94,10 @@ class SimilarCalls:
         if not is_offered or not all(name in offered and offered[name].can_be_free for name in free):
             raise _usage_error("That choice is not available for this call.", "Reload the page.")
         tool = server_tool(at, intent_name(root))
-        if not (folders or free or (tool and tool.runs_each_time)):
+        if not (self.limits or folders or free or (tool and tool.runs_each_time)):
             raise _usage_error("Such a rule would match only this call.", "Choose something that may differ.")
         name, values = f"{self.tool[:50].strip('_')}-{rule_id[-6:]}".lower(), _tool_arguments(self.shown)
+        same = [] if self.limits else [each for each in values if each not in (*folders, *free)]
         _, terms = build_terms(
             at,
             intent_name(root),
@@ -88,8 +106,9 @@ class SimilarCalls:
             agents=[root.principal],
             where={},
             under={field: [folder] for field, folder in folders.items()},
-            free=sorted(free),
-            same={each: value_digest(name, values[each]) for each in values if each not in (*folders, *free)},
+            free=None if self.limits else sorted(free),
+            same={each: value_digest(name, values[each]) for each in same},
+            preview=[limit.signed() for limit in self.limits],
             amount=None,
             each=None,
             total=None,
@@ -100,19 +119,33 @@ class SimilarCalls:
         )
         return terms
 
+    def default_terms(self, at: Installation, rule_id: str) -> RuleTerms:
+        """Return the rule that the console's form starts with. Raises CommandFailed."""
+        folders = {
+            each.name: each.folders[0] for each in self.arguments if each.folders and not each.is_same_by_default
+        }
+        free = [each.name for each in self.arguments if each.can_be_free and each.is_free_by_default]
+        return self.terms(at, rule_id, folders, free, count=self.counts[0], lifetime_s=SHORT_RULE_S)
 
-async def similar_calls(at: Installation, shown: RequestScreen, operator: str) -> SimilarCalls | None:
-    """Return the choices, or None if no rule that this operator signs could approve calls like this one."""
+
+async def similar_calls(at: Installation, shown: RequestScreen, operator: str | None) -> SimilarCalls | None:
+    """Return the choices, or None if no rule that this operator, or any, signs could approve calls like this one."""
     root = shown.saga.root
     tool, intent = server_tool(at, intent_name(root)), intents_by_name(at).get(intent_name(root))
     if tool is None or intent is None or intent.definition.version != root.definition_version:
         return None
     needs_people = shown.high_risk or approvers_needed(shown.saga) > 1 or is_beyond_rules(root)
-    if needs_people or operator not in approvers_for(at.config.settings, root):
+    if needs_people or preview_needs_person(shown.subject):
+        return None
+    if operator is not None and operator not in approvers_for(at.config.settings, root):
         return None
     details, _ = await at.store.read(lambda conn: authority.details_and_risk(conn, root.command_id, root.decision_id))
     if (permission := rule_permission(details, intent.name)) is None:
         return None
+    lifetimes = {s: label for s, label in _LIFETIMES.items() if s <= SHORT_RULE_S or permission == RULE_OR_HUMAN}
+    if tool.similar_facts:
+        limits = tuple(limits_from_example(tool, preview_facts(shown.subject) or {}))
+        return SimilarCalls(shown=shown, arguments=(), lifetimes=lifetimes, limits=limits) if limits else None
     values, arguments = _tool_arguments(shown), []
     declared = tool.schema_at("").get("properties", {})
     paths = path_arguments(tool, tool.schema_at(""))
@@ -125,7 +158,6 @@ async def similar_calls(at: Installation, shown: RequestScreen, operator: str) -
         arguments.append(
             SimilarArgument(name=name, folders=folders, can_be_free=can_be_free, is_free_by_default=name in tool.free)
         )
-    lifetimes = {s: label for s, label in _LIFETIMES.items() if s <= SHORT_RULE_S or permission == RULE_OR_HUMAN}
     return SimilarCalls(shown=shown, arguments=tuple(arguments), lifetimes=lifetimes)
 
 

@@ -5,7 +5,7 @@ from __future__ import annotations
 import re
 from collections.abc import Sequence
 from contextlib import suppress
-from dataclasses import dataclass
+from dataclasses import asdict, dataclass
 from functools import partial
 from typing import Any, Final
 
@@ -25,8 +25,16 @@ from execution.store import acts
 from execution.store.connection import Connection
 from execution.store.errors import StoreError
 from server.admin._loosening import record_rule
+from server.admin._rule_facts import describe_limits, fact_warnings
 from server.admin._rule_fields import _usage_error, currency_warnings
-from server.admin._rule_scope import combined_terms, fitted_terms, intents_by_name, named_intents, star_warnings
+from server.admin._rule_scope import (
+    combined_terms,
+    fitted_terms,
+    intents_by_name,
+    named_intents,
+    server_tool,
+    star_warnings,
+)
 from server.admin.signing import OPERATOR, ActingOperator
 from server.agent_api.results import format_time
 from server.exits import CommandFailed, ExitCode
@@ -62,6 +70,7 @@ class RuleView:
             "state": self.state.value,
             "places": sorted(terms.places),
             **{name: getattr(terms, name) for name in shown},
+            "facts": [asdict(limit) for limit in terms.fact_limits],
             "covers": {
                 name: {"under": own.under, "same": sorted(own.same), "free": own.free}
                 for name, own in terms.by_intent(act.subject).items()
@@ -73,14 +82,8 @@ class RuleView:
         }
 
     def conditions(self) -> list[str]:
-        """Return what the arguments must satisfy."""
-        terms = self.rule.terms
-        folders = (each for own in terms.by_intent(self.rule.act.subject).values() for each in own.under.items())
-        return [
-            *(f"{field} is {' or '.join(values)}" for field, values in terms.where.items()),
-            *dict.fromkeys(f"{field} is inside {' or '.join(each)}" for field, each in folders),
-            *(f"{field} is the same as in the approved call" for field in terms.same),
-        ]
+        """Return what the arguments and the facts must satisfy."""
+        return describe_conditions(list(self.rule.terms.by_intent(self.rule.act.subject).values()))
 
     def rows(self) -> list[tuple[str, str]]:
         """Return it as labelled lines."""
@@ -99,6 +102,7 @@ class RuleView:
                 for name, own in terms.by_intent(act.subject).items()
                 if own.free
             ),
+            ("may differ", ", ".join(limit.name for limit in terms.fact_limits if limit.is_free)),
             ("each", terms.each and f"{terms.amount} up to {terms.each}"),
             ("used", terms.amount and f"{usage.amount:f}{total} {per}, including {usage.reserved:f} reserved"),
             ("commands", f"{usage.count} of {terms.count} {per}" if terms.count else str(usage.count)),
@@ -109,6 +113,23 @@ class RuleView:
             *(("warning", warning) for warning in self.warnings),
         ]
         return [(label, text) for label, text in rows if text]
+
+
+def describe_conditions(tools: Sequence[RuleTerms]) -> list[str]:
+    """Return a clause for each condition of a rule, given its terms for each tool."""
+    shared = tools[0]
+    folders = (each for own in tools for each in own.under.items())
+    return [
+        *(f"{field} is {' or '.join(values)}" for field, values in shared.where.items()),
+        *dict.fromkeys(f"{field} is inside {' or '.join(each)}" for field, each in folders),
+        *(f"{field} is the same as in the approved call" for field in shared.same),
+        *filter(None, [describe_limits(shared.fact_limits)]),
+    ]
+
+
+def free_values(terms: RuleTerms) -> list[str]:
+    """Return the arguments and facts that one tool's terms expressly allow to differ."""
+    return [*(terms.free or ()), *(limit.name for limit in terms.fact_limits if limit.is_free)]
 
 
 async def list_rules(at: Installation, *, ended: bool = False) -> list[RuleView]:
@@ -146,7 +167,11 @@ def _rule_view(
     warnings = [
         warning
         for name, terms in current.items()
-        for warning in (*currency_warnings(intents[name], terms), *star_warnings(terms.where, terms.under))
+        for warning in (
+            *currency_warnings(intents[name], terms),
+            *star_warnings(terms.where, terms.under),
+            *fact_warnings(name, server_tool(at, name), terms.fact_limits),
+        )
     ]
     if changed := [name for name in covered if name not in current]:
         warnings.append(f"It no longer covers {', '.join(changed)}, because of a change after it was signed.")

@@ -25,7 +25,7 @@ from server.cli.options import (
     with_home,
     with_installation,
 )
-from server.cli.output import Output, on_terminal, text_line
+from server.cli.output import Output, on_terminal, render_fields, text_line
 from server.configuration.roles import OperatorVerb
 from server.exits import CommandFailed, ExitCode
 
@@ -33,6 +33,7 @@ if TYPE_CHECKING:
     from capabilities.keys import OperatorKey
     from execution.core.states import RejectionReason
     from execution.proposal import ApprovalView
+    from server.admin.approval_rules import RuleView
     from server.configuration.loader import Config
     from server.installation import Installation
 
@@ -76,8 +77,14 @@ def approve(
     ] = 10,
     home: HomeOption = None,
     as_json: JsonOption = False,
+    allow_similar: Annotated[
+        bool, typer.Option("--allow-similar", help="Also sign a rule that approves similar calls for an hour.")
+    ] = False,
 ) -> None:
     """Show a proposal and approve it."""
+    if allow_similar and command is None:
+        fix = "Run `remit approve COMMAND --allow-similar`."
+        raise CommandFailed("usage", "--allow-similar needs one command ID.", fix, ExitCode.USAGE)
     if command is None and not (many or decision or agent or site):
         raise CommandFailed(
             "usage", "Specify what to approve.", "Run `remit ls` to see what is waiting.", ExitCode.USAGE
@@ -86,7 +93,17 @@ def approve(
         fix = "The options --decision, --agent, --site and a repeated --hash require --many."
         raise CommandFailed("usage", "Specify either one command ID or --many.", fix, ExitCode.USAGE)
     if command is not None:
-        _approve_one(home, command, next(iter(hashes or ()), None), operator_key, show=show, full=full, as_json=as_json)
+        content_hash = next(iter(hashes or ()), None)
+        _approve_one(
+            home,
+            command,
+            content_hash,
+            operator_key,
+            show=show,
+            full=full,
+            as_json=as_json,
+            allow_similar=allow_similar,
+        )
         return
 
     async def run_approve(at: Installation) -> int:
@@ -119,16 +136,20 @@ def _approve_one(
     show: bool,
     full: bool,
     as_json: bool,
+    allow_similar: bool,
 ) -> None:
     from server.admin import approvals
     from server.admin._revisions import compare_with_rejected
+    from server.admin.approval_rules import store_rule
     from server.admin.freezes import restrictions_blocking
+    from server.cli._approve_similar import render_offer, similar_rule
     from server.cli.approval_view import render_approval, render_decision_commands
     from server.cli.freeze import format_restrictions
 
     async def run_approve_one(at: Installation) -> None:
         output = Output(as_json)
         shown = await approvals.load_pending_approval(at, command)
+        similar = await similar_rule(at, shown) if allow_similar else None
         if show or content_hash is None:
             asks = not show and not as_json and on_terminal()
             follows = (
@@ -140,6 +161,7 @@ def _approve_one(
             revision = await compare_with_rejected(at, shown)
             screen = render_approval(shown, whole=full, now_ms=at.clock.now_ms(), held=held, revision=revision)
             screen += format_restrictions(await restrictions_blocking(at, shown.saga))
+            screen += await render_offer(at, shown, similar)
             if show or not as_json:  # with --json, the error must be the only document
                 output.show(
                     shown.document() | ({"revises": revision.document()} if revision else {}), *screen, *follows
@@ -148,6 +170,7 @@ def _approve_one(
                 return
             if not asks:
                 signed = " ".join(_quoted_options(at.config, home, operator_key))
+                signed += " --allow-similar" if allow_similar else ""
                 fix = (
                     f"Read the proposal, then run: remit approve {command} --hash {shown.approval.content_hash} "
                     f"{signed}"
@@ -162,19 +185,26 @@ def _approve_one(
                 raise CommandFailed("not_confirmed", "Nothing was approved: the confirmation did not match.")
         key = _load_operator_key(at.config, operator_key)
         given = content_hash or shown.approval.content_hash
+        act = await similar.signed(at, key) if similar else None
         decided = await approvals.approve(at, shown, given, key.name, approvals.sign_with_local_key(shown, key))
-        _show_approved(
-            output, command, f"operator:{key.name}", decided, await approvals.remaining_blockers(at, shown), home
-        )
+        rule = await store_rule(at, act) if act else None
+        blocked = await approvals.remaining_blockers(at, shown)
+        _show_approved(output, command, f"operator:{key.name}", decided, blocked, home, rule)
 
     with_installation(home, run_approve_one)
 
 
 def _show_approved(
-    output: Output, command: str, by: str, decided: ApprovalView, blocked: list[str], home: Path | None
+    output: Output,
+    command: str,
+    by: str,
+    decided: ApprovalView,
+    blocked: list[str],
+    home: Path | None,
+    rule: RuleView | None,
 ) -> None:
     """Print the result. In JSON, `approved` means that no further approval is needed."""
-    known = {
+    known: dict[str, object] = {
         "approved": decided.is_complete,
         "approvals_needed": decided.needed,
         "approved_by": list(decided.given),
@@ -183,7 +213,10 @@ def _show_approved(
     told = [text_line(f"Approved by {by}: {decided.content_hash}", "bold green")]
     told += [] if decided.is_complete else [text_line(f"{decided.progress}: another operator must also approve.")]
     told += [text_line(with_home(reason, home), "yellow") for reason in blocked]
-    output.show({"command_id": command, "content_hash": decided.content_hash, "by": by, **known}, *told)
+    if rule is not None:
+        known["rule"] = rule.document()
+    signed = [] if rule is None else [text_line(""), render_fields(rule.rows())]
+    output.show({"command_id": command, "content_hash": decided.content_hash, "by": by, **known}, *told, *signed)
 
 
 def unapprove(

@@ -68,6 +68,7 @@ preview show COMMAND
 card SEO_ARTICLE_PUBLISH
 approve COMMAND
 approve COMMAND --show
+approve COMMAND --allow-similar
 approve COMMAND --hash HASH --operator-key anna.pem
 approve --many --decision DECISION
 request-changes COMMAND --comment "Make it 15 percent"
@@ -97,6 +98,10 @@ decision show DECISION
 decision close DECISION
 rule add small --intent refund --amount cents --total 50000 --where currency=EUR
 rule add few --intent refund --count 20 --per 1h
+rule add contact --intent shop.sql --count 100 --fact statements=update --fact tables=customer \
+--fact columns=customer.email,customer.phone --fact rows=1..5
+rule add scale --intent prod.patch --count 20 --fact action=change --fact kind=Deployment --fact namespace=shop \
+--any name --fact fields=spec.replicas --fact replicas=1..10
 rule ls
 rule revoke small --reason "the campaign has ended"
 reauthorize COMMAND --for 12h --reason "the site was down all night"

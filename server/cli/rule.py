@@ -68,8 +68,26 @@ def add(
         list[str] | None,
         typer.Option("--under", metavar="[FIELD=]FOLDER", help="Only for paths or URLs inside this one. Repeatable."),
     ] = None,
+    facts: Annotated[
+        list[str] | None,
+        typer.Option(
+            "--fact",
+            metavar="NAME=VALUES",
+            help="Only if this fact of a connector's preview is among these values (columns=a,b), or in this range "
+            "(rows=1..5). Repeatable.",
+        ),
+    ] = None,
+    free_facts: Annotated[
+        list[str] | None,
+        typer.Option("--any", metavar="NAME", help="With --fact: let this fact have any value. Repeatable."),
+    ] = None,
 ) -> None:
-    """Sign a rule that approves matching proposals within a budget."""
+    """Sign a rule that approves matching proposals within a budget.
+
+    For a connector, such as a database or a cluster, limit what the preview may show. A rule with --fact approves a
+    call only if it names every fact that the call has, with --fact or --any.
+    """
+    from server.admin._rule_facts import limits_from_options
     from server.admin.approval_rules import add_rule
     from server.admin.tokens import agent_subject
 
@@ -82,6 +100,7 @@ def add(
             agents=[agent_subject(parse_agent_name(one)) for one in agent or ()],
             where=_parse_conditions(where or []),
             under=_parse_folders(under or []),
+            preview=[limit.signed() for limit in limits_from_options(facts or (), free_facts or ())],
             amount=amount,
             each=each,
             total=total,

@@ -78,6 +78,7 @@ class WriteTool:
             has_diff=True,
             has_undo=self.write.undo is not None,
             similar_facts=self.write.similar,
+            facts_schema=self.write.facts.model_json_schema() if self.write.facts else {},
             parts=self._parts if self.write.parts else None,
         )
 
