@@ -153,10 +153,10 @@ def error_codes() -> Iterator[str]:
     yield "Codes are stable; the wording of messages is not."
     yield "## Refused tool calls"
     yield code_table(errors._FIXES)
-    yield "A refused undo has [codes of its own](../guides/undo.md#later-changes)."
+    yield "A refused undo has [codes of its own](plans-and-undo.md#undo)."
     yield (
-        "A wrapped tool can also refuse with `call_refused`, by a key of its [profile](../guides/profiles.md), or with "
-        "[`mask_in_arguments`](../explanations/security.md#credentials-in-results)."
+        "A wrapped tool can also refuse with `call_refused`, by a key of its "
+        "[profile](wrapping.md#refusals-and-warnings), or with [`mask_in_arguments`](wrapping.md#masked-credentials)."
     )
     yield "## Problems with an article"
     yield "These appear in a status as `error_code`. Braces stand for the value at fault."

@@ -26,7 +26,7 @@ def run(line, folder, **values):
 
 
 async def test_the_documented_approval_for_scripts_publishes_the_article(tmp_path):
-    guide = text("docs/guides/tokens-and-approvals.md")
+    guide = text("docs/guides/approving.md")
     show, approve = re.search(r"## Approving in a script\n.*?```sh\n(.*?)```", guide, re.DOTALL)[1].splitlines()
     home = Home.made(tmp_path / "remit-home")
     home.issue()

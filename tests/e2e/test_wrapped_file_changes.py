@@ -15,7 +15,7 @@ async def test_file_change_can_be_reverted_and_no_rule_approves_repeating_a_fail
     desk, file = home_with(tmp_path), tmp_path_factory.mktemp("files") / "app.ini"
     server = [str(installed("mcp-servers", "mcp-server-filesystem")), str(file.parent)]
     assert (await desk.asks("wrap", "files", "--yes", "--no-profile", *server)).code == 0
-    documented = re.search(r"\[tools.write_file\]\n[^`]*", text("docs/guides/approval-screens.md"))[0]
+    documented = re.search(r"\[tools.write_file\]\n[^`]*", text("docs/reference/intent-files.md"))[0]
     tools = tmp_path / "intents/files.toml"
     tools.write_text(tools.read_text().replace("[tools.write_file]\n", documented))
     async with session(desk, allow_rules=True) as s:

@@ -90,7 +90,7 @@ async def local_url(world, office, window):
 
 
 @contextlib.contextmanager
-def documented_proxy(folder, listener, ports, page="console"):
+def documented_proxy(folder, listener, ports, page="deployment"):
     haproxy = shutil.which("haproxy", path=SYSTEM_PATH) or unavailable("haproxy is not installed; run `make services`")
     self_signed(folder)
     config = re.search(r"```haproxy\n(.*?)```", text(f"docs/guides/{page}.md"), re.DOTALL)[1]
