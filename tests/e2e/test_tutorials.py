@@ -16,12 +16,13 @@ from tests.e2e.http_world import http_agent
 from tests.e2e.real import fresh_name, statuses_of
 from tests.e2e.terminal import Terminal
 from tests.e2e.world import Agent, Home, answer
+from tests.integration.test_connector_tutorial import connector_block, percents
 from tests.repo.test_commands import blocks
 from tests.repo.tree import ROOT, text
 from tests.services import wait_until
 from tests.testbeds.third_party.servers import installed
 
-PAGES = ("getting-started.md", "python-intents.md", "wrapping.md")
+PAGES = ("connector.md", "getting-started.md", "python-intents.md", "wrapping.md")
 LOGIN_LINK = "/login#"
 WAIT_S = 120
 
@@ -134,3 +135,41 @@ async def test_python_intents_installs_the_package_and_refunds_an_order(terminal
     server.stop()
     shop.read_until("POST /emails")
     assert re.findall(r"POST (/\w+)", shop.output) == ["/holds", "/refunds", "/emails"]
+
+
+async def test_the_connector_follows_its_rule_then_asks_and_undoes(terminal):
+    prepare, (rule, up) = printed("connector.md")
+    home = Home(terminal.folder / "remit-home")
+    flags = home.path / "flags"
+    for line in prepare:
+        terminal.run(line)
+    (home.path / "flags.py").write_text(connector_block("python"))
+    with (home.path / "remit.toml").open("a") as file:
+        file.write("\n" + connector_block("toml"))
+    terminal.run(rule)
+    running = terminal.start(up, LOGIN_LINK)
+    async with claude_desktop(terminal) as client:
+
+        async def settled(command_id):
+            call = {"command_id": command_id, "wait_seconds": 20, "detail": "detailed"}
+            while (status := answer(await client.call_tool("query_command_status", call)))["next_action"] == "wait":
+                pass
+            return status
+
+        async def propose(tool, **call):
+            return await settled(json.loads((await client.call_tool(tool, call)).content[0].text)["command_id"])
+
+        async def approved(status):
+            assert status["state"] == "AWAITING_APPROVAL"
+            approve(terminal, status["command_id"], status["approval"]["content_hash"])
+            return await settled(status["command_id"])
+
+        assert (await propose("propose_flags_set", arguments={"flag": "checkout", "percent": 5}))["state"] == "SUCCESS"
+        raised = await propose("propose_flags_set", arguments={"flag": "checkout", "percent": 50})
+        assert percents(flags) == [5]
+        assert (await approved(raised))["state"] == "SUCCESS"
+        assert (await approved(await propose("propose_undo", command_id=raised["command_id"])))["state"] == "SUCCESS"
+        read = await client.call_tool("query_flags_get", {"arguments": {"flag": "checkout"}})
+        assert re.search(r"percent\W+5\b", read.content[0].text)
+    running.stop()
+    assert percents(flags) == [5, 50, 5]
