@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from dataclasses import dataclass
+from typing import Final
 
 from rich.console import RenderableType
 
@@ -19,7 +20,7 @@ from server.configuration.roles import OperatorVerb
 from server.exits import CommandFailed, ExitCode
 from server.installation import Installation
 
-_WITHOUT_OPTION = "Approve it without --allow-similar."
+_WITHOUT_OPTION: Final = "Approve it without --allow-similar."
 
 
 @dataclass(frozen=True)
@@ -34,7 +35,8 @@ class SimilarRule:
         """Say what the rule allows."""
         conditions = " and ".join(describe_conditions([self.terms]))
         free = ", ".join(free_values(self.terms))
-        allowed = f"For one hour, {self.calls.agent} can run {self.calls.tool} up to {self.terms.count} times"
+        tool = intent_name(self.calls.shown.saga.root)
+        allowed = f"For one hour, {self.calls.agent} can run {tool} up to {self.terms.count} times"
         limits = f", if {conditions}" if conditions else ""
         return f"{allowed} without approval{limits}." + (f" Any {free} is allowed." if free else "")
 

@@ -173,10 +173,13 @@ def _article_label(subject: Mapping[str, Any]) -> str | None:
     return f"{article} version {version} on {site}" if article and version and site else None
 
 
-def render_decision_commands(shown: RequestScreen, options: Iterable[str], *, whole: bool) -> list[RenderableType]:
+def render_decision_commands(
+    shown: RequestScreen, options: Iterable[str], *, whole: bool, allow_similar: bool = False
+) -> list[RenderableType]:
     """Render the approve and reject commands. `options` are appended to both."""
     approval, source = shown.approval, "the HTML and " if shown.proposed else ""
     approve = [f"remit approve {approval.root_id}", f"--hash {approval.content_hash}", *options]
+    approve += ["--allow-similar"] if allow_similar else []
     reject = [f"remit reject {approval.root_id}", "--because other --reason 'what is wrong'", *options]
     folded = [" \\\n    ".join(words) for words in (approve, reject)]
     return [

@@ -152,11 +152,8 @@ def _approve_one(
         similar = await similar_rule(at, shown) if allow_similar else None
         if show or content_hash is None:
             asks = not show and not as_json and on_terminal()
-            follows = (
-                []
-                if asks
-                else render_decision_commands(shown, _quoted_options(at.config, home, operator_key), whole=full)
-            )
+            options = _quoted_options(at.config, home, operator_key)
+            follows = [] if asks else render_decision_commands(shown, options, whole=full, allow_similar=allow_similar)
             held = approvals.freeze_delay(at, shown)
             revision = await compare_with_rejected(at, shown)
             screen = render_approval(shown, whole=full, now_ms=at.clock.now_ms(), held=held, revision=revision)
@@ -169,8 +166,7 @@ def _approve_one(
             if show:
                 return
             if not asks:
-                signed = " ".join(_quoted_options(at.config, home, operator_key))
-                signed += " --allow-similar" if allow_similar else ""
+                signed = " ".join([*options, "--allow-similar"] if allow_similar else options)
                 fix = (
                     f"Read the proposal, then run: remit approve {command} --hash {shown.approval.content_hash} "
                     f"{signed}"

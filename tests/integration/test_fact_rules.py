@@ -180,6 +180,8 @@ async def test_remit_approve_offers_the_rule_and_signs_it_only_with_the_approval
         shown = " ".join((await desk.asks("approve", waiting["command_id"], "--show", as_json=False)).stdout.split())
         assert "--allow-similar" in shown
         assert "rows exactly 1, and replicas exactly 0" in shown
+        chosen = await desk.asks("approve", waiting["command_id"], "--show", "--allow-similar", as_json=False)
+        assert chosen.stdout.count("--allow-similar") == 1, "only the suggested approval has the option"
         assert (await approve_similar(desk, waiting, "0" * 64)).code != 0
         assert (await rules(desk), written(desk)) == ([], 0)
         assert (await approve_similar(desk, waiting)).document["rule"]["agents"] == ["agent:writer"]
