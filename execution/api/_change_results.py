@@ -54,7 +54,8 @@ def stored_changes(changes: ChangeList, secrets: Collection[str]) -> str:
     notes = tuple(_shown(note, secrets) for note in changes.notes[:_NOTES_MAX])
     if len(changes.notes) > _NOTES_MAX:
         notes += (f"{len(changes.notes) - _NOTES_MAX} more notes are not shown.",)
-    return ChangeList(tuple(_without_values(each, secrets) for each in listed), changes.is_complete, notes).to_json()
+    kept = tuple(_without_values(each, secrets) for each in listed)
+    return ChangeList(kept, changes.is_complete, notes, _shown(changes.target, secrets)).to_json()
 
 
 def _without_values(change: Change, secrets: Collection[str]) -> Change:

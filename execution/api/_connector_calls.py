@@ -25,7 +25,6 @@ from execution.api.redaction import mask_secrets, secrets_of
 from execution.api.user_code import UserCodeError, catch_user_errors
 from execution.catalog import Place, UndoOutlook
 from execution.core._attachments import SEALED, seal_receipt
-from execution.core._changes import ChangeList
 from execution.core._check_fields import (
     APPROVED_FIELD,
     FACTS_FIELD,
@@ -42,7 +41,16 @@ from execution.core.command import StepContext
 from execution.core.definition import Action, CheckFinding
 from execution.core.events import canonical
 from execution.core.outage import is_outage
-from execution.core.outcomes import Absent, CannotTell, FailureClass, LookupResult, Present, Receipt, Unprepared
+from execution.core.outcomes import (
+    Absent,
+    CannotTell,
+    FailureClass,
+    Foreign,
+    LookupResult,
+    Present,
+    Receipt,
+    Unprepared,
+)
 from execution.core.request import Prepared
 from execution.ports import Ports
 
@@ -117,6 +125,10 @@ class ConnectorBinding(BoundIntent):
         """The functions that this binding runs."""
         return self.write
 
+    @property
+    def _has_undo(self) -> bool:
+        return self.operation is self.write and self.write.undo is not None
+
     def adapt(self, action: Action[Ports], name: str, operation: Step | Compensation) -> Action[Ports]:
         observe = partial(self._recover, name, operation)
         return replace(
@@ -179,10 +191,9 @@ class ConnectorBinding(BoundIntent):
         changes = preview.changes
         if not changes.changes and changes.is_complete and not preview.is_provisional:
             fields[OUTLOOK_FIELD] = _NO_EFFECT
-        elif self.write.undo is not None and not any(each.irreversible for each in changes.changes):
+        elif self._has_undo and not any(each.irreversible for each in changes.changes):
             fields[OUTLOOK_FIELD] = canonical(asdict(UndoOutlook(kind="undoable")))
-        notes = (f"This runs on {self.connector.target(call.settings)}.", *changes.notes)
-        return show_changes(call, ChangeList(changes.changes, changes.is_complete, notes), fields=fields)
+        return show_changes(call, replace(changes, target=self.connector.target(call.settings)), fields=fields)
 
     async def prepare(
         self, name: str, operation: Step | Compensation, checks: Sequence[Check], ports: Ports, context: StepContext
@@ -243,7 +254,10 @@ class ConnectorBinding(BoundIntent):
             return Present(
                 receipt=seal_receipt(known, context.params) if SEALED in context.params else known, seen=False
             )
-        return await self.lookup(name, operation, ports, context) if context.unproven else Absent()
+        found = await self.lookup(name, operation, ports, context) if context.unproven else Absent()
+        if isinstance(found, Foreign):
+            return CannotTell(code=found.code, hopeless=True, forbids_resend=True, message=found.message)
+        return found
 
 
 async def _accept(ports: Ports, context: StepContext, receipt: Receipt) -> LookupResult:

@@ -58,11 +58,13 @@ class ChangeList:
         changes: The changes, in the order in which they are shown.
         is_complete: False if the call may have effects that are neither listed nor counted.
         notes: Sentences for the approver, such as `Two triggers also run.`
+        target: The system that holds the objects. Remit fills it in from a connector's `target`.
     """
 
     changes: tuple[Change, ...] = ()
     is_complete: bool = True
     notes: tuple[str, ...] = ()
+    target: str = ""
 
     def to_json(self) -> str:
         """Return the text that is stored and signed. Empty fields are left out."""
@@ -70,14 +72,15 @@ class ChangeList:
             {name: value for name, value in asdict(change).items() if _is_stored(name, value)}
             for change in self.changes
         ]
-        return canonical({"changes": changes, "is_complete": self.is_complete, "notes": list(self.notes)})
+        target = {"target": self.target} if self.target else {}
+        return canonical({"changes": changes, "is_complete": self.is_complete, "notes": list(self.notes), **target})
 
     @staticmethod
     def from_json(text: str) -> ChangeList:
         """Parse the result of `to_json`."""
         document = json.loads(text)
         changes = (Change(**{**each, "action": ChangeAction(each["action"])}) for each in document["changes"])
-        return ChangeList(tuple(changes), document["is_complete"], tuple(document["notes"]))
+        return ChangeList(tuple(changes), document["is_complete"], tuple(document["notes"]), document.get("target", ""))
 
 
 def _is_stored(name: str, value: object) -> bool:

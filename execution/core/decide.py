@@ -360,6 +360,8 @@ def _decide_reconciliation(at: StepState, sighting: LookupResult | None, jitter:
             return _success_decision(T.FOUND_PRESENT, sighting, receipt)
         case Foreign():
             return _after_foreign_object(at, sighting, jitter)
+        case CannotTell(code=code, forbids_resend=True):
+            return _review_decision(T.PERSON_NEEDED, ReviewKind.OUTCOME_UNKNOWN, code)
         case CannotTell(code=code, hopeless=hopeless, retry_after_s=asked):
             return _lookup_failed(at, code, hopeless=hopeless, asked=asked, jitter=jitter)
         case Absent():

@@ -175,6 +175,7 @@ class CannotTell(ExplainedOutcome):
     """The lookup failed. `hopeless`: it will never succeed. `unasked`: it was not sent, because an input is missing.
 
     `outage`: wait within the retry window, even if `code` is not a known sign of an outage.
+    `forbids_resend`: an operator decides, even if the step is idempotent.
     """
 
     code: str
@@ -182,6 +183,7 @@ class CannotTell(ExplainedOutcome):
     unasked: bool = False
     retry_after_s: float | None = None
     outage: bool = field(default=False, compare=False)
+    forbids_resend: bool = False
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)

@@ -42,6 +42,7 @@ def signed_changes(results: Iterable[Mapping[str, Any]], diff: str = "") -> Chan
         tuple(change for each in lists for change in each.changes),
         all(each.is_complete for each in lists),
         tuple(note for each in lists for note in each.notes),
+        next((each.target for each in lists if each.target), ""),
     )
 
 

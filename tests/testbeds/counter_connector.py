@@ -87,13 +87,13 @@ def apply(call):
         raise ConnectionError
     with transaction(call.client) as db:
         if not db.execute("INSERT OR IGNORE INTO write VALUES (?)", [call.key]).rowcount:
-            return remit.Result(name)
+            return remit.Result("counter", data={"name": name})
         if value_of(db, name) != old or has_fault(call, f"refuse-{name}"):
             raise remit.Rejected("refused", f"The system refuses {name}.")
         db.execute("REPLACE INTO counter VALUES (?, ?)", [name, new])
     if has_fault(call, f"lose-{name}"):
         raise ConnectionError
-    return remit.Result(name)
+    return remit.Result("counter", data={"name": name})
 
 
 def lookup(call):
@@ -101,7 +101,7 @@ def lookup(call):
         raise remit.Conflict("unclear", "Nobody can tell.")
     with transaction(call.client) as db:
         found = db.execute("SELECT 1 FROM write WHERE key = ?", [call.key]).fetchone()
-    return remit.Result(call.approved[0]) if found else None
+    return remit.Result("counter") if found else None
 
 
 connector = remit.Connector(

@@ -1,0 +1,50 @@
+"""The parts of a status that only the call of a connector has. Its preview and its write are exact."""
+
+from __future__ import annotations
+
+from dataclasses import replace
+from typing import Final
+
+from execution.catalog import Catalog
+from execution.core._check_fields import OUTLOOK_FIELD
+from execution.core._groups import Outcome, outcome_of
+from execution.core._undo import undoes
+from execution.core.command import SagaState, parse_receipt
+from execution.core.states import ApprovalState, CommandKind
+from execution.proposal import CommandView
+from execution.views._change_lists import count_changes, signed_changes
+
+_CHANGED: Final = "current_value_changed"
+_CORRECT: Final = (
+    "Correct the call as the system's message says, and propose it again. To try exactly the same call again, set "
+    "`repeat_of` to this command_id."
+)
+_READ_AGAIN: Final = (
+    "Read the current state. If the same call is still right, propose it again with `repeat_of` set to this command_id."
+)
+_NOT_UNDONE: Final = "Tell the user why it was not undone. Do not write the old values back unless they ask for that."
+
+
+def with_connector_status(view: CommandView, saga: SagaState, catalog: Catalog) -> CommandView:
+    """Sum up a waiting call, and say what to do after a refusal. `saga` has its sealed values."""
+    server = catalog.servers.get(saga.root.object_kind)
+    if server is None or not server.targets:
+        return view
+    if not view.done and view.approval.state == ApprovalState.PENDING and view.ending is None:
+        return replace(view, say_to_user=f"{view.say_to_user} If approved: {_sum(saga)}")
+    was_refused = view.ending == "failed" and outcome_of(saga) is Outcome.FAILED
+    if not was_refused or not (view.messages or view.error_code == _CHANGED):
+        return view
+    if undoes(saga.root):
+        return replace(view, revision_advice=_NOT_UNDONE)
+    if view.error_code == _CHANGED:
+        return replace(view, next_action="fix_input", revision_advice=_READ_AGAIN)
+    said = f"{view.name} was refused with {view.error_code}, and nothing was changed."
+    return replace(view, say_to_user=said, next_action="fix_input", revision_advice=_CORRECT)
+
+
+def _sum(saga: SagaState) -> str:
+    results = [parse_receipt(row.receipt).data for row in saga.members if row.kind is CommandKind.GATE and row.receipt]
+    listed = signed_changes(results)
+    has_undo = any(OUTLOOK_FIELD in data for data in results) and not any(each.irreversible for each in listed.changes)
+    return count_changes([listed]) + ("" if has_undo or undoes(saga.root) else " It cannot be undone.")
