@@ -9,7 +9,8 @@ from dataclasses import dataclass
 from typing import TYPE_CHECKING, Any, Final
 
 from execution.api._compare import DIFF_FIELD
-from execution.core._check_fields import WARNING_FIELD
+from execution.core._check_fields import OUTLOOK_FIELD, WARNING_FIELD
+from execution.core._groups import Reversibility
 from execution.core._same_finding import has_only_own_fields
 from execution.core._tools import wrapped_tool_name
 from execution.core.command import Approval, SagaState
@@ -471,7 +472,9 @@ class CustomApprovalScreen(RequestScreen):
             shown = {"id": check, **result["data"], "data": result["data"]}
             identity = {name: value for name, value in result.items() if value and value != shown.get(name)}
             found[f"Read by the check {check}"] = [*_exact_rows(identity), *_exact_rows(result["data"])]
-        found["Steps"] = [(step["name"], _step_text(step)) for step in self.subject["steps"]]
+        outlooks = (result["data"].get(OUTLOOK_FIELD, "{}") for result in self.subject["facts"].values())
+        has_undo = any(json.loads(each).get("kind") == Reversibility.UNDOABLE for each in outlooks)
+        found["Steps"] = [(step["name"], _step_text(step, has_undo=has_undo)) for step in self.subject["steps"]]
         for saga in self.subject.get("nested_sagas", ()):
             found[f"Nested saga {saga['name']}"] = _fact_rows(saga, ("name",))
         return found
@@ -515,8 +518,9 @@ def _exact_rows(values: Mapping[str, Any]) -> Iterator[tuple[str, str]]:
             yield label, collapse_whitespace(json.dumps(each, ensure_ascii=False))
 
 
-def _step_text(step: Mapping[str, Any]) -> str:
-    notes = [step["system"], _EFFECTS[step["effect"]], *([] if step["verified"] else ["cannot be verified"])]
+def _step_text(step: Mapping[str, Any], *, has_undo: bool) -> str:
+    effect = "can be undone on request" if has_undo and step["effect"] == "PIVOT" else _EFFECTS[step["effect"]]
+    notes = [step["system"], effect, *([] if step["verified"] else ["cannot be verified"])]
     known = ("name", "summary", "system", "effect", "verified")
     notes += [f"{name}: {text}" for name, text in _fact_rows(dict(step), known)]
     return f"{step['summary']} ({'; '.join(notes)})"

@@ -20,6 +20,7 @@ class CallSummary:
     losses: Sequence[str]
     notes: Sequence[str]
     lines: Sequence[tuple[str, str]]
+    target: str
 
 
 def summarize_call(shown: CustomApprovalScreen) -> CallSummary:
@@ -28,7 +29,8 @@ def summarize_call(shown: CustomApprovalScreen) -> CallSummary:
     listed = signed_changes(results)
     changes = listed.changes
     is_undo = bool(undoes(shown.saga.root))
-    is_plain = listed == UNKNOWN or (listed.is_complete and sum(change.count for change in changes) == 1)
+    is_single = listed.is_complete and sum(change.count for change in changes) == 1
+    is_plain = listed == UNKNOWN or (is_single and not listed.target)  # an agent may have written a connector's title
     losses = [f"Cannot be undone. {change.irreversible}" for change in changes if change.irreversible]
     if not is_undo:
         losses += [f"{each.caution[:1].upper()}{each.caution[1:]}." for each in changes if each.caution]
@@ -39,6 +41,7 @@ def summarize_call(shown: CustomApprovalScreen) -> CallSummary:
         losses=list(dict.fromkeys(losses)),
         notes=[*listed.notes, *doubts],
         lines=[row for change in changes if change.name for row in _rows(change)],
+        target=listed.target,
     )
 
 

@@ -75,6 +75,7 @@ class PlanApprovalScreen(CustomApprovalScreen):
         rows = [
             ("title", call.title),
             ("tool", f"{call.tool} on {call.site}"),
+            *([("system", call.changes.target)] if call.changes and call.changes.target else []),
             ("undo", f"{undo}. {call.undo_note}" if call.undo_note else undo),
         ]
         yield ArgumentBlock(self.call_heading(call), rows)

@@ -59,6 +59,7 @@ class PlanSummary:
     highlights: Sequence[Highlight]
     lines: Sequence[SummaryLine]
     folder: str
+    targets: Sequence[str]
 
     @property
     def sum(self) -> str:
@@ -75,6 +76,7 @@ def summarize_plan(calls: Sequence[CallView]) -> PlanSummary:
         highlights=_highlights(calls, folder),
         lines=_summary_lines(calls, folder),
         folder=folder,
+        targets=list(dict.fromkeys(filter(None, (changes_of(call).target for call in calls)))),
     )
 
 

@@ -125,7 +125,8 @@ def _render_summary(shown: RequestScreen) -> Iterator[RenderableType]:
         yield from _render_plan_summary(shown)
     elif isinstance(shown, CustomApprovalScreen):
         summary = summarize_call(shown)
-        if lines := [*filter(None, [summary.counts]), *summary.losses, *summary.notes]:
+        target = summary.target and f"On {summary.target}."
+        if lines := [*filter(None, [summary.counts, target]), *summary.losses, *summary.notes]:
             yield from (text_line("\nIn sum:", "bold"), _quote_untrusted(lines, {}))
 
 
@@ -133,7 +134,8 @@ def _render_plan_summary(shown: PlanApprovalScreen) -> Iterator[RenderableType]:
     summary = shown.summary()
     yield text_line(f"\n{summary.sum}", "bold")
     lines = [f"{line.text} ({line.detail})" if line.detail else line.text for line in summary.lines]
-    if lines := [*lines, *filter(None, [shown.what_stays()])]:
+    targets = [f"On {target}." for target in summary.targets]
+    if lines := [*targets, *lines, *filter(None, [shown.what_stays()])]:
         yield _quote_untrusted(lines, {})
     if summary.highlights:
         yield text_line("\nLook at these calls:", "bold yellow")

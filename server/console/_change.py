@@ -14,6 +14,7 @@ from typing import Any, Final, NamedTuple
 from execution.text.invisible_chars import escape_invisible
 from server.admin._argument_layout import ArgumentBlock, argument_blocks
 from server.admin.diff import CONTINUED
+from server.console._field_tables import FieldTable, ObjectDiff, field_tables, is_list_of_changes
 from server.console.word_diff import DiffSpan, diff_spans
 
 MARKED_CHARS_MAX: Final = 20_000
@@ -50,7 +51,7 @@ class Change:
     """One call. `fields` are its short arguments, and `folded` the values that its signed diffs already show."""
 
     fields: Sequence[Sequence[str]]
-    parts: Sequence[Diff | ArgumentBlock]
+    parts: Sequence[Diff | FieldTable | ArgumentBlock]
     folded: Sequence[Diff | ArgumentBlock]
 
     @property
@@ -70,13 +71,15 @@ class Change:
 
 def change_of(arguments: Mapping[str, Any], signed_diffs: Sequence[str] = ()) -> Change:
     """Lay out a call. `signed_diffs` are unified diffs against the current values."""
-    blocks, diffs = argument_blocks(arguments), [_signed_diff(text) for text in signed_diffs if text]
+    blocks = argument_blocks(arguments)
+    shown = [part for text in signed_diffs if text for part in _signed_parts(text)]
+    diffs = [part for part in shown if isinstance(part, Diff)]
     fields = blocks.pop(0).rows if blocks and not blocks[0].path else ()
     others = [Diff(block.path, diff_lines(block.lines)) if block.is_diff else block for block in blocks]
     repeated = _repeated_parts(others, fields, [line for diff in diffs for line in diff.lines])
     return Change(
         fields=fields,
-        parts=[*diffs, *(part for part in others if part not in repeated)],
+        parts=[*shown, *(part for part in others if part not in repeated)],
         folded=repeated,
     )
 
@@ -95,6 +98,17 @@ def diff_lines(lines: Sequence[str]) -> list[DiffLine]:
         else:
             found += map(_plain_line, run)
     return found
+
+
+def _signed_parts(text: str) -> list[Diff | FieldTable]:
+    body = text.split("\n")[2:]
+    if not is_list_of_changes(body):
+        return [_signed_diff(text)]
+    return [_object_diff(each) if isinstance(each, ObjectDiff) else each for each in field_tables(body)]
+
+
+def _object_diff(found: ObjectDiff) -> Diff:
+    return Diff(f"{found.action.capitalize()} {found.name}".strip() or "More", diff_lines(found.lines))
 
 
 def _signed_diff(text: str) -> Diff:
@@ -152,7 +166,9 @@ def _repeated_parts(
     return [*replacements, *(texts if is_certain else ())]
 
 
-def _size(part: Diff | ArgumentBlock) -> int:
+def _size(part: Diff | FieldTable | ArgumentBlock) -> int:
+    if isinstance(part, FieldTable):
+        return sum(len(line) + 1 for line in part.lines)
     if isinstance(part, Diff):
         return sum(len(line.text) + 1 for line in part.lines)
     return sum(len(line) + 1 for line in part.lines) + sum(len(cell) for row in part.rows for cell in row)

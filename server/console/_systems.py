@@ -28,6 +28,7 @@ class ServerCard:
     checks: Sequence[ServerCheck]
     problems: Sequence[ServerProblem]
     systems: Sequence[SystemHealth]
+    targets: Sequence[str]
 
     @property
     def is_mcp(self) -> bool:
@@ -78,6 +79,7 @@ def _server_card(
         writes={name: tool for name, tool in server.tools.items() if not tool.read_only},
         reads={name: tool for name, tool in server.tools.items() if tool.read_only},
         off=server.off,
+        targets=list(server.targets.values()),
         checks=[each for each in checks if each.server == server.grant],
         problems=[each for each in problems if each.check.server == server.grant],
         systems=[each for each in systems if each.name.partition("/")[0] in (server.grant, *server.systems)],

@@ -1,0 +1,99 @@
+"""Reads the signed diff of a list of changes as tables of fields. What does not fit a table exactly stays a diff."""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Iterator, Sequence
+from dataclasses import dataclass
+from itertools import groupby
+from typing import Final, NamedTuple
+
+from server.admin.diff import CONTINUED
+
+GRID_COLUMNS_MAX: Final = 6
+_HEADING: Final = re.compile(r"@@ (create|change|move|delete) (.*) @@")
+_FIELD: Final = re.compile(r'(.+?): (["\[{].*|-?\d[\d.e+-]*|true|false|null)', re.DOTALL)
+
+
+class Cell(NamedTuple):
+    """A field's values as JSON. An empty one means that the field does not exist on that side."""
+
+    before: str
+    after: str
+
+
+@dataclass(frozen=True, slots=True)
+class ObjectDiff:
+    """One object. `fields` is None if its lines are not whole fields."""
+
+    action: str
+    name: str
+    lines: Sequence[str]
+    fields: dict[str, Cell] | None
+
+
+@dataclass(frozen=True, slots=True)
+class FieldTable:
+    """Objects with the same action and fields. Several are shown as a grid with one row for each."""
+
+    objects: Sequence[ObjectDiff]
+
+    @property
+    def action(self) -> str:
+        return self.objects[0].action
+
+    @property
+    def columns(self) -> list[str]:
+        return list(self.objects[0].fields or ())
+
+    @property
+    def lines(self) -> list[str]:
+        return [line for each in self.objects for line in each.lines]
+
+
+def is_list_of_changes(lines: Sequence[str]) -> bool:
+    """Whether the body of a diff has a heading for each object. Lines of content always start with a sign."""
+    return bool(lines) and _HEADING.fullmatch(lines[0]) is not None
+
+
+def field_tables(lines: Sequence[str]) -> Iterator[FieldTable | ObjectDiff]:
+    """Yield the objects of such a diff in their order."""
+    for shape, group in groupby(_objects(lines), key=_shape):
+        objects = list(group)
+        if shape is None:
+            yield from objects
+        elif len(objects[0].fields or ()) <= GRID_COLUMNS_MAX:
+            yield FieldTable(objects)
+        else:
+            yield from (FieldTable([each]) for each in objects)
+
+
+def _shape(found: ObjectDiff) -> tuple[str, ...] | None:
+    return None if found.fields is None else (found.action, *found.fields)
+
+
+def _objects(lines: Sequence[str]) -> Iterator[ObjectDiff]:
+    starts = [index for index, line in enumerate(lines) if _HEADING.fullmatch(line) or line.startswith("… ")]
+    for start, end in zip(starts, [*starts[1:], len(lines)], strict=True):
+        if heading := _HEADING.fullmatch(lines[start]):
+            body = lines[start + 1 : end]
+            is_cut = end < len(lines) and "characters of this diff" in lines[end]
+            yield ObjectDiff(heading[1], heading[2], body, None if is_cut else _fields(body))
+        else:
+            yield ObjectDiff("", "", lines[start:end], None)
+
+
+def _fields(lines: Sequence[str]) -> dict[str, Cell] | None:
+    if not lines or any(line[:1] not in ("+", "-") for line in lines):
+        return None
+    before, after = (_side([line[1:] for line in lines if line[0] == sign]) for sign in "-+")
+    if before is None or after is None:
+        return None
+    return {name: Cell(before.get(name, ""), after.get(name, "")) for name in {**before, **after}}
+
+
+def _side(lines: Sequence[str]) -> dict[str, str] | None:
+    whole = "\n".join(lines).replace(f"\n{CONTINUED}", "").split("\n") if lines else []
+    found = [_FIELD.fullmatch(line) for line in whole]
+    fields = {each[1]: each[2] for each in found if each}
+    return fields if len(fields) == len(whole) else None
