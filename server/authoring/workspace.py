@@ -27,8 +27,9 @@ from server.intents._wrapped.compiler import WrappedServer
 from server.intents.declared.loader import parse_declared_intent
 from server.intents.declared.models import check_url
 from server.intents.declared.schema import InvalidDeclaration
-from server.intents.loading import FILE_LOADERS, load_file, load_intent, load_server, load_server_file
+from server.intents.loading import FILE_LOADERS, load_connector, load_file, load_intent, load_server, load_server_file
 from server.intents.places import places_of
+from server.intents.registry import load_wrapped_server
 
 
 def usage_error(message: str, fix: str) -> CommandFailed:
@@ -153,6 +154,8 @@ def describe_intent(home: Path | None, target: str) -> dict[str, Any]:
     """Validate an intent, given by name or file, and return its steps or its error. Contacts no system."""
     try:
         config = None if Path(target).suffix else load_config(home)
+        if config and target in config.settings.intent and load_connector(config, target):
+            return _describe_connector(config, target)
         if config and target in config.settings.intent:
             intent = load_server(config, target) or load_intent(config, target)
             places = places_of(config, intent)
@@ -180,6 +183,14 @@ def describe_intent(home: Path | None, target: str) -> dict[str, Any]:
     return {"name": intent.name, "valid": True, "places": list(places), "steps": steps, "warnings": warnings}
 
 
+def _describe_connector(config: Config, name: str) -> dict[str, Any]:
+    server = load_wrapped_server(config, name)
+    assert server is not None, "a connector compiles to a set of tools"
+    recovery = {"effect": "pivot", "verified": True, "after_lost_response": "look it up"}
+    steps = [{"name": f"{key}.call", **recovery} for key, tool in server.tools.items() if not tool.read_only]
+    return {"name": name, "valid": True, "places": list(server.targets), "steps": steps, "warnings": []}
+
+
 def _writes_of_intent(loaded: Intent | WrappedServer) -> Iterator[tuple[str, ObservedWrite, str]]:
     """Yield each write with its name and effect. The names of a wrapped server's writes start with their tool."""
     for tool, intent in ({"": loaded} if isinstance(loaded, Intent) else loaded.intents()).items():
@@ -188,6 +199,10 @@ def _writes_of_intent(loaded: Intent | WrappedServer) -> Iterator[tuple[str, Obs
 
 
 def _intent_to_test(config: Config, name: str, tool: str) -> Intent:
+    if load_connector(config, name):
+        raise usage_error(
+            f'"{name}" is a connector, and this command tests intents.', "Run `remit doctor` to check it."
+        )
     if (server := load_server(config, name)) is None:
         return load_intent(config, name)
     if tool not in (intents := server.intents()):

@@ -36,6 +36,7 @@ from server.doctor import (
     postgresql,
     systems,
 )
+from server.doctor._connectors import check_connectors
 from server.doctor.report import BoundReport, CheckResult, DoctorReport, LookupReport, label_symptoms
 from server.installation import Installation
 from server.machine import SystemClock
@@ -139,6 +140,7 @@ async def _check_systems(
             asked: tuple[CheckResult, ...] = (CheckResult("sandbox", _NOT_RUNNING),)
         else:
             asked = () if offline else await systems.run_probes(outside.ports)
+        asked += () if offline else tuple(await check_connectors(at.catalog, outside.ports))
         bounds = systems.bound_reports(outside.ports)
     finally:
         await outside.aclose()

@@ -43,7 +43,7 @@ def check_intents(config: Config) -> Iterator[Symptom]:
             yield from _check_programs(config, name)
         if is_wrapped:
             yield from check_server_file(config, name)
-        if secrets:
+        if secrets and (server is None or is_wrapped):
             detail = f"the secrets of {name} are readable, but were not tested against its systems"
             fix = "Check `remit status` after the next proposal."
             yield Symptom(code=UNTESTED, severity=Severity.NOTE, detail=detail, fix=fix)
