@@ -14,7 +14,7 @@ from execution.core._changes import ChangeList
 Fact = str | int | Sequence[str]
 STATE_BYTES_MAX: Final = 65_536
 _T = TypeVar("_T")
-_Function = Callable[["Call[Any, Any]"], Any]
+_Function = Callable[[Any], Any]
 _NAME_CHARS_MAX: Final = 24
 
 
@@ -78,8 +78,20 @@ class Preview:
 
 
 @dataclass(frozen=True, kw_only=True)
-class Undo:
-    """How a write is previewed, made and found again. Each function takes a `Call`, and may be async.
+class ConditionalWrite:
+    """The options that a write and its undo share. `Undo` documents them."""
+
+    preview: _Function
+    apply: _Function
+    lookup: _Function
+    save: _Function | None = None
+    timeout_s: float = 60.0
+    max_run_s: float | None = None
+
+
+@dataclass(frozen=True, kw_only=True)
+class Undo(ConditionalWrite):
+    """Reverses a `Write`, which takes the same options. Each function takes a `Call`, and may be async.
 
     Any of them can raise `Rejected` with a message for the agent, or `Unavailable` while the system is down.
 
@@ -98,16 +110,9 @@ class Undo:
             Without it, an operator decides about a lost write that the system refuses when it is sent again.
     """
 
-    preview: _Function
-    apply: _Function
-    lookup: _Function
-    save: _Function | None = None
-    timeout_s: float = 60.0
-    max_run_s: float | None = None
-
 
 @dataclass(frozen=True)
-class Write(Undo):
+class Write(ConditionalWrite):
     """The tool `propose_SYSTEM_NAME`. It takes the options of `Undo`, which documents its functions, and these:
 
     Args:
@@ -182,11 +187,12 @@ class Connector:
     version: int | str = 1
 
     def __post_init__(self) -> None:
-        if not self.tools or not all(isinstance(tool, Read | Write) for tool in self.tools):
+        if not self.tools or len(self.reads) + len(self.writes) != len(self.tools):
             raise DefinitionError("A connector needs a list of remit.Read and remit.Write as its tools.")
         for tools in (self.reads, self.writes):
             _validate_names([tool.name for tool in tools])
-        for model in (self.settings, *(tool.arguments for tool in self.tools)):
+        models: list[object] = [self.settings, *(tool.arguments for tool in self.tools)]
+        for model in models:
             if not (isinstance(model, type) and issubclass(model, BaseModel)):
                 raise DefinitionError("A connector's settings and its tools' arguments must be pydantic models.")
         for write in self.writes:

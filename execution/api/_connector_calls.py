@@ -6,8 +6,9 @@ The system itself refuses a second application, so a write whose outcome is unkn
 from __future__ import annotations
 
 import json
+import logging
 import math
-from collections.abc import Mapping, MutableMapping, Sequence
+from collections.abc import Collection, Mapping, MutableMapping, Sequence
 from dataclasses import asdict, dataclass, replace
 from functools import partial
 from typing import Any, Final
@@ -16,15 +17,16 @@ from weakref import WeakKeyDictionary
 from pydantic import BaseModel
 
 from execution.api._change_results import show_changes
-from execution.api._connector import STATE_BYTES_MAX, Call, Connector, Preview, Undo, Write
+from execution.api._connector import STATE_BYTES_MAX, Call, ConditionalWrite, Connector, Preview, Write
 from execution.api._watch import for_journal
 from execution.api._watched_calls import saved_values
 from execution.api.calls import AnyContext, BoundIntent, Hooks, WrappedRequest
 from execution.api.model import Check, Compensation, Intent, Result, Step
-from execution.api.redaction import mask_secrets, secrets_of
+from execution.api.redaction import contains_secret, mask_secrets, secrets_of
 from execution.api.user_code import UserCodeError, catch_user_errors
 from execution.catalog import Place, UndoOutlook
 from execution.core._attachments import SEALED, seal_receipt
+from execution.core._changes import ChangeList
 from execution.core._check_fields import (
     APPROVED_FIELD,
     FACTS_FIELD,
@@ -57,6 +59,8 @@ from execution.ports import Ports
 STEP: Final = "call"
 CHANGED: Final = "current_value_changed"
 NOT_SAVED: Final = "not_saved"
+INVALID: Final = "preview_invalid"
+_LOG: Final = logging.getLogger("remit.intents")
 _SAVED: Final = "saved"
 _NO_EFFECT: Final = canonical(asdict(UndoOutlook(kind="stays", note="It changes nothing.")))
 _PLANNED: Final = WeakKeyDictionary[Projection, dict[tuple[str, str], dict[str, Any]]]()
@@ -82,7 +86,7 @@ class ConnectorIntent(Intent):
         return ConnectorBinding(intent=self, places=places, hooks=hooks, connector=self.connector, write=self.write)
 
 
-def conditional_step(name: str, operation: Undo, summary: str) -> Step:
+def conditional_step(name: str, operation: ConditionalWrite, summary: str) -> Step:
     """Return the step that makes a write or its undo."""
     return Step(
         name,
@@ -121,7 +125,7 @@ class ConnectorBinding(BoundIntent):
     write: Write
 
     @property
-    def operation(self) -> Undo:
+    def operation(self) -> ConditionalWrite:
         """The functions that this binding runs."""
         return self.write
 
@@ -161,6 +165,9 @@ class ConnectorBinding(BoundIntent):
         call = await self.context(check.name, ports, context)
         try:
             preview = await self._call_user_code("check", self.operation.preview, call)
+            if problem := _preview_problem(preview, secrets_of(call.settings)):
+                _LOG.warning("the preview of %s.%s is invalid: %s", self.intent.name, self.write.name, problem)
+                return (CheckFinding(code=INVALID, where=context.params["object_id"], message=problem, is_final=True),)
             with catch_user_errors(f"showing the preview of {self.intent.name}"):
                 return self._shown(call, preview).receipt()
         except UserCodeError as error:
@@ -175,13 +182,9 @@ class ConnectorBinding(BoundIntent):
 
     def _shown(self, call: Call[Any, Any], preview: Preview) -> Result:
         secrets = secrets_of(call.settings)
-        state = Reading.of(preview.state)
-        stored = canonical(preview.state)
-        assert len(stored.encode()) <= STATE_BYTES_MAX, "the state of a preview is limited in size"
-        assert not for_journal(state, secrets).missing, "the state of a preview must not contain a secret"
         fields: dict[str, Any] = {
-            STATE_FIELD: state.digest,
-            APPROVED_FIELD: stored,
+            STATE_FIELD: Reading.of(preview.state).digest,
+            APPROVED_FIELD: canonical(preview.state),
             FACTS_FIELD: mask_secrets(canonical(dict(preview.facts)), secrets),
         }
         if preview.warning:
@@ -239,7 +242,7 @@ class ConnectorBinding(BoundIntent):
             raise Unprepared(FailureClass.BUSINESS, NOT_SAVED, message=f"It was not saved because {saved.missing}.")
         return saved
 
-    async def _apply(self, call: Call[Any, Any]) -> object:
+    async def _apply(self, call: AnyContext) -> object:
         result = await self._call_user_code("action", self.operation.apply, call)
         check = call.results.get(self.intent.checks[0].name)
         if isinstance(result, Result) and check is not None and changes_nothing(check.data):
@@ -258,6 +261,23 @@ class ConnectorBinding(BoundIntent):
         if isinstance(found, Foreign):
             return CannotTell(code=found.code, hopeless=True, forbids_resend=True, message=found.message)
         return found
+
+
+def _preview_problem(preview: object, secrets: Collection[str]) -> str:
+    """Return what a connector's author must correct, or an empty string."""
+    if not (isinstance(preview, Preview) and isinstance(preview.changes, ChangeList)):
+        return "It must be a remit.Preview of a remit.ChangeList."
+    try:
+        size = len(canonical(preview.state).encode())
+    except (TypeError, ValueError):
+        return "Its state is not JSON."
+    if size > STATE_BYTES_MAX or contains_secret(preview.state, secrets):
+        return f"Its state has a secret, or more than {STATE_BYTES_MAX} bytes. Use a digest instead."
+    for name, fact in preview.facts.items():
+        is_list = isinstance(fact, list | tuple) and all(isinstance(each, str) for each in fact)
+        if not (is_list or isinstance(fact, str) or type(fact) is int):
+            return f"Its fact {name} must be a text, a whole number or a list of texts."
+    return ""
 
 
 async def _accept(ports: Ports, context: StepContext, receipt: Receipt) -> LookupResult:

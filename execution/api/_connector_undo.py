@@ -9,7 +9,7 @@ from functools import partial
 from typing import Any, Final
 
 from execution.api import planning
-from execution.api._connector import Call, Done, Undo
+from execution.api._connector import Call, ConditionalWrite, Done
 from execution.api._connector_calls import (
     CHANGED,
     STEP,
@@ -65,7 +65,7 @@ class _UndoBinding(ConnectorBinding):
     original: ConnectorBinding
 
     @property
-    def operation(self) -> Undo:
+    def operation(self) -> ConditionalWrite:
         assert self.write.undo is not None
         return self.write.undo
 

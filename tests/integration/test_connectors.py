@@ -75,6 +75,8 @@ async def test_refusals_carry_the_systems_message(desk, counters):
         assert single["next_action"] == "fix_input"
         plan = await agent.plan(call("count_set", **values(a=1)), call("count_set", **values(b=-2)))
         assert (plan["state"], message(plan)) == ("FAILED", "b cannot be -2.")
+        faulty = await agent.propose("count_set", values(faulty=1))
+        assert (faulty["error_code"], "share" in message(faulty)) == ("preview_invalid", True)
         read = await agent.read("count_set", name="secret")
         assert read["untrusted"] == {"is_error": True, "code": "hidden", "message": "The counter secret is hidden."}
         unknown = await agent.propose("count_set", {"colour": "red", **values(a=1)})

@@ -72,6 +72,8 @@ def preview(call):
     [(name, new)] = call.args.values.items()
     if new < 0:
         raise remit.Rejected("negative", f"{name} cannot be {new}.")
+    if name == "faulty":
+        return remit.Preview(remit.ChangeList(), state=None, facts={"share": 0.5})
     return preview_of(call, name, new)
 
 
