@@ -4,14 +4,19 @@ from __future__ import annotations
 
 from adapters._database.connection import Database
 from adapters._database.reads import SQL_READ
+from adapters._database.reads_schema import SCHEMA_READ
 from adapters._database.settings import Settings
+from adapters._database.setup_check import check
 from execution.api._connector import Connector
 
 connector = Connector(
     settings=Settings,
     connect=Database,
     tools=[
+        SCHEMA_READ,
         SQL_READ,
     ],
     target=Settings.describe,
+    check=check,
+    instructions="Read the schema first. Find the rows with a SELECT, then propose all statements of one job together.",
 )

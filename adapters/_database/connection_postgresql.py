@@ -40,6 +40,19 @@ _DURABLE_COMMIT: Final = (
 _ROLLBACK: Final = "ROLLBACK TO SAVEPOINT remit_start; SELECT pg_catalog.pg_advisory_unlock_all(); ROLLBACK"
 
 
+def login_parameters(settings: Settings, *, is_writer: bool) -> dict[str, Any]:
+    """Return psycopg's arguments for one login. Prepared statements are off, because a pooler would lose them."""
+    password = settings.writer_password if is_writer else settings.reader_password
+    return {
+        **CONNECTION_DEFAULTS,
+        **conninfo_to_dict(settings.url),
+        "user": settings.writer if is_writer else settings.reader,
+        "password": password.get() if password else None,
+        "client_encoding": "UTF8",
+        "prepare_threshold": None,
+    }
+
+
 def _text_adapters() -> AdaptersMap:
     adapters = AdaptersMap(psycopg.adapters)
     for info in adapters.types:
@@ -66,14 +79,9 @@ class PostgresqlSession(Session):
     @staticmethod
     def engine(settings: Settings, *, is_writer: bool) -> AsyncEngine:
         """Return the pool of one login."""
-        password = settings.writer_password if is_writer else settings.reader_password
 
         async def connect() -> psycopg.AsyncConnection[Row]:
-            parameters: dict[str, Any] = CONNECTION_DEFAULTS | conninfo_to_dict(settings.url)
-            parameters["user"] = settings.writer if is_writer else settings.reader
-            parameters["password"] = password.get() if password else None
-            parameters["client_encoding"] = "UTF8"
-            return await psycopg.AsyncConnection.connect(prepare_threshold=None, **parameters)
+            return await psycopg.AsyncConnection.connect(**login_parameters(settings, is_writer=is_writer))
 
         return create_async_engine(
             "postgresql+psycopg://",

@@ -47,7 +47,7 @@ class Session(ABC):
 
     async def run(self, sql: str, parameters: Sequence[Any] | None = None) -> Rows:
         """Run one statement; the database refuses several. Placeholders are `$1` on PostgreSQL and `?1` on SQLite."""
-        with self._translating(sql):
+        with self.translating(sql):
             return await self._run(sql, parameters)
 
     def stream(
@@ -59,7 +59,7 @@ class Session(ABC):
         """
 
         async def rows() -> AsyncGenerator[Row, None]:
-            with self._translating(sql):
+            with self.translating(sql):
                 async with aclosing(self._stream(sql, parameters)) as source:
                     async for row in source:
                         yield row
@@ -78,7 +78,8 @@ class Session(ABC):
             raise ConnectionError(f"The outcome of COMMIT is unknown: {failure.message}") from None
 
     @contextmanager
-    def _translating(self, sql: str) -> Iterator[None]:
+    def translating(self, sql: str) -> Iterator[None]:
+        """Raise Rejected or Unavailable for whatever goes wrong with the statement inside the block."""
         if "\0" in sql:  # libpq would silently drop the rest, such as a WHERE clause
             raise Rejected("invalid_sql", "The statement contains a NUL character.")
         try:

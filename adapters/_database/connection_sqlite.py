@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+import os
+import re
 import sqlite3
 from collections.abc import AsyncGenerator, Sequence
 from pathlib import Path
@@ -12,10 +14,12 @@ from sqlalchemy.ext.asyncio import AsyncEngine, create_async_engine
 from sqlalchemy.pool import NullPool
 
 from adapters._database.connection_session import Row, Rows, Session
-from adapters._database.settings import SQLITE_SCHEMA, Settings
+from adapters._database.settings import MARKER_TABLE, SQLITE_SCHEMA, Settings
+from execution.api.model import Rejected, Unavailable
 
 _STEPS_PER_CHECK: Final = 20_000
 _BATCH_ROWS: Final = 100
+_READER_VALUE_BYTES_MAX: Final = 100_000_000
 # The file is opened read-only, so SQLite compiles a write and then refuses to run it.
 _READER_ACTIONS: Final = frozenset(
     getattr(sqlite3, f"SQLITE_{name}") for name in ("SELECT", "RECURSIVE", "INSERT", "UPDATE", "DELETE")
@@ -39,19 +43,41 @@ def _decode(value: bytes) -> str | InvalidText:
         return InvalidText(value)
 
 
+def _unquoted(text: str) -> str:
+    return re.sub(r"""["'`\[\]]+""", " ", text).lower()
+
+
+def _mentions(text: str, name: str) -> bool:
+    return re.search(rf"(?<![a-z_]){re.escape(name.strip())}(?![a-z0-9_])", text) is not None
+
+
+class _ReaderConnection(sqlite3.Connection):
+    """SQLite runs inside the worker, so a query must not build values of any size."""
+
+    def __init__(self, *arguments: Any, **options: Any) -> None:
+        super().__init__(*arguments, **options)
+        self.setlimit(sqlite3.SQLITE_LIMIT_LENGTH, _READER_VALUE_BYTES_MAX)
+
+
 class SqliteSession(Session):
     """A transaction on a connection of its own, so temporary objects end with it."""
 
     driver: aiosqlite.Connection
     _is_ending = False
+    _is_reader = False
 
     @staticmethod
     def engine(settings: Settings, *, is_writer: bool) -> AsyncEngine:
         """Return an engine that never creates the file."""
 
         async def connect() -> aiosqlite.Connection:
+            if not os.access(settings.path, os.R_OK):
+                raise Unavailable(message=f"The file {settings.path} is missing, or Remit's user cannot read it.")
             uri = f"{Path(settings.path).as_uri()}?mode={'rw' if is_writer else 'ro'}"
-            return await aiosqlite.connect(uri, uri=True, timeout=settings.lock_timeout_s, isolation_level=None)
+            factory = sqlite3.Connection if is_writer else _ReaderConnection
+            return await aiosqlite.connect(
+                uri, uri=True, timeout=settings.lock_timeout_s, isolation_level=None, factory=factory
+            )
 
         return create_async_engine(
             "sqlite+aiosqlite://",
@@ -67,6 +93,7 @@ class SqliteSession(Session):
         await self.driver.set_progress_handler(lambda: self._is_ending, _STEPS_PER_CHECK)
         await self.driver.executescript(f"PRAGMA foreign_keys = ON; BEGIN {'IMMEDIATE' if is_writer else 'DEFERRED'}")
         if not is_writer:
+            self._is_reader = True
             await self.driver.set_authorizer(self._authorize_reader)
 
     async def end(self) -> bool:
@@ -74,6 +101,23 @@ class SqliteSession(Session):
         self._is_ending = True
         await self.driver.close()
         return False
+
+    async def cursor(self, sql: str, parameters: Sequence[Any] | None = None) -> aiosqlite.Cursor:
+        """Start a statement. Raises the driver's errors."""
+        if self._is_reader:
+            self._refuse_unchecked_join(sql)
+        return await self.driver.execute(sql, parameters)
+
+    def _refuse_unchecked_join(self, sql: str) -> None:
+        """SQLite does not ask the authorizer about the columns that USING and NATURAL compare."""
+        text = _unquoted(sql)
+        is_natural = _mentions(text, "natural") and _mentions(text, "join")
+        if not (is_natural or _mentions(text, "using")):
+            return
+        entries = [_unquoted(entry).split(".")[1:] for entry in self.settings.leave_out]
+        for table, *column in filter(None, [*entries, [MARKER_TABLE], *([name] for name in _TABLES_WITH_RAW_VALUES)]):
+            if _mentions(text, table) and (is_natural or all(_mentions(text, part) for part in column)):
+                raise Rejected("permission_denied", f"Part of {table} is left out, so join it with ON.")
 
     def _authorize_reader(self, action: int, first: str | None, second: str | None, *_: str | None) -> int:
         name = (first or "").lower()
@@ -88,13 +132,13 @@ class SqliteSession(Session):
         return sqlite3.SQLITE_OK if is_allowed else sqlite3.SQLITE_DENY
 
     async def _run(self, sql: str, parameters: Sequence[Any] | None) -> Rows:
-        cursor = await self.driver.execute(sql, parameters)
+        cursor = await self.cursor(sql, parameters)
         rows = [tuple(row) for row in await cursor.fetchall()]
         columns = tuple(column[0] for column in cursor.description or ())
         return Rows(columns, rows, len(rows) if columns else cursor.rowcount)
 
     async def _stream(self, sql: str, parameters: Sequence[Any] | None) -> AsyncGenerator[Row, None]:
-        cursor = await self.driver.execute(sql, parameters)
+        cursor = await self.cursor(sql, parameters)
         while batch := await cursor.fetchmany(_BATCH_ROWS):
             for row in batch:
                 yield tuple(row)

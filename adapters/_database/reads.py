@@ -1,25 +1,158 @@
-"""The tool `query_NAME_sql`."""
+"""The tool `query_NAME_sql`. The database keeps it from writing, and this module bounds its result."""
 
 from __future__ import annotations
 
-from typing import Any
+import json
+import math
+from collections.abc import AsyncGenerator, Sequence
+from contextlib import aclosing, suppress
+from typing import Any, Final
 
-from pydantic import BaseModel
+from pydantic import BaseModel, Field
+from sqlglot import Dialect, TokenType
+from sqlglot.errors import SqlglotError
 
 from adapters._database.connection import Database
+from adapters._database.connection_session import Row, Session
+from adapters._database.connection_sqlite import SqliteSession
 from execution.api._connector import Call, Read
+from execution.api.model import Rejected
+
+RESULT_BYTES_MAX: Final = 60_000
+VALUE_CHARS_MAX: Final = 10_000
+_FETCH_CHARS_MAX: Final = 20_000_000
+_SQL_CHARS_MAX: Final = 100_000
+_CUT: Final = "[cut]"
+_QUERY_TOKENS: Final = (TokenType.SELECT, TokenType.VALUES, TokenType.TABLE, TokenType.L_PAREN)
+_ONLY_QUERIES: Final = "This tool runs one SELECT. To change rows, use the propose tool."
+_LEFT_OUT: Final = "Some tables and columns are left out. Name the columns instead of *; the schema tool lists them."
 
 
 class Query(BaseModel):
-    """A query."""
+    """The arguments of a read."""
 
-    sql: str
-
-
-async def _query(call: Call[Query, Database]) -> dict[str, Any]:
-    async with call.client.reading() as session:
-        result = await session.run(call.args.sql)
-    return {"columns": result.columns, "rows": result.rows}
+    sql: str = Field(min_length=1, max_length=_SQL_CHARS_MAX, description="One SELECT, with literal values.")
 
 
-SQL_READ = Read("sql", _query, summary="Run one SELECT.", arguments=Query)
+async def run_query(call: Call[Query, Database]) -> dict[str, Any]:
+    """Return the query's first rows, and say if there are more."""
+    settings = call.client.settings
+    open_rows = _sqlite_rows if settings.is_sqlite else _postgresql_rows
+    try:
+        async with call.client.reading() as session, aclosing(open_rows(session, call.args.sql)) as rows:
+            return await _bounded_result(await anext(rows), rows, settings.read_rows_max)
+    except Rejected as error:
+        advice = _advice(error, call.args.sql, has_hidden=bool(settings.leave_out))
+        raise Rejected(error.code, f"{error.message.rstrip('.')}. {advice}" if advice else error.message) from None
+
+
+async def _bounded_result(columns: Row, rows: AsyncGenerator[Row, None], rows_max: int) -> dict[str, Any]:
+    kept: list[list[str | None]] = []
+    room = RESULT_BYTES_MAX - json_size(columns)
+    notes = {}
+    async for row in rows:
+        values = _cut(row, VALUE_CHARS_MAX)
+        if not kept and json_size(values) > room:
+            values = _cut(row, max(1, room // (4 * len(row))))
+        room -= json_size(values)
+        if kept and (room < 0 or len(kept) == rows_max):
+            notes["rows"] = (
+                f"Only the first {len(kept)} rows are shown. Add a WHERE, an aggregate, or LIMIT and OFFSET."
+            )
+            break
+        if values != list(row):
+            notes["values"] = f"Values that end in {_CUT} are incomplete. Read them in parts with substr()."
+        kept.append(values)
+    result = {"columns": list(columns), "rows": kept}
+    return result | {"truncated": " ".join(notes.values())} if notes else result
+
+
+async def _postgresql_rows(session: Session, sql: str) -> AsyncGenerator[Row, None]:
+    """Yield the column names and then the rows. A cursor accepts only one query that does not write.
+
+    The first cursor checks the agent's own text without running it. The second cuts long values on the server.
+    """
+    await session.run(f"DECLARE checked NO SCROLL CURSOR FOR {sql}")
+    columns = (await session.run("FETCH 0 FROM checked")).columns
+    if not columns:
+        raise Rejected("invalid_sql", "The query returns no columns.")
+    yield columns
+    names = [f"c{position}" for position in range(len(columns))]
+    # format() uses each type's output function, where a cast would spell some values differently.
+    values = (
+        f"CASE num_nulls({name}) WHEN 0 THEN left(format('%s', {name}), {VALUE_CHARS_MAX + 1}) END" for name in names
+    )
+    source = f"(SELECT * FROM (\n{_without_semicolon(sql)}\n) AS query OFFSET 0) AS query ({', '.join(names)})"  # noqa: S608 - the reader may run any query
+    await session.run(f"DECLARE bounded NO SCROLL CURSOR FOR SELECT {', '.join(values)} FROM {source}")  # noqa: S608 - as above
+    batch_rows = min(session.settings.read_rows_max + 1, _FETCH_CHARS_MAX // (VALUE_CHARS_MAX * len(columns)))
+    while True:
+        batch = await session.run(f"FETCH {batch_rows} FROM bounded")
+        for row in batch.rows:
+            yield row
+        if batch.count < batch_rows:
+            return
+
+
+async def _sqlite_rows(session: Session, sql: str) -> AsyncGenerator[Row, None]:
+    """Yield the column names and then the rows. Values are cut as they are read, so a batch of rows stays small."""
+    assert isinstance(session, SqliteSession)
+    session.driver.row_factory = _sqlite_row
+    with session.translating(sql):
+        cursor = await session.cursor(sql)
+        if not cursor.description:
+            raise Rejected("invalid_sql", "The statement returns no columns.")
+        yield tuple(column[0] for column in cursor.description)
+        async for row in cursor:
+            yield tuple(row)
+
+
+def _sqlite_row(cursor: object, row: Row) -> Row:
+    return tuple(map(_sqlite_text, row))
+
+
+def _sqlite_text(value: object) -> str | None:
+    """Numbers are text too, because many JSON parsers round large integers."""
+    if isinstance(value, bytes):
+        return f"X'{value[:VALUE_CHARS_MAX].hex().upper()}'"
+    if isinstance(value, float) and math.isinf(value):
+        return "9e999" if value > 0 else "-9e999"
+    return None if value is None else str(value)[: VALUE_CHARS_MAX + 1]
+
+
+def _cut(row: Sequence[str | None], chars_max: int) -> list[str | None]:
+    return [value[:chars_max] + _CUT if value and len(value) > chars_max else value for value in row]
+
+
+def json_size(value: object) -> int:
+    """Return the bytes that a value adds to a JSON list."""
+    return len(json.dumps(value, ensure_ascii=False, separators=(",", ":")).encode()) + 1
+
+
+def _without_semicolon(sql: str) -> str:
+    """PostgreSQL has accepted the text as one statement, so only comments can follow its first semicolon."""
+    if ";" in sql:
+        with suppress(SqlglotError):
+            tokens = Dialect.get_or_raise("postgres").tokenize(sql)
+            return next((sql[: token.start] for token in tokens if token.token_type is TokenType.SEMICOLON), sql)
+    return sql.rstrip("; \t\r\n")
+
+
+def _advice(error: Rejected, sql: str, *, has_hidden: bool) -> str:
+    with suppress(SqlglotError):
+        kinds = [token.token_type for token in Dialect.get_or_raise("postgres").tokenize(sql)]
+        if kinds and kinds[0] not in (*_QUERY_TOKENS, TokenType.WITH):
+            return _ONLY_QUERIES
+    if error.code == "read_only" or "data-modifying" in error.message:
+        return _ONLY_QUERIES
+    return _LEFT_OUT if error.code == "permission_denied" and has_hidden else ""
+
+
+SQL_READ: Final = Read(
+    "sql",
+    run_query,
+    summary=(
+        "Run one SELECT on the database. It needs no approval and cannot change anything. Every value is exact text, "
+        "or null. A long result is cut, and then has `truncated`."
+    ),
+    arguments=Query,
+)

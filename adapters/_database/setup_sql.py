@@ -21,9 +21,9 @@ def has_own_logins(settings: Settings) -> bool:
     return (settings.reader, settings.writer) == own_logins(settings.marker_schema)
 
 
-def login_statement(login: str, verifier: str) -> str:
+def login_statement(login: str, verifier: str, *, exists: bool = False) -> str:
     """Create a login. `verifier` is the password's SCRAM hash, so the password reaches no server log."""
-    return f"CREATE ROLE {quoted(login)} LOGIN PASSWORD {literal(verifier)}"
+    return f"{'ALTER' if exists else 'CREATE'} ROLE {quoted(login)} LOGIN PASSWORD {literal(verifier)}"
 
 
 def marker_statements(settings: Settings) -> list[str]:
@@ -60,6 +60,13 @@ def grant_statements(settings: Settings, relations: Sequence[Relation]) -> list[
     return statements
 
 
+def reader_grants(settings: Settings, relations: Sequence[Relation]) -> list[str]:
+    """Return the part of `grant_statements` that concerns the reader."""
+    reader = quoted(settings.reader)
+    statements = [each.removesuffix(f", {quoted(settings.writer)}") for each in grant_statements(settings, relations)]
+    return [each for each in statements if each.endswith(reader)]
+
+
 def _schema_grants(settings: Settings, schema: str, relations: list[Relation]) -> list[str]:
     reader = quoted(settings.reader)
     writer = quoted(settings.writer)
@@ -82,11 +89,11 @@ def _schema_grants(settings: Settings, schema: str, relations: list[Relation]) -
         statements.append(f"REVOKE ALL ON {_names(hidden)} FROM {reader}, {writer}")
     for table in tables:
         if not settings.hides(schema, table.name):
-            statements += column_grants(settings, table)
+            statements += _column_grants(settings, table)
     return statements
 
 
-def column_grants(settings: Settings, table: Relation) -> list[str]:
+def _column_grants(settings: Settings, table: Relation) -> list[str]:
     """Limit the reader to the columns of a table that are not left out. Empty if none is left out."""
     shown = [column for column in table.columns if not settings.hides(table.schema, table.name, column)]
     if len(shown) == len(table.columns):

@@ -1,28 +1,23 @@
-"""What setup reads from a database's catalog, and what it leaves out by default."""
+"""What setup reads from a database's catalog."""
 
 from __future__ import annotations
 
-import re
-from dataclasses import dataclass
+import sqlite3
+from contextlib import suppress
+from dataclasses import dataclass, replace
 from typing import Any, Final
 
 import psycopg
 
-from adapters._database.settings import MARKER_TABLE
+from adapters._database.settings import MARKER_TABLE, SQLITE_SCHEMA
 
-_SECRET_NAME: Final = re.compile(
-    r"(^|_)(pass(word|wd|phrase|code|hash)?|password(hash|salt|digest)|pwd?|secret|token|salt|credentials?|otp|totp"
-    r"|(api|access|secret|private|signing|encryption|session|auth)_?key|(recovery|backup)_codes?|cvv|cvc)\d*($|_)"
-)
-_HARMLESS_NAME: Final = re.compile(
-    r"^(is|has|must|needs?|requires?)_|_(at|on|id|date|time|count|type|rate|enabled|required|expires|expiry|changed)$"
-)
 USER_SCHEMAS: Final = "n.nspname !~ '^pg_' AND n.nspname <> 'information_schema'"
 # A view's reference to a whole row has no entry in pg_depend, so its stored query tree is searched for one.
 _RELATIONS: Final = f"""
 SELECT n.nspname, c.relname, c.relkind = 'S', c.relrowsecurity,
   CASE WHEN c.relkind = 'S' THEN has_sequence_privilege(c.oid, 'USAGE WITH GRANT OPTION')
-    ELSE has_table_privilege(c.oid, 'SELECT WITH GRANT OPTION') END AND has_schema_privilege(n.oid, 'USAGE'),
+    ELSE has_table_privilege(c.oid, 'SELECT WITH GRANT OPTION') END
+    AND (has_schema_privilege(n.oid, 'USAGE WITH GRANT OPTION') OR has_schema_privilege('public', n.oid, 'USAGE')),
   EXISTS (SELECT FROM pg_depend WHERE classid = 'pg_class'::regclass AND objid = c.oid AND deptype = 'e'),
   ARRAY(SELECT attname::text FROM pg_attribute WHERE attrelid = c.oid AND attnum > 0 AND NOT attisdropped
     ORDER BY attnum),
@@ -37,6 +32,16 @@ SELECT n.nspname, c.relname, c.relkind = 'S', c.relrowsecurity,
 FROM pg_class c JOIN pg_namespace n ON n.oid = c.relnamespace
 WHERE c.relkind IN ('r', 'p', 'v', 'm', 'f', 'S') AND {USER_SCHEMAS} ORDER BY 1, 2
 """  # noqa: S608 - only a constant is inserted
+_DEFINER_FUNCTIONS: Final = f"""
+SELECT DISTINCT n.nspname || '.' || p.proname FROM pg_proc p JOIN pg_namespace n ON n.oid = p.pronamespace
+WHERE p.prosecdef AND p.prokind = 'f' AND p.prorettype NOT IN ('trigger'::regtype, 'event_trigger'::regtype)
+  AND {USER_SCHEMAS} AND has_function_privilege(%s::name, p.oid, 'EXECUTE') ORDER BY 1
+"""  # noqa: S608 - only a constant is inserted
+SQLITE_TABLES: Final = r"""
+SELECT name, type = 'table' AND rootpage = 0 FROM sqlite_master
+WHERE type IN ('table', 'view') AND name NOT LIKE 'sqlite\_%' ESCAPE '\' ORDER BY type, name
+"""
+_SHADOW_SUFFIXES: Final = ("content", "data", "idx", "docsize", "segments", "segdir", "node")
 
 
 @dataclass(frozen=True)
@@ -69,15 +74,31 @@ class Relation:
         return self.is_of_extension or self.name == MARKER_TABLE
 
 
-def postgresql_relations(connection: psycopg.Connection[Any]) -> list[Relation]:
-    """List the relations outside PostgreSQL's own schemas."""
-    return [
-        Relation(*row[:6], columns=tuple(row[6]), parents=tuple(map(tuple, row[7])), sources=tuple(map(tuple, row[8])))
-        for row in connection.execute(_RELATIONS)
-    ]
+def postgresql_relations(connection: psycopg.Connection[Any], *, is_administrator: bool = False) -> list[Relation]:
+    """List the relations outside PostgreSQL's own schemas. An administrator can grant rights on all of them."""
+    relations = []
+    for *head, columns, parents, sources in connection.execute(_RELATIONS):
+        relation = replace(Relation(*head), columns=tuple(columns))
+        relation = replace(relation, parents=tuple(map(tuple, parents)), sources=tuple(map(tuple, sources)))
+        relations.append(replace(relation, is_grantable=True) if is_administrator else relation)
+    return relations
 
 
-def looks_secret(column: str) -> bool:
-    """Return whether a column is named like a password, a token or a key."""
-    words = re.sub(r"[\W_]+", "_", re.sub(r"(?<=[a-z0-9])(?=[A-Z])", "_", column)).lower()
-    return bool(_SECRET_NAME.search(words)) and not _HARMLESS_NAME.search(words)
+def definer_functions(connection: psycopg.Connection[Any], login: str) -> list[str]:
+    """List the SECURITY DEFINER functions that a query of that login can call."""
+    return [name for (name,) in connection.execute(_DEFINER_FUNCTIONS, [login])]
+
+
+def sqlite_relations(connection: sqlite3.Connection) -> list[Relation]:
+    """List the tables and views. A virtual table, such as a full-text index, keeps its values in shadow tables."""
+    relations = []
+    shadowed = {}
+    for name, is_virtual in connection.execute(SQLITE_TABLES).fetchall():
+        columns: tuple[str, ...] = ()
+        with suppress(sqlite3.OperationalError):  # a broken view, or a virtual table whose module is missing
+            columns = tuple(row[0] for row in connection.execute("SELECT name FROM pragma_table_xinfo(?)", [name]))
+        if is_virtual:
+            sources = tuple((SQLITE_SCHEMA, name, column) for column in (*columns, ""))
+            shadowed |= {f"{name}_{suffix}": sources for suffix in _SHADOW_SUFFIXES}
+        relations.append(Relation(SQLITE_SCHEMA, name, columns=columns, sources=shadowed.get(name, ())))
+    return relations

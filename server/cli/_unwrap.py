@@ -56,6 +56,7 @@ def unwrap(
         raise CommandFailed("cannot_restore", "An isolated service cannot write your client's file.", fix)
     departure = _Departure(config, chosen, everything=everything)
     folders = _server_folders(config, chosen)
+    cleanup = list(_database_cleanup(config, chosen))
     removals, edits = with_installation(home, lambda at: departure.run(at, operator, yes=yes), urgent=True)
     lines = [
         *_describe_all(removals, entries, edits, config.home, done=True),
@@ -70,8 +71,11 @@ def unwrap(
         "deleted": [file for each in removals for file in each.files],
         "restored": [{"entry": each.name, "file": each.place.file} for each in entries],
         "remains": [*folders, *([config.home] if departure.is_last else [])],
+        "cleanup": cleanup,
     }
     Output(as_json).show(data, text_line(f"Unwrapped {', '.join(chosen)}.", "bold green"), *map(text_line, lines))
+    if cleanup and not as_json:
+        print("", *map(escape_invisible, cleanup), sep="\n")  # not wrapped, so that the SQL can be copied
 
 
 @dataclass(frozen=True)
@@ -155,6 +159,17 @@ def _chosen_servers(config: Config, record: MovedEntries, typed: Sequence[str]) 
     if not typed and not known:
         raise CommandFailed("no_servers", f"The home {config.home} has no wrapped servers.", "Nothing was changed.")
     return list(dict.fromkeys(map(server_named, typed))) or known
+
+
+def _database_cleanup(config: Config, servers: Sequence[str]) -> Iterator[str]:
+    """Remit does not keep the owner's login, so the operator must run the SQL."""
+    from server.wrapping._install import connector_of
+
+    for name in servers:
+        if connector_of(config, name) == "database":
+            from server.cli._wrap_database import removal_sql
+
+            yield from removal_sql(config, name)
 
 
 def _server_folders(config: Config, servers: Sequence[str]) -> list[Path]:

@@ -4,8 +4,10 @@ import base64
 import hashlib
 import hmac
 import sqlite3
+import subprocess
 import uuid
-from contextlib import closing
+from contextlib import closing, contextmanager
+from pathlib import Path
 
 import psycopg
 from psycopg.conninfo import conninfo_to_dict, make_conninfo
@@ -15,8 +17,11 @@ from adapters._database.connection import Database
 from adapters._database.settings import Settings
 from adapters._database.setup_survey import postgresql_relations
 from execution.api.model import Secret
+from tests.testbeds import pgbouncer
+from tests.testbeds.postgres_cluster import OWNER
 
 OWNER_PASSWORD = "owner p@ss/w:rd%1"
+POOLER_PORT = 6433
 PASSWORD = "login-password-for-tests"
 # One SCRAM iteration makes the many logins of a test run cheap.
 CHEAP_SCRAM_ITERATIONS = 1
@@ -92,6 +97,27 @@ class PostgresqlBed(Bed):
             connection.execute("; ".join(statements))
         self._has_logins = True
         return settings
+
+    @contextmanager
+    def pooled(self):
+        """Yield `url` through a PgBouncer in transaction mode, with one server connection for each login."""
+        parameters = conninfo_to_dict(self.url)
+        folder = Path(parameters["host"])
+        (folder / "logins.txt").write_text('"remit" ""\n')
+        (folder / "logins.ini").write_text(
+            f"[databases]\n* = host={folder} auth_user=remit\n[pgbouncer]\nunix_socket_dir = {folder}\n"
+            f"listen_port = {POOLER_PORT}\nauth_type = scram-sha-256\nauth_file = logins.txt\npool_mode = transaction\n"
+            "default_pool_size = 1\nlog_connections = 0\nlog_disconnections = 0\n"
+        )
+        for name in ("logins.txt", "logins.ini"):
+            (folder / name).chmod(0o644)
+        command = [pgbouncer.PROGRAM, "logins.ini"]
+        with subprocess.Popen(command, stderr=subprocess.PIPE, text=True, user=OWNER, cwd=folder) as process:
+            try:
+                assert any("process up" in line for line in process.stderr), "PgBouncer did not start"
+                yield f"{self.url}&port={POOLER_PORT}"
+            finally:
+                process.kill()
 
     def drop(self):
         with psycopg.connect(self._server_url, autocommit=True) as server:

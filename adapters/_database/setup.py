@@ -1,0 +1,284 @@
+"""Prepares a database for Remit with its owner's login: plans the SQL, runs it, and takes it back after a failure."""
+
+from __future__ import annotations
+
+import os
+import sqlite3
+from collections.abc import Callable, Iterator, Mapping, Sequence
+from contextlib import closing, contextmanager, suppress
+from dataclasses import dataclass, field
+from pathlib import Path
+from typing import Any, Final
+
+import psycopg
+
+from adapters._database import setup_sql
+from adapters._database.connection_postgresql import CONNECTION_DEFAULTS, login_parameters
+from adapters._database.settings import MARKER_TABLE, Settings, quoted
+from adapters._database.setup_check import READER_RIGHTS, name_list, reader_problem
+from adapters._database.setup_leave_out import with_leave_out
+from adapters._database.setup_survey import Relation, definer_functions, postgresql_relations, sqlite_relations
+from adapters._database.setup_url import SetupError, stored_url
+from execution.api.model import Secret
+
+_JOURNAL_TABLES: Final = frozenset({"store_meta", "commands", "approvals"})
+_RESOLVED_PARAMETERS: Final = ("host", "port", "dbname", "sslmode", "sslrootcert", "channel_binding")
+_ASK_ADMINISTRATOR: Final = (
+    "Use the login that owns the tables, or add --print-sql and give the SQL to an administrator."
+)
+_LOCK_TIMEOUT_S: Final = 10
+
+
+@dataclass(frozen=True, kw_only=True)
+class Request:
+    """What the operator asked for.
+
+    Attributes:
+        saved: The settings of an earlier run.
+        marker_schema: The schema for a first run. Logins belong to the whole server, so it must be unique there.
+        logins: The reader and the writer with their passwords, if they exist already.
+        is_for_administrator: Someone with more rights will run the SQL.
+    """
+
+    saved: Settings | None
+    marker_schema: str
+    new_password: Callable[[], str]
+    ask_password: Callable[[str], str | None]
+    leave_out: Sequence[str] = ()
+    include: Sequence[str] = ()
+    logins: Sequence[tuple[str, str | None]] = ()
+    is_for_administrator: bool = False
+
+
+@dataclass(frozen=True)
+class Plan:
+    """The settings to save and the SQL to run. `run` raises SetupError, and `take_back` reverses a first run."""
+
+    settings: Settings
+    statements: list[str]
+    notes: list[str]
+    run: Callable[[], None] = field(repr=False)
+    take_back: Callable[[], None] = field(repr=False)
+
+
+@contextmanager
+def planned(target: Path | Mapping[str, str], request: Request) -> Iterator[Plan]:
+    """Connect as the owner and yield the plan. Nothing is changed before `run`. Raises SetupError."""
+    if request.saved and request.saved.is_sqlite != isinstance(target, Path):
+        raise _other_database(request.saved)
+    try:
+        if isinstance(target, Path):
+            with closing(sqlite3.connect(f"{target.as_uri()}?mode=rw", uri=True, timeout=_LOCK_TIMEOUT_S)) as file:
+                yield _sqlite_plan(file, target, request)
+        else:
+            with closing(_connect_as_owner(target, request)) as owner:
+                yield _postgresql_plan(owner, target, request)
+    except sqlite3.Error as error:
+        fix = "It must be a SQLite database that this user can write. Nothing was changed."
+        raise SetupError("setup_failed", f"Cannot use {target}: {error}.", fix) from None
+    except psycopg.Error as error:
+        fix = f"Nothing was changed. {_ASK_ADMINISTRATOR if error.sqlstate == '42501' else ''}".strip()
+        raise SetupError("setup_failed", f"PostgreSQL refused the setup: {_reason(error)}.", fix) from None
+
+
+def _sqlite_plan(file: sqlite3.Connection, path: Path, request: Request) -> Plan:
+    if request.logins:
+        raise SetupError("usage", "SQLite has no logins.", "Remove --reader and --writer.")
+    relations = sqlite_relations(file)
+    has_marker = any(each.name == MARKER_TABLE for each in relations)
+    if request.saved and request.saved.path != str(path) and not has_marker:
+        raise _other_database(request.saved)
+    settings = (request.saved or Settings(path=str(path))).model_copy(update={"path": str(path)})
+    settings = with_leave_out(settings, relations, request.leave_out, request.include)
+    notes = _describe_tables(settings, relations)
+    if not (os.access(path, os.W_OK) and os.access(path.parent, os.W_OK)):
+        raise sqlite3.OperationalError("the file or its folder is read-only")
+    notes.append("SQLite has no logins. An agent with a shell or file access can open the file itself, without Remit.")
+    statements = [] if has_marker else setup_sql.marker_statements(settings)
+
+    def run_all(script: Sequence[str]) -> None:
+        if statements:
+            file.executescript(";".join(["BEGIN IMMEDIATE", *script, "COMMIT"]))
+
+    removal = setup_sql.removal_statements(settings)
+    return Plan(settings, statements, notes, lambda: run_all(statements), lambda: run_all(removal))
+
+
+def _connect_as_owner(target: Mapping[str, str], request: Request) -> psycopg.Connection[Any]:
+    """libpq itself looks for a password in PGPASSWORD and ~/.pgpass."""
+    parameters: dict[str, Any] = {**CONNECTION_DEFAULTS, **target, "client_encoding": "UTF8"}
+    parameters.pop("search_path", None)
+    try:
+        return psycopg.connect(autocommit=True, prepare_threshold=None, **parameters)
+    except psycopg.Error as error:
+        needs_password = "no password supplied" in str(error)
+        if needs_password and (password := request.ask_password(target.get("user", "the owner"))):
+            return _connect_as_owner({**target, "password": password}, request)
+        fix = "Set PGPASSWORD." if needs_password else "Check the URL and the password."
+        raise SetupError("cannot_connect", f"Cannot connect to PostgreSQL: {_reason(error)}.", fix) from None
+
+
+def _postgresql_plan(owner: psycopg.Connection[Any], target: Mapping[str, str], request: Request) -> Plan:
+    relations = postgresql_relations(owner, is_administrator=request.is_for_administrator or bool(request.logins))
+    settings = _postgresql_settings(owner, target, request)
+    has_marker = any((each.schema, each.name) == (settings.marker_schema, MARKER_TABLE) for each in relations)
+    if request.saved and request.saved.url != settings.url and not has_marker:
+        raise _other_database(request.saved)
+    settings = with_leave_out(settings, relations, request.leave_out, request.include)
+    is_own = setup_sql.has_own_logins(settings)
+    statements = _login_statements(owner, settings) if is_own else []
+    if not is_own:
+        _check_logins(settings)
+        _check_reader(owner, settings, relations)
+    if not has_marker or statements:
+        statements += setup_sql.marker_statements(settings)
+    if is_own:
+        statements += setup_sql.grant_statements(settings, relations)
+    notes = _describe_tables(settings, relations)
+    if functions := definer_functions(owner, "public" if is_own else settings.reader):
+        notes.append(
+            f"Reads can call these SECURITY DEFINER functions, which use their owner's rights: {name_list(functions)}. "
+            "Revoke EXECUTE on any that returns secrets or acts outside the database."
+        )
+
+    def run() -> None:
+        with owner.transaction():
+            owner.execute("; ".join([f"SET LOCAL lock_timeout = '{_LOCK_TIMEOUT_S}s'", *statements]).encode())
+            _check_reader(owner, settings, relations)
+        _check_logins(settings)
+
+    def take_back() -> None:
+        if owner.execute("SELECT 1 FROM pg_namespace WHERE nspname = %s", [settings.marker_schema]).fetchone():
+            owner.execute("; ".join(setup_sql.removal_statements(settings)).encode())
+
+    return Plan(settings, statements, notes, run, take_back)
+
+
+def _postgresql_settings(owner: psycopg.Connection[Any], target: Mapping[str, str], request: Request) -> Settings:
+    """Workers have neither the operator's PG* variables nor the owner's search path, so both are saved."""
+    resolved = {"host": owner.info.host, "dbname": owner.info.dbname} | owner.info.get_parameters()
+    url = stored_url({key: resolved[key] for key in _RESOLVED_PARAMETERS if key in resolved} | dict(target))
+    saved = request.saved
+    marker_schema = saved.marker_schema if saved else request.marker_schema
+    names = [login for login, _ in request.logins] or setup_sql.own_logins(marker_schema)
+    if saved and request.logins and names != [saved.reader, saved.writer]:
+        raise SetupError("exists", "This name already has other logins.", "Unwrap it first, or choose another name.")
+    if request.logins:
+        passwords = [None if password is None else Secret(password) for _, password in request.logins]
+    elif saved and not setup_sql.has_own_logins(saved):
+        names = [saved.reader, saved.writer]
+        passwords = [saved.reader_password, saved.writer_password]
+    else:
+        known = [saved.reader_password, saved.writer_password] if saved else [None, None]
+        passwords = [password or Secret(request.new_password()) for password in known]
+    search_path = [name.strip() for name in target.get("search_path", "").split(",") if name.strip()]
+    search_path = search_path or list(saved.search_path if saved else ())
+    values = {
+        "url": url,
+        "marker_schema": marker_schema,
+        "search_path": search_path or [name for (name,) in owner.execute("SELECT unnest(current_schemas(false))")],
+        "reader": names[0],
+        "writer": names[1],
+        "reader_password": passwords[0],
+        "writer_password": passwords[1],
+    }
+    return Settings(**(dict(saved) if saved else {}) | values)
+
+
+def _login_statements(owner: psycopg.Connection[Any], settings: Settings) -> list[str]:
+    """Create the logins that are missing, and set the password of one that does not accept ours."""
+    statements = []
+    for is_writer in (False, True):
+        parameters = login_parameters(settings, is_writer=is_writer)
+        login = parameters["user"]
+        exists = owner.execute("SELECT 1 FROM pg_roles WHERE rolname = %s", [login]).fetchone() is not None
+        if not exists or _login_error(parameters):
+            hashed = owner.pgconn.encrypt_password(parameters["password"].encode(), login.encode(), b"scram-sha-256")
+            statements.append(setup_sql.login_statement(login, hashed.decode(), exists=exists))
+    if (
+        statements
+        and not owner.execute("SELECT 1 WHERE has_database_privilege('public', current_database(), 'CONNECT')").rowcount
+    ):
+        logins = f"{quoted(settings.reader)}, {quoted(settings.writer)}"
+        database = owner.execute("SELECT current_database()").fetchall()[0][0]  # a pooler may use another name
+        statements.append(f"GRANT CONNECT ON DATABASE {quoted(database)} TO {logins}")
+    return statements
+
+
+def _check_logins(settings: Settings) -> None:
+    for is_writer in (False, True):
+        parameters = login_parameters(settings, is_writer=is_writer)
+        if reason := _login_error(parameters):
+            fix = "Check its name and password."
+            if setup_sql.has_own_logins(settings):
+                fix = (
+                    "The server must accept new logins with a password. Connect through host=localhost instead of a "
+                    "socket, or past the pooler, or name existing logins with --reader and --writer."
+                )
+            raise SetupError("login_refused", f'"{parameters["user"]}" cannot log in: {reason}.', fix)
+
+
+def _login_error(parameters: Mapping[str, Any]) -> str:
+    try:
+        with psycopg.connect(**parameters) as connection:
+            connection.execute("SELECT 1")  # a pooler connects to the server only now
+    except psycopg.Error as error:
+        return _reason(error)
+    return ""
+
+
+def _check_reader(owner: psycopg.Connection[Any], settings: Settings, relations: Sequence[Relation]) -> None:
+    with psycopg.RawCursor(owner) as cursor:
+        problem = reader_problem(settings, cursor.execute(READER_RIGHTS, [settings.reader]).fetchall())
+    if problem is None:
+        return
+    if setup_sql.has_own_logins(settings):
+        rights = "INSERT, UPDATE, DELETE, TRUNCATE" if problem.code == "reader_can_write" else "SELECT"
+        fix = f"Those rights are granted to PUBLIC, or were added by hand. Run: REVOKE {rights} ON table FROM PUBLIC;"
+    else:
+        grants = setup_sql.reader_grants(settings.model_copy(update={"reader": "new_reader"}), relations)
+        fix = "Omit --reader and --writer to have Remit create them, or use a reader with only these grants: "
+        fix += " ".join(f"{statement};" for statement in grants)
+    raise SetupError(problem.code, f"{problem.message} Nothing was changed.", fix)
+
+
+def _describe_tables(settings: Settings, relations: Sequence[Relation]) -> list[str]:
+    """Say what agents get. Raises SetupError if that is nothing, or includes a journal."""
+    tables = [each for each in relations if not (each.is_sequence or each.is_internal)]
+    shown = [each for each in tables if not settings.hides(each.schema, each.name)]
+    for schema in {each.schema for each in tables if not settings.hides(each.schema)}:
+        if {each.name for each in tables if each.schema == schema} >= _JOURNAL_TABLES:
+            fix = "Choose your application's database" + (
+                "." if settings.is_sqlite else f", or add --leave-out {schema}."
+            )
+            raise SetupError("own_journal", "This database holds a Remit journal, which agents must not reach.", fix)
+    usable = [each for each in shown if each.is_grantable]
+    if not usable:
+        problem = "This login cannot grant rights on any table." if shown else "There are no tables for agents to use."
+        raise SetupError("no_tables", problem, _ASK_ADMINISTRATOR if shown else "Check the database's name.")
+    notes = [f"Agents can read {len(usable)} table{'s' * (len(usable) != 1)} without approval. Changes need approval."]
+    if settings.leave_out:
+        names = name_list(entry.removeprefix("main.") for entry in settings.leave_out)
+        notes.append(f"Left out: {names}. To change that, use --leave-out NAME or --include NAME.")
+    if others := [each.label for each in shown if not each.is_grantable]:
+        notes.append(f"This login cannot grant rights on {name_list(others)}. To add those, use --print-sql.")
+    if secured := [each for each in usable if each.has_row_security]:
+        notes.append(
+            f"Row security may hide rows of {name_list(each.label for each in secured)} from agents. To show all, run "
+            f"CREATE POLICY remit ON {quoted(secured[0].schema, secured[0].name)} "
+            f"TO {quoted(settings.reader)}, {quoted(settings.writer)} USING (true);"
+        )
+    return notes
+
+
+def _other_database(saved: Settings) -> SetupError:
+    problem = f"This name already stands for the {saved.describe()}."
+    return SetupError("exists", problem, "Unwrap it first, or choose another name.")
+
+
+def _reason(error: psycopg.Error) -> str:
+    """Return the first line, without libpq's repetition of the address."""
+    with suppress(IndexError):
+        line = error.diag.message_primary or str(error).splitlines()[0]
+        return " ".join(line.rpartition("FATAL:")[2].removeprefix("connection failed:").split()).rstrip(".")
+    return type(error).__name__

@@ -1,0 +1,168 @@
+"""`remit wrap NAME --database URL`: connects PostgreSQL or SQLite, and tells `remit unwrap` how to clean up."""
+
+from __future__ import annotations
+
+import getpass
+import re
+import shlex
+import sys
+from collections.abc import Sequence
+from contextlib import nullcontext, redirect_stdout, suppress
+from dataclasses import dataclass
+from pathlib import Path
+from typing import Final
+
+from adapters._database import setup, setup_sql
+from adapters._database.settings import Settings
+from adapters._database.setup_url import SetupError, parse_target
+from execution.api.model import Secret
+from server.authoring.workspace import usage_error
+from server.cli._wrap_connector import confirm_setup, save_connector, saved_settings
+from server.cli.options import with_home
+from server.cli.output import Output
+from server.configuration.loader import Config, ConfigError, load_config
+from server.exits import CommandFailed, ExitCode
+from server.intents.places import validated_places
+from server.machine import UlidGenerator, new_secret
+from server.wrapping._source import required_variable
+
+CONNECTOR: Final = "database"
+_PASSWORDS: Final = ("reader_password", "writer_password")
+_SAVED_KEYS: Final = ("url", "path", "reader", "writer", "marker_schema", "search_path", "leave_out", "include")
+_SUFFIX_CHARS: Final = 6
+
+
+@dataclass(frozen=True)
+class DatabaseOptions:
+    """The command line's options for a database."""
+
+    target: str | None
+    leave_out: Sequence[str]
+    include: Sequence[str]
+    reader: str | None
+    writer: str | None
+    print_sql: bool
+
+
+def wrap_database(name: str, options: DatabaseOptions, *, home: Path | None, output: Output, yes: bool) -> None:
+    """Prepare the database and save its settings. A first run that fails leaves nothing in the database."""
+    saved = _saved(name, home)
+    if options.target is None and not (saved and saved.is_sqlite):
+        url = shlex.quote(saved.url.replace("://", "://OWNER@", 1)) if saved else "URL"
+        fix = with_home(f"Run `remit wrap {name} --database {url}`.", home)
+        raise usage_error("This needs the login of the database's owner, which Remit does not keep.", fix)
+    try:
+        target = parse_target(saved.path if saved and options.target is None else options.target or "")
+        request = setup.Request(
+            saved=saved,
+            marker_schema=f"remit_{name}_{UlidGenerator().new('id')[-_SUFFIX_CHARS:].lower()}",
+            new_password=new_secret,
+            ask_password=_ask_password,
+            leave_out=options.leave_out,
+            include=options.include,
+            logins=_existing_logins(options),
+            is_for_administrator=options.print_sql,
+        )
+        with setup.planned(target, request) as plan:
+            if options.print_sql:
+                _print_sql(name, plan, saved, home, output)
+            else:
+                _run(name, plan, saved, home, output, yes=yes)
+    except SetupError as error:
+        exit_code = ExitCode.USAGE if error.code in ("usage", "invalid_url") else ExitCode.FAILED
+        raise CommandFailed(error.code, error.message, error.fix, exit_code) from None
+
+
+def removal_sql(config: Config, name: str) -> list[str]:
+    """Return the lines that tell the operator how to remove what setup created in the database."""
+    lines = []
+    with suppress(ConfigError):  # broken settings must not keep the operator from unwrapping
+        for place in validated_places(config, name, Settings).values():
+            lines.append(f"To remove Remit from the {place.settings.describe()}, run this as its owner:")
+            lines += [f"  {statement};" for statement in setup_sql.removal_statements(place.settings)]
+    return lines
+
+
+def _run(name: str, plan: setup.Plan, saved: Settings | None, home: Path | None, output: Output, *, yes: bool) -> None:
+    shown = [re.sub(r"PASSWORD '[^']*'$", "PASSWORD '<generated>'", statement) for statement in plan.statements]
+    heading = f"Remit will run this in the {plan.settings.describe()}:" if shown else f"{plan.settings.describe()}:"
+    lines = [heading, *(f"  {statement};" for statement in shown), "", *plan.notes]
+    confirm_setup(lines, "Run it?" if shown else "Save this?", yes=yes)
+    try:
+        plan.run()
+        _save(name, plan, saved, home, output, yes=yes, statements=shown)
+    except BaseException:
+        if saved is None and not saved_settings(name, CONNECTOR, home):
+            plan.take_back()
+        raise
+
+
+def _print_sql(name: str, plan: setup.Plan, saved: Settings | None, home: Path | None, output: Output) -> None:
+    """The settings are saved now, because the SQL has only the hashes of the generated passwords."""
+    advice = with_home("Nothing was run. Have an administrator run the SQL, then check it with `remit doctor`.", home)
+    with nullcontext() if output.as_json else redirect_stdout(sys.stderr):
+        _save(name, plan, saved, home, output, yes=True, statements=plan.statements, notes=[*plan.notes, advice])
+    if not output.as_json:
+        print("\n".join(f"{statement};" for statement in ("BEGIN", *plan.statements, "COMMIT")))
+
+
+def _save(
+    name: str,
+    plan: setup.Plan,
+    saved: Settings | None,
+    home: Path | None,
+    output: Output,
+    *,
+    yes: bool,
+    statements: Sequence[str],
+    notes: Sequence[str] = (),
+) -> None:
+    settings = plan.settings
+    values = settings.model_dump(mode="json", include=set(_SAVED_KEYS), exclude_defaults=True)
+    changed = {
+        key: getattr(settings, key) for key in _PASSWORDS if getattr(settings, key) is not getattr(saved, key, None)
+    }
+    save_connector(
+        name,
+        CONNECTOR,
+        {key: values.get(key) for key in _SAVED_KEYS},
+        {key: secret and secret.get() for key, secret in changed.items()},
+        home=home,
+        output=output,
+        yes=yes,
+        notes=notes,
+        details={"sql": list(statements), "leave_out": list(settings.leave_out), "notes": list(notes or plan.notes)},
+    )
+
+
+def _saved(name: str, home: Path | None) -> Settings | None:
+    """Return the settings of an earlier run, without the passwords that can no longer be read."""
+    if not saved_settings(name, CONNECTOR, home):
+        return None
+    config = load_config(home)
+    if config.settings.intent[name].tables():
+        raise usage_error(f"[intent.{name}] has places of its own.", "Wrap each database under its own name.")
+    settings: Settings = validated_places(config, name, Settings)["default"].settings
+    return settings.model_copy(update={key: None for key in _PASSWORDS if not _is_readable(getattr(settings, key))})
+
+
+def _is_readable(secret: Secret | None) -> bool:
+    try:
+        return bool(secret and secret.get())
+    except ConfigError:
+        return False
+
+
+def _existing_logins(options: DatabaseOptions) -> list[tuple[str, str | None]]:
+    given = [each.partition("=") for each in (options.reader, options.writer) if each]
+    if len(given) == 1:
+        raise usage_error("--reader and --writer go together.", "Name both logins, or neither.")
+    return [(login, required_variable(variable) if variable else _ask_password(login)) for login, _, variable in given]
+
+
+def _ask_password(login: str) -> str | None:
+    if not (sys.stdin and sys.stdin.isatty()):
+        return None
+    with suppress(EOFError):
+        return getpass.getpass(f"Password of {login}: ") or None
+    return None
