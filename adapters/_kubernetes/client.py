@@ -48,7 +48,7 @@ class KubeClient:
         self.settings = settings
         self._credentials = Credentials(settings, show_plugin_errors=show_plugin_errors)
         self._system: HttpSystem | None = None
-        self._certificate = ""
+        self._route = ("", "")
 
     async def request(
         self,
@@ -116,10 +116,11 @@ class KubeClient:
     async def _authenticated(self) -> tuple[HttpSystem, dict[str, str]]:
         identity = await self._credentials.current()
         system = self._system
-        if system is None or identity.certificate != self._certificate:
+        route = (identity.certificate, self.settings.proxy.get() if self.settings.proxy else "")
+        if system is None or route != self._route:
             previous = system
-            system = self._system = _http_system(self.settings, identity.certificate)
-            self._certificate = identity.certificate
+            system = self._system = _http_system(self.settings, *route)
+            self._route = route
             if previous is not None:
                 await previous.aclose()
         return system, {"Authorization": f"Bearer {identity.token}"} if identity.token else {}
@@ -132,9 +133,9 @@ def connect(settings: Settings) -> KubeClient:
     return KubeClient(settings)
 
 
-def _http_system(settings: Settings, certificate: str) -> HttpSystem:
+def _http_system(settings: Settings, certificate: str, proxy: str) -> HttpSystem:
     try:
-        network = NetworkSettings(proxy=Proxy.parse(settings.proxy.get()), no_proxy=()) if settings.proxy else DIRECT
+        network = NetworkSettings(proxy=Proxy.parse(proxy), no_proxy=()) if proxy else DIRECT
     except ValueError as error:
         raise Unavailable(message=f"Cannot reach {settings.server}: {error}.") from None
     return HttpSystem(

@@ -74,7 +74,7 @@ class Credentials:
 
     async def _run_plugin(self, plugin: dict[str, Any]) -> Identity:
         name = f"The credential plugin {Path(plugin['command']).name}"
-        environment = {key: value for key, value in os.environ.items() if key in _INHERITED}  # noqa: TID251
+        environment = {key: value for key in _INHERITED if (value := os.environ.get(key))}  # noqa: TID251 (no setting)
         environment |= {entry["name"]: entry["value"] for entry in plugin.get("env") or ()}
         environment["KUBERNETES_EXEC_INFO"] = json.dumps(self._plugin_request(plugin))
         try:

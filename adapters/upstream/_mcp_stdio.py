@@ -12,7 +12,7 @@ import ssl
 import subprocess
 import tempfile
 from collections.abc import AsyncIterable, AsyncIterator, Callable, Iterator, Mapping, Sequence
-from contextlib import AsyncExitStack, asynccontextmanager, contextmanager, suppress
+from contextlib import AsyncExitStack, ExitStack, asynccontextmanager, contextmanager, suppress
 from dataclasses import dataclass
 from pathlib import Path
 from typing import Any, Final
@@ -202,6 +202,19 @@ def _proxy_variables(network: NetworkSettings) -> dict[str, str]:
     url = network.proxy.url.replace("://", f"://{login}@") if login else network.proxy.url
     variables = {"HTTP_PROXY": url, "HTTPS_PROXY": url, "NO_PROXY": ",".join(network.no_proxy)}
     return variables | {name.lower(): value for name, value in variables.items()} | {"NODE_USE_ENV_PROXY": "1"}
+
+
+@contextmanager
+def private_files(contents: Mapping[str, str]) -> Iterator[dict[str, str]]:
+    """Yield the path of a temporary file for each text. They are outside the home, which may be hidden."""
+    with ExitStack() as stack:
+        paths = {}
+        for name, text in contents.items():
+            file = Path(stack.enter_context(tempfile.TemporaryDirectory(prefix="remit-")), "content")
+            file.touch(mode=0o600)
+            file.write_text(text, encoding="utf-8")
+            paths[name] = str(file)
+        yield paths
 
 
 @contextmanager

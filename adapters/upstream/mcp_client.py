@@ -40,7 +40,7 @@ from mcp_types import (
 from adapters.transport.network import DIRECT, NetworkSettings
 from adapters.transport.responses import BODY_BYTES_MAX, Reply
 from adapters.upstream._mcp_repair import with_repairs
-from adapters.upstream._mcp_stdio import TOO_LARGE, ProcessExit, stdio_transport
+from adapters.upstream._mcp_stdio import TOO_LARGE, ProcessExit, private_files, stdio_transport
 from adapters.upstream._programs import current_program, search_path_for
 from adapters.upstream.calls import (
     METHOD_KEEPING_REDIRECTS,
@@ -161,6 +161,8 @@ class McpServerConnection:
     stderr: int = subprocess.DEVNULL
     secrets: Collection[str] = ()
     wrote_at_s: float = -math.inf
+    env_files: Mapping[str, str] = field(default_factory=dict, repr=False, kw_only=True)
+    """Each of these variables names a private file with that content, for as long as the process runs."""
     _current: _Session | None = None
     _owners: dict[_Session, asyncio.Task[None]] = field(default_factory=dict)
     _login: Mapping[str, str] = field(default_factory=dict)
@@ -341,6 +343,7 @@ class McpServerConnection:
         async with AsyncExitStack() as stack:
             if self.command:
                 command, env = self._launch()
+                env |= stack.enter_context(private_files(self.env_files))
                 transport = stdio_transport(command, env, self.directory, self.network, self.stderr, record_exit)
             else:
                 http = mcp_http_client(

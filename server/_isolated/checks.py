@@ -16,6 +16,7 @@ from server.admin._backup import named_paths
 from server.admin._moved_entries import Connection, wrapped_connections
 from server.configuration.loader import Config, _secret_variables
 from server.wrapping._hidden_home import PROGRAM_SUFFIXES
+from server.wrapping._known_servers import KUBECONFIG_SECRET
 
 _CODE_OPTIONS: Final = ("--directory", "--project", "--prefix", "--from", "--with", "--with-editable", "--package")
 _CODE_VARIABLES: Final = re.compile(
@@ -36,11 +37,24 @@ def obstacles(config: Config) -> Iterator[str]:
     for path in (*named_paths(config), *links):
         if path.is_symlink() or not path.resolve().is_relative_to(config.home.resolve()):
             yield f"{path} is outside the home or is a link. Copy the file into the home, and name it there."
+    for name in _clusters_with_own_sign_in(config):
+        yield (
+            f"{name} signs in to its cluster with a program or token file of your account. Wrap it again with a "
+            "context that contains a token or a client certificate."
+        )
     servers = changeable_servers(config)
     for name, paths in servers.items():
         yield f"The server {name} runs code from {', '.join(paths)}, which you can change."
     if servers:
         yield "Install each such program as root, for example under /usr/local, and run `remit wrap NAME` with it."
+
+
+def _clusters_with_own_sign_in(config: Config) -> Iterator[str]:
+    """A copied context that names a plugin or a token file would let this account choose what the service uses."""
+    for name in config.settings.intent:
+        copies = (config.home.glob(f"secrets/{name}.{key}") for key in ("credential", f"{KUBECONFIG_SECRET}*"))
+        if any(re.search(rb'"(exec|tokenFile)": ', file.read_bytes()) for files in copies for file in files):
+            yield name
 
 
 def changeable_servers(config: Config) -> dict[str, list[str]]:

@@ -60,9 +60,9 @@ def restore(
     The restored home sends nothing until you have confirmed what happened after the backup.
     """
     from server.admin import _backup
-    from server.configuration.loader import _existing_home
+    from server.configuration.loader import existing_home
 
-    folder, check = _existing_home(home), _JournalCheck("Nothing was restored. Use another backup.")
+    folder, check = existing_home(home), _JournalCheck("Nothing was restored. Use another backup.")
     manifest, previous = _backup.restore(file.expanduser(), folder, check, replace=replace)
     missing = [path for path in manifest.to_provide if not os.path.exists(path)]
     steps = [

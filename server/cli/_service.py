@@ -105,9 +105,9 @@ def status(home: HomeOption = None, as_json: JsonOption = False) -> None:
     """Show whether the service is installed and running."""
     from server.admin._user_service import service_for
     from server.cli._service_isolated import isolated_service
-    from server.configuration.loader import _existing_home
+    from server.configuration.loader import existing_home
 
-    service = isolated if (isolated := isolated_service(home)).is_installed else service_for(_existing_home(home))
+    service = isolated if (isolated := isolated_service(home)).is_installed else service_for(existing_home(home))
     installed = service.file.exists()
     running = installed and service.is_running()
     text = f"The service is {'running' if running else 'installed, but not running'}. Logs: {service.logs}"
@@ -124,12 +124,12 @@ def uninstall(home: HomeOption = None, as_json: JsonOption = False) -> None:
     """Stop the service and remove it. The home is kept, and an isolated one is given back to you."""
     from server.admin._user_service import service_for
     from server.cli import _service_isolated
-    from server.configuration.loader import _existing_home
+    from server.configuration.loader import existing_home
 
     if (isolated := _service_isolated.isolated_service(home)).is_installed:
         _service_isolated.uninstall(isolated, Output(as_json))
         return
-    service = service_for(_existing_home(home))
+    service = service_for(existing_home(home))
     if installed := service.file.exists():
         service.uninstall()
     text = "The service is stopped and removed." if installed else "The service is not installed."

@@ -12,13 +12,13 @@ from pathlib import Path
 from server._isolated.service import Installed, IsolatedService
 from server.cli.output import Output, render_fields, text_line
 from server.configuration import _known_homes
-from server.configuration.loader import CONFIG_NAME, _existing_home, environment_variable, own_command
+from server.configuration.loader import CONFIG_NAME, environment_variable, existing_home, own_command
 from server.exits import CommandFailed, ExitCode
 
 
 def isolated_service(home: Path | None) -> IsolatedService:
     """Under sudo, also find the only home of the person who ran the command."""
-    folder = _existing_home(home)
+    folder = existing_home(home)
     if home is None and not folder.exists() and (person := environment_variable("SUDO_USER")):
         with suppress(RuntimeError):
             known = _known_homes.existing_homes(Path(f"~{person}/.local/state").expanduser(), CONFIG_NAME)

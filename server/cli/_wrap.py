@@ -7,7 +7,8 @@ import tomllib
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, replace
 from pathlib import Path
-from typing import TYPE_CHECKING, Annotated, Any
+from types import SimpleNamespace
+from typing import TYPE_CHECKING, Annotated, Any, Final
 
 import typer
 
@@ -21,7 +22,7 @@ from server.cli._sign_in import (
 )
 from server.cli.options import HomeOption, JsonOption
 from server.cli.output import Output, render_table, text_line
-from server.configuration.loader import Config, _existing_home
+from server.configuration.loader import Config, existing_home
 from server.exits import CommandFailed
 
 if TYPE_CHECKING:
@@ -30,6 +31,7 @@ if TYPE_CHECKING:
     from server.wrapping._client_settings.model import Limit
     from server.wrapping._source import ToolSource
 
+_CONNECTOR_OPTIONS: Final = {"kubernetes": ("kubeconfig", "context", "namespace", "cluster_wide")}
 Words = list[str] | None
 _OperationOption = Annotated[
     Words, typer.Option(metavar="PATTERN", help="Operation ID, 'METHOD /path' or tag:NAME to wrap. Repeatable.")
@@ -61,6 +63,24 @@ _AllowOption = Annotated[
 _FromOption = Annotated[
     str | None,
     typer.Option("--from", metavar="CLIENT|FILE", help="Move all servers of an MCP client, or those that you name."),
+]
+
+_KubernetesOption = Annotated[
+    bool, typer.Option("--kubernetes", help="Connect to a Kubernetes cluster, with exact diffs and undo.")
+]
+_KubeconfigOption = Annotated[
+    str | None, typer.Option(metavar="FILE", help="With --kubernetes: the file to read instead of the usual one.")
+]
+_ContextOption = Annotated[
+    str | None, typer.Option(metavar="NAME", help="With --kubernetes: the context to copy instead of the current one.")
+]
+_NamespaceOption = Annotated[
+    Words,
+    typer.Option(metavar="NAME", help="With --kubernetes: a namespace that agents may use, or '*'. Repeatable."),
+]
+_ClusterWideOption = Annotated[
+    bool | None,
+    typer.Option("--cluster-wide/--no-cluster-wide", help="With --kubernetes: allow objects that have no namespace."),
 ]
 
 
@@ -124,6 +144,11 @@ def wrap(
     as_json: JsonOption = False,
     origin: _FromOption = None,
     allow_in_client: _AllowOption = None,
+    kubernetes: _KubernetesOption = False,
+    kubeconfig: _KubeconfigOption = None,
+    context: _ContextOption = None,
+    namespace: _NamespaceOption = None,
+    cluster_wide: _ClusterWideOption = None,
 ) -> None:
     """Put an MCP server or an HTTP API behind Remit.
 
@@ -135,33 +160,70 @@ def wrap(
     --from takes claude-desktop, claude-code, codex, cursor, gemini, opencode, vscode or a file. It replaces their
     entries. Tools that the client denies stay off, and those for which it prompts need approval.
     """
+    given = SimpleNamespace(**locals())
+    if kubernetes or _saved_connector(given) == "kubernetes":
+        _wrap_kubernetes(given)
+    else:
+        _refuse_connector_options(given)
+        _wrap_tools(given)
+
+
+def _server_options(given: SimpleNamespace) -> _ServerOptions:
+    """`given` has the parameters of `wrap`, here and below."""
+    implies_sign_in = (given.client_id, given.client_secret_env, given.scope, given.issuer, given.redirect_url)
+    return _ServerOptions(
+        command=given.command or (),
+        url=given.url,
+        env=given.env or (),
+        bearer_env=given.bearer_env,
+        header_env=given.header_env or (),
+        sign_in=given.sign_in or any(implies_sign_in),
+        sign_in_options=sign_in_options(given.scope, given.issuer, given.redirect_url),
+        query_env=given.query_env or (),
+        client_id=given.client_id,
+        client_secret_env=given.client_secret_env,
+        openapi=given.openapi,
+        operations=given.operation or (),
+        basic_env=given.basic_env,
+        profile=given.profile,
+    )
+
+
+def _wrap_tools(given: SimpleNamespace) -> None:
+    """Wrap an MCP server, an API, or the servers of a client."""
     from server.wrapping._directory import separate_directory
     from server.wrapping._install import check_home_is_private
 
-    server = _ServerOptions(
-        command=command or (),
-        url=url,
-        env=env or (),
-        bearer_env=bearer_env,
-        header_env=header_env or (),
-        sign_in=bool(sign_in or client_id or client_secret_env or scope or issuer or redirect_url),
-        sign_in_options=sign_in_options(scope, issuer, redirect_url),
-        query_env=query_env or (),
-        client_id=client_id,
-        client_secret_env=client_secret_env,
+    server = _server_options(given)
+    output = Output(given.as_json)
+    if given.origin is not None:
+        names = [*filter(None, [given.name]), *server.command]
+        has_modes = bool(given.read or given.ask or given.off or given.unchecked_body or given.undo)
+        options = (given.yes, given.trust_folder, given.home, output, given.allow_in_client)
+        raise typer.Exit(_wrap_from(given.origin, names, server, has_modes, *options))
+    name = _checked_name(given.name, given.allow_in_client)
+    folder = existing_home(given.home)
+    server = replace(server, hidden=folder, undo=given.undo or (), may_ask=not given.yes)
+    if not given.trust_folder:
+        check_home_is_private(folder, server.command)
+        server = replace(server, directory=separate_directory(folder, name))
+    patterns = {"read": given.read, "ask": given.ask, "off": given.off, "unchecked-body": given.unchecked_body}
+    _wrap_server(name, server, {key: value or [] for key, value in patterns.items()}, given.yes, given.home, output)
+
+
+def _wrap_kubernetes(given: SimpleNamespace) -> None:
+    from server.cli._wrap_kubernetes import wrap_kubernetes
+
+    wrap_kubernetes(
+        _connector_name(given, "kubernetes"),
+        kubeconfig=given.kubeconfig,
+        context_name=given.context,
+        namespaces=given.namespace or (),
+        cluster_wide=given.cluster_wide,
+        home=given.home,
+        output=Output(given.as_json),
+        yes=given.yes,
     )
-    server = replace(server, openapi=openapi, operations=operation or (), basic_env=basic_env, profile=profile)
-    if origin is not None:
-        names, has_modes = [*filter(None, [name]), *server.command], bool(read or ask or off or unchecked_body or undo)
-        output = Output(as_json)
-        raise typer.Exit(_wrap_from(origin, names, server, has_modes, yes, trust_folder, home, output, allow_in_client))
-    name = _checked_name(name, allow_in_client)
-    server = replace(server, hidden=_existing_home(home), undo=undo or (), may_ask=not yes)
-    if not trust_folder:
-        check_home_is_private(_existing_home(home), server.command)
-        server = replace(server, directory=separate_directory(_existing_home(home), name))
-    patterns = {"read": read or [], "ask": ask or [], "off": off or [], "unchecked-body": unchecked_body or []}
-    _wrap_server(name, server, patterns, yes, home, Output(as_json))
 
 
 def _checked_name(name: str, allow_in_client: bool | None) -> str:
@@ -176,13 +238,35 @@ def _checked_name(name: str, allow_in_client: bool | None) -> str:
     return name
 
 
-def _refuse_server_options(option: str, server: _ServerOptions, *others: object) -> None:
-    """A connector starts no server and has fixed tools, so the options for those do not apply."""
+def _saved_connector(given: SimpleNamespace) -> str | None:
+    """Return the connector that an earlier run set up under this name."""
+    from server.cli._wrap_draft import existing_config
+    from server.wrapping._install import connector_of
+
+    if given.origin is not None or not given.name:
+        return None
+    return connector_of(existing_config(existing_home(given.home)), given.name.replace("-", "_"))
+
+
+def _connector_name(given: SimpleNamespace, connector: str) -> str:
+    """Check the arguments of a connector's setup, and return its name. It starts no server and has fixed tools."""
     from server.authoring.workspace import usage_error
 
-    if any(others) or any(vars(server).values()):
-        problem = f"With {option}, Remit connects to the system itself, so no command, URL or tool option applies."
+    for_tools = (given.origin, given.read, given.ask, given.off, given.unchecked_body, given.undo, given.trust_folder)
+    if any(for_tools) or any(vars(_server_options(given)).values()):
+        problem = f"The {connector} connector reaches the system itself, so it takes no command, URL or tool option."
         raise usage_error(problem, "Remove those, or wrap the server under another name.")
+    _refuse_connector_options(given, but=connector)
+    return _checked_name(given.name, given.allow_in_client)
+
+
+def _refuse_connector_options(given: SimpleNamespace, *, but: str = "") -> None:
+    from server.authoring.workspace import usage_error
+
+    for connector, names in _CONNECTOR_OPTIONS.items():
+        if connector != but and (used := [name for name in (connector, *names) if getattr(given, name)]):
+            fix = "Remove it." if but else f"Add --{connector}."
+            raise usage_error(f"--{used[0].replace('_', '-')} applies only to the {connector} connector.", fix)
 
 
 def _wrap_from(
@@ -244,7 +328,7 @@ def _draft_server(name: str, server: _ServerOptions, patterns: dict[str, list[st
     from server.cli._wrap_profile import ProfileChoice
     from server.wrapping import _choices, _install
 
-    folder = _existing_home(home)
+    folder = existing_home(home)
     config = existing_config(folder)
     before = _install.current_text(config, name)
     saved = tomllib.loads(before or "")

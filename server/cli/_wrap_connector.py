@@ -13,14 +13,14 @@ from server.cli._wrap_overview import say
 from server.cli.options import with_home
 from server.cli.output import Output, text_line
 from server.cli.setup import create_bare_home
-from server.configuration.loader import CONFIG_NAME, _existing_home
+from server.configuration.loader import CONFIG_NAME, existing_home
 from server.exits import CommandFailed
 from server.wrapping._install import connector_of, install_connector
 
 
 def saved_settings(name: str, connector: str, home: Path | None) -> dict[str, Any]:
     """Return the keys of `[intent.NAME]`, or none on a first run. Raises CommandFailed if the name is taken."""
-    config = existing_config(_existing_home(home))
+    config = existing_config(existing_home(home))
     if config is None or name not in config.settings.intent:
         return {}
     if connector_of(config, name) != connector:
@@ -56,7 +56,7 @@ def save_connector(
         notes: Sentences for the operator.
         details: More members of the JSON result.
     """
-    folder = _existing_home(home)
+    folder = existing_home(home)
     is_new_home = not (folder / CONFIG_NAME).exists()
     if is_new_home:
         create_bare_home(folder)

@@ -19,7 +19,7 @@ from server.configuration.loader import CONFIG_NAME, Config, load_config
 from server.wrapping import _install, _instruction_size, _text, _warnings
 from server.wrapping._choices import ToolChoice
 from server.wrapping._client_settings.model import Limit
-from server.wrapping._source import RoutineNote, ToolSource, name_list
+from server.wrapping._source import AdviceNote, RoutineNote, ToolSource, name_list
 
 _PREFIXES: Final = {"read": "query", "ask": "propose"}
 
@@ -136,7 +136,8 @@ class ServerDraft:
         text, offers = self.profile.apply(text, yes=not asks_about_server)
         text, guesses = confirm_inverses(text, self.source, self.found, self.undo, ask=asks_about_undo)
         advice = [*notes, *offers, *guesses, *self._warnings(saved, text)]
-        return Preview(text, [*self._limit_notes(), *self.source.notes, *map(self._with_home, advice)])
+        own = [self._with_home(note) if isinstance(note, AdviceNote) else note for note in self.source.notes]
+        return Preview(text, [*self._limit_notes(), *own, *map(self._with_home, advice)])
 
     def _warnings(self, saved: Mapping[str, Any], text: str) -> Iterator[str]:
         folder = self.folder

@@ -27,7 +27,7 @@ from server.cli.errors import as_failure, expected_errors
 from server.cli.options import with_home
 from server.cli.output import Output, pluralize, render_table, text_line
 from server.cli.up import AGENT_DEFAULT
-from server.configuration.loader import CONFIG_NAME, Config, _existing_home, load_config, own_command
+from server.configuration.loader import CONFIG_NAME, Config, existing_home, load_config, own_command
 from server.exits import CommandFailed, ExitCode
 from server.wrapping import _move_in
 from server.wrapping._client_entry import ClientServer, resolve_entry
@@ -110,7 +110,7 @@ def wrap_from(
     allow: bool | None,
 ) -> ExitCode:
     """Move all servers of a client or file, or those that are named. Exits with 1 if one failed."""
-    file, folder = _open_client_file(origin), _existing_home(home)
+    file, folder = _open_client_file(origin), existing_home(home)
     is_moved = allow and not names and all(entry.is_remit for entry in file.entries()) and _remit_entry(file, folder)
     entries = [] if is_moved else _chosen_entries(file, names)
     _check_client(file, folder)

@@ -34,9 +34,9 @@ def print_next_step(home: Path | None) -> None:
     """The lines are not wrapped, so that the command can be copied."""
     from server.cli._up_protection import moved_clients
     from server.cli._wrap_draft import existing_config
-    from server.configuration.loader import _existing_home
+    from server.configuration.loader import existing_home
 
-    if (config := existing_config(_existing_home(home))) and moved_clients(config):
+    if (config := existing_config(existing_home(home))) and moved_clients(config):
         print(with_home("\nNext, run `remit up`, and then restart the client.", home))
     else:
         print(with_home("\nNext, run `remit up --for claude-desktop --install`.", home))

@@ -48,15 +48,15 @@ def doctor(
     Also says whether the agent can get around Remit. Exits with 1 if a problem is found.
     """
     from server.cli._isolation_advice import with_isolation_steps
-    from server.configuration.loader import _existing_home
+    from server.configuration.loader import existing_home
     from server.doctor import run_checks
     from server.doctor._bypasses import WAYS, summarize
     from server.observability.logs import start_logging
 
     start_logging("error")
     with progress_bar("Running checks", hidden=as_json):
-        report = asyncio.run(run_checks(_existing_home(home), offline=offline))
-    report = with_isolation_steps(report, _existing_home(home))
+        report = asyncio.run(run_checks(existing_home(home), offline=offline))
+    report = with_isolation_steps(report, existing_home(home))
     codes = [checked.symptom.code for checked in report.checked]
     ways = {"ways_around": [code for code in WAYS if code in codes]}
     is_checked = "configuration_understood" in codes or "service_isolated" in codes

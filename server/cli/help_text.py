@@ -28,6 +28,7 @@ init --home remit-home --operator anna
 init --intent branch.toml --set repository=/srv/app
 wrap files -- npx -y @modelcontextprotocol/server-filesystem /srv/notes
 wrap tracker --url https://mcp.example.org/mcp --bearer-env TRACKER_TOKEN
+wrap prod --kubernetes --namespace shop
 wrap files --off move_file --yes
 wrap --from claude-desktop --yes
 wrap --from .mcp.json github

@@ -286,7 +286,7 @@ def find_home(option: Path | None) -> Path:
     return (option or Path(os.environ.get(HOME_VARIABLE) or HOME_DEFAULT)).absolute()
 
 
-def _existing_home(option: Path | None) -> Path:
+def existing_home(option: Path | None) -> Path:
     """Like `find_home`, but without a ./remit-home, use the user's only home. Raises ConfigError if there are more."""
     home = find_home(option)
     if option or environment_variable(HOME_VARIABLE) or os.path.lexists(home):
@@ -317,7 +317,7 @@ def load_config(
     http_port: int | None = None,
 ) -> Config:
     """Load the home's configuration and apply command-line overrides. Raises ConfigError."""
-    home = _existing_home(option)
+    home = existing_home(option)
     if moved := _isolation.former_home(home):
         fix = f"Use its console, or put `sudo {moved.admin}` in place of `remit` and leave out --home."
         raise ConfigError(str(home), f"this home was moved to the account {moved.account}", fix)

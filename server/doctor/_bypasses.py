@@ -21,6 +21,7 @@ from server.admin.client_files import config_file_of
 from server.configuration._isolation import Isolation, isolated_home
 from server.configuration.loader import Config, ConfigError
 from server.configuration.roles import OperatorRole
+from server.doctor._kubeconfigs import KUBECONFIG_READABLE, check_kubeconfigs, check_own_kubeconfigs
 from server.exits import CommandFailed
 from server.intents.places import known_secret_sources
 from server.operators import KEY_SUFFIX, KEYS_FOLDER
@@ -30,6 +31,7 @@ WAYS: Final = {
     "unwrapped_server": "the client's other servers",
     "secret_beside_client": "a secret in the client's files",
     "server_sees_home": "a wrapped server that can read the home",
+    KUBECONFIG_READABLE: "your kubeconfig",
     "key_can_approve": "a key file that can approve",
     "key_can_loosen": "rules that a key file can add or allow",
     "modes_writable": "a tool mode that it can change",
@@ -68,6 +70,7 @@ def check_bypasses(config: Config) -> Iterator[Symptom]:
     yield from _check_servers(config)
     if not isolated_home(config.home):
         yield from _check_clients(config)
+        yield from check_kubeconfigs(config)
         yield from _check_key_files(config)
         yield from _check_modes(config)
 
@@ -82,6 +85,7 @@ def check_isolated_account(isolation: Isolation) -> Iterator[Symptom]:
         yield Symptom(code="credentials_readable", severity=Severity.WARNING, detail=detail, fix=fix)
     for detail, fix in _ways_to_root(isolation.person):
         yield Symptom(code="account_has_root", severity=Severity.WARNING, detail=detail, fix=fix)
+    yield from check_own_kubeconfigs()
     for file, is_connected in _client_files([], isolation.origin, isolation.tokens):
         for entry in _other_servers(file) if is_connected else ():
             fix = f"Wrap it with `sudo {isolation.admin} wrap`, and delete the entry."

@@ -26,10 +26,11 @@ from server.intents._wrapped.compiler import WrappedServer
 from server.intents._wrapped.file import parse_wrapped_file, with_history
 from server.intents.declared.runtime import IntentRuntime
 from server.intents.declared.schema import suggest_spelling
-from server.intents.loading import SERVER_BYTES_MAX, load_file, load_server_file, server_text
+from server.intents.loading import SERVER_BYTES_MAX, load_file, load_server, load_server_file, server_text
 from server.intents.registry import build_catalog
 from server.wrapping._containers import mounted_paths, runs_container
 from server.wrapping._directory import create_directory
+from server.wrapping._known_servers import KUBECONFIG_SECRET
 from server.wrapping._source import ToolSource, secret_key
 
 
@@ -81,6 +82,7 @@ def install(home: Path, name: str, source: ToolSource, text: str, before: str | 
         config = load_config(home)
         if current_text(config, name) != before:
             raise CommandFailed("conflict", f"The file of {name} was edited meanwhile.", "Run this command again.")
+        replaced = _replaced_kubeconfigs(config, name, source)
         keys = {"file": wrapped_server_file(config, name), **source.settings}
         for key, value in source.secrets.items():
             keys[f"{key}_file"] = f"secrets/{name}.{key}"
@@ -88,14 +90,27 @@ def install(home: Path, name: str, source: ToolSource, text: str, before: str | 
         _write_with_undo(undo, config.path(keys["file"]), text)
         variables = source.system.get("env", ())
         now_plain = [f"{secret_key(each)}_file" for each in variables if secret_key(each) not in source.secrets]
-        _write_with_undo(undo, home / CONFIG_NAME, _with_section(home, name, keys, now_plain))
+        removed = [*now_plain, *(f"{path.suffix[1:]}_file" for path in replaced)]
+        _write_with_undo(undo, home / CONFIG_NAME, _with_section(home, name, keys, removed))
         if source.directory:
             create_directory(source.directory)
         build_catalog(load_config(home))
         if tokens := source.sign_in:
             asyncio.run(StoredSignIn(home, source.system["sign_in"], tokens.url, config.network()).save(tokens))
         undo.pop_all()
+    for path in replaced:
+        path.unlink(missing_ok=True)
     return config.path(keys["file"])
+
+
+def _replaced_kubeconfigs(config: Config, name: str, source: ToolSource) -> list[Path]:
+    """Return the copies of earlier contexts, except those that a waiting call or an undo may still need."""
+    copies = config.home.glob(f"secrets/{name}.{KUBECONFIG_SECRET}*") if source.system else ()
+    replaced = [path for path in copies if path.suffix[1:] not in source.secrets]
+    server = load_server(config, name) if replaced and name in config.settings.intent else None
+    tools = (*server.file.tools, *server.file.older) if server else ()
+    needed = {reference[1] for tool in tools if not tool.is_read for reference in tool.used}
+    return [path for path in replaced if path.suffix[1:] not in needed]
 
 
 def connector_of(config: Config | None, name: str) -> str | None:
@@ -104,12 +119,12 @@ def connector_of(config: Config | None, name: str) -> str | None:
 
 
 def install_connector(
-    home: Path, name: str, connector: str, settings: Mapping[str, Any], secrets: Mapping[str, str | None]
+    home: Path, name: str, connector: str, settings: Mapping[str, Any], secret_values: Mapping[str, str | None]
 ) -> None:
     """Write a connector's secrets and section. None removes a setting or a secret."""
-    files = {key: f"secrets/{name}.{key}" for key in secrets}
+    files = {key: f"secrets/{name}.{key}" for key in secret_values}
     keys = {"connector": connector, **settings}
-    keys |= {f"{key}_file": None if value is None else files[key] for key, value in secrets.items()}
+    keys |= {f"{key}_file": None if value is None else files[key] for key, value in secret_values.items()}
     removed = [key for key, value in keys.items() if value is None]
     kept = {key: value for key, value in keys.items() if value is not None}
     with (home / "wrap.lock").open("a") as lock, ExitStack() as undo:
@@ -117,13 +132,13 @@ def install_connector(
         config = load_config(home)
         if name in config.settings.intent and connector_of(config, name) != connector:
             raise CommandFailed("exists", f'"{name}" is already an intent of this home.', "Choose another name.")
-        for key, value in secrets.items():
+        for key, value in secret_values.items():
             if value is not None:
                 _write_with_undo(undo, home / files[key], f"{value}\n")
         _write_with_undo(undo, home / CONFIG_NAME, _with_section(home, name, kept, removed))
         build_catalog(load_config(home))
         undo.pop_all()
-    for key, value in secrets.items():
+    for key, value in secret_values.items():
         if value is None:
             (home / files[key]).unlink(missing_ok=True)
 

@@ -34,8 +34,10 @@ from server.intents.places import places_of
 from server.wrapping._directory import absolute_if_path, separate_directory, with_absolute_paths
 from server.wrapping._environment import argument_templates, looks_secret, sort_variables
 from server.wrapping._hidden_home import try_hiding
+from server.wrapping._known_servers import recognize
 from server.wrapping._sign_in import describe_sign_in, sign_in
 from server.wrapping._source import (
+    AdviceNote,
     RoutineNote,
     SourceTool,
     ToolSource,
@@ -78,16 +80,19 @@ def source_from_command(
         fix = "Install it, or give its path. Put the program and its arguments after --, without quotes around them."
         raise CommandFailed("connect_failed", f'The program "{command[0]}" was not found or is not executable.', fix)
     program = os.path.join(_lasting_folder(os.path.dirname(os.path.abspath(program))), os.path.basename(program))
-    words = [program, *(with_absolute_paths(command) if directory else command[1:])]
     plain, values = sort_variables(env, secret_values)
+    known = recognize(command, plain | values)
+    words = [program, *(with_absolute_paths(known.command) if directory else known.command[1:])]
     templates, in_arguments = argument_templates(words, secret_values)
     plain = {name: absolute_if_path(value) for name, value in plain.items()} if directory else plain
     if any(re.search(r"://[^/\s:@]*:[^/\s@]+@", word) for word in templates):
         fix = "Pass the URL in a variable with --env NAME. If it must be an argument, use sh -c 'PROGRAM \"$NAME\"'."
+        fix = " ".join([fix, *known.notes])
         raise usage_error("The command contains a URL with a password, which would be saved in a readable file.", fix)
     with tempfile.TemporaryDirectory() as empty:
         folder = Path(empty) if directory and not directory.is_dir() else directory  # a failure must leave no folder
         start = partial(_ask_server, command=words, env=plain | values, directory=folder, network=network)
+        start = partial(start, env_files=known.files)
         try:
             listed = start(secrets=[*values.values(), *in_arguments.values()], roots=roots, roots_wait_s=0)
         except Unprepared as error:
@@ -96,19 +101,23 @@ def source_from_command(
             fix += f" {_ELSEWHERE}" if directory and (not hidden or separate_directory(hidden, directory.name)) else ""
             raise CommandFailed(error.code, f"{command[0]} did not list any tools over stdio. {cause}", fix) from None
         hiding, about_home = try_hiding(hidden, words, (plain | values).values(), directory or Path.cwd(), start)
-    system: dict[str, Any] = {"command": templates, "timeout_s": TIMEOUT_S, **hiding}
+    system: dict[str, Any] = {"command": templates, "timeout_s": TIMEOUT_S, **hiding, **known.system}
     if "PATH" not in plain | values and (folders := _interpreter_folders(words)):
         system["search_path"] = folders
     variables = {name: literal_template(value) for name, value in plain.items()}
     variables |= {name: f"${{secrets.{secret_key(name)}}}" for name in values}
     system |= {"env": variables} if variables else {}
     notes = [*listed.notes, *_variable_notes(list(plain), [*values, *in_arguments]), *about_home]
-    if directory and hidden and (isolated_home(hidden) or not separate_directory(hidden, directory.name)):
-        notes.append(RoutineNote(f"The server runs in {directory}."))
-    elif directory:
-        notes.append(RoutineNote(f"The server runs in {directory}, because the current folder contains Remit's home."))
-    secrets = {secret_key(name): value for name, value in values.items()} | in_arguments
+    notes += map(AdviceNote, known.notes)
+    notes += [_directory_note(directory, hidden)] if directory else []
+    secrets = {secret_key(name): value for name, value in values.items()} | in_arguments | dict(known.secrets)
     return replace(listed, system=system, secrets=secrets, notes=notes, directory=directory or Path.cwd())
+
+
+def _directory_note(directory: Path, home: Path | None) -> RoutineNote:
+    if home and (isolated_home(home) or not separate_directory(home, directory.name)):
+        return RoutineNote(f"The server runs in {directory}.")
+    return RoutineNote(f"The server runs in {directory}, because the current folder contains Remit's home.")
 
 
 def _interpreter_folders(words: Sequence[str]) -> list[str]:

@@ -19,6 +19,12 @@ class RoutineNote(str):
     __slots__ = ()
 
 
+class AdviceNote(str):
+    """A note that may name a `remit` command, to which the option --home is added."""
+
+    __slots__ = ()
+
+
 @dataclass(frozen=True)
 class GuessedInverse:
     """Keys that would let Remit undo a tool. `summary` completes "Remit would …". `calls` is the operation used.

@@ -39,6 +39,8 @@ _DEFAULTS: Final = {"repeat_when_changed": True}
 _CONNECTION_KEYS: Final = (
     "command",
     "env",
+    "env_files",
+    "label",
     "search_path",
     "roots",
     "url",

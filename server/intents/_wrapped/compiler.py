@@ -237,10 +237,11 @@ def _call_object_id(tool: WrappedTool, args: ToolArguments) -> str:
 def _call_title(tool: WrappedTool, args: ToolArguments) -> str:
     """An undeclared argument has no effect, so it must not shape what the approver reads first."""
     declared, _ = split_undeclared(tool.input_schema.document, args.arguments)
+    title = ""
     with suppress(BadValue):
-        if title := render_text(tool.declaration.title or "", {"args": declared}).strip():
-            return title
-    return tool_title(tool.name, declared)
+        title = render_text(tool.declaration.title or "", {"args": declared}).strip()
+    labels = "".join(f" ({system.label})" for system in tool.declaration.systems.values() if system.label)
+    return (title or tool_title(tool.name, declared)) + labels
 
 
 def _member_value(value: Any, name: str) -> Any:

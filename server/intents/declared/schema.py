@@ -143,6 +143,8 @@ class SystemTable(WriteDefaultsTable):
     query: dict[str, str] = Field(default_factory=dict)
     command: list[str] | None = Field(None, min_length=1)
     env: dict[str, str] = Field(default_factory=dict)
+    env_files: dict[str, str] = Field(default_factory=dict)
+    label: str = Field("", max_length=500)
     search_path: list[str] = Field(default_factory=list)
     roots: list[str] = Field(default_factory=list)
     hide_home: bool = False
@@ -151,7 +153,7 @@ class SystemTable(WriteDefaultsTable):
 
     def templates(self) -> dict[str, Any]:
         keys = {"url", "bearer", "basic", "oauth", "sign_in", "headers", "query", "command", "env", "roots"}
-        return self.model_dump(include=keys)
+        return self.model_dump(include={*keys, "env_files"})
 
 
 class CallTable(DeclarationTable):

@@ -140,6 +140,7 @@ class SystemConnection:
                 name=self.name,
                 command=[render_text(word, self._scope) for word in self.system.command or ()],
                 env={name: render_text(value, self._scope) for name, value in self.system.env.items()},
+                env_files={name: render_text(text, self._scope) for name, text in self.system.env_files.items()},
                 launcher=_hide_home.launcher(str(home))
                 if self.system.hide_home and (home := self._runtime.home)
                 else (),

@@ -168,7 +168,7 @@ class _DeclarationValidator:
         logins = [system.bearer, system.basic, system.oauth, system.sign_in]
         require(logins.count(None) >= 3, key, "has several logins", "Keep one of bearer, basic, oauth and sign_in.")
         _check_only_with(key, system, "url", ("bearer", "basic", "oauth", "sign_in", "headers"))
-        _check_only_with(key, system, "command", ("env", "hide_home", "roots", "search_path"))
+        _check_only_with(key, system, "command", ("env", "env_files", "hide_home", "roots", "search_path"))
         _check_header_names(f"{key}.headers", system.headers)
         self.check_templates(key, system.templates(), {"settings": None, "secrets": None})
         self.check_expressions(key, system, (*OUTCOMES, "error_code"), _RESPONSE)
