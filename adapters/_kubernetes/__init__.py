@@ -1,1 +1,82 @@
-"""The Kubernetes connector."""
+"""The Kubernetes connector: reads, and writes that are previewed by a dry run and sent with preconditions."""
+
+from __future__ import annotations
+
+from typing import Any, Final
+
+from adapters._kubernetes import _reads, _titles
+from adapters._kubernetes._api import Api
+from adapters._kubernetes._arguments import ApplyArguments, ObjectArguments, PatchArguments, split_manifest
+from adapters._kubernetes._operations import Operation
+from adapters._kubernetes._previews import Facts
+from adapters._kubernetes._proposals import draft_apply, draft_delete, draft_patch
+from adapters._kubernetes._undo import CHANGED_SINCE, draft_undo
+from adapters._kubernetes.settings import Settings, target
+from execution.api._connector import Connector, Read, Undo, Write
+from execution.api.model import Rejected
+
+_EVERY_WRITE: Final[dict[str, Any]] = {
+    "undo": Undo(**Operation(draft_undo, CHANGED_SINCE).functions()),
+    "facts": Facts,
+    "similar": ("action", "kind", "namespace", "fields", "replicas"),
+}
+
+
+async def _check(api: Api) -> None:
+    """Unlike /version, discovery needs a valid credential."""
+    if await api.read("/api/v1") is None:
+        raise Rejected("not_kubernetes", f"{api.settings.server} is not a Kubernetes API server.")
+
+
+connector: Final = Connector(
+    settings=Settings,
+    connect=Api,
+    target=target,
+    check=_check,
+    instructions=(
+        "To scale, change an image or edit a few fields, use patch. To restart a workload, patch an annotation of its "
+        "pod template. Put related calls in one plan. A successful call means that the cluster stored the change; get "
+        "the workload to see whether its rollout has finished. A Secret's values are never returned."
+    ),
+    tools=(
+        Read(
+            "get",
+            _reads.get,
+            summary="Get one Kubernetes object with its status, or list the objects of a kind, such as pods or events.",
+            arguments=_reads.GetArguments,
+        ),
+        Read("logs", _reads.logs, summary="Read the end of a pod's log.", arguments=_reads.LogsArguments),
+        Write(
+            "apply",
+            summary=(
+                "Create or update Kubernetes objects from a manifest, by server-side apply. Several objects take one "
+                "approval and run in order. An omitted field is removed only if this tool applied it before; use patch "
+                "to remove any other."
+            ),
+            arguments=ApplyArguments,
+            title=_titles.apply_title,
+            parts=split_manifest,
+            is_idempotent=lambda args: bool(args.body()["metadata"].get("name")),
+            **Operation(draft_apply).functions(),
+            **_EVERY_WRITE,
+        ),
+        Write(
+            "patch",
+            summary="Change some fields of one Kubernetes object, such as its replicas, an image or a ConfigMap's key.",
+            arguments=PatchArguments,
+            title=_titles.patch_title,
+            is_idempotent=lambda args: not args.shifts_items(),
+            **Operation(draft_patch).functions(),
+            **_EVERY_WRITE,
+        ),
+        Write(
+            "delete",
+            summary="Delete one Kubernetes object, with the objects that it owns.",
+            arguments=ObjectArguments,
+            title=_titles.delete_title,
+            is_idempotent=True,
+            **Operation(draft_delete).functions(),
+            **_EVERY_WRITE,
+        ),
+    ),
+)

@@ -1,0 +1,119 @@
+"""The arguments of the write tools, and how a manifest is split into objects."""
+
+from __future__ import annotations
+
+import json
+import re
+from collections.abc import Iterator
+from typing import Any, Final, Literal
+
+from pydantic import BaseModel, ConfigDict, Field
+
+from adapters._kubernetes._content import SERVER_METADATA
+from adapters._kubernetes._fields import Object
+from adapters._kubernetes._yaml import checked_copy, read_documents
+from execution.api.model import Rejected
+
+KIND_HELP: Final = "As in kubectl: Deployment, deploy, or widgets.example.com."
+NAMESPACE_HELP: Final = "Omit it for the default namespace, or if the kind has none."
+_IN_PLACE: Final = ("replace", "test")
+
+
+class Arguments(BaseModel):
+    model_config = ConfigDict(frozen=True, extra="forbid")
+
+
+class ApplyArguments(Arguments):
+    manifest: str | dict[str, Any] = Field(description="YAML or JSON. Separate several objects with ---.")
+    namespace: str = Field("", max_length=253, description="For objects that name none. Omit it for the default.")
+
+    def objects(self) -> list[Object]:
+        """Return the manifest's objects, without the metadata that only the server sets. Raises Rejected."""
+        manifest = self.manifest
+        documents = read_documents(manifest) if isinstance(manifest, str) else [checked_copy(manifest)]
+        objects = [_checked(item, number) for number, item in enumerate(_items(documents), start=1)]
+        if not objects:
+            raise Rejected("invalid_manifest", "The manifest contains no object.")
+        return objects
+
+    def body(self) -> Object:
+        first, *others = self.objects()
+        if others:
+            raise Rejected("invalid_manifest", "This call takes one object. Give each object a call of its own.")
+        return first
+
+
+class ObjectArguments(Arguments):
+    kind: str = Field(min_length=1, max_length=320, description=KIND_HELP)
+    name: str = Field(min_length=1, max_length=253)
+    namespace: str = Field("", max_length=253, description=NAMESPACE_HELP)
+
+
+class PatchArguments(ObjectArguments):
+    patch: dict[str, Any] | list[dict[str, Any]] | str = Field(
+        description='The fields to set, such as {"spec": {"replicas": 3}}; null removes one. A list is a JSON patch.'
+    )
+    type: Literal["strategic", "merge", "json"] | None = Field(
+        None, description="By default strategic, which merges containers by name, or merge for a custom resource."
+    )
+
+    def body(self) -> Any:
+        documents = read_documents(self.patch) if isinstance(self.patch, str) else [checked_copy(self.patch)]
+        body = documents[0] if len(documents) == 1 else None
+        if isinstance(body, list) and self.type in (None, "json"):
+            if all(isinstance(each, dict) and isinstance(each.get("path"), str) for each in body):
+                return body
+        elif isinstance(body, dict) and self.type != "json" and isinstance(body.get("metadata", {}), dict):
+            return body
+        raise Rejected(
+            "invalid_patch",
+            "A JSON patch is one list of operations with op and path. Any other patch is one mapping of fields.",
+        )
+
+    def shifts_items(self) -> bool:
+        """Whether it adds or removes a list item by position, so that a second run would change the list again."""
+        body = self.body()
+        operations = body if isinstance(body, list) else ()
+        paths = (f"{each['path']} {each.get('from')}" for each in operations if each.get("op") not in _IN_PLACE)
+        return any(re.search(r"/(-|[0-9]+)( |$)", path) for path in paths)
+
+
+def split_manifest(args: ApplyArguments) -> list[ApplyArguments]:
+    """Return one call for each object. An unreadable manifest stays whole, so that its preview reports the cause."""
+    try:
+        objects = args.objects()
+    except Rejected:
+        return [args]
+    if len(objects) == 1:
+        return [args]
+    texts = (json.dumps(each, ensure_ascii=False) for each in objects)
+    return [ApplyArguments(manifest=text, namespace=args.namespace) for text in texts]
+
+
+def _items(documents: list[Any]) -> Iterator[Any]:
+    for document in documents:
+        is_list = isinstance(document, dict) and str(document.get("kind")).endswith("List") and "items" in document
+        if is_list and isinstance(document["items"], list | None):
+            yield from _items(document["items"] or [])
+        else:
+            yield document
+
+
+def _checked(item: Any, number: int) -> Object:
+    def invalid(problem: str) -> Rejected:
+        return Rejected("invalid_manifest", f"Object {number} of the manifest {problem}.")
+
+    if not isinstance(item, dict):
+        raise invalid("is not a mapping with apiVersion, kind and metadata")
+    for field in ("apiVersion", "kind"):
+        if not (isinstance(item.get(field), str) and item[field]):
+            raise invalid(f"has no {field}")
+    metadata = item.get("metadata")
+    if not isinstance(metadata, dict):
+        raise invalid("has no metadata")
+    for field in ("name", "generateName", "namespace"):
+        if not isinstance(metadata.get(field), str | None):
+            raise invalid(f"has a number or boolean as metadata.{field}. Put it in quotes")
+    if not (metadata.get("name") or metadata.get("generateName")):
+        raise invalid("has no metadata.name")
+    return item | {"metadata": {key: value for key, value in metadata.items() if key not in SERVER_METADATA}}

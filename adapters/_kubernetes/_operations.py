@@ -1,0 +1,147 @@
+"""Previews a draft, sends it only while it is the approved one, and finds it again after a lost response."""
+
+from __future__ import annotations
+
+import asyncio
+import json
+from collections.abc import Awaitable, Callable
+from contextlib import suppress
+from dataclasses import dataclass
+from typing import Any, Final
+
+from adapters._kubernetes._consequences import is_final_removal, is_too_large_to_save
+from adapters._kubernetes._dependents import Dependents, find_dependents
+from adapters._kubernetes._drafts import Draft, KubeCall, identity, record
+from adapters._kubernetes._dry_runs import Stale
+from adapters._kubernetes._fields import Object, dig
+from adapters._kubernetes._kinds import DEFINITION, NAMESPACE, Address, defined_kinds
+from adapters._kubernetes._outcomes import has_landed, result_of
+from adapters._kubernetes._previews import preview_of
+from adapters._kubernetes._proposals import address_of
+from adapters._kubernetes._refusals import refusal
+from adapters._kubernetes.client import OutcomeUnknown
+from execution.api._connector import Preview
+from execution.api.model import Rejected, Result, Unavailable
+
+TRIES_MAX: Final = 8
+POLL_S: Final = 0.25
+SETTLE_S: Final = 2.0
+DEFINITION_WAIT_S: Final = 15.0
+DELETION_WAIT_S: Final = 60.0
+_BUSY: Final = "The object keeps changing between Remit's read and its request."
+
+
+@dataclass(frozen=True)
+class Operation:
+    """The four functions of a write or an undo. `draft` may raise Stale, and `changed` is the code for a mismatch."""
+
+    draft: Callable[[KubeCall], Awaitable[Draft]]
+    changed: str = "current_value_changed"
+
+    def functions(self) -> dict[str, Any]:
+        """Return the options of `Write` or `Undo`. By default, the API server ends a request after 60 seconds."""
+        functions = {"preview": self.preview, "save": self.save, "apply": self.apply, "lookup": self.lookup}
+        return functions | {"timeout_s": 120.0, "max_run_s": 60.0}
+
+    async def preview(self, call: KubeCall) -> Preview:
+        draft = await self._fresh_draft(call)
+        deletes = draft.after is None and draft.before is not None
+        dependents = await find_dependents(call, draft) if deletes else Dependents()
+        is_container = draft.address.kind.label in (NAMESPACE, DEFINITION)
+        if call.original is not None and is_container and dependents.lasting:
+            message = f"Deleting {draft.address} would also delete {dependents.lasting[0]}, which was added since."
+            raise Rejected(self.changed, message)
+        preview = await preview_of(call, draft, dependents)
+        record(call, draft)
+        return preview
+
+    async def save(self, call: KubeCall) -> Object:
+        draft = await self._approved_draft(call)
+        metadata = dig(draft.before, "metadata") or {}
+        saved = {key: metadata.get(key) for key in ("uid", "resourceVersion", "generation")}
+        saved |= {"manager": draft.request.manager, "is_final_removal": is_final_removal(draft)}
+        if draft.before is not None:
+            saved["identity"] = identity(draft.before)
+        return saved if is_too_large_to_save(draft) else saved | {"before": draft.old, "after": draft.new}
+
+    async def apply(self, call: KubeCall) -> Result:
+        try:
+            return await self._send(call)
+        except Rejected:
+            # An earlier attempt may have landed after the lookup, and be the very change that stops this one.
+            if call.is_resend and (result := await self.lookup(call)):
+                return result
+            raise
+
+    async def lookup(self, call: KubeCall) -> Result | None:
+        address = await address_of(call) if call.original is None else await original_address(call)
+        live = await call.client.read(address.path)
+        return result_of(call, address, live) if has_landed(call, address, live) else None
+
+    async def _send(self, call: KubeCall) -> Result:
+        for _ in range(TRIES_MAX):
+            draft = await self._approved_draft(call)
+            address = draft.address
+            if draft.changes_nothing:
+                return result_of(call, address, draft.before)
+            if draft.waits and await _wait_until_gone(call, address, DELETION_WAIT_S):
+                raise Rejected("terminating", f"The old {address} is still being deleted.")
+            response = await draft.request.write(call.client, address, draft.before)
+            if response.status in (200, 201, 202):
+                return await _finish(call, draft, json.loads(response.body))
+            if not 400 <= response.status < 500 or response.status == 408:
+                raise OutcomeUnknown(f"http_{response.status}")
+            if response.status != 409:
+                raise refusal(response, hide_values=address.kind.is_secret)
+        raise Unavailable(message=_BUSY)
+
+    async def _fresh_draft(self, call: KubeCall) -> Draft:
+        for _ in range(TRIES_MAX):
+            with suppress(Stale):
+                return await self.draft(call)
+        raise Unavailable(message=_BUSY)
+
+    async def _approved_draft(self, call: KubeCall) -> Draft:
+        draft = await self._fresh_draft(call)
+        if draft.state != call.approved["object"]:
+            raise Rejected(self.changed, f"{draft.address} has changed since the approval, so nothing was written.")
+        return draft
+
+
+async def original_address(call: KubeCall) -> Address:
+    """Return the address of the object that an undo restores."""
+    assert call.original is not None
+    data = call.original.result.data
+    kind = await call.client.kind_of(data["api_version"], data["kind"])
+    return call.client.address(kind, data["namespace"], data["name"])
+
+
+async def _finish(call: KubeCall, draft: Draft, response: Object) -> Result:
+    """Give the next call of a plan a settled state. The write has succeeded, so no failure here may deny that."""
+    stored: Object | None = response
+    with suppress(Rejected, Unavailable):
+        if draft.after is None or is_final_removal(draft):
+            stored = None if response.get("kind") == "Status" else response
+            stored = stored and await _wait_until_gone(call, draft.address, SETTLE_S)
+        elif draft.address.kind.label == DEFINITION:
+            await _wait_until_served(call, response)
+    return result_of(call, draft.address, stored)
+
+
+async def _wait_until_gone(call: KubeCall, address: Address, wait_s: float) -> Object | None:
+    """Return the object if it is still being deleted after the wait."""
+    for _ in range(int(wait_s / POLL_S)):
+        live: Object | None = await call.client.read(address.path)
+        if not dig(live, "metadata", "deletionTimestamp"):
+            return None
+        await asyncio.sleep(POLL_S)
+    return live
+
+
+async def _wait_until_served(call: KubeCall, definition: Object) -> None:
+    for _ in range(int(DEFINITION_WAIT_S / POLL_S)):
+        with suppress(Rejected):
+            for kind in defined_kinds(definition):
+                await call.client.kind_of(kind.api_version, kind.name)
+            return
+        await asyncio.sleep(POLL_S)

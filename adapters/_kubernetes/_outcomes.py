@@ -1,0 +1,110 @@
+"""Tells from the stored object whether a write has landed, and reports what was stored."""
+
+from __future__ import annotations
+
+from typing import Final
+
+from adapters._kubernetes._content import signed, visible
+from adapters._kubernetes._drafts import KubeCall, identity, is_written_by
+from adapters._kubernetes._fields import MISSING, Object, Overlap, carry_over, differences, dig, digest, matches
+from adapters._kubernetes._kinds import Address, Kind
+from adapters._kubernetes._requests import MANAGER
+from adapters._kubernetes._rollouts import rollout_state
+from adapters._kubernetes._secrets import sent_values
+from execution.api.model import Conflict, Result
+from execution.core._changes import ChangeAction
+
+DIFFERING_FIELDS_MAX: Final = 10
+
+
+def has_landed(call: KubeCall, address: Address, live: Object | None) -> bool:
+    """Return False if the write can safely be sent again. Raises Conflict if only a person can tell."""
+    state = call.approved["object"]
+    saved = call.saved or {}
+    uid = dig(live, "metadata", "uid")
+    is_approved_object = live is not None and (saved.get("uid") or state["pin"] or uid).startswith(uid)
+    if state["action"] == ChangeAction.DELETE:
+        return not is_approved_object or bool(dig(live, "metadata", "deletionTimestamp"))
+    if state["action"] == ChangeAction.CREATE:
+        if live is None and dig(saved, "after", "spec", "ttlSecondsAfterFinished") is None:
+            return False
+        if live is not None and _is_created(call, address.kind, live):
+            return True
+    elif live is not None and is_approved_object:
+        if _is_changed(call, address.kind, live):
+            return True
+        if _is_untouched(call, address.kind, live):
+            return False
+    elif saved.get("is_final_removal"):
+        return True
+    raise Conflict("current_value_changed", f"{address} is neither as it was before the write nor as approved.")
+
+
+def result_of(call: KubeCall, address: Address, live: Object | None) -> Result:
+    """Describe the object as it is stored now."""
+    kind = address.kind
+    data = {"api_version": kind.api_version, "kind": kind.name, "namespace": address.namespace, "name": address.name}
+    is_deletion = call.approved["object"]["action"] == ChangeAction.DELETE
+    if live is not None and dig(live, "metadata", "deletionTimestamp"):
+        finalizers = ", ".join(live["metadata"].get("finalizers") or ()) or "its contents or its grace period"
+        return Result(str(address), data=data | {"deletion": f"Accepted. The object remains for now: {finalizers}."})
+    if live is None or is_deletion:
+        return Result(str(address), data=data | {"deletion": "The object is gone."})
+    data["identity"] = identity(live)
+    if rollout := rollout_state(kind, live):
+        data["rollout"] = f"When it was stored: {rollout} Get the object to see its state now."
+    if differing := _differing_fields(call, kind, live):
+        data["stored_differently"] = ", ".join(differing[:DIFFERING_FIELDS_MAX])[:2_000]
+    return Result(str(address), version=live["metadata"]["resourceVersion"], data=data)
+
+
+def _differing_fields(call: KubeCall, kind: Kind, live: Object) -> list[str]:
+    """Return the approved fields that have another value, as after an admission webhook that skips dry runs."""
+    after = dig(call.saved, "after")
+    if after is None:
+        return []
+    approved = signed(kind, after)
+    stored = signed(kind, _content(call, kind, live))
+    if matches(approved, stored):
+        return []
+    found = differences(approved, stored)
+    return [each.path for each in found if each.before is not MISSING and not matches(each.before, each.after)]
+
+
+def _content(call: KubeCall, kind: Kind, live: Object) -> Object:
+    return visible(kind, live, call.args.body() if kind.is_secret and call.original is None else None)
+
+
+def _has_sent_values(call: KubeCall, kind: Kind, live: Object) -> bool:
+    values = sent_values(call.args.body()) if kind.is_secret else {}
+    return all(dig(live, "data", key) == value for key, value in values.items())
+
+
+def _is_created(call: KubeCall, kind: Kind, live: Object) -> bool:
+    is_ours = is_written_by(dig(call.saved, "manager") or MANAGER, live)
+    is_comparable = dig(call.saved, "after") is not None
+    return is_ours and is_comparable and _has_sent_values(call, kind, live) and not _differing_fields(call, kind, live)
+
+
+def _is_changed(call: KubeCall, kind: Kind, live: Object) -> bool:
+    """Whether each field that the write changes has its approved value."""
+    state = call.approved["object"]
+    content = _content(call, kind, live)
+    if not _has_sent_values(call, kind, live):
+        return False
+    if dig(call.saved, "after") is None:
+        return bool(state["before"] != state["after"] == digest(signed(kind, content)))
+    try:
+        return matches(carry_over(call.saved["before"], call.saved["after"], content), content)
+    except Overlap:
+        return False
+
+
+def _is_untouched(call: KubeCall, kind: Kind, live: Object) -> bool:
+    """Equal content is not enough, because someone may have reversed the write. Only its status may have moved."""
+    saved = call.saved or {}
+    metadata = live["metadata"]
+    if metadata["resourceVersion"] == saved.get("resourceVersion"):
+        return True
+    is_same_generation = kind.has_status and metadata.get("generation") == saved.get("generation")
+    return is_same_generation and digest(signed(kind, visible(kind, live))) == call.approved["object"]["before"]

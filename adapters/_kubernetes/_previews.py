@@ -1,0 +1,164 @@
+"""Turns a draft into the preview that the approver sees and that rules test."""
+
+from __future__ import annotations
+
+import json
+from collections.abc import Iterator
+from itertools import groupby
+from typing import Any, Final, Literal
+
+import yaml
+from pydantic import BaseModel
+
+from adapters._kubernetes._consequences import (
+    effect_notes,
+    is_final_removal,
+    recreation_note,
+    unseen_effect,
+    why_irreversible,
+)
+from adapters._kubernetes._content import LAST_APPLIED
+from adapters._kubernetes._dependents import Dependents
+from adapters._kubernetes._drafts import Draft, KubeCall
+from adapters._kubernetes._fields import MISSING, Object, dig, digest, fields_of
+from adapters._kubernetes._owners import ownership_notes
+from execution.api._connector import Fact, Preview
+from execution.core._changes import Change, ChangeAction, ChangeList
+
+NAMES_PER_KIND_MAX: Final = 10
+UNLISTED_KINDS_MAX: Final = 8
+
+
+class Facts(BaseModel):
+    """What approval rules can test. `fields` is empty for a creation or a deletion."""
+
+    action: Literal["create", "change", "delete"]
+    kind: str
+    namespace: str
+    name: str
+    fields: list[str]
+    replicas: int | None = None
+
+
+async def preview_of(call: KubeCall, draft: Draft, dependents: Dependents) -> Preview:
+    state = {"object": draft.state, "dependents": digest(dependents.lasting)}
+    if draft.changes_nothing:
+        notes = (f"{draft.address} is already as requested, so nothing is written.", *effect_notes(draft))
+        return Preview(ChangeList(notes=notes), state=state, facts=_facts(draft), is_provisional=draft.is_provisional)
+    irreversible = why_irreversible(draft, dependents)
+    shown = [*await ownership_notes(call.client, draft), *effect_notes(draft), *draft.notes]
+    if draft.after is None and not irreversible and call.original is None:
+        shown.append(recreation_note(draft, dependents))
+    if dependents.unlisted:
+        shown.append(_incomplete_note(dependents))
+    changes = (_own_change(draft, irreversible), *_dependent_changes(call, dependents))
+    return Preview(
+        ChangeList(changes, is_complete=not dependents.unlisted, notes=tuple(shown)),
+        state=state,
+        facts=_facts(draft),
+        warning=unseen_effect(draft),
+        is_provisional=draft.is_provisional,
+    )
+
+
+def _name(draft: Draft) -> str:
+    return f"{dig(draft.request.body, 'metadata', 'generateName')}*" if draft.is_named_later else draft.address.name
+
+
+def _own_change(draft: Draft, irreversible: str) -> Change:
+    address = draft.address
+    name = f"{address.namespace}/{_name(draft)}".removeprefix("/")
+    before: Any = draft.old and _as_text(_without_last_applied(draft.old))
+    after: Any = draft.new and _as_text(draft.new)
+    if draft.is_named_later:
+        after = after.replace(address.name, _name(draft))
+    if draft.action is ChangeAction.CHANGE:
+        before, after = _field_values(draft)
+    removed = sum(each.after is MISSING for each in draft.changed_fields)
+    return Change(
+        kind=address.kind.label,
+        name=name,
+        action=ChangeAction.DELETE if is_final_removal(draft) else draft.action,
+        before=before,
+        after=None if is_final_removal(draft) else after,
+        irreversible=irreversible,
+        caution=f"removes {removed} field{'s' * (removed > 1)}" if removed else "",
+    )
+
+
+def _field_values(draft: Draft) -> tuple[Any, Any]:
+    """Return the changed fields. If one has several lines, each line carries its path, so only those changed show."""
+    before, after = fields_of(draft.changed_fields)
+    texts = {path for path, value in (*before.items(), *after.items()) if isinstance(value, str) and "\n" in value}
+    if not texts:
+        return before, after
+
+    def lines(fields: Object) -> Iterator[str]:
+        for path, value in fields.items():
+            if path in texts and isinstance(value, str):
+                yield from (f"{path} | {line}\n" for line in value.split("\n"))
+            else:
+                yield f"{path}: {json.dumps(value, ensure_ascii=False, sort_keys=True)}\n"
+
+    return "".join(lines(before)), "".join(lines(after))
+
+
+def _without_last_applied(content: Object) -> Object:
+    annotations = dict(content["metadata"].get("annotations") or {})
+    if annotations.pop(LAST_APPLIED, None) is None:
+        return content
+    return content | {"metadata": content["metadata"] | {"annotations": annotations}}
+
+
+class _Dumper(yaml.SafeDumper):
+    """Writes text of several lines as a block, so that a file in a ConfigMap stays readable."""
+
+    def represent_text(self, text: str) -> yaml.ScalarNode:
+        return self.represent_scalar("tag:yaml.org,2002:str", text, style="|" if "\n" in text else None)
+
+    def ignore_aliases(self, data: Any) -> bool:
+        return True
+
+
+_Dumper.add_representer(str, _Dumper.represent_text)
+
+
+def _as_text(content: Object) -> str:
+    return yaml.dump(content, Dumper=_Dumper, allow_unicode=True, width=1_000)
+
+
+def _dependent_changes(call: KubeCall, dependents: Dependents) -> Iterator[Change]:
+    """Objects in namespaces that agents may not use are only counted."""
+    ordered = sorted(dependents.found, key=lambda each: (each.is_rebuilt, str(each.address)))
+    for (_, kind), group in groupby(ordered, key=lambda each: (each.is_rebuilt, each.address.kind.label)):
+        addresses = [each.address for each in group]
+        named = [each for each in addresses if not each.namespace or call.client.allows(each.namespace)]
+        del named[NAMES_PER_KIND_MAX:]
+        for address in named:
+            yield Change(kind=kind, name=address.full_name, action=ChangeAction.DELETE)
+        if others := len(addresses) - len(named):
+            yield Change(kind=kind, name="", action=ChangeAction.DELETE, count=others)
+
+
+def _incomplete_note(dependents: Dependents) -> str:
+    kinds = ", ".join(dependents.unlisted[:UNLISTED_KINDS_MAX])
+    others = len(dependents.unlisted) - UNLISTED_KINDS_MAX
+    more = f" and {others} more kinds" if others > 0 else ""
+    return (
+        f"The list of what is deleted with it is incomplete: Remit could not list all of {kinds}{more}. "
+        "No undo restores those."
+    )
+
+
+def _facts(draft: Draft) -> dict[str, Fact]:
+    facts: dict[str, Fact] = {
+        "action": str(ChangeAction.DELETE if is_final_removal(draft) else draft.action),
+        "kind": draft.address.kind.label,
+        "namespace": draft.address.namespace,
+        "name": _name(draft),
+        "fields": [each.path for each in draft.changed_fields],
+    }
+    replicas = dig(draft.new, "spec", "replicas")
+    if type(replicas) is int and replicas != dig(draft.old, "spec", "replicas"):
+        facts["replicas"] = replicas
+    return facts

@@ -1,0 +1,150 @@
+"""Drafts the write that an agent's apply, patch or delete asks for."""
+
+from __future__ import annotations
+
+from dataclasses import replace
+from datetime import datetime
+from typing import Final
+
+from adapters._kubernetes._arguments import ApplyArguments, ObjectArguments, PatchArguments
+from adapters._kubernetes._drafts import Draft, KubeCall, is_written_by, planned_kinds, starting_point
+from adapters._kubernetes._dry_runs import dry_run, dry_run_in_plan
+from adapters._kubernetes._fields import ALLOCATED, Object, dig, digest
+from adapters._kubernetes._kinds import Address
+from adapters._kubernetes._prediction import predict
+from adapters._kubernetes._requests import MANAGER, Request, Verb
+from adapters._kubernetes._secrets import check_write
+from execution.api.model import Rejected
+
+_NAME_PREFIX_CHARS_MAX: Final = 55
+_NAME_SUFFIX_CHARS: Final = 8
+
+
+async def draft_apply(call: KubeCall) -> Draft:
+    address = await _manifest_address(call)
+    manifest = call.args.body()
+    is_named_later = not manifest["metadata"].get("name")
+    manifest["metadata"] |= {"name": address.name, "namespace": address.namespace}
+    if not address.namespace:
+        del manifest["metadata"]["namespace"]
+    if address.kind.has_status:
+        manifest.pop("status", None)
+    request = Request(Verb.APPLY, manifest)
+    live, before, earlier = await starting_point(call, address)
+    if before is not None and not dig(before, "metadata", "deletionTimestamp"):
+        return await _draft_change(call, address, request, live, before, earlier)
+    if before is not None and not _is_since_proposal(call, before["metadata"]["deletionTimestamp"], slack_ms=0):
+        raise _terminating(address, before)
+    if address.kind.is_secret:
+        check_write(manifest, None)
+    draft = Draft(address=address, request=request, before=None, after=manifest, is_named_later=is_named_later)
+    if live is None:
+        return await dry_run(call, draft, None)
+    if dig(live, "metadata", "deletionTimestamp") or live["metadata"].get("finalizers"):
+        draft = replace(draft, notes=("It is created only if the old object is gone within a minute.",))
+    return await dry_run_in_plan(call, replace(draft, waits=True), live)
+
+
+async def draft_patch(call: KubeCall) -> Draft:
+    args: PatchArguments = call.args
+    body = args.body()
+    address = await _named_address(call, "patch")
+    default = Verb.STRATEGIC if address.kind.is_built_in else Verb.MERGE
+    verb = Verb.JSON if isinstance(body, list) else Verb(args.type or default)
+    if verb is Verb.STRATEGIC and not address.kind.is_built_in:
+        raise Rejected("invalid_patch", "A custom resource has no strategic merge. Use a merge patch or a JSON patch.")
+    live, before, earlier = await starting_point(call, address)
+    if before is None:
+        raise not_found(address)
+    return await _draft_change(call, address, Request(verb, body), live, before, earlier)
+
+
+async def draft_delete(call: KubeCall) -> Draft:
+    address = await _named_address(call, "delete")
+    _, before, earlier = await starting_point(call, address)
+    if before is None:
+        raise not_found(address)
+    if dig(before, "metadata", "deletionTimestamp"):
+        raise _terminating(address, before)
+    draft = Draft(address=address, request=Request(Verb.DELETE), before=before, after=None)
+    return _pinned(call, draft, earlier)
+
+
+async def address_of(call: KubeCall) -> Address:
+    """Return the address of the object that the call's arguments name."""
+    if isinstance(call.args, ApplyArguments):
+        return await _manifest_address(call)
+    return await _named_address(call, "get")
+
+
+def not_found(address: Address) -> Rejected:
+    return Rejected("not_found", f"{address} does not exist.")
+
+
+async def _manifest_address(call: KubeCall) -> Address:
+    args: ApplyArguments = call.args
+    manifest = args.body()
+    metadata = manifest["metadata"]
+    kind = await call.client.kind_of(manifest["apiVersion"], manifest["kind"], planned_kinds(call))
+    namespace = metadata.get("namespace") or args.namespace
+    if kind.is_namespaced and args.namespace not in ("", namespace):
+        message = f'The manifest names namespace "{namespace}", but the argument is "{args.namespace}".'
+        raise Rejected("namespace_mismatch", message)
+    # A name that the server generated could not be found again after a lost response.
+    suffix = digest(call.key_of("call"))[:_NAME_SUFFIX_CHARS]
+    name = metadata.get("name") or metadata["generateName"][:_NAME_PREFIX_CHARS_MAX] + suffix
+    address = call.client.address(kind, namespace, name)
+    await call.client.require_writable(kind, "patch")
+    return address
+
+
+async def _named_address(call: KubeCall, verb: str) -> Address:
+    args: ObjectArguments = call.args
+    kind = await call.client.kind_called(args.kind, planned_kinds(call))
+    address = call.client.address(kind, args.namespace, args.name)
+    await call.client.require_writable(kind, verb)
+    return address
+
+
+async def _draft_change(
+    call: KubeCall, address: Address, request: Request, live: Object | None, before: Object, earlier: Draft | None
+) -> Draft:
+    if address.kind.is_secret:
+        check_write(request.body, before)
+    draft = _pinned(call, Draft(address=address, request=request, before=before, after=before), earlier)
+    if earlier is None:
+        draft = await dry_run(call, draft, live)
+        return replace(draft, after=predict(before, request)) if draft.is_predicted else draft
+    needs_owners = request.verb is Verb.APPLY and earlier.is_predicted
+    is_provisional = draft.is_provisional or needs_owners or not before["metadata"].get("managedFields")
+    draft = replace(draft, after=predict(before, request), is_predicted=True, is_provisional=is_provisional)
+    return await dry_run_in_plan(call, draft, live)
+
+
+def _pinned(call: KubeCall, draft: Draft, earlier: Draft | None) -> Draft:
+    """Pin the object by its UID, unless Remit created it after the proposal, as an earlier call of a plan does."""
+    assert draft.before is not None
+    metadata = draft.before["metadata"]
+    is_planned = earlier is not None and earlier.pin is None
+    is_new = is_planned or (
+        is_written_by(MANAGER, draft.before) and _is_since_proposal(call, metadata["creationTimestamp"], slack_ms=999)
+    )
+    pin = None if is_new else metadata["uid"]
+    is_secret = draft.address.kind.is_secret
+    if is_secret:
+        pin = f"{metadata.get('uid')}@{metadata.get('resourceVersion')}"
+    is_unknown = earlier is not None and (
+        is_planned or is_secret or earlier.is_provisional or ALLOCATED in str(earlier.new)
+    )
+    return replace(draft, pin=pin, is_provisional=is_unknown)
+
+
+def _is_since_proposal(call: KubeCall, timestamp: str, *, slack_ms: int) -> bool:
+    """The server's timestamps are cut to whole seconds."""
+    return datetime.fromisoformat(timestamp).timestamp() * 1000 + slack_ms >= call.accepted_at_ms > 0
+
+
+def _terminating(address: Address, stored: Object) -> Rejected:
+    finalizers = ", ".join(stored["metadata"].get("finalizers") or ())
+    cause = f" It remains until these finalizers are removed: {finalizers}." if finalizers else ""
+    return Rejected("terminating", f"{address} is already being deleted.{cause}")

@@ -1,0 +1,62 @@
+"""The headings of calls. They are made before the cluster is contacted, so the usual kinds are listed here."""
+
+from __future__ import annotations
+
+from typing import Final
+
+from adapters._kubernetes._api import default_namespace
+from adapters._kubernetes._arguments import ApplyArguments, ObjectArguments
+from adapters._kubernetes._fields import Object
+from adapters._kubernetes.settings import Settings
+from execution.api.model import Rejected
+
+_NAMESPACED: Final = """
+    ConfigMap/cm CronJob/cj DaemonSet/ds Deployment/deploy HorizontalPodAutoscaler/hpa Ingress/ing Job
+    NetworkPolicy/netpol PersistentVolumeClaim/pvc Pod/po PodDisruptionBudget/pdb ReplicaSet/rs ResourceQuota/quota Role
+    RoleBinding Secret Service/svc ServiceAccount/sa StatefulSet/sts
+"""
+_CLUSTER_WIDE: Final = """
+    APIService ClusterRole ClusterRoleBinding CustomResourceDefinition/crd IngressClass MutatingWebhookConfiguration
+    Namespace/ns Node/no PersistentVolume/pv PriorityClass/pc StorageClass/sc ValidatingWebhookConfiguration
+"""
+
+
+def apply_title(args: ApplyArguments, settings: Settings) -> str:
+    try:
+        objects = args.objects()
+    except Rejected:
+        return "Apply a manifest"
+    names = ", ".join(_describe_manifest(each, args.namespace, settings) for each in objects)
+    return f"Apply {names}" if len(objects) == 1 else f"Apply {len(objects)} objects: {names}"
+
+
+def patch_title(args: ObjectArguments, settings: Settings) -> str:
+    return f"Patch {_describe(args.kind, args.namespace, args.name, settings)}"
+
+
+def delete_title(args: ObjectArguments, settings: Settings) -> str:
+    return f"Delete {_describe(args.kind, args.namespace, args.name, settings)}"
+
+
+def _describe_manifest(manifest: Object, namespace: str, settings: Settings) -> str:
+    metadata = manifest["metadata"]
+    name = metadata.get("name") or f"{metadata['generateName']}*"
+    return _describe(manifest["kind"], metadata.get("namespace") or namespace, name, settings)
+
+
+def _describe(kind: str, namespace: str, name: str, settings: Settings) -> str:
+    if known := _known_kind(kind, _CLUSTER_WIDE):
+        return f"{known} {name}"
+    known = _known_kind(kind, _NAMESPACED)
+    if known or not settings.cluster_wide:
+        namespace = namespace or default_namespace(settings)
+    return f"{known or kind} {namespace}/{name}" if namespace else f"{kind} {name}"
+
+
+def _known_kind(text: str, table: str) -> str:
+    for entry in table.split():
+        kind, _, short = entry.partition("/")
+        name = kind.lower()
+        if text.lower() in (name, f"{name}s", f"{name}es", f"{name[:-1]}ies", short):
+            return kind
+    return ""

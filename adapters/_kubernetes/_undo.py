@@ -1,0 +1,90 @@
+"""Drafts the write that reverses an earlier one, and keeps what others have changed in other fields."""
+
+from __future__ import annotations
+
+from dataclasses import replace
+from typing import Final
+
+from adapters._kubernetes._content import recreatable, signed, visible, without_addresses
+from adapters._kubernetes._drafts import RESTORED_BY, Draft, KubeCall, identity, starting_point
+from adapters._kubernetes._dry_runs import dry_run, dry_run_in_plan
+from adapters._kubernetes._fields import Object, Overlap, carry_over, differences, dig, matches
+from adapters._kubernetes._kinds import Address
+from adapters._kubernetes._operations import original_address
+from adapters._kubernetes._requests import Request, Verb, replacement
+from execution.api.model import Rejected
+
+CHANGED_SINCE: Final = "changed_since"
+
+
+async def draft_undo(call: KubeCall) -> Draft:
+    assert call.original is not None
+    saved = call.original.saved
+    address = await original_address(call)
+    live, current, earlier = await starting_point(call, address)
+    if saved["after"] is None:
+        if current is not None:
+            raise _changed(address, "exists again")
+        return await _recreate(call, address, live)
+    is_gone = current is None or dig(current, "metadata", "deletionTimestamp")
+    if is_gone and saved["before"] is None:
+        return Draft(address=address, request=Request(Verb.DELETE), before=None, after=None)
+    if current is None or is_gone:
+        raise _changed(address, "was deleted")
+    pin = earlier.pin if earlier else identity(current)
+    if pin != call.original.result.data["identity"]:
+        raise _changed(address, "was replaced by another object of that name")
+    if saved["before"] is None:
+        _require_as_created(call, address, current)
+        return Draft(address=address, request=Request(Verb.DELETE), before=current, after=None, pin=pin)
+    try:
+        content = carry_over(saved["after"], saved["before"], visible(address.kind, current))
+    except Overlap as overlap:
+        raise _changed(address, f"was changed at {overlap.path}") from None
+    request = replacement(address, current, content)
+    after = content | {"metadata": _server_metadata(current) | content["metadata"]}
+    draft = Draft(address=address, request=request, before=current, after=after, pin=pin)
+    return await (dry_run_in_plan(call, draft, live) if earlier else dry_run(call, draft, live))
+
+
+def _server_metadata(stored: Object) -> Object:
+    return {key: value for key, value in stored["metadata"].items() if key in ("uid", "managedFields")}
+
+
+def _require_as_created(call: KubeCall, address: Address, current: Object) -> None:
+    """A deletion would lose every later edit, also of a field that the original write did not set."""
+    assert call.original is not None
+    kind = address.kind
+    if kind.is_secret:
+        if current["metadata"]["resourceVersion"] != call.original.result.version:
+            raise _changed(address, "was changed")
+        return
+    created = signed(kind, call.original.saved["after"])
+    content = signed(kind, visible(kind, current))
+    if not matches(created, content):
+        paths = (each.path for each in differences(created, content) if not matches(each.before, each.after))
+        raise _changed(address, f"was changed at {next(paths, 'one of its fields')}")
+
+
+async def _recreate(call: KubeCall, address: Address, live: Object | None) -> Draft:
+    assert call.original is not None
+    saved = call.original.saved
+
+    async def attempt(content: Object, *notes: str) -> Draft:
+        request = Request(Verb.POST, content, manager=RESTORED_BY + saved["identity"])
+        draft = Draft(address=address, request=request, before=None, after=content, pin=saved["identity"], notes=notes)
+        return await (dry_run_in_plan(call, replace(draft, waits=True), live) if live else dry_run(call, draft, None))
+
+    content = recreatable(address.kind, saved["before"])
+    if address.kind.label == "Job":
+        return await attempt(content, "The Job runs again.")
+    try:
+        return await attempt(content)
+    except Rejected as error:
+        if address.kind.label != "Service" or "already allocated" not in error.message:
+            raise
+    return await attempt(without_addresses(content), "Its former address or port is taken, so it gets new ones.")
+
+
+def _changed(address: Address, event: str) -> Rejected:
+    return Rejected(CHANGED_SINCE, f"After this command, {address} {event}. An undo would overwrite that.")
