@@ -6,6 +6,7 @@ from pathlib import Path
 import pytest
 
 from tests.conftest import unavailable
+from tests.kubernetes.shop import Shop, direct
 from tests.testbeds.kubernetes import PROGRAMS, Cluster, control_plane
 
 
@@ -62,3 +63,21 @@ def settings(cluster, namespace, limited_token):
 def admin_settings(cluster, namespace):
     """The connector's settings for an administrator, with all namespaces and cluster-wide objects allowed."""
     return cluster.settings(namespace, "*", cluster_wide=True)
+
+
+@pytest.fixture
+def shop(cluster, namespace):
+    return Shop(cluster, namespace)
+
+
+@pytest.fixture
+async def tools(settings):
+    """The connector's functions, for the account that RBAC limits to `namespace`."""
+    async with direct(settings) as functions:
+        yield functions
+
+
+@pytest.fixture
+async def admin_tools(admin_settings):
+    async with direct(admin_settings) as functions:
+        yield functions
