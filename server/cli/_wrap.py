@@ -31,7 +31,10 @@ if TYPE_CHECKING:
     from server.wrapping._client_settings.model import Limit
     from server.wrapping._source import ToolSource
 
-_CONNECTOR_OPTIONS: Final = {"kubernetes": ("kubeconfig", "context", "namespace", "cluster_wide")}
+_CONNECTOR_OPTIONS: Final = {
+    "database": ("leave_out", "include", "reader", "writer", "print_sql"),
+    "kubernetes": ("kubeconfig", "context", "namespace", "cluster_wide"),
+}
 Words = list[str] | None
 _OperationOption = Annotated[
     Words, typer.Option(metavar="PATTERN", help="Operation ID, 'METHOD /path' or tag:NAME to wrap. Repeatable.")
@@ -65,6 +68,28 @@ _FromOption = Annotated[
     typer.Option("--from", metavar="CLIENT|FILE", help="Move all servers of an MCP client, or those that you name."),
 ]
 
+_DatabaseOption = Annotated[
+    str | None,
+    typer.Option(metavar="URL_OR_FILE", help="Connect to PostgreSQL as the tables' owner, or to a SQLite file."),
+]
+_LeaveOutOption = Annotated[
+    Words, typer.Option(metavar="NAME", help="With --database: a schema, table or TABLE.COLUMN to hide. Repeatable.")
+]
+_IncludeOption = Annotated[
+    Words, typer.Option(metavar="NAME", help="With --database: show something that is left out. Repeatable.")
+]
+_ReaderOption = Annotated[
+    str | None,
+    typer.Option(
+        metavar="LOGIN[=VAR]", help="With --database: an existing login for reads, and its password's variable."
+    ),
+]
+_WriterOption = Annotated[
+    str | None, typer.Option(metavar="LOGIN[=VAR]", help="With --database: an existing login for approved writes.")
+]
+_PrintSqlOption = Annotated[
+    bool, typer.Option("--print-sql", help="With --database: print the setup's SQL for an administrator to run.")
+]
 _KubernetesOption = Annotated[
     bool, typer.Option("--kubernetes", help="Connect to a Kubernetes cluster, with exact diffs and undo.")
 ]
@@ -144,6 +169,12 @@ def wrap(
     as_json: JsonOption = False,
     origin: _FromOption = None,
     allow_in_client: _AllowOption = None,
+    database: _DatabaseOption = None,
+    leave_out: _LeaveOutOption = None,
+    include: _IncludeOption = None,
+    reader: _ReaderOption = None,
+    writer: _WriterOption = None,
+    print_sql: _PrintSqlOption = False,
     kubernetes: _KubernetesOption = False,
     kubeconfig: _KubeconfigOption = None,
     context: _ContextOption = None,
@@ -161,7 +192,9 @@ def wrap(
     entries. Tools that the client denies stay off, and those for which it prompts need approval.
     """
     given = SimpleNamespace(**locals())
-    if kubernetes or _saved_connector(given) == "kubernetes":
+    if database is not None or (not kubernetes and _saved_connector(given) == "database"):
+        _wrap_database(given)
+    elif kubernetes or _saved_connector(given) == "kubernetes":
         _wrap_kubernetes(given)
     else:
         _refuse_connector_options(given)
@@ -209,6 +242,21 @@ def _wrap_tools(given: SimpleNamespace) -> None:
         server = replace(server, directory=separate_directory(folder, name))
     patterns = {"read": given.read, "ask": given.ask, "off": given.off, "unchecked-body": given.unchecked_body}
     _wrap_server(name, server, {key: value or [] for key, value in patterns.items()}, given.yes, given.home, output)
+
+
+def _wrap_database(given: SimpleNamespace) -> None:
+    from server.cli._wrap_database import DatabaseOptions, wrap_database
+
+    options = DatabaseOptions(
+        target=given.database,
+        leave_out=given.leave_out or (),
+        include=given.include or (),
+        reader=given.reader,
+        writer=given.writer,
+        print_sql=given.print_sql,
+    )
+    name = _connector_name(given, "database")
+    wrap_database(name, options, home=given.home, output=Output(given.as_json), yes=given.yes)
 
 
 def _wrap_kubernetes(given: SimpleNamespace) -> None:

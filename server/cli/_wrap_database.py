@@ -8,7 +8,7 @@ import shlex
 import sys
 from collections.abc import Sequence
 from contextlib import nullcontext, redirect_stdout, suppress
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 from pathlib import Path
 from typing import Final
 
@@ -32,11 +32,11 @@ _SAVED_KEYS: Final = ("url", "path", "reader", "writer", "marker_schema", "searc
 _SUFFIX_CHARS: Final = 6
 
 
-@dataclass(frozen=True)
+@dataclass(frozen=True, kw_only=True)
 class DatabaseOptions:
     """The command line's options for a database."""
 
-    target: str | None
+    target: str | None = field(repr=False)
     leave_out: Sequence[str]
     include: Sequence[str]
     reader: str | None
