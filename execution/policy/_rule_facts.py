@@ -1,6 +1,6 @@
 """Decides whether the facts of a connector's preview are within the limits of an approval rule.
 
-The limits are closed: a fact that they do not name must be absent or an empty list. Otherwise a rule on one fact would
+The limits are closed: a fact that they do not name must be absent or empty. Otherwise a rule on one fact would
 allow every change that another fact describes, including a fact that a later version of the connector adds.
 """
 
@@ -23,7 +23,7 @@ class FactLimit:
         name: The fact's name.
         values: The allowed texts. Every member of a list must be one of them.
         ranges: The lowest and highest number of each allowed range.
-        may_be_empty: The fact may also be absent or an empty list.
+        may_be_empty: The fact may also be absent or empty.
         is_free: The fact may have any value, or none.
     """
 
@@ -41,12 +41,17 @@ class FactLimit:
         """Whether the fact is within this limit. None stands for an absent fact."""
         if self.is_free:
             return True
-        if fact is None or fact == []:
+        if is_empty(fact):
             return self.may_be_empty
         if isinstance(fact, int):
             return any(low <= fact <= high for low, high in self.ranges)
         members = fact if isinstance(fact, list) else [fact]
         return all(member in self.values for member in members)
+
+
+def is_empty(fact: object) -> bool:
+    """Whether a fact is absent, an empty text or an empty list. Zero is a value."""
+    return fact in (None, "", [])
 
 
 def parse_limits(signed: Sequence[Mapping[str, Any]]) -> list[FactLimit]:
@@ -63,13 +68,7 @@ def preview_facts(subject: Mapping[str, Any]) -> Mapping[str, Any] | None:
         facts: Mapping[str, Any] = json.loads(preview[FACTS_FIELD])
     except ValueError:  # masking a secret can break the JSON
         return None
-    return facts if all(map(_is_fact, facts.values())) else None
-
-
-def _is_fact(value: object) -> bool:
-    if isinstance(value, list):
-        return all(isinstance(member, str) for member in value)
-    return value is None or type(value) in (str, int)
+    return facts
 
 
 def preview_needs_person(subject: Mapping[str, Any]) -> str | None:

@@ -9,7 +9,7 @@ from dataclasses import replace
 from typing import Any, Final
 
 from execution.catalog import ServerTool
-from execution.policy._rule_facts import FactLimit
+from execution.policy._rule_facts import FactLimit, is_empty
 from server.admin._rule_fields import schema_accepts, schema_alternatives
 from server.exits import CommandFailed, ExitCode
 
@@ -65,7 +65,7 @@ def _texts(name: str, text: str) -> list[str]:
 
 def limits_from_example(tool: ServerTool, facts: Mapping[str, Any]) -> list[FactLimit]:
     """Return the limits for calls like one with these facts. It is empty if they would keep nothing of that call."""
-    absent = [name for name in tool.similar_facts if facts.get(name) in (None, [])]
+    absent = [name for name in tool.similar_facts if is_empty(facts.get(name))]
     kept = [_limit_like(name, facts[name]) for name in tool.similar_facts if name not in absent]
     if not kept:
         return []

@@ -38,6 +38,15 @@ if TYPE_CHECKING:
     from server.installation import Installation
 
 CommandArgument = Annotated[str, typer.Argument(help="Command ID, ID prefix or object name.")]
+_AllowSimilarOption = Annotated[
+    bool, typer.Option("--allow-similar", help="Also sign a rule that approves similar calls for an hour.")
+]
+_HashesOption = Annotated[
+    list[str] | None,
+    typer.Option(
+        "--hash", metavar="HASH", help="Content hash printed by --show. With --many, repeat for each proposal."
+    ),
+]
 
 
 def register(app: typer.Typer) -> None:
@@ -52,12 +61,7 @@ def approve(
     command: Annotated[
         str | None, typer.Argument(help="Command ID, ID prefix or object name. Omit it with --many.")
     ] = None,
-    hashes: Annotated[
-        list[str] | None,
-        typer.Option(
-            "--hash", metavar="HASH", help="Content hash printed by --show. With --many, repeat for each proposal."
-        ),
-    ] = None,
+    hashes: _HashesOption = None,
     operator_key: Annotated[
         Path | None,
         typer.Option("--operator-key", help="Your private key file. Optional on a terminal if the home has only one."),
@@ -77,9 +81,7 @@ def approve(
     ] = 10,
     home: HomeOption = None,
     as_json: JsonOption = False,
-    allow_similar: Annotated[
-        bool, typer.Option("--allow-similar", help="Also sign a rule that approves similar calls for an hour.")
-    ] = False,
+    allow_similar: _AllowSimilarOption = False,
 ) -> None:
     """Show a proposal and approve it."""
     if allow_similar and command is None:

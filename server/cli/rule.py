@@ -33,6 +33,19 @@ _LONG_RULE_HINT: Final = (
     "\nIt applies to new proposals whose token was issued with --allow-rules, as by `remit up --allow-rules`. "
     "Without that option, `remit up` accepts only rules with --agent and --for 1h or less."
 )
+_FactOption = Annotated[
+    list[str] | None,
+    typer.Option(
+        "--fact",
+        metavar="NAME=VALUES",
+        help="Only if this fact of a connector's preview is among these values (columns=a,b), or in this range "
+        "(rows=1..5). Repeatable.",
+    ),
+]
+_AnyOption = Annotated[
+    list[str] | None,
+    typer.Option("--any", metavar="NAME", help="With --fact: let this fact have any value. Repeatable."),
+]
 
 rules = new_command_group("Manage rules that approve within limits.")
 
@@ -68,19 +81,8 @@ def add(
         list[str] | None,
         typer.Option("--under", metavar="[FIELD=]FOLDER", help="Only for paths or URLs inside this one. Repeatable."),
     ] = None,
-    facts: Annotated[
-        list[str] | None,
-        typer.Option(
-            "--fact",
-            metavar="NAME=VALUES",
-            help="Only if this fact of a connector's preview is among these values (columns=a,b), or in this range "
-            "(rows=1..5). Repeatable.",
-        ),
-    ] = None,
-    free_facts: Annotated[
-        list[str] | None,
-        typer.Option("--any", metavar="NAME", help="With --fact: let this fact have any value. Repeatable."),
-    ] = None,
+    facts: _FactOption = None,
+    free_facts: _AnyOption = None,
 ) -> None:
     """Sign a rule that approves matching proposals within a budget.
 

@@ -138,7 +138,7 @@ async def test_python_intents_installs_the_package_and_refunds_an_order(terminal
 
 
 async def test_the_connector_follows_its_rule_then_asks_and_undoes(terminal):
-    prepare, (rule, up) = printed("connector.md")
+    prepare, (check, rule, up) = printed("connector.md")
     home = Home(terminal.folder / "remit-home")
     flags = home.path / "flags"
     for line in prepare:
@@ -146,6 +146,7 @@ async def test_the_connector_follows_its_rule_then_asks_and_undoes(terminal):
     (home.path / "flags.py").write_text(connector_block("python"))
     with (home.path / "remit.toml").open("a") as file:
         file.write("\n" + connector_block("toml"))
+    terminal.run(check)
     terminal.run(rule)
     running = terminal.start(up, LOGIN_LINK)
     async with claude_desktop(terminal) as client:

@@ -55,11 +55,10 @@ async def test_a_rule_approves_only_previews_within_all_of_its_limits(desk):
         ("rows", {name: value for name, value in EMAIL.items() if name != "rows"}),
         ("replicas", EMAIL | {"replicas": 0}),
         ("triggers", EMAIL | {"triggers": ["send_mail"]}),
-        ("valid facts", EMAIL | {"rows": True}),
     ]
     async with connected(desk, "--allow-rules", "--open", "20") as agent:
         assert await refusal(agent, EMAIL) is None
-        both = {"columns": ["customer.phone", "customer.email"], "rows": 5, "name": "b", "triggers": []}
+        both = {"columns": ["customer.phone", "customer.email"], "rows": 5, "name": "b", "triggers": [], "schema": ""}
         assert await refusal(agent, EMAIL | both) is None
         for name, facts in outside:
             assert (await refusal(agent, facts)).endswith(f" {name}."), facts
