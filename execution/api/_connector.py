@@ -100,7 +100,8 @@ class Undo(ConditionalWrite):
             the state is the approved one. In an undo, it raises `Rejected("changed_since")` after someone's change.
         apply: Makes the write and returns a `Result`. The system itself must refuse the write unless the objects are
             still as approved, and must not apply it twice, because it is sent again if `lookup` finds nothing.
-            Exceptions other than `Rejected`, `Unavailable` and `Conflict` leave the outcome unknown.
+            Exceptions other than `Rejected`, `Unavailable` and `Conflict` leave the outcome unknown. If the system
+            stored other values than the approved ones, name their fields in the result's data as `stored_differently`.
         lookup: Runs after an unknown outcome. Returns the `Result` if the write took effect, and None if it can be sent
             again. Raises `Conflict` if only a person can tell.
         save: Runs just before `apply`, and returns JSON of at most 1 MiB. That is stored before anything is sent, and

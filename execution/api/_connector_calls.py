@@ -21,7 +21,7 @@ from execution.api._connector import STATE_BYTES_MAX, Call, ConditionalWrite, Co
 from execution.api._watch import for_journal
 from execution.api._watched_calls import saved_values
 from execution.api.calls import AnyContext, BoundIntent, Hooks, WrappedRequest
-from execution.api.model import Check, Compensation, Intent, Result, Step
+from execution.api.model import Check, Compensation, Function, Intent, Result, Step
 from execution.api.redaction import contains_secret, mask_secrets, secrets_of
 from execution.api.user_code import UserCodeError, catch_user_errors
 from execution.catalog import Place, UndoOutlook
@@ -36,7 +36,7 @@ from execution.core._check_fields import (
     WARNING_FIELD,
 )
 from execution.core._projection import Projection, active_projection
-from execution.core._read_back import READ_BACK, UNCHANGED
+from execution.core._read_back import DIFFERS, READ_BACK, UNCHANGED
 from execution.core._readings import Reading, from_document, to_document
 from execution.core._same_finding import same_finding
 from execution.core.command import StepContext
@@ -62,6 +62,7 @@ NOT_SAVED: Final = "not_saved"
 INVALID: Final = "preview_invalid"
 _LOG: Final = logging.getLogger("remit.intents")
 _SAVED: Final = "saved"
+_STORED_DIFFERENTLY: Final = "stored_differently"
 _NO_EFFECT: Final = canonical(asdict(UndoOutlook(kind="stays", note="It changes nothing.")))
 _PLANNED: Final = WeakKeyDictionary[Projection, dict[tuple[str, str], dict[str, Any]]]()
 _Finding = tuple[CheckFinding, ...] | Receipt | CannotTell
@@ -224,8 +225,7 @@ class ConnectorBinding(BoundIntent):
         if self.operation.save is not None and ctx.saved is None:
             saved = await self._save(ctx)
             ctx = replace(ctx, saved=saved.value)
-        step = replace(operation, action=self._apply)
-        request = WrappedRequest(await super()._prepare_request(step, ctx, context, ports))
+        request = WrappedRequest(await super()._prepare_request(operation, ctx, context, ports))
         if saved is not None:
             request.before = to_document({_SAVED: saved})
         return request
@@ -242,12 +242,17 @@ class ConnectorBinding(BoundIntent):
             raise Unprepared(FailureClass.BUSINESS, NOT_SAVED, message=f"It was not saved because {saved.missing}.")
         return saved
 
-    async def _apply(self, call: AnyContext) -> object:
-        result = await self._call_user_code("action", self.operation.apply, call)
-        check = call.results.get(self.intent.checks[0].name)
-        if isinstance(result, Result) and check is not None and changes_nothing(check.data):
-            return replace(result, data={**result.data, READ_BACK: UNCHANGED})
-        return result
+    async def _call_user_code(self, kind: str, function: Function, ctx: AnyContext) -> Any:
+        """Keep a status from saying "verified" of a write that changed nothing or was stored differently."""
+        value = await super()._call_user_code(kind, function, ctx)
+        if not isinstance(value, Result):
+            return value
+        check = ctx.results.get(self.intent.checks[0].name)
+        if value.data.get(_STORED_DIFFERENTLY):
+            return replace(value, data={**value.data, READ_BACK: DIFFERS})
+        if check is not None and changes_nothing(check.data):
+            return replace(value, data={**value.data, READ_BACK: UNCHANGED})
+        return value
 
     async def _recover(
         self, name: str, operation: Step | Compensation, ports: Ports, context: StepContext

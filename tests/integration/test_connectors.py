@@ -68,6 +68,12 @@ async def test_a_write_is_shown_made_once_and_undone(desk, counters):
     assert (counters.values(), counters.writes()) == ({"a": 0}, 2)
 
 
+async def test_a_write_that_was_stored_differently_is_not_verified(desk):
+    async with connected(desk) as agent:
+        done = await agent.run("count_set", values(rounded=5))
+    assert (done["state"], done["verified"]) == ("SUCCESS", False)
+
+
 async def test_refusals_carry_the_systems_message(desk, counters):
     async with connected(desk) as agent:
         single = await agent.propose("count_set", values(a=-1))

@@ -95,6 +95,8 @@ def apply(call):
         db.execute("REPLACE INTO counter VALUES (?, ?)", [name, new])
     if has_fault(call, f"lose-{name}"):
         raise ConnectionError
+    if name == "rounded":
+        return remit.Result("counter", data={"stored_differently": "value"})
     return remit.Result("counter", data={"name": name})
 
 
