@@ -796,7 +796,7 @@ MUTANTS: Final[dict[str, Mutant]] = {
     "sweeping": _of(takes_down_whatever_stands_there, Invariant.WITHDRAWN_ALONE, world=World.WITHDRAWN, first=149),
     "unsuspecting": _of(counts_nothing_before_the_end, Invariant.FOUND_WAITING, world=World.LYING, first=13),
     "fragile": _of(chokes_on_an_answer, Invariant.NOTHING_BREAKS),
-    "secretive": _of(keeps_what_came_late_to_itself, Invariant.RECEIPTS_KEPT, world=World.TWINS, first=38),
+    "secretive": _of(keeps_what_came_late_to_itself, Invariant.RECEIPTS_KEPT, world=World.TWINS, first=56),
     "possessive": _of(takes_what_is_shared_for_its_own, Invariant.SUCCESS_IS_TRUE, world=World.EDGE, first=40),
     "untimely": _of(sends_into_a_window_that_begins, Invariant.WINDOWS_HOLD, world=World.WINDOWS, first=74),
 }

@@ -123,15 +123,16 @@ INTENT_MUTANTS = [
     (restocks_on_every_cancellation, OrderWorld, Invariant.CONSISTENT),
 ]
 FIRST_SEEDS = {
-    trusts_the_row_of_a_call: 7,
+    trusts_the_row_of_a_call: 20,
     skips_a_failed_call: 10,
-    continues_from_a_restored_journal: 203,
+    continues_from_a_restored_journal: 261,
     undoes_over_a_later_change: 21,
-    checks_the_turn_only_before_the_fence: 46,
+    checks_the_turn_only_before_the_fence: 67,
     fails_without_a_rollback: 2,
-    ignores_writes_in_flight: 7,
+    ignores_writes_in_flight: 19,
     continues_without_asking: 6,
-    restocks_on_every_cancellation: 4,
+    ignores_late_requests: 5,
+    restocks_on_every_cancellation: 21,
 }
 """Seeds that are known to show a mutant. If an engine change shifts the schedules, the search continues from there."""
 

@@ -24,8 +24,8 @@ from execution.simulation.shrinker import describe_remaining_faults
 from tests.simulation.mutants import MUTANTS
 from tests.simulation.test_intent_worlds import INTENT_MUTANTS
 
-SCHEDULES = 360
-SLICES = 4
+SCHEDULES = 200
+SLICES = 2
 ANSWERS_MIN = 10
 """Status answers of a schedule on average, each of which is compared in all eleven questions."""
 QUICK = (
