@@ -6,6 +6,8 @@ script uses the release's import paths.
 
 import ast
 import enum
+import functools
+import gc
 import importlib
 import inspect
 import json
@@ -16,8 +18,13 @@ import pydantic
 import typer.main
 
 
+@functools.cache
+def statements(file):
+    return ast.parse(file.read_text()).body
+
+
 def defined_names(file):
-    for node in ast.parse(file.read_text()).body:
+    for node in statements(file):
         if isinstance(node, ast.FunctionDef | ast.AsyncFunctionDef | ast.ClassDef):
             yield node.name
         elif isinstance(node, ast.AnnAssign):
@@ -70,7 +77,7 @@ def public_values(release):
 def imported_names(release, values):
     """Yield the public definitions that a module imports from another, because a program can import them from both."""
     for path, file, module in public_modules(release):
-        for node in ast.parse(file.read_text()).body:
+        for node in statements(file):
             for alias in node.names if isinstance(node, ast.ImportFrom) else ():
                 origin = f"{node.module}:{alias.name}"
                 if alias.asname is None and origin in values and hasattr(module, alias.name):
@@ -112,4 +119,6 @@ def surface(release):
 
 
 if __name__ == "__main__":
+    gc.disable()  # nearly everything that is built here is kept
     print(json.dumps(surface(Path(sys.argv[1]))))
+    gc.freeze()  # or it would be scanned at exit

@@ -1,5 +1,6 @@
 """A command finishes on the definition that it started with, so a released definition must not change."""
 
+import functools
 import json
 import subprocess
 import sys
@@ -15,6 +16,7 @@ from tests.testbeds.tools_mcp import Upstream, tool
 pytestmark = pytest.mark.xdist_group("compat")
 
 
+@functools.cache
 def definitions_of(source, *home):
     command = [sys.executable, ROOT / "tests/compat/definitions.py", *home]
     done = subprocess.run(command, env=environment(PYTHONPATH=str(source)), capture_output=True, text=True)

@@ -47,6 +47,8 @@ QUIET_MAX_S: Final = 120.0
 LOOKED_MAX_S: Final = 1_800.0
 """However much the journal grows meanwhile."""
 POLL_S: Final = 0.04
+STILL_POLLS: Final = 6
+"""While the journal stands still, a wait for the end looks only at every sixth poll."""
 TITLE: Final = "How to brew coffee"
 SLUG: Final = "how-to-brew-coffee"
 TRANSIT_S: Final = 0.1
@@ -236,10 +238,11 @@ class Scene:
         begun = grown = time.monotonic()
         position = -1
         while True:
+            newest = await self.at.store.read(journal.last_position)
             view, saga = await self.look(command_id)
             if reached(view, saga):
                 return view, saga
-            now, newest = time.monotonic(), await self.at.store.read(journal.last_position)
+            now = time.monotonic()
             if newest > position:
                 position, grown = newest, now
             if now > min(grown + QUIET_MAX_S, begun + LOOKED_MAX_S):
@@ -250,6 +253,11 @@ class Scene:
                 await self.approve(command_id)
             meanwhile()
             await asyncio.sleep(POLL_S)
+            for _ in range(STILL_POLLS - 1 if reached is is_quiet else 0):
+                if await self.at.store.read(journal.last_position) > position:
+                    break
+                meanwhile()
+                await asyncio.sleep(POLL_S)
 
     async def verified(self) -> list[str]:
         """Findings of the journal's own verification."""

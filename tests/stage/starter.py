@@ -185,18 +185,25 @@ def preload(source, *modules):
 
 
 def _fill_caches():
-    """Build what every command would build first: its parser and the journal's SQL."""
+    """Build what every command would build first: its parser, the journal's SQL and the validators of declarations."""
     from sqlalchemy import create_engine
 
     from execution.store import statements
     from server.cli import main
+    from server.intents.declared.schema import DeclarationTable
 
     for modules in ((), *((module,) for module in main._MODULES)):
         main._build_parser(modules)
     engine = create_engine("sqlite://")
     with engine.connect() as conn:
         statements.for_connection(conn)
+        for query in [each for each in gc.get_objects() if type(each) is statements.CompiledQuery]:
+            query.bound(conn)
     engine.dispose()
+    models = [DeclarationTable]
+    for model in models:
+        model.model_rebuild()
+        models += model.__subclasses__()
 
 
 def _serve(caller):
