@@ -15,8 +15,10 @@ COMPILE = $(BIN)/uv pip compile --quiet --universal --python-version 3.11 --gene
 # Many tests wait for other processes, so four jobs keep two cores busy. TESTS="-k name" narrows a run.
 JOBS ?= 4
 TESTS ?=
-POSTGRESQL_TESTS := tests/recovery tests/unit/execution/store tests/operating/test_postgresql_home.py \
-  tests/operating/test_password_rotation.py tests/cluster/test_operations.py \
+# What can differ between releases: SQL, locks, logins and backups. Outages and withheld functions run only on Debian's.
+POSTGRESQL_TESTS := tests/database tests/unit/execution/store \
+  $(addprefix tests/recovery/test_,move_to_postgresql.py postgresql_restore.py postgresql_upkeep.py shared_database.py) \
+  $(addprefix tests/operating/test_,password_rotation.py postgresql_home.py) \
   $(addprefix tests/conformance/test_,bus.py postgresql_races.py shared_limits.py store.py)
 BENCH ?=
 SEEDS ?= 100000
@@ -50,7 +52,7 @@ test-slow: $(VENV)/.dev ## run the remaining tests (those that need `make servic
 test-all: $(VENV)/.dev ## run both suites
 	$(BIN)/python -m pytest -n $(JOBS) $(TESTS)
 
-test-postgresql: $(VENV)/.dev ## repeat the journal's tests on the current PostgreSQL (needs `make services`)
+test-postgresql: $(VENV)/.dev ## repeat the journal's and the database connector's tests on the current PostgreSQL (needs `make services`)
 	TEST_POSTGRESQL=current $(BIN)/python -m pytest -n $(JOBS) -m services $(TESTS) $(POSTGRESQL_TESTS)
 
 check: $(VENV)/.dev ## format, lint, types, import contracts
@@ -71,6 +73,7 @@ soak: $(VENV)/.dev ## run the long simulation, mutation, crash and fuzz tests
 	$(BIN)/python -m tests.soak --seeds $(SEEDS)
 	$(BIN)/python -m tests.fuzz --seconds $(FUZZ_S)
 	$(BIN)/python -m tests.matrix
+	CLUSTER_RACES=1000 $(BIN)/python -m pytest tests/cluster/test_races.py
 
 chaos: $(VENV)/.dev ## break a cluster for CHAOS_S seconds and count the effects (needs `make services`)
 	$(BIN)/python -m tests.cluster.chaos --seconds $(CHAOS_S)

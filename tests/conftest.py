@@ -13,7 +13,7 @@ from server.cli.main import GC_THRESHOLDS
 from tests import loop_clock, ports, result_schemas
 from tests.services import Mailbox, WordPress, missing_services, smtp_server, wordpress_for_run
 from tests.stage import starter
-from tests.suites import ALSO_ON_POSTGRESQL, COLD, is_slow
+from tests.suites import ALSO_ON_POSTGRESQL, COLD, ONLY_ON_POSTGRESQL, is_slow
 from tests.testbeds.fault_proxy import FaultProxy, fault_proxy_before
 from tests.testbeds.github.emulator import Emulator, emulator, missing_emulator
 from tests.testbeds.pgbouncer import pgbouncer
@@ -51,7 +51,7 @@ def pytest_addoption(parser):
 
 def pytest_generate_tests(metafunc):
     on_postgresql = pytest.param(metafunc.config.getoption("--journal") or "postgresql", marks=pytest.mark.services)
-    if metafunc.config.getoption("--journal"):
+    if metafunc.config.getoption("--journal") or metafunc.definition.nodeid.startswith(ONLY_ON_POSTGRESQL):
         metafunc.parametrize("journal_database", [on_postgresql], indirect=True)
     elif metafunc.definition.nodeid.startswith(ALSO_ON_POSTGRESQL):
         on_sqlite = pytest.param("sqlite", id=pytest.HIDDEN_PARAM)

@@ -69,9 +69,6 @@ COLD = (
 )
 """Tests whose processes start normally. Elsewhere `tests.stage.starter` forks them with Remit already imported."""
 ALSO_ON_POSTGRESQL = (
-    "tests/integration/plans/test_every_position.py",
-    "tests/integration/plans/test_real_servers.py::test_a_failure",
-    "tests/integration/plans/test_real_servers.py::test_a_lost_response",
     "tests/integration/plans/test_real_servers.py::test_killing_the_worker",
     "tests/integration/declared/test_openapi.py::test_no_rule_approves",
     "tests/integration/declared/test_repeats.py::test_a_restart_recurs",
@@ -98,6 +95,8 @@ ALSO_ON_POSTGRESQL = (
     "tests/reads/test_governance.py::test_operators_see_reads",
 )
 """Tests that run on both databases. `pytest --journal=postgresql PATH` runs any other test on PostgreSQL."""
+ONLY_ON_POSTGRESQL = ("tests/integration/plans/test_every_position.py::test_gitea",)
+"""Long tests whose faults another test meets on SQLite, with a different external system."""
 
 
 def is_slow(item):

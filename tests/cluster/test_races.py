@@ -1,5 +1,6 @@
-"""Admission and revocation across real gateway and worker processes."""
+"""Admission and revocation across real gateway and worker processes. `make soak` runs 1,000 races."""
 
+import os
 import threading
 from collections import Counter
 from concurrent.futures import ThreadPoolExecutor
@@ -12,7 +13,7 @@ from tests.cluster.workload import PENDING, article_id, effects, propose
 from tests.unit.execution.store.postgres import fresh_database
 
 pytestmark = pytest.mark.xdist_group("cluster_races")
-RACES = 1000
+RACES = int(os.environ.get("CLUSTER_RACES", "200"))
 ROUNDS = 5
 RACERS = 8
 

@@ -12,7 +12,8 @@ import pytest
 from tests.crash.power import Life, cut, lived, scratch
 from tests.crash.recording import compiler
 
-CUTS: Final = 120
+CUTS: Final = 40
+"""Random instants, besides one after each promise. `make soak` makes 4,000."""
 CUTS_OF_FAULTS: Final = 40
 PROPOSALS: Final = 3
 SEED: Final = 1

@@ -1,7 +1,7 @@
 """Faults at every place where something is written: one effect, the right ending, nothing claimed too early.
 
-Half of the grid is played here, like one colour of a chess board: every place meets every second fault, its neighbours
-the others. `python -m tests.matrix`, a part of the soak, plays the whole and prints it.
+A part of the grid is played here: every place meets every fourth fault, and every fault at least two places.
+`python -m tests.matrix`, a part of the soak, plays the whole and prints it.
 """
 
 from functools import partial
@@ -18,7 +18,7 @@ from tests.stage.judging import all_right, play_all
 @pytest.mark.behaviour("law.doubt")
 @pytest.mark.parametrize("place", PLACES, ids=[place.name for place in PLACES])
 async def test_write_takes_effect_exactly_once_under_each_fault(tmp_path: Path, place: Place) -> None:
-    faults = FAULTS[PLACES.index(place) % 2 :: 2]
+    faults = FAULTS[PLACES.index(place) % 4 :: 4]
     reports = await play_all([partial(play, f"{place.name}: {f.name}", tmp_path / f.name, f, place) for f in faults])
     assert all_right(reports)
     assert [report.name for report in reports if not report.sprung] == []
