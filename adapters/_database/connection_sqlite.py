@@ -8,6 +8,7 @@ import sqlite3
 from collections.abc import AsyncGenerator, Sequence
 from pathlib import Path
 from typing import Any, Final
+from weakref import WeakSet
 
 import aiosqlite
 from sqlalchemy.ext.asyncio import AsyncEngine, create_async_engine
@@ -51,7 +52,25 @@ def _mentions(text: str, name: str) -> bool:
     return re.search(rf"(?<![a-z_]){re.escape(name.strip())}(?![a-z0-9_])", text) is not None
 
 
-class _ReaderConnection(sqlite3.Connection):
+class _Connection(sqlite3.Connection):
+    """SQLite keeps a closed connection's locks while one of its statements is unfinished, so this ends them first."""
+
+    def __init__(self, *arguments: Any, **options: Any) -> None:
+        super().__init__(*arguments, **options)
+        self._cursors = WeakSet[sqlite3.Cursor]()
+
+    def execute(self, sql: str, parameters: Any = (), /) -> sqlite3.Cursor:
+        cursor = self.cursor()
+        self._cursors.add(cursor)
+        return cursor.execute(sql, parameters)
+
+    def close(self) -> None:
+        while self._cursors:
+            self._cursors.pop().close()
+        super().close()
+
+
+class _ReaderConnection(_Connection):
     """SQLite runs inside the worker, so a query must not build values of any size."""
 
     def __init__(self, *arguments: Any, **options: Any) -> None:
@@ -74,7 +93,7 @@ class SqliteSession(Session):
             if not os.access(settings.path, os.R_OK):
                 raise Unavailable(message=f"The file {settings.path} is missing, or Remit's user cannot read it.")
             uri = f"{Path(settings.path).as_uri()}?mode={'rw' if is_writer else 'ro'}"
-            factory = sqlite3.Connection if is_writer else _ReaderConnection
+            factory = _Connection if is_writer else _ReaderConnection
             return await aiosqlite.connect(
                 uri, uri=True, timeout=settings.lock_timeout_s, isolation_level=None, factory=factory
             )

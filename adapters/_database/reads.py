@@ -96,7 +96,7 @@ async def _postgresql_rows(session: Session, sql: str) -> AsyncGenerator[Row, No
 async def _sqlite_rows(session: Session, sql: str) -> AsyncGenerator[Row, None]:
     """Yield the column names and then the rows. Values are cut as they are read, so a batch of rows stays small."""
     assert isinstance(session, SqliteSession)
-    session.driver.row_factory = _sqlite_row
+    session.driver.row_factory = _sqlite_row  # type: ignore[assignment]  # sqlite3 takes any callable
     with session.translating(sql):
         cursor = await session.cursor(sql)
         if not cursor.description:

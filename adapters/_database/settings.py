@@ -20,20 +20,22 @@ class Settings(BaseModel):
 
     model_config = ConfigDict(frozen=True, extra="forbid", hide_input_in_errors=True)
 
-    url: str = Field("", description="The PostgreSQL URL, without a login.")
-    path: str = Field("", description="The absolute path of the SQLite file.")
-    reader: str = Field("", description="The login for reads and previews.")
+    url: str = Field(default="", description="The PostgreSQL URL, without a login.")
+    path: str = Field(default="", description="The absolute path of the SQLite file.")
+    reader: str = Field(default="", description="The login for reads and previews.")
     reader_password: Secret | None = None
-    writer: str = Field("", description="The login for approved writes.")
+    writer: str = Field(default="", description="The login for approved writes.")
     writer_password: Secret | None = None
-    marker_schema: str = Field("remit", description="The PostgreSQL schema that holds the marker table.")
-    search_path: tuple[str, ...] = Field((), description="The schemas in which unqualified names are looked up.")
-    leave_out: tuple[str, ...] = Field((), description="Each is SCHEMA, SCHEMA.TABLE or SCHEMA.TABLE.COLUMN.")
-    include: tuple[str, ...] = Field((), description="Names that setup must not leave out by default.")
-    read_rows_max: int = Field(1000, ge=1, le=100_000)
-    read_timeout_s: float = Field(15.0, gt=0, le=300)
-    write_timeout_s: float = Field(45.0, gt=0, le=3600)
-    lock_timeout_s: float = Field(3.0, gt=0, le=300)
+    marker_schema: str = Field(default="remit", description="The PostgreSQL schema that holds the marker table.")
+    search_path: tuple[str, ...] = Field(
+        default=(), description="The schemas in which unqualified names are looked up."
+    )
+    leave_out: tuple[str, ...] = Field(default=(), description="Each is SCHEMA, SCHEMA.TABLE or SCHEMA.TABLE.COLUMN.")
+    include: tuple[str, ...] = Field(default=(), description="Names that setup must not leave out by default.")
+    read_rows_max: int = Field(default=1000, ge=1, le=100_000)
+    read_timeout_s: float = Field(default=15.0, gt=0, le=300)
+    write_timeout_s: float = Field(default=45.0, gt=0, le=3600)
+    lock_timeout_s: float = Field(default=3.0, gt=0, le=300)
 
     @model_validator(mode="after")
     def _validate_target(self) -> Self:

@@ -16,7 +16,7 @@ from adapters._database import setup_sql
 from adapters._database.connection_postgresql import CONNECTION_DEFAULTS, login_parameters
 from adapters._database.settings import MARKER_TABLE, Settings, quoted
 from adapters._database.setup_check import READER_RIGHTS, name_list, reader_problem
-from adapters._database.setup_leave_out import with_leave_out
+from adapters._database.setup_leave_out import all_names, with_leave_out
 from adapters._database.setup_survey import Relation, definer_functions, postgresql_relations, sqlite_relations
 from adapters._database.setup_url import SetupError, stored_url
 from execution.api.model import Secret
@@ -90,7 +90,8 @@ def _sqlite_plan(file: sqlite3.Connection, path: Path, request: Request) -> Plan
         raise _other_database(request.saved)
     settings = (request.saved or Settings(path=str(path))).model_copy(update={"path": str(path)})
     settings = with_leave_out(settings, relations, request.leave_out, request.include)
-    notes = _describe_tables(settings, relations)
+    _refuse_journal(settings, relations)
+    notes = _describe_tables(settings, relations) + _describe_leave_out(settings, relations)
     if not (os.access(path, os.W_OK) and os.access(path.parent, os.W_OK)):
         raise sqlite3.OperationalError("the file or its folder is read-only")
     notes.append("SQLite has no logins. An agent with a shell or file access can open the file itself, without Remit.")
@@ -126,15 +127,18 @@ def _postgresql_plan(owner: psycopg.Connection[Any], target: Mapping[str, str], 
         raise _other_database(request.saved)
     settings = with_leave_out(settings, relations, request.leave_out, request.include)
     is_own = setup_sql.has_own_logins(settings)
+    _refuse_journal(settings, relations)
     statements = _login_statements(owner, settings) if is_own else []
+    offered = relations
     if not is_own:
         _check_logins(settings)
-        _check_reader(owner, settings, relations)
+        readable = _check_reader(owner, settings, relations)
+        offered = [each for each in relations if (each.schema, each.name) in readable]
     if not has_marker or statements:
         statements += setup_sql.marker_statements(settings)
     if is_own:
         statements += setup_sql.grant_statements(settings, relations)
-    notes = _describe_tables(settings, relations)
+    notes = _describe_tables(settings, offered) + _describe_leave_out(settings, relations)
     if functions := definer_functions(owner, "public" if is_own else settings.reader):
         notes.append(
             f"Reads can call these SECURITY DEFINER functions, which use their owner's rights: {name_list(functions)}. "
@@ -148,8 +152,13 @@ def _postgresql_plan(owner: psycopg.Connection[Any], target: Mapping[str, str], 
         _check_logins(settings)
 
     def take_back() -> None:
-        if owner.execute("SELECT 1 FROM pg_namespace WHERE nspname = %s", [settings.marker_schema]).fetchone():
-            owner.execute("; ".join(setup_sql.removal_statements(settings)).encode())
+        removal = "; ".join(setup_sql.removal_statements(settings))
+        try:
+            if owner.execute("SELECT 1 FROM pg_namespace WHERE nspname = %s", [settings.marker_schema]).fetchone():
+                owner.execute(removal.encode())
+        except psycopg.Error as error:
+            problem = f"Setup failed, and its logins and marker table may remain: {_reason(error)}."
+            raise SetupError("setup_unfinished", problem, f"To remove them, run: {removal};") from None
 
     return Plan(settings, statements, notes, run, take_back)
 
@@ -227,14 +236,17 @@ def _login_error(parameters: Mapping[str, Any]) -> str:
     return ""
 
 
-def _check_reader(owner: psycopg.Connection[Any], settings: Settings, relations: Sequence[Relation]) -> None:
+def _check_reader(
+    owner: psycopg.Connection[Any], settings: Settings, relations: Sequence[Relation]
+) -> set[tuple[str, str]]:
+    """Return the tables that the reader can read. Raises SetupError if it has too many rights."""
     with psycopg.RawCursor(owner) as cursor:
-        problem = reader_problem(settings, cursor.execute(READER_RIGHTS, [settings.reader]).fetchall())
-    if problem is None:
-        return
+        rights = cursor.execute(READER_RIGHTS, [settings.reader]).fetchall()
+    if (problem := reader_problem(settings, rights)) is None:
+        return {(schema, table) for _, schema, table, _ in rights}
     if setup_sql.has_own_logins(settings):
-        rights = "INSERT, UPDATE, DELETE, TRUNCATE" if problem.code == "reader_can_write" else "SELECT"
-        fix = f"Those rights are granted to PUBLIC, or were added by hand. Run: REVOKE {rights} ON table FROM PUBLIC;"
+        surplus = "INSERT, UPDATE, DELETE, TRUNCATE" if problem.code == "reader_can_write" else "SELECT"
+        fix = f"Those rights are granted to PUBLIC, or were added by hand. Run: REVOKE {surplus} ON table FROM PUBLIC;"
     else:
         grants = setup_sql.reader_grants(settings.model_copy(update={"reader": "new_reader"}), relations)
         fix = "Omit --reader and --writer to have Remit create them, or use a reader with only these grants: "
@@ -242,24 +254,34 @@ def _check_reader(owner: psycopg.Connection[Any], settings: Settings, relations:
     raise SetupError(problem.code, f"{problem.message} Nothing was changed.", fix)
 
 
+def _refuse_journal(settings: Settings, relations: Sequence[Relation]) -> None:
+    for schema in {each.schema for each in relations if not settings.hides(each.schema)}:
+        if {each.name for each in relations if each.schema == schema} >= _JOURNAL_TABLES:
+            other_way = "" if settings.is_sqlite else f", or add --leave-out {schema}"
+            problem = "This database holds a Remit journal, which agents must not reach."
+            raise SetupError("own_journal", problem, f"Choose your application's database{other_way}.")
+
+
+def _describe_leave_out(settings: Settings, relations: Sequence[Relation]) -> list[str]:
+    names = all_names(relations)
+    known = {".".join(name).lower() for name in names}
+    outermost = (name for name in names if settings.hides(*name) and (len(name) == 1 or not settings.hides(*name[:-1])))
+    notes = []
+    if hidden := name_list(".".join(name[1:] if settings.is_sqlite else name) for name in outermost):
+        notes.append(f"Left out: {hidden}. To change that, use --leave-out NAME or --include NAME.")
+    if gone := name_list(entry for entry in settings.leave_out if entry.lower() not in known):
+        notes.append(f"No longer found: {gone}. If that was renamed, agents can read it unless you add --leave-out.")
+    return notes
+
+
 def _describe_tables(settings: Settings, relations: Sequence[Relation]) -> list[str]:
-    """Say what agents get. Raises SetupError if that is nothing, or includes a journal."""
-    tables = [each for each in relations if not (each.is_sequence or each.is_internal)]
-    shown = [each for each in tables if not settings.hides(each.schema, each.name)]
-    for schema in {each.schema for each in tables if not settings.hides(each.schema)}:
-        if {each.name for each in tables if each.schema == schema} >= _JOURNAL_TABLES:
-            fix = "Choose your application's database" + (
-                "." if settings.is_sqlite else f", or add --leave-out {schema}."
-            )
-            raise SetupError("own_journal", "This database holds a Remit journal, which agents must not reach.", fix)
+    """Say what agents get. Raises SetupError if that is nothing."""
+    shown = [each for each in relations if each.is_offered and not settings.hides(each.schema, each.name)]
     usable = [each for each in shown if each.is_grantable]
     if not usable:
         problem = "This login cannot grant rights on any table." if shown else "There are no tables for agents to use."
-        raise SetupError("no_tables", problem, _ASK_ADMINISTRATOR if shown else "Check the database's name.")
+        raise SetupError("no_tables", problem, _ASK_ADMINISTRATOR if shown else "Check the database and the grants.")
     notes = [f"Agents can read {len(usable)} table{'s' * (len(usable) != 1)} without approval. Changes need approval."]
-    if settings.leave_out:
-        names = name_list(entry.removeprefix("main.") for entry in settings.leave_out)
-        notes.append(f"Left out: {names}. To change that, use --leave-out NAME or --include NAME.")
     if others := [each.label for each in shown if not each.is_grantable]:
         notes.append(f"This login cannot grant rights on {name_list(others)}. To add those, use --print-sql.")
     if secured := [each for each in usable if each.has_row_security]:

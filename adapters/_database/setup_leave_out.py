@@ -33,8 +33,8 @@ def with_leave_out(
     settings: Settings, relations: Sequence[Relation], leave_out: Sequence[str], include: Sequence[str]
 ) -> Settings:
     """Add the operator's choices, the columns that look secret, and whatever would reveal either of them."""
-    tables = [each for each in relations if not (each.is_sequence or each.is_internal)]
-    names = list(dict.fromkeys(_all_names(tables)))
+    tables = [each for each in relations if each.is_offered]
+    names = all_names(tables)
     to_hide = {".".join(name) for word in leave_out for name in _resolve(word, names, "--leave-out")}
     to_show = [name for word in include for name in _resolve(word, names, "--include")]
     included = (set(settings.include) | set(map(".".join, to_show))) - to_hide
@@ -53,11 +53,14 @@ def with_leave_out(
     return settings
 
 
-def _all_names(tables: Sequence[Relation]) -> Iterator[_Name]:
-    for table in tables:
-        yield (table.schema,)
-        yield (table.schema, table.name)
-        yield from ((table.schema, table.name, column) for column in table.columns)
+def all_names(relations: Sequence[Relation]) -> list[_Name]:
+    """List the schemas, tables and columns that can be left out."""
+    names: list[_Name] = []
+    for table in relations:
+        if table.is_offered:
+            names += [(table.schema,), (table.schema, table.name)]
+            names += [(table.schema, table.name, column) for column in table.columns]
+    return list(dict.fromkeys(names))
 
 
 def _resolve(word: str, names: Sequence[_Name], option: str) -> list[_Name]:

@@ -73,6 +73,11 @@ class Relation:
         """Whether it belongs to an extension or to Remit, and so gets no grants."""
         return self.is_of_extension or self.name == MARKER_TABLE
 
+    @property
+    def is_offered(self) -> bool:
+        """Whether agents get it unless it is left out."""
+        return not (self.is_sequence or self.is_internal)
+
 
 def postgresql_relations(connection: psycopg.Connection[Any], *, is_administrator: bool = False) -> list[Relation]:
     """List the relations outside PostgreSQL's own schemas. An administrator can grant rights on all of them."""
@@ -92,7 +97,7 @@ def definer_functions(connection: psycopg.Connection[Any], login: str) -> list[s
 def sqlite_relations(connection: sqlite3.Connection) -> list[Relation]:
     """List the tables and views. A virtual table, such as a full-text index, keeps its values in shadow tables."""
     relations = []
-    shadowed = {}
+    shadowed: dict[str, tuple[tuple[str, str, str], ...]] = {}
     for name, is_virtual in connection.execute(SQLITE_TABLES).fetchall():
         columns: tuple[str, ...] = ()
         with suppress(sqlite3.OperationalError):  # a broken view, or a virtual table whose module is missing

@@ -88,3 +88,13 @@ async def test_a_missing_file_is_not_created(lite):
         async with client.writing():
             pass
     assert not lite.path.exists()
+
+
+@pytest.mark.parametrize("role", ["reading", "writing"])
+async def test_an_unfinished_statement_does_not_keep_the_file_locked(lite, role):
+    lite.sql(
+        TABLE + "WITH RECURSIVE n(i) AS (SELECT 1 UNION SELECT i + 1 FROM n LIMIT 9) INSERT INTO t (id) SELECT i FROM n"
+    )
+    async with getattr(lite.connect(), role)() as session:
+        cursor = await session.cursor("SELECT id FROM t")
+    assert lite.sql("DELETE FROM t; SELECT count(*) FROM t") == [(0,)], cursor

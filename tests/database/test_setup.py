@@ -10,7 +10,8 @@ import pytest
 
 from adapters._database.setup_leave_out import looks_secret
 from adapters._database.setup_url import SetupError, parse_target, stored_url
-from server.configuration.loader import ConfigError
+from server._isolated import checks
+from server.configuration.loader import ConfigError, load_config
 from tests.connectors import connected, connector_home
 from tests.database.beds import OWNER_PASSWORD, PASSWORD, verifier
 from tests.integration.wrapped.conftest import WrapDesk
@@ -237,11 +238,37 @@ async def test_a_failure_leaves_nothing(db, desk, monkeypatch):
     assert section(desk) is None
 
 
+async def test_logins_that_cannot_connect_are_removed_again(pg, desk, monkeypatch):
+    pg.sql(SHOP)
+    monkeypatch.setattr("adapters._database.setup_sql.login_statement", lambda login, *_, **__: f"CREATE ROLE {login}")
+    assert (await wrap(desk, pg)).document["error"]["code"] == "login_refused"
+    assert traces(pg) == []
+    assert section(desk) is None
+
+
+async def test_a_renamed_column_that_was_left_out_is_pointed_out(db, desk):
+    db.sql(SHOP)
+    await wrapped(desk, db, "--leave-out", "users.ssn")
+    db.sql("ALTER TABLE users RENAME COLUMN ssn TO tax_number")
+    assert any("No longer found" in note and "users.ssn" in note for note in (await wrapped(desk, db))["notes"])
+
+
 async def test_an_owner_who_cannot_create_logins_is_told_what_to_do(pg, desk):
     pg.sql(SHOP)
     pg.sql(f"ALTER ROLE {pg.owner} NOCREATEROLE", as_superuser=True)
     assert "--print-sql" in (await wrap(desk, pg)).document["error"]["fix"]
     assert traces(pg) == []
+
+
+async def test_doctor_and_isolation_know_a_sqlite_file(lite, desk):
+    lite.sql(SHOP)
+    await wrapped(desk, lite)
+    assert "sqlite_file_reachable" in (await desk.asks("doctor")).document["ways_around"]
+    assert list(checks.unreachable_paths(load_config(desk.home))) == []
+    lite.path = lite.path.rename(desk.home / "shop.db")
+    assert "shop.db" in next(checks.unreachable_paths(load_config(desk.home)))
+    await wrapped(desk, lite)
+    assert any("shop.db" in obstacle for obstacle in checks.obstacles(load_config(desk.home)))
 
 
 def test_a_journal_and_other_files_are_refused(desk, tmp_path):
