@@ -13,6 +13,7 @@ from pathlib import Path
 from typing import Final
 
 from server.admin._backup import named_paths
+from server.admin._database_files import sqlite_files, tls_files
 from server.admin._moved_entries import Connection, wrapped_connections
 from server.configuration.loader import Config, _secret_variables
 from server.wrapping._hidden_home import PROGRAM_SUFFIXES
@@ -42,6 +43,9 @@ def obstacles(config: Config) -> Iterator[str]:
             f"{name} signs in to its cluster with a program or token file of your account. Wrap it again with a "
             "context that contains a token or a client certificate."
         )
+    for name, path in (*sqlite_files(config), *tls_files(config)):
+        if path.resolve().is_relative_to(config.home.resolve()):
+            yield f"{name} uses {path}, and the home will move. Move that file out, and wrap it again."
     servers = changeable_servers(config)
     for name, paths in servers.items():
         yield f"The server {name} runs code from {', '.join(paths)}, which you can change."
@@ -68,6 +72,12 @@ def changeable_servers(config: Config) -> dict[str, list[str]]:
 
 def unreachable_paths(config: Config) -> Iterator[str]:
     """Yield a sentence for each file or folder that a server is given and this account cannot use."""
+    for name, path in sqlite_files(config):
+        if not all(os.access(each, os.R_OK | os.W_OK) for each in (path, path.parent)):
+            yield f"{name} could not write {path} and its folder. Let the group remit-shared write both."
+    for name, path in tls_files(config):
+        if not os.access(path, os.R_OK):
+            yield f"{name} could not read {path}. Move it to a folder of the group remit-shared."
     for name, connection in wrapped_connections(config):
         for text in (*connection.command[1:], *connection.env.values()):
             path = Path(text.rpartition("=")[2])

@@ -15,6 +15,7 @@ from typing import Final
 from _remit import _files, _hide_home
 from execution.ports import Severity, Symptom
 from server.admin._client_servers import CLIENTS, ClientEntry, ClientFile, files_with_secrets, project_files
+from server.admin._database_files import sqlite_files
 from server.admin._moved_entries import Connection, MovedEntries, wrapped_connections, wrapped_systems
 from server.admin.client_config import McpHost
 from server.admin.client_files import config_file_of
@@ -32,6 +33,7 @@ WAYS: Final = {
     "secret_beside_client": "a secret in the client's files",
     "server_sees_home": "a wrapped server that can read the home",
     KUBECONFIG_READABLE: "your kubeconfig",
+    "sqlite_file_reachable": "a SQLite file that it may open itself",
     "key_can_approve": "a key file that can approve",
     "key_can_loosen": "rules that a key file can add or allow",
     "modes_writable": "a tool mode that it can change",
@@ -68,6 +70,7 @@ def _join(texts: Sequence[str]) -> str:
 def check_bypasses(config: Config) -> Iterator[Symptom]:
     """Check the clients' files, the wrapped servers and the operators' key files."""
     yield from _check_servers(config)
+    yield from _check_sqlite_files(config)
     if not isolated_home(config.home):
         yield from _check_clients(config)
         yield from check_kubeconfigs(config)
@@ -129,6 +132,13 @@ def _check_servers(config: Config) -> Iterator[Symptom]:
             fix = fix if _hide_home.is_supported() else "Run it in a container, or turn off its tools that take a path."
             detail = f"a tool of {name} that opens files could read the keys"
             yield Symptom(code="server_sees_home", severity=Severity.NOTE, detail=detail, fix=fix)
+
+
+def _check_sqlite_files(config: Config) -> Iterator[Symptom]:
+    for name, path in sqlite_files(config):
+        detail = f"SQLite has no logins, so whoever can open {path} bypasses the approvals of {name}"
+        fix = "If your agent has a shell or file access, run it under an account that cannot open this file."
+        yield Symptom(code="sqlite_file_reachable", severity=Severity.NOTE, detail=detail, fix=fix)
 
 
 def _check_key_files(config: Config) -> Iterator[Symptom]:
