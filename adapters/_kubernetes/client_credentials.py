@@ -53,7 +53,7 @@ class Credentials:
     async def current(self) -> Identity:
         text = self._settings.credential.get()
         try:
-            user = json.loads(text) if text.startswith("{") else {"token": text}
+            user: dict[str, Any] = json.loads(text) if text.startswith("{") else {"token": text}
             stored = _stored_identity(user)
             if stored.token or stored.certificate or not user.get("exec"):
                 return stored

@@ -181,7 +181,7 @@ def wrap(
     namespace: _NamespaceOption = None,
     cluster_wide: _ClusterWideOption = None,
 ) -> None:
-    """Put an MCP server or an HTTP API behind Remit.
+    """Put an MCP server, API, database or cluster behind Remit.
 
     Reads pass through, and writes need approval.
 
@@ -466,7 +466,8 @@ def _load_tool_source(
             name, server.url, network, server.client_id, server.client_secret_env, server.sign_in_options
         )
     if config is None or name not in config.settings.intent or not tables:
-        raise usage_error(f'"{name}" is not wrapped yet.', "Add -- COMMAND..., --url URL or --openapi FILE_OR_URL.")
+        fix = "Add -- COMMAND..., --url URL, --openapi FILE_OR_URL, --database URL or --kubernetes."
+        raise usage_error(f'"{name}" is not wrapped yet.', fix)
     return _mcp_source.source_from_file(config, name) if any("tool" in each for each in tables.values()) else None
 
 

@@ -16,7 +16,7 @@ SECTIONS: Final = {
     "Get started": {
         "demo": CommandIndexEntry("_demo", "Watch a command survive a worker crash."),
         "init": CommandIndexEntry("setup", "Create a Remit home for your WordPress site or the sandbox."),
-        "wrap": CommandIndexEntry("_wrap", "Put an MCP server or an HTTP API behind Remit."),
+        "wrap": CommandIndexEntry("_wrap", "Put an MCP server, API, database or cluster behind Remit."),
         "unwrap": CommandIndexEntry("_unwrap", "Remove wrapped servers, and restore the clients' entries."),
         "up": CommandIndexEntry("up", "Run the gateway, worker, console and token renewal."),
         "service": CommandIndexEntry("_service", "Start Remit automatically when you log in."),

@@ -8,7 +8,6 @@ from typing import Final
 
 from execution.ports import Severity, Symptom
 from server.configuration.loader import Config, environment_variable
-from server.wrapping._install import connector_of
 
 KUBECONFIG_READABLE: Final = "kubeconfig_readable"
 _FIX: Final = "Remit has its own copy. Keep that context where agents cannot read it, or give it a read-only account."
@@ -19,7 +18,7 @@ def check_kubeconfigs(config: Config) -> Iterator[Symptom]:
     servers = {
         str(getattr(place, "server", "")).rstrip("/"): name
         for name, section in config.settings.intent.items()
-        if connector_of(config, name) == "kubernetes"
+        if getattr(section, "connector", None) == "kubernetes"
         for place in section.places().values()
     }
     for server, label in _usable_contexts().items() if servers else ():

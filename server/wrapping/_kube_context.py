@@ -138,9 +138,11 @@ def _proxy_url(context: KubeContext, network: NetworkSettings) -> str | None:
             url = (shell if "://" in shell else f"http://{shell}") if is_used else ""
         elif not url and (proxy := network.proxy_for(host)):
             url = _with_login(proxy)
-        return url if url and Proxy.parse(url) else None
+        if url:
+            Proxy.parse(url)
     except ValueError as error:
         raise KubeconfigError(f"Cannot use the cluster's proxy: {error}.", "SOCKS is not supported.") from None
+    return url or None
 
 
 def _with_login(proxy: Proxy) -> str:

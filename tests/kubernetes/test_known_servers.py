@@ -40,6 +40,7 @@ async def test_a_change_of_context_does_not_redirect_an_approved_call(tmp_path):
     async with connected(desk) as agent:
         assert "used namespace shop" in str(await agent.approve(second))
         assert "used namespace billing" in str(await agent.run("k8s_delete", {"name": "carts"}))
+    assert "k8s" in (await desk.asks("doctor")).stdout
     assert (await desk.asks("unwrap", "k8s", "--yes")).code == 0
     assert list(desk.home.glob("secrets/k8s.*")) == []
 
