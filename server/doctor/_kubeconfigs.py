@@ -32,7 +32,7 @@ def check_own_kubeconfigs() -> Iterator[Symptom]:
     for server, label in _usable_contexts().items():
         detail = f"this account can reach {server} without approval, through {label}"
         fix = "If Remit guards that cluster, keep the context where agents cannot read it."
-        yield Symptom(code="kubeconfig_present", severity=Severity.NOTE, detail=detail, fix=fix)
+        yield Symptom(code=KUBECONFIG_READABLE, severity=Severity.NOTE, detail=detail, fix=fix)
 
 
 def _usable_contexts() -> dict[str, str]:
