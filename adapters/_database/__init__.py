@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from adapters._database._write import SQL_WRITE
 from adapters._database.connection import Database
 from adapters._database.reads import SQL_READ
 from adapters._database.reads_schema import SCHEMA_READ
@@ -15,6 +16,7 @@ connector = Connector(
     tools=[
         SCHEMA_READ,
         SQL_READ,
+        SQL_WRITE,
     ],
     target=Settings.describe,
     check=check,

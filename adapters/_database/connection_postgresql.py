@@ -136,6 +136,7 @@ class PostgresqlSession(Session):
             async with aclosing(source):
                 async for row in source:
                     yield row
+        await self.driver.execute(";")  # libpq stays in single-row mode if the next statement is in a pipeline
 
     async def _commit(self) -> None:
         # In an aborted transaction the first statement fails, where COMMIT alone would silently roll back.

@@ -1,0 +1,203 @@
+"""What previews and writes need to know about tables."""
+
+from __future__ import annotations
+
+import re
+from abc import ABC, abstractmethod
+from collections.abc import Collection, Mapping
+from dataclasses import dataclass, field
+from functools import cached_property
+from typing import Final, Literal
+
+from adapters._database._statement import Action
+from adapters._database.connection_session import Session
+from adapters._database.settings import quoted
+
+Name = tuple[str, str]
+Referential = Literal["no action", "restrict", "cascade", "set null", "set default"]
+_CLOCK: Final = (
+    r"(?:now|(?:current|clock|statement|transaction)_timestamp|localtimestamp|current_date|timezone"
+    r"|(?:datetime|strftime|unixepoch|julianday|date)\s*\((?:'[^']*'\s*,\s*)?(?:'now|\)))"
+)
+_STAMP: Final = re.compile(rf"(\w+)[\"`\]]?\s*:?=\s*[(\s]*(?:{_CLOCK}|(?:old\.|new\.)\"?\1\"?\s*\+\s*1\b)", re.I)
+_TARGET: Final = r"\s+(?:only\s+)?(?:[^\s.(]+\.)?[\"`\[]?"
+_INSERT: Final = r"\binto"
+_WRITE: Final = r"\b(?:into|update|delete\s+from|truncate)"
+_CALLS_OTHER_CODE: Final = re.compile(r"\b(?:perform(?!\s+pg_notify)|execute|call)\b", re.I)
+
+
+@dataclass(frozen=True, kw_only=True)
+class Column:
+    """A column.
+
+    Attributes:
+        type: PostgreSQL's declared type, or SQLite's affinity.
+        base: The type without its length and domain.
+        default: The SQL of its default, or an empty string.
+        is_serial: The database numbers it.
+    """
+
+    name: str
+    type: str
+    base: str
+    default: str
+    is_text: bool
+    is_hidden: bool
+    is_required: bool
+    is_generated: bool
+    is_serial: bool
+
+
+@dataclass(frozen=True, kw_only=True)
+class ForeignKey:
+    """A foreign key. `cleared` lists the columns that ON DELETE SET NULL or SET DEFAULT assigns."""
+
+    child: Name
+    columns: tuple[str, ...]
+    parent: Name
+    parent_columns: tuple[str, ...]
+    cleared: tuple[str, ...]
+    on_delete: Referential
+    on_update: Referential
+    is_deferred: bool
+
+
+@dataclass(frozen=True, kw_only=True)
+class Trigger:
+    """A trigger or a rule.
+
+    What its code seems to do only decides how sure a preview is. The write checks the real outcome.
+
+    Attributes:
+        columns: The columns of UPDATE OF.
+        is_instead: It is a rule that replaces the statement.
+        is_conditional: It is a rule for some rows only.
+    """
+
+    name: str
+    kind: Literal["trigger", "rule"]
+    actions: frozenset[str]
+    columns: frozenset[str]
+    code: str = field(repr=False)
+    is_instead: bool = False
+    is_conditional: bool = False
+
+    @cached_property
+    def stamps(self) -> frozenset[str]:
+        """The names, in lower case, that it sets to the time or to the next version number."""
+        return frozenset(name.lower() for name in _STAMP.findall(self.code))
+
+    @cached_property
+    def deletes_from(self) -> frozenset[str]:
+        """The tables that its code deletes from."""
+        return frozenset(re.findall(rf"\b(?:delete\s+from|truncate(?:\s+table)?){_TARGET}(\w+)", self.code, re.I))
+
+    def mentions(self, name: str) -> bool:
+        """Whether its code contains this name."""
+        return re.search(rf"(?<!\w){re.escape(name)}(?!\w)", self.code, re.I) is not None
+
+    def inserts_into(self, table: str) -> bool:
+        """Whether its code has an INSERT for this table."""
+        return re.search(rf"{_INSERT}{_TARGET}{re.escape(table)}(?!\w)", self.code, re.I) is not None
+
+    def writes(self, table: str) -> bool:
+        """Whether its code has a write to this table."""
+        return re.search(rf"{_WRITE}{_TARGET}{re.escape(table)}(?!\w)", self.code, re.I) is not None
+
+    def may_write(self, table: str) -> bool:
+        """Whether its code writes to this table, or calls code that might."""
+        return self.writes(table) or _CALLS_OTHER_CODE.search(self.code) is not None
+
+
+@dataclass(frozen=True, kw_only=True, eq=False)
+class Table:
+    """A table, or another relation.
+
+    Attributes:
+        label: Its name on pages and in rules.
+        kind: `table`, or a noun such as `view`.
+        root: The quoted name of the partitioned table that it belongs to, or its own.
+        key: The primary key, or else a unique key without nulls.
+        uniques: The columns of each unique key that is checked at once, by name.
+        rights: What the writer may do.
+        is_inherited: Other tables inherit from it, so its keys do not cover all the rows that it shows.
+        replaces_rows: A SQLite constraint has ON CONFLICT REPLACE.
+    """
+
+    schema: str
+    name: str
+    label: str
+    kind: str
+    root: str
+    columns: Mapping[str, Column]
+    key: tuple[str, ...]
+    uniques: Mapping[str, tuple[str, ...]]
+    references: tuple[ForeignKey, ...]
+    referenced_by: tuple[ForeignKey, ...]
+    triggers: tuple[Trigger, ...]
+    rights: frozenset[str]
+    has_row_security: bool = False
+    is_inherited: bool = False
+    replaces_rows: bool = False
+
+    @cached_property
+    def sql(self) -> str:
+        """Its qualified and quoted name."""
+        return quoted(self.schema, self.name)
+
+    @cached_property
+    def visible(self) -> tuple[str, ...]:
+        """The columns that are not left out."""
+        return tuple(name for name, column in self.columns.items() if not column.is_hidden)
+
+    @cached_property
+    def hidden(self) -> tuple[str, ...]:
+        """The columns that are left out."""
+        return tuple(name for name, column in self.columns.items() if column.is_hidden)
+
+    @cached_property
+    def visible_key(self) -> tuple[str, ...]:
+        """The key, unless a part of it is left out."""
+        return self.key if set(self.key) <= set(self.visible) else ()
+
+    def fired_by(self, action: Action, columns: Collection[str] = ()) -> list[Trigger]:
+        """Return the triggers and rules for an action. `columns` are those that an UPDATE assigns."""
+        return [
+            each
+            for each in self.triggers
+            if action in each.actions
+            and (action != "update" or not each.columns or not each.columns.isdisjoint(columns))
+        ]
+
+    def stamped(self, triggers: Collection[Trigger]) -> dict[str, Trigger]:
+        """Return the columns that these triggers set to the time or to a version number."""
+        return {
+            name: each
+            for each in triggers
+            for name in self.columns
+            if name.lower() in each.stamps and name not in self.key
+        }
+
+
+class Catalog(ABC):
+    """Loads tables on first use. It lives for one preview or write, so a changed schema is noticed."""
+
+    def __init__(self) -> None:
+        self._tables: dict[Name, Table] = {}
+
+    async def table(self, session: Session, name: Name) -> Table:
+        """Return a table by its exact schema and name. Raises Rejected if it does not exist."""
+        if name not in self._tables:
+            self._tables[name] = await self._load(session, name)
+        return self._tables[name]
+
+    @abstractmethod
+    async def resolve(self, session: Session, names: Collection[Name]) -> dict[Name, Name]:
+        """Return the exact names of those that are relations. A name without a schema has an empty one."""
+
+    @abstractmethod
+    async def unsafe_functions(self, session: Session, calls: Collection[str], fields: Collection[Name]) -> list[str]:
+        """Return the functions that may write, or read with the writer's rights, among calls and `x.name` fields."""
+
+    @abstractmethod
+    async def _load(self, session: Session, name: Name) -> Table: ...

@@ -1,0 +1,209 @@
+"""Reads PostgreSQL's catalog."""
+
+# ruff: noqa: S608 (the queries are put together from constants)
+
+from __future__ import annotations
+
+import json
+from collections.abc import Collection
+from typing import Any, Final
+
+from adapters._database._catalog import Catalog, Column, ForeignKey, Name, Referential, Table, Trigger
+from adapters._database.connection_session import Session
+from adapters._database.settings import quoted
+from execution.api.model import Rejected
+
+_KINDS: Final = {"r": "table", "p": "table", "v": "view", "m": "materialized view", "f": "foreign table"}
+_REFERENTIAL: Final[dict[str, Referential]] = {
+    "a": "no action",
+    "r": "restrict",
+    "c": "cascade",
+    "n": "set null",
+    "d": "set default",
+}
+_TRIGGER_BITS: Final = {"insert": 4, "delete": 8, "update": 16}
+_RULE_EVENTS: Final = {"2": "update", "3": "insert", "4": "delete"}
+# These are volatile, but they change nothing except a sequence.
+_HARMLESS: Final = frozenset(
+    {"nextval", "currval", "lastval", "clock_timestamp", "timeofday", "random", "random_normal", "gen_random_uuid"}
+    | {"uuidv4", "uuidv7", "uuid_generate_v1", "uuid_generate_v1mc", "uuid_generate_v4", "gen_salt", "gen_random_bytes"}
+)
+
+
+def _names(relation: str, numbers: str) -> str:
+    return (
+        f"ARRAY(SELECT a.attname FROM unnest({numbers}) WITH ORDINALITY AS n(number, place) "
+        f"JOIN pg_attribute a ON a.attrelid = {relation} AND a.attnum = n.number ORDER BY n.place)"
+    )
+
+
+def _name(relation: str) -> str:
+    return (
+        "(SELECT ARRAY[n.nspname, r.relname] FROM pg_class r JOIN pg_namespace n ON n.oid = r.relnamespace "
+        f"WHERE r.oid = {relation})"
+    )
+
+
+# Fields that older releases lack are read through to_jsonb.
+_TABLE: Final = f"""
+WITH RECURSIVE me AS (
+  SELECT c.*, coalesce(pg_partition_root(c.oid)::oid, c.oid) AS root
+  FROM pg_class c JOIN pg_namespace n ON n.oid = c.relnamespace WHERE n.nspname = $1 AND c.relname = $2
+), below AS (
+  SELECT oid FROM me UNION SELECT inhrelid FROM pg_inherits JOIN below ON inhparent = below.oid
+), family AS (
+  SELECT root AS oid FROM me UNION SELECT relid::oid FROM me, pg_partition_tree(root)
+)
+SELECT json_build_object(
+  'kind', relkind, 'root', {_name("me.root")}, 'is_on_path', pg_table_is_visible(me.oid),
+  'has_row_security', relrowsecurity, 'is_inherited', relkind = 'r' AND (SELECT count(*) FROM below) > 1,
+  'rights', ARRAY(
+    SELECT r FROM unnest(ARRAY['select', 'insert', 'update', 'delete']) r
+    WHERE has_table_privilege($4::name, me.oid, r)
+       OR CASE WHEN r IN ('insert', 'update') THEN has_any_column_privilege($4::name, me.oid, r) END),
+  'columns', ARRAY(
+    SELECT json_build_object(
+      'name', attname, 'type', format_type(atttypid, atttypmod),
+      'base', format_type(CASE WHEN typtype = 'd' THEN typbasetype ELSE atttypid END, -1),
+      'default', coalesce(pg_get_expr(adbin, adrelid), pg_get_expr(typdefaultbin, 0), ''),
+      'is_text', typcategory = 'S', 'is_required', attnotnull,
+      'is_generated', attgenerated <> '', 'is_serial', attidentity <> '',
+      'is_hidden', NOT (has_column_privilege($3::name, me.oid, attnum, 'select')
+                        AND has_schema_privilege($3::name, me.relnamespace, 'usage')))
+    FROM pg_attribute JOIN pg_type t ON t.oid = atttypid LEFT JOIN pg_attrdef ON adrelid = attrelid AND adnum = attnum
+    WHERE attrelid = me.oid AND attnum > 0 AND NOT attisdropped ORDER BY attnum),
+  'uniques', ARRAY(
+    SELECT json_build_object(
+      'name', x.relname, 'is_immediate', indimmediate, 'is_of_root', indrelid = me.root,
+      'columns', {_names("indrelid", "(indkey::int2[])[0:indnkeyatts - 1]")})
+    FROM pg_index JOIN pg_class x ON x.oid = indexrelid
+    WHERE indrelid IN (me.oid, me.root) AND indisunique AND indisvalid AND indpred IS NULL AND indexprs IS NULL
+    ORDER BY NOT indisprimary, x.relname),
+  'foreign_keys', ARRAY(
+    SELECT json_build_object(
+      'child', {_name("conrelid")}, 'columns', {_names("conrelid", "conkey")},
+      'parent', {_name("confrelid")}, 'parent_columns', {_names("confrelid", "confkey")},
+      'cleared', {_names("conrelid", "translate(to_jsonb(k) ->> 'confdelsetcols', '[]', '{}')::int2[]")},
+      'on_delete', confdeltype, 'on_update', confupdtype, 'is_deferred', condeferred,
+      'is_from', conrelid IN (me.oid, me.root), 'is_to', confrelid IN (TABLE family))
+    FROM pg_constraint k
+    WHERE contype = 'f' AND conparentid = 0 AND (conrelid IN (me.oid, me.root) OR confrelid IN (TABLE family))
+      AND NOT to_jsonb(k) @> ANY (ARRAY['{{"conenforced": false}}', '{{"conperiod": true}}']::jsonb[])
+    ORDER BY conname, conrelid),
+  'triggers', ARRAY(
+    SELECT DISTINCT ON (tgname, tgfoid) json_build_object(
+      'name', tgname, 'type', tgtype, 'columns', {_names("tgrelid", "tgattr::int2[]")},
+      'function', proname, 'code', prosrc, 'arguments', encode(tgargs, 'escape'))
+    FROM pg_trigger JOIN pg_proc p ON p.oid = tgfoid
+    WHERE tgrelid IN (TABLE below) AND NOT tgisinternal AND tgenabled IN ('O', 'A') ORDER BY tgname, tgfoid),
+  'rules', ARRAY(
+    SELECT json_build_object(
+      'name', rulename, 'event', ev_type, 'is_instead', is_instead, 'is_conditional', ev_qual::text <> '<>',
+      'code', pg_get_ruledef(oid))
+    FROM pg_rewrite WHERE ev_class = me.oid AND ev_type <> '1' AND ev_enabled IN ('O', 'A') ORDER BY rulename)
+) FROM me
+"""
+_RESOLVE: Final = """
+SELECT given ->> 0, given ->> 1, nspname, relname
+FROM json_array_elements($1::json) given
+JOIN pg_class c ON relname = (given ->> 1)::name JOIN pg_namespace n ON n.oid = relnamespace
+WHERE relkind IN ('r', 'p', 'v', 'm', 'f')
+  AND CASE given ->> 0 WHEN '' THEN pg_table_is_visible(c.oid) ELSE nspname = (given ->> 0)::name END
+"""
+_UNSAFE_FUNCTIONS: Final = """
+SELECT DISTINCT proname, lanname IN ('c', 'internal') OR nspname = 'pg_catalog'
+FROM json_array_elements($1::json) given
+JOIN pg_proc p ON proname = (given ->> 1)::name
+JOIN pg_namespace n ON n.oid = pronamespace JOIN pg_language l ON l.oid = prolang
+WHERE (pg_function_is_visible(p.oid) OR nspname = (given ->> 0)::name) AND prorettype <> 'trigger'::regtype
+  AND ((given ->> 2)::boolean OR (pronargs >= 1 AND pronargs - pronargdefaults <= 1))
+  AND (provolatile = 'v' OR provolatile = 's' AND CASE nspname
+       WHEN 'pg_catalog' THEN proname ~ '^pg_|_to_xml' ELSE lanname NOT IN ('c', 'internal') END)
+ORDER BY 1
+"""
+
+
+class PostgresqlCatalog(Catalog):
+    """Either login can read it. It is given the names of their roles."""
+
+    def __init__(self, reader: str, writer: str) -> None:
+        super().__init__()
+        self._roles = (reader, writer)
+
+    async def resolve(self, session: Session, names: Collection[Name]) -> dict[Name, Name]:
+        found = await session.run(_RESOLVE, [json.dumps(list(names))])
+        return {(row[0], row[1]): (row[2], row[3]) for row in found.rows}
+
+    async def unsafe_functions(self, session: Session, calls: Collection[str], fields: Collection[Name]) -> list[str]:
+        given = [(qualifier, name, name in calls) for qualifier, name in {*fields, *(("", name) for name in calls)}]
+        if not given:
+            return []
+        found = await session.run(_UNSAFE_FUNCTIONS, [json.dumps(given)])
+        return [name for name, is_compiled in found.rows if not (name in _HARMLESS and is_compiled == "t")]
+
+    async def _load(self, session: Session, name: Name) -> Table:
+        rows = (await session.run(_TABLE, [*name, *self._roles])).rows
+        if not rows:
+            raise Rejected("invalid_sql", f"The table {'.'.join(name)} does not exist.")
+        found = json.loads(rows[0][0])
+        for column in found["columns"]:
+            column["is_hidden"] |= any(session.settings.hides(*each, column["name"]) for each in (name, found["root"]))
+        columns = {each["name"]: Column(**each) for each in found["columns"]}
+        keys = (
+            tuple(each["columns"])
+            for each in found["uniques"]
+            if each["is_of_root"] and all(columns[column].is_required for column in each["columns"])
+        )
+        return Table(
+            schema=name[0],
+            name=name[1],
+            label=name[1] if found["is_on_path"] else ".".join(name),
+            kind=_KINDS.get(found["kind"], "relation"),
+            root=quoted(*found["root"]),
+            columns=columns,
+            key=next(keys, ()),
+            uniques={each["name"]: tuple(each["columns"]) for each in found["uniques"] if each["is_immediate"]},
+            references=tuple(_foreign_key(each) for each in found["foreign_keys"] if each["is_from"]),
+            referenced_by=tuple(_foreign_key(each) for each in found["foreign_keys"] if each["is_to"]),
+            triggers=(*map(_trigger, found["triggers"]), *map(_rule, found["rules"])),
+            rights=frozenset(found["rights"]),
+            has_row_security=found["has_row_security"],
+            is_inherited=found["is_inherited"],
+        )
+
+
+def _foreign_key(found: dict[str, Any]) -> ForeignKey:
+    return ForeignKey(
+        child=tuple(found["child"]),
+        columns=tuple(found["columns"]),
+        parent=tuple(found["parent"]),
+        parent_columns=tuple(found["parent_columns"]),
+        cleared=tuple(found["cleared"] or found["columns"]),
+        on_delete=_REFERENTIAL[found["on_delete"]],
+        on_update=_REFERENTIAL[found["on_update"]],
+        is_deferred=found["is_deferred"],
+    )
+
+
+def _trigger(found: dict[str, Any]) -> Trigger:
+    arguments = found["arguments"].split("\\000")
+    code = f"{arguments[0]} := now()" if found["function"] == "moddatetime" else found["code"]
+    return Trigger(
+        name=found["name"],
+        kind="trigger",
+        actions=frozenset(action for action, bit in _TRIGGER_BITS.items() if found["type"] & bit),
+        columns=frozenset(found["columns"]),
+        code=" ".join([code, *arguments]),
+    )
+
+
+def _rule(found: dict[str, Any]) -> Trigger:
+    return Trigger(
+        name=found["name"],
+        kind="rule",
+        actions=frozenset({_RULE_EVENTS[found["event"]]}),
+        columns=frozenset(),
+        code=found["code"].partition(" DO ")[2],
+        is_instead=found["is_instead"],
+        is_conditional=found["is_conditional"],
+    )

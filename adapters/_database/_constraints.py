@@ -1,0 +1,85 @@
+"""Finds before the approval the constraint violations that are certain. The database finds the rest at the write."""
+
+from __future__ import annotations
+
+from collections import Counter
+from collections.abc import Iterable, Sequence
+
+from adapters._database._cascades import Cascade
+from adapters._database._catalog import Table
+from adapters._database._page import row_name, shown_values
+from adapters._database._row_source import RowSource
+from adapters._database._rows import RowChange, by_table, known, pick
+from execution.api.model import Rejected
+
+
+def _violation(message: str) -> Rejected:
+    return Rejected("constraint_violated", message)
+
+
+def require_no_blockers(source: RowSource, cascade: Cascade) -> None:
+    """Raises Rejected if a row still refers to one that goes away. The overlay must have the statement's changes."""
+    for link, parent in cascade.blockers:
+        if not (link.key.is_deferred and link.rule == "no action") and not source.overlay.is_disturbed(link.child):
+            raise _violation(
+                f"Rows of {link.child.label} refer to {row_name(source.dialect, parent.table, parent.before or {})} "
+                f"through ({', '.join(link.key.columns)}). Delete or change them in an earlier statement."
+            )
+
+
+async def require_valid_rows(source: RowSource, changes: Sequence[RowChange]) -> None:
+    """Raises Rejected for a null, a duplicate or a missing parent. The overlay must have these changes."""
+    for table, group in by_table(change for change in changes if change.after is not None).items():
+        if table.root in source.overlay.opaque:
+            continue
+        triggers = [trigger for trigger, own in source.overlay.triggers.items() if own.root == table.root]
+        certain = {name for name in table.visible if not any(trigger.mentions(name) for trigger in triggers)}
+        for name in table.visible:
+            is_null = any(change.row[name] is None and change.alters([name]) for change in group)
+            if is_null and table.columns[name].is_required and not triggers:
+                raise _violation(f"{table.label}.{name} must not be null.")
+        if not source.overlay.is_disturbed(table):
+            for columns in table.uniques.values():
+                if set(columns) <= certain:
+                    await _require_unique(source, table, columns, _new_values(group, columns))
+        for key in table.references:
+            if set(key.columns) <= certain and not key.is_deferred and (values := _new_values(group, key.columns)):
+                await _require_parents(
+                    source, table, await source.table(key.parent), key.columns, key.parent_columns, values
+                )
+
+
+def _new_values(changes: Iterable[RowChange], columns: Sequence[str]) -> list[tuple[str, ...]]:
+    found = (known(pick(change.row, columns)) for change in changes if change.alters(columns))
+    return [values for values in found if values]
+
+
+async def _require_unique(
+    source: RowSource, table: Table, columns: Sequence[str], values: list[tuple[str, ...]]
+) -> None:
+    counts = Counter(match.values for match in await source.matching(table, columns, values, is_only=True))
+    for each, count in counts.items():
+        if count > 1:
+            raise _violation(
+                f"Two rows of {table.label} would have {shown_values(source.dialect, table, columns, each)}."
+            )
+
+
+async def _require_parents(
+    source: RowSource,
+    table: Table,
+    parent: Table,
+    columns: Sequence[str],
+    parent_columns: Sequence[str],
+    values: list[tuple[str, ...]],
+) -> None:
+    overlay = source.overlay
+    is_unsure = overlay.rows[parent.root] or overlay.is_disturbed(parent) or parent.has_row_security
+    if is_unsure or not set(parent_columns) <= set(parent.visible):
+        return
+    types = [table.columns[name] for name in columns]
+    found = {match.values for match in await source.matching(parent, parent_columns, values, types=types)}
+    for each in values:
+        if each not in found:
+            shown = shown_values(source.dialect, table, columns, each)
+            raise _violation(f"A row of {table.label} would have {shown}, which does not exist in {parent.label}.")

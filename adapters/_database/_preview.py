@@ -1,0 +1,175 @@
+"""Previews a call as the reader: its statements' effects, what the approver is told, and what is pinned."""
+
+from __future__ import annotations
+
+import hashlib
+from collections.abc import Iterator, Sequence
+from contextlib import contextmanager
+from dataclasses import dataclass
+from typing import Final, Protocol
+
+from adapters._database import _page
+from adapters._database._catalog import Catalog, Table, Trigger
+from adapters._database._constraints import require_no_blockers, require_valid_rows
+from adapters._database._dialect import Dialect
+from adapters._database._prediction import Effect, Mode, counted, predict
+from adapters._database._reversibility import obstacles
+from adapters._database._row_source import RowSource, open_catalog
+from adapters._database._rows import Overlay
+from adapters._database._screening import screen
+from adapters._database.connection import Database
+from execution.api._connector import Fact, Preview
+from execution.api.model import Rejected
+from execution.core._changes import Change, ChangeAction, ChangeList
+
+TRANSACTION_S_MAX: Final = 120.0
+_PAST: Final = {"insert": "inserted", "update": "changed", "delete": "deleted"}
+
+
+class Requested(Protocol):
+    """A statement as the agent gives it."""
+
+    sql: str
+    rows: int
+
+
+@dataclass(frozen=True)
+class Forecast:
+    """The effects of a call's statements, and why each cannot be undone, by table."""
+
+    catalog: Catalog
+    dialect: Dialect
+    effects: Sequence[Effect]
+    obstacles: Sequence[dict[Table, str]]
+
+    @property
+    def is_reversible(self) -> bool:
+        """Whether an undo can reverse the whole call."""
+        return not any(self.obstacles)
+
+    @property
+    def triggers(self) -> dict[Trigger, Table]:
+        """The triggers and rules that the call fires."""
+        return {trigger: table for effect in self.effects for trigger, table in effect.triggers.items()}
+
+    @property
+    def state(self) -> str:
+        """A digest of everything that the approval covers."""
+        effects = [
+            (each.mode, each.table.root, each.rows, each.digest, list(each.counts.values()), _reached_tables(each))
+            for each in self.effects
+        ]
+        triggers = sorted((table.root, each.name, each.code) for each, table in self.triggers.items())
+        return hashlib.sha256(ascii((effects, triggers, self.is_reversible)).encode()).hexdigest()
+
+
+def timeout_s(database: Database) -> float:
+    """Return the time limit of one transaction."""
+    return min(database.settings.write_timeout_s, TRANSACTION_S_MAX)
+
+
+@contextmanager
+def numbered(index: int, count: int) -> Iterator[None]:
+    """Say which statement a refusal is about."""
+    try:
+        yield
+    except Rejected as error:
+        if count == 1:
+            raise
+        raise Rejected(error.code, f"Statement {index + 1}: {error.message}") from None
+
+
+async def forecast(database: Database, statements: Sequence[Requested], overlay: Overlay) -> Forecast:
+    """Predict the statements in turn, and add their effects to the overlay. Raises Rejected or Unavailable."""
+    catalog = await open_catalog(database)
+    effects = []
+    found = []
+    async with database.reading(timeout_s(database)) as session:
+        source = RowSource(session, catalog, overlay)
+        for index, requested in enumerate(statements):
+            with numbered(index, len(statements)):
+                effect = await predict(source, await screen(source, requested.sql), requested.rows)
+                found.append(await obstacles(source, effect))
+                effect.add_to(overlay)
+                if effect.mode is Mode.LISTED:
+                    require_no_blockers(source, effect.cascade)
+                    await require_valid_rows(source, effect.changes)
+                effects.append(effect)
+    return Forecast(catalog, source.dialect, effects, found)
+
+
+def describe(found: Forecast, *, is_provisional: bool) -> Preview:
+    """Return what the approver sees."""
+    changes = []
+    warnings = []
+    notes = _page.trigger_notes(found.triggers)
+    sizes = [len(effect.changes) for effect in found.effects]
+    for index, (effect, irreversible) in enumerate(zip(found.effects, found.obstacles, strict=True)):
+        share = _page.ENTRIES_MAX // len(sizes) if sum(sizes) > _page.ENTRIES_MAX else _page.ENTRIES_MAX
+        changes += _entries(found.dialect, effect, irreversible, share)
+        warnings += _warnings(effect, f"Statement {index + 1}" if len(sizes) > 1 else "The statement")
+        notes += [
+            f"Row security may hide rows of {table.label}. If the write reaches a hidden row, it is rolled back."
+            for table in effect.cascade.guarded
+        ]
+    is_complete = not found.triggers and all(
+        effect.mode is not Mode.UNKNOWN and effect.has_exact_counts and not effect.cascade.blind
+        for effect in found.effects
+    )
+    return Preview(
+        ChangeList(tuple(changes), is_complete, tuple(dict.fromkeys(notes))),
+        state=found.state,
+        facts=_facts(found.effects),
+        warning=" ".join(dict.fromkeys(warnings)),
+        is_provisional=is_provisional,
+    )
+
+
+def _entries(dialect: Dialect, effect: Effect, irreversible: dict[Table, str], room: int) -> list[Change]:
+    own = irreversible.get(effect.table, "")
+    if effect.mode is Mode.LISTED:
+        return _page.entries(dialect, effect.changes, irreversible, room)
+    if effect.mode is Mode.UNKNOWN:
+        name = f"{effect.table.label}: {counted(effect.rows)} that cannot be shown"
+        action = _page.ACTIONS[effect.action] if effect.rows else ChangeAction.UNKNOWN
+        sql = effect.screened.statement.sql
+        return [Change(kind="row", name=name, action=action, after=sql, irreversible=own, count=max(effect.rows, 1))]
+    entries = [_page.entry(dialect, change, own) for change in effect.changes]
+    if rest := effect.rows - len(entries):
+        entries.append(_page.summary(effect.table, effect.action, rest, own, is_rest=True))
+    return entries + [_page.summary(table, action, count, own) for (table, action), count in effect.counts.items()]
+
+
+def _reached_tables(effect: Effect) -> list[tuple[str, str]]:
+    """Return the tables and actions of the cascades whose rows are not listed."""
+    return sorted({(link.child.label, link.action) for link in (*effect.links, *effect.cascade.blind)})
+
+
+def _warnings(effect: Effect, subject: str) -> list[str]:
+    reached = ", ".join(f"{_PAST[action]} in {label}" for label, action in _reached_tables(effect))
+    warnings = []
+    if effect.mode is Mode.UNKNOWN:
+        warnings.append(
+            f"{subject}'s rows are unknown, because {effect.reason}. "
+            f"Remit checks only that it changes {counted(effect.rows)} of {effect.table.label}."
+        )
+    elif effect.mode is Mode.COUNTED:
+        warnings.append(f"{subject} changes too much to list, so only a sample is shown.")
+    if reached and (effect.mode is not Mode.COUNTED or not effect.has_exact_counts):
+        warnings.append(f"Through foreign keys, rows that Remit cannot count may also be {reached}.")
+    if _page.has_cut_values(effect.changes):
+        warnings.append("A new value is too long to be shown whole.")
+    return warnings
+
+
+def _facts(effects: Sequence[Effect]) -> dict[str, Fact]:
+    events: set[tuple[str, str]] = set()
+    columns: set[str] = set()
+    rows = 0
+    for effect in effects:
+        events |= {(effect.table.label, effect.action), *_reached_tables(effect)}
+        events |= {(change.table.label, change.action) for change in effect.changes}
+        events |= {(effect.table.label, "update")} if effect.updated else set()
+        columns |= {f"{effect.table.label}.{name}" for name in (*effect.written, *effect.updated)}
+        rows += len(effect.changes) if effect.mode is Mode.LISTED else effect.rows + sum(effect.counts.values())
+    return _page.facts(events, columns, rows)

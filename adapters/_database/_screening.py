@@ -1,0 +1,121 @@
+"""Refuses a statement that the writer must not run, before any of it is evaluated."""
+
+from __future__ import annotations
+
+import asyncio
+from collections.abc import Mapping
+from dataclasses import dataclass
+from typing import Final
+
+from adapters._database._catalog import Column, Name, Table
+from adapters._database._row_source import RowSource
+from adapters._database._statement import Malformed, Statement, parse
+from execution.api.model import Rejected
+
+_SYSTEM_SCHEMAS: Final = ("pg_catalog", "information_schema")
+
+
+@dataclass(frozen=True)
+class Screened:
+    """A statement, its table, and every relation that one of its names may refer to."""
+
+    statement: Statement
+    table: Table
+    mentioned: Mapping[Name, Table]
+
+
+async def screen(source: RowSource, sql: str) -> Screened:
+    """Parse and check a statement. Raises Rejected."""
+    try:
+        statement = await asyncio.to_thread(parse, sql, is_sqlite=source.dialect.is_sqlite)
+    except Malformed:
+        await _compile(source, sql)
+        raise
+    resolved = await source.catalog.resolve(source.session, statement.text.qualified_names())
+    mentioned = {given: await source.table(name) for given, name in resolved.items()}
+    table = mentioned.get((statement.schema, statement.table))
+    await _require_safe_functions(source, statement, mentioned)
+    if table is not None:
+        _require_writable(statement, table)
+    await _compile(source, statement.sql)
+    if table is None:
+        raise Rejected("invalid_sql", f"The table {statement.table} does not exist.")
+    screened = Screened(statement, table, mentioned)
+    _require_no_way_around_grants(source, screened)
+    return screened
+
+
+def writable_column(source: RowSource, table: Table, name: str) -> Column:
+    """Return the column that a statement assigns. Raises Rejected."""
+    column = source.dialect.column(table, name)
+    if column is None:
+        raise Rejected("invalid_sql", f"The table {table.label} has no column {name}.")
+    if column.is_hidden:
+        raise Rejected("left_out", f"The column {table.label}.{column.name} is left out, so it cannot be written.")
+    return column
+
+
+async def _compile(source: RowSource, sql: str) -> None:
+    """Get the database's own message for bad SQL. It checks the reader's rights last, and runs nothing."""
+    is_sqlite = source.dialect.is_sqlite
+    if not is_sqlite:
+        await source.session.run("SAVEPOINT remit_compile")
+    try:
+        await source.session.run(f"EXPLAIN {'QUERY PLAN ' if is_sqlite else ''}{sql}")
+    except Rejected as error:
+        if error.code != "permission_denied":
+            raise
+    if not is_sqlite:
+        await source.session.run("ROLLBACK TO SAVEPOINT remit_compile")
+
+
+def _require_writable(statement: Statement, table: Table) -> None:
+    verb = statement.action.upper()
+    if not table.visible:
+        raise Rejected("left_out", f"The table {table.label} is left out.")
+    if table.kind != "table":
+        raise Rejected("unsupported_table", f"{table.label} is a {table.kind}. Remit writes only to ordinary tables.")
+    if statement.action not in table.rights:
+        raise Rejected("permission_denied", f"Remit's writer has no {verb} privilege on {table.label}.")
+    if table.replaces_rows and statement.action != "delete":
+        message = f"{table.label} has an ON CONFLICT REPLACE constraint, which deletes rows without showing them."
+        raise Rejected("unsupported_table", message)
+    for rule in table.triggers:
+        if rule.is_instead and not rule.is_conditional and statement.action in rule.actions:
+            message = f"The rule {rule.name} replaces every {verb} on {table.label}. Write the statement that it runs."
+            raise Rejected("unsupported_table", message)
+
+
+async def _require_safe_functions(source: RowSource, statement: Statement, mentioned: Mapping[Name, Table]) -> None:
+    """PostgreSQL also reads `x.name` as the call `name(x)`."""
+    columns = {name for table in mentioned.values() for name in table.columns}
+    calls = statement.text.calls
+    if statement.columns is not None and sum(token.text == statement.table for token in statement.text.tokens) == 1:
+        calls -= {statement.table}
+    fields = {
+        (qualifier, name)
+        for qualifier, name in statement.text.qualified_names()
+        if qualifier and (name in calls or (name not in columns and (qualifier, name) not in mentioned))
+    }
+    if unsafe := await source.catalog.unsafe_functions(source.session, calls, fields):
+        raise Rejected(
+            "unsafe_function",
+            f"The function {unsafe[0]} may write, or read more than a preview can, so a write cannot call it. "
+            "Get its result with the query tool, and put that in the statement.",
+        )
+
+
+def _require_no_way_around_grants(source: RowSource, screened: Screened) -> None:
+    """Refuse the uses of left-out data that running the statement's expressions as the reader would not show."""
+    statement = screened.statement
+    for table in screened.mentioned.values():
+        if table.schema in _SYSTEM_SCHEMAS:
+            raise Rejected("unsupported_table", f"A write cannot use the system table {table.label}.")
+        hidden = {source.dialect.name(name) for name in table.hidden}
+        is_conflict_target = statement.conflict is not None and bool(hidden & statement.conflict.target.names)
+        # SQLite does not ask its authorizer about the columns that a join compares by name.
+        named = statement.text.names | {token.text.lower() for token in statement.text.tokens if token.kind == "string"}
+        words = statement.text.words
+        is_joined = bool(hidden) and ("natural" in words or ("using" in words and bool(hidden & named)))
+        if is_conflict_target or (source.dialect.is_sqlite and is_joined):
+            raise Rejected("left_out", f"The statement may use a column of {table.label} that is left out.")

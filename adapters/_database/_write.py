@@ -1,0 +1,142 @@
+"""The tool `propose_NAME_sql`."""
+
+from __future__ import annotations
+
+from collections import Counter
+from collections.abc import Sequence
+from typing import Any, Final
+
+from pydantic import BaseModel, ConfigDict, Field
+
+from adapters._database import _commit, _marker_store, _page, _saved_rows, _undo
+from adapters._database._prediction import Mode
+from adapters._database._preview import TRANSACTION_S_MAX, Forecast, describe, forecast
+from adapters._database._rows import Overlay, RowChange
+from adapters._database._statement import Action, parse
+from adapters._database.connection import Database
+from execution.api._connector import Call, Preview, Undo, Write
+from execution.api.model import Rejected, Result
+
+STATEMENTS_MAX: Final = 100
+SQL_CHARS_MAX: Final = 2_000_000
+_OUTPUT_ROWS_MAX: Final = 20
+_OUTPUT_CHARS_MAX: Final = 200
+_TIMEOUT_S: Final = 2 * TRANSACTION_S_MAX + 30
+"""The write has two transactions: the reader's forecast, and the writer's."""
+
+
+class SqlStatement(BaseModel):
+    """One statement."""
+
+    model_config = ConfigDict(extra="forbid")
+
+    sql: str = Field(min_length=1, max_length=SQL_CHARS_MAX, description="One INSERT, UPDATE or DELETE.")
+    rows: int = Field(ge=0, lt=2**53, description="How many rows you expect it to change, not counting cascades.")
+
+
+class SqlWrite(BaseModel):
+    """Statements that run in order, in one transaction."""
+
+    model_config = ConfigDict(extra="forbid")
+
+    title: str = Field(min_length=1, max_length=200, description="What the change is for, in a few words.")
+    statements: list[SqlStatement] = Field(min_length=1, max_length=STATEMENTS_MAX)
+
+
+class SqlFacts(BaseModel):
+    """What rules can test."""
+
+    tables: list[str]
+    statements: list[Action]
+    columns: list[str]
+    rows: int
+
+
+async def _preview(call: Call[SqlWrite, Database]) -> Preview:
+    overlay = call.planned.setdefault("written", Overlay())
+    is_provisional = not overlay.is_exact
+    return describe(await forecast(call.client, call.args.statements, overlay), is_provisional=is_provisional)
+
+
+async def _apply(call: Call[SqlWrite, Database]) -> Result:
+    """The approval holds only a digest, so the rows are predicted again and the write is compared with those."""
+    found: Forecast | Rejected
+    try:
+        found = await forecast(call.client, call.args.statements, Overlay())
+    except Rejected as error:
+        found = error
+    async with _marker_store.claimed(call) as (marker, earlier):
+        if earlier is not None:  # an earlier attempt has changed the rows, so the forecast means nothing
+            return earlier
+        if isinstance(found, Rejected):
+            raise found if found.code == "timeout" else Rejected(_commit.CHANGED, found.message)
+        if found.state != call.approved:
+            raise Rejected(_commit.CHANGED, "The rows were changed after the approval. Nothing was written.")
+        source = _commit.writer_source(marker.session, found)
+        steps = await _commit.run(source, found)
+        document = await _saved_rows.save(source, steps) if found.is_reversible else {}
+        return await marker.commit(_summary(found), document | {"output": _output(found, steps)})
+
+
+def _summary(found: Forecast) -> dict[str, int]:
+    """Return the counts, which are all that the marker and the journal hold in the clear."""
+    counts: Counter[str] = Counter()
+    for effect in found.effects:
+        if effect.mode is Mode.LISTED:
+            counts.update(change.action for change in effect.changes)
+        else:
+            counts[effect.action] += effect.rows
+            for (_, action), count in effect.counts.items():
+                counts[action] += count
+    return {"inserted": counts["insert"], "updated": counts["update"], "deleted": counts["delete"]}
+
+
+def _output(found: Forecast, steps: Sequence[Sequence[RowChange]]) -> dict[str, Any]:
+    """Tell the agent the stored values of the first rows, which include generated keys."""
+    rows = []
+    own = [change for step in steps for change in step if not change.cause]
+    for change in own[:_OUTPUT_ROWS_MAX]:
+        table = change.table
+        names = table.visible if change.before is None else (*table.visible_key, *change.written)
+        values = {
+            name: _page.shown(found.dialect, table, name, change.row[name], _OUTPUT_CHARS_MAX)
+            for name in names
+            if name in change.row and name in table.visible
+        }
+        rows.append({"action": change.action, "table": table.label, "values": values})
+    return _summary(found) | {"first_rows": rows}
+
+
+def _sets_constants(args: SqlWrite) -> bool:
+    """Such a call sets a state, so repeating it after the rows have changed again is a new request."""
+    try:
+        statements = [parse(each.sql, is_sqlite=False) for each in args.statements]
+    except Rejected:
+        return False
+    return all(
+        each.action == "update" and all(assignment.value.is_constant for assignment in each.assignments)
+        for each in statements
+    )
+
+
+SQL_WRITE: Final = Write(
+    "sql",
+    summary=(
+        "Change rows with INSERT, UPDATE and DELETE statements, which run in order in one transaction. Give each the "
+        "number of rows that you expect; another number is refused. The approver sees the rows before and after. "
+        "Put all the statements of one task in one call. A later statement can find a new row with a subquery."
+    ),
+    arguments=SqlWrite,
+    title=lambda args, _: args.title,
+    preview=_preview,
+    save=_marker_store.new_secret,
+    apply=_apply,
+    lookup=_marker_store.lookup,
+    undo=Undo(preview=_undo.preview, apply=_undo.apply, lookup=_marker_store.lookup, timeout_s=_TIMEOUT_S, max_run_s=0),
+    timeout_s=_TIMEOUT_S,
+    max_run_s=0,
+    labels=("title",),
+    is_idempotent=_sets_constants,
+    facts=SqlFacts,
+    similar=("tables", "statements", "columns", "rows"),
+)

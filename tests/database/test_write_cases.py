@@ -1,0 +1,118 @@
+"""Writes and undos through the real gateway, journal and worker."""
+
+import asyncio
+import contextlib
+
+import pytest
+
+from tests.connectors import call, connected, connector_home, message
+from tests.database.beds import PASSWORD
+from tests.database.writing import SHOP, arguments, dump, hiding, numbers
+
+TOOL = "shop_sql"
+
+
+def home_for(db, folder, **options):
+    settings = db.settings(**options).model_dump(exclude_defaults=True, exclude={"reader_password", "writer_password"})
+    if not db.is_sqlite:
+        settings |= {"reader_password_file": "password", "writer_password_file": "password"}
+    return connector_home(folder / "home", {"password": PASSWORD}, shop={"connector": "database", **settings})
+
+
+@contextlib.asynccontextmanager
+async def shop(db, folder, more=""):
+    db.sql(SHOP + more)
+    desk = await asyncio.to_thread(home_for, db, folder, **hiding(db, "customer.password_hash"))
+    async with connected(desk) as agent:
+        yield agent
+
+
+async def test_refusals_reach_the_agent_and_change_nothing(db, tmp_path):
+    more = f"{numbers(597)} INSERT INTO customer (id, name) SELECT i + 2, 'Other' FROM n"
+    async with shop(db, tmp_path, more) as agent:
+        before = dump(db)
+        wide = await agent.propose(TOOL, arguments("UPDATE customer SET note = 'x'"))
+        assert (wide["state"], wide["error_code"]) == ("FAILED", "row_count_differs")
+        assert "599 rows" in message(wide)
+        assert "is 1" in message(wide)
+
+        hidden = await agent.propose(TOOL, arguments("UPDATE customer SET note = password_hash WHERE id = 1"))
+        assert (hidden["state"], hidden["error_code"]) == ("FAILED", "left_out")
+
+        third = await agent.run(
+            TOOL,
+            arguments(
+                "UPDATE customer SET note = 'x' WHERE id = 1",
+                "UPDATE account SET balance = balance + 50 WHERE id = 1",
+                "UPDATE account SET balance = balance - 50 WHERE id = 2",
+            ),
+        )
+        assert (third["state"], third["error_code"]) == ("FAILED", "constraint_violated")
+        assert "Statement 3" in message(third)
+        assert "balance" in message(third)
+    assert dump(db) == before
+
+
+async def test_a_deletion_shows_its_cascade_and_is_undone(db, tmp_path):
+    async with shop(db, tmp_path) as agent:
+        delete = arguments("DELETE FROM ticket WHERE id = 7")
+        stale = await agent.propose(TOOL, delete)
+        page = await agent.page(stale)
+        assert all(name in page for name in ("ticket 7", *(f"message {n}" for n in range(1, 13))))
+        db.sql("INSERT INTO message VALUES (13, 7, 'new')")
+        before = dump(db)
+        assert (await agent.approve(stale))["error_code"] == "current_value_changed"
+        assert dump(db) == before
+
+        done = await agent.run(TOOL, delete)
+        assert done["state"] == "SUCCESS"
+        assert db.sql("SELECT count(*) FROM message") == [(0,)]
+        assert (await agent.undo(done))["state"] == "SUCCESS"
+    assert dump(db) == before
+
+
+async def test_an_undo_leaves_a_row_that_has_gained_a_child(db, tmp_path):
+    async with shop(db, tmp_path) as agent:
+        done = await agent.run(TOOL, arguments("INSERT INTO ticket VALUES (8, 2, 'New')"))
+        db.sql("INSERT INTO message VALUES (13, 8, 'new')")
+        before = dump(db)
+        undo = await agent.propose_undo(done)
+        assert (undo["state"], undo["error_code"]) == ("FAILED", "changed_since")
+        assert "message 13" in message(undo)
+    assert dump(db) == before
+
+
+async def test_a_plan_on_the_same_rows_runs_with_one_approval_and_is_undone(db, tmp_path):
+    async with shop(db, tmp_path) as agent:
+        before = dump(db)
+        transfer = arguments(
+            "UPDATE account SET balance = balance - 30 WHERE id = 1",
+            "UPDATE account SET balance = balance + 30 WHERE id = 2",
+        )
+        waiting = await agent.plan(
+            call(TOOL, **transfer),
+            call(TOOL, **arguments("UPDATE account SET balance = balance * 2 WHERE id = 2")),
+            call(TOOL, **arguments("INSERT INTO ticket VALUES (8, 2, 'New')")),
+            call(TOOL, **arguments("INSERT INTO message VALUES (13, 8, 'Hello')")),
+            call(TOOL, **arguments("UPDATE ticket SET subject = 'Newer' WHERE id = 8")),
+        )
+        page = await agent.page(waiting)
+        assert all(f"+balance: {value}" in page for value in (70, 40, 80))
+        done = await agent.approve(waiting)
+        assert done["state"] == "SUCCESS"
+        assert db.sql("SELECT balance FROM account ORDER BY id") == [(70,), (80,)]
+        assert (await agent.undo(done))["state"] == "SUCCESS"
+    assert dump(db) == before
+
+
+@pytest.mark.services
+async def test_left_out_values_are_restored_but_reach_no_page_status_or_file(pg, tmp_path):
+    async with shop(pg, tmp_path) as agent:
+        before = dump(pg)
+        waiting = await agent.propose(TOOL, arguments("DELETE FROM customer WHERE id = 2 RETURNING *"))
+        seen = [await agent.page(waiting), done := await agent.approve(waiting), undo := await agent.propose_undo(done)]
+        seen += [await agent.page(undo), await agent.approve(undo)]
+    assert dump(pg) == before
+    assert "Bob" in str(seen)
+    assert "HASH" not in str(seen)
+    assert not [path for path in tmp_path.rglob("*") if path.is_file() and b"HASH-" in path.read_bytes()]

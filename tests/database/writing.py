@@ -1,0 +1,137 @@
+"""Calls the write tool's functions as the engine does, without a journal, and reads whole databases."""
+
+import uuid
+from dataclasses import dataclass, replace
+
+import pytest
+
+from adapters._database._write import SQL_WRITE, SqlWrite
+from adapters._database.settings import quoted
+from execution.api._connector import Call, Done, Preview
+from execution.api.model import Rejected
+
+SHOP = """
+CREATE TABLE customer (id integer PRIMARY KEY, name text NOT NULL, email text UNIQUE, note text, password_hash text);
+CREATE TABLE ticket (id integer PRIMARY KEY, customer_id integer NOT NULL REFERENCES customer, subject text);
+CREATE TABLE message (id integer PRIMARY KEY, ticket_id integer REFERENCES ticket ON DELETE CASCADE, body text);
+CREATE TABLE account (id integer PRIMARY KEY, balance integer NOT NULL CHECK (balance >= 0));
+INSERT INTO customer VALUES (1, 'Ann', 'ann@example.com', NULL, 'HASH-ONE'), (2, 'Bob', NULL, NULL, 'HASH-TWO');
+INSERT INTO ticket VALUES (7, 1, 'Late');
+WITH RECURSIVE n(i) AS (SELECT 1 UNION ALL SELECT i + 1 FROM n WHERE i < 12)
+INSERT INTO message SELECT i, 7, 'm' FROM n;
+INSERT INTO account VALUES (1, 100), (2, 10);
+"""
+
+
+def numbers(count):
+    return f"WITH RECURSIVE n(i) AS (SELECT 1 UNION ALL SELECT i + 1 FROM n WHERE i < {count})"
+
+
+def arguments(*statements):
+    """Each statement is its SQL, which expects one row, or a pair of SQL and rows."""
+    pairs = [(each, 1) if isinstance(each, str) else each for each in statements]
+    return {"title": "A change", "statements": [{"sql": sql, "rows": rows} for sql, rows in pairs]}
+
+
+def hiding(db, *names):
+    return {"leave_out": tuple(f"{'main' if db.is_sqlite else 'public'}.{name}" for name in names)}
+
+
+def dump(db):
+    """Return every table's rows, exactly and in a fixed order."""
+    if db.is_sqlite:
+        listed = (
+            "SELECT name FROM sqlite_master WHERE type = 'table' AND name NOT IN ('remit_writes', 'sqlite_sequence')"
+        )
+        return {name: sorted(map(repr, db.sql(f"SELECT * FROM {quoted(name)}"))) for (name,) in db.sql(listed)}
+    rows = """
+        SELECT schemaname || '.' || tablename, query_to_xml(
+          format('SELECT whole::text FROM ONLY %I.%I whole ORDER BY 1', schemaname, tablename), true, true, '')::text
+        FROM pg_tables WHERE tableowner = current_user AND tablename <> 'remit_writes'
+    """
+    return dict(db.sql(rows))
+
+
+@dataclass
+class Proposed:
+    """A previewed write or undo."""
+
+    operation: object
+    call: Call
+    preview: Preview
+    result: object = None
+
+    @property
+    def changes(self):
+        return self.preview.changes.changes
+
+    @property
+    def shown(self):
+        return [(each.action.value, each.name, each.before, each.after) for each in self.changes]
+
+    @property
+    def irreversible(self):
+        return " ".join({each.irreversible for each in self.changes}).strip()
+
+    async def apply(self):
+        saved = self.call.saved or (self.operation.save and self.operation.save(self.call))
+        self.call = replace(self.call, approved=self.preview.state, saved=saved, planned={})
+        self.result = await self.operation.apply(self.call)
+        return self
+
+    async def propose_undo(self, planned=None):
+        done = Done(key=self.call.key, approved=self.call.approved, saved=self.call.saved, result=self.result)
+        call = replace(self.call, key=f"undo{self.call.key}", original=done, approved=None, saved=None)
+        call = replace(call, planned={} if planned is None else planned)
+        return Proposed(SQL_WRITE.undo, call, await SQL_WRITE.undo.preview(call))
+
+    async def undo(self):
+        return await (await self.propose_undo()).apply()
+
+
+class Writer:
+    """Creates a schema and connects to it."""
+
+    def __init__(self, db, schema="", **settings):
+        self.db = db
+        if schema:
+            db.sql(schema)
+        self.client = db.connect(**settings)
+
+    async def propose(self, *statements, planned=None):
+        call = Call(
+            args=SqlWrite(**arguments(*statements)),
+            client=self.client,
+            settings=self.client.settings,
+            place="",
+            step="call",
+            key=uuid.uuid4().hex[:24],
+            key_of=str,
+            results={},
+            command_id="command",
+            planned={} if planned is None else planned,
+        )
+        return Proposed(SQL_WRITE, call, await SQL_WRITE.preview(call))
+
+    async def run(self, *statements):
+        return await (await self.propose(*statements)).apply()
+
+    async def round_trip(self, *statements):
+        """Require that the preview writes nothing, that the write does, and that the undo restores every table."""
+        before = dump(self.db)
+        proposed = await self.propose(*statements)
+        assert (proposed.irreversible, proposed.preview.warning) == ("", "")
+        assert dump(self.db) == before
+        await proposed.apply()
+        assert dump(self.db) != before
+        await proposed.undo()
+        assert dump(self.db) == before
+        return proposed
+
+    async def refused(self, pending):
+        """Require that an awaitable is rejected and changes nothing, and return the error."""
+        before = dump(self.db)
+        with pytest.raises(Rejected) as caught:
+            await pending
+        assert dump(self.db) == before
+        return caught.value
