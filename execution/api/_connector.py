@@ -66,7 +66,8 @@ class Preview:
         facts: What approval rules can test, such as `{"tables": ["customer"], "rows": 1}`.
         warning: Says what the write may do that `changes` cannot show. It is shown first, and no rule approves.
         is_provisional: In a plan, an earlier call may change what this one does in a way that is not known yet. If the
-            state differs at the call's turn, a person is asked again.
+            state differs at the call's turn, a person is asked again. A state that is a mapping may omit the keys that
+            are not known yet, and the approval then covers any value of those.
     """
 
     changes: ChangeList

@@ -20,6 +20,7 @@ from execution.core._check_fields import (
     WARNING_FIELD,
 )
 from execution.core._readings import ABSENT
+from execution.core.events import canonical
 from execution.core.outcomes import Receipt
 
 
@@ -39,13 +40,26 @@ def same_finding(signed: Receipt, real: Receipt) -> bool:
 
 def covers_turn(signed: Receipt, real: Receipt, *, is_high_risk: bool) -> bool:
     """Whether a plan's approval covers what a check finds at its call's turn, after the earlier calls have run."""
-    if not is_provisional(signed) or APPROVED_FIELD in signed.data:
+    if not is_provisional(signed):
         return same_finding(signed, real)
+    if APPROVED_FIELD in signed.data:
+        return same_finding(signed, real) or _completes_state(signed.data, real.data)
     if is_high_risk or WARNING_FIELD in real.data or _loses_undo(signed.data, real.data):
         return False
     if signed.data.get(FOLLOWS_FIELD):
         return True
     return all(digest == ABSENT.digest for digest in _guarded_fields(real.data).values())
+
+
+def _completes_state(signed: Mapping[str, Any], real: Mapping[str, Any]) -> bool:
+    """Whether a connector's state only adds what its provisional preview could not know, such as a new object's ID."""
+    known = json.loads(signed[APPROVED_FIELD])
+    whole = json.loads(real.get(APPROVED_FIELD, "null"))
+    if not (known and isinstance(known, dict) and isinstance(whole, dict)):
+        return False
+    if _loses_undo(signed, real) or real.get(WARNING_FIELD) not in (None, signed.get(WARNING_FIELD)):
+        return False
+    return canonical(known) == canonical({key: value for key, value in whole.items() if key in known})
 
 
 def replaces_unseen_object(real: Receipt) -> bool:

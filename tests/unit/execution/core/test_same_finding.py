@@ -1,0 +1,33 @@
+import json
+
+import pytest
+
+from execution.core._same_finding import covers_turn
+from execution.core.outcomes import Receipt
+
+UNDOABLE = json.dumps({"kind": "undoable", "note": ""})
+
+
+def preview(state, **fields):
+    text = json.dumps(state)
+    return Receipt(resource_id="", data={"remit_approved": text, "remit_state": text, "remit_undo": UNDOABLE, **fields})
+
+
+@pytest.mark.parametrize(
+    ("signed", "real", "is_covered"),
+    [
+        (preview({"after": 1}, remit_unseen=True), preview({"after": 1, "uid": "a"}), True),
+        (preview({"after": 1}), preview({"after": 1, "uid": "a"}), False),
+        (preview({"after": 1}, remit_unseen=True), preview({"after": True, "uid": "a"}), False),
+        (preview({"after": 1}, remit_unseen=True), preview({"uid": "a"}), False),
+        (preview({}, remit_unseen=True), preview({"uid": "a"}), False),
+        (preview({"after": 1}, remit_unseen=True), preview({"after": 1, "uid": "a"}, remit_warning="Lost."), False),
+        (
+            preview({"after": 1}, remit_unseen=True),
+            preview({"after": 1, "uid": "a"}, remit_undo=json.dumps({"kind": "final"})),
+            False,
+        ),
+    ],
+)
+def test_a_provisional_state_covers_only_the_keys_that_it_omits(signed, real, is_covered):
+    assert covers_turn(signed, real, is_high_risk=False) is is_covered
