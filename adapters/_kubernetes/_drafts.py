@@ -33,6 +33,7 @@ class Draft:
         is_predicted: Remit computed `after`, so its managedFields are not those that the write will leave.
         is_named_later: The name is generated, and differs from this one when the write is made.
         waits: An object of that name is being deleted, and must be gone first.
+        fallback: What to send instead if an address in the request is taken.
     """
 
     address: Address
@@ -45,6 +46,7 @@ class Draft:
     is_predicted: bool = False
     is_named_later: bool = False
     waits: bool = False
+    fallback: Request | None = None
 
     @property
     def action(self) -> ChangeAction:

@@ -87,6 +87,8 @@ class Operation:
             if draft.waits and await _wait_until_gone(call, address, DELETION_WAIT_S):
                 raise Rejected("terminating", f"The old {address} is still being deleted.")
             response = await draft.request.write(call.client, address, draft.before)
+            if draft.fallback and response.status == 422 and b"already allocated" in response.body:
+                response = await draft.fallback.write(call.client, address, None)
             if response.status in (200, 201, 202):
                 return await _finish(call, draft, json.loads(response.body))
             if not 400 <= response.status < 500 or response.status == 408:

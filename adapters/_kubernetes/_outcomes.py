@@ -51,6 +51,8 @@ def result_of(call: KubeCall, address: Address, live: Object | None) -> Result:
     if live is None or is_deletion:
         return Result(str(address), data=data | {"deletion": "The object is gone."})
     data["identity"] = identity(live)
+    if kind.label == "Service":
+        data["cluster_ip"] = dig(live, "spec", "clusterIP") or ""
     if rollout := rollout_state(kind, live):
         data["rollout"] = f"When it was stored: {rollout} Get the object to see its state now."
     if differing := _differing_fields(call, kind, live):

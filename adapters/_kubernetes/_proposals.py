@@ -125,16 +125,16 @@ def _pinned(call: KubeCall, draft: Draft, earlier: Draft | None) -> Draft:
     """Pin the object by its UID, unless Remit created it after the proposal, as an earlier call of a plan does."""
     assert draft.before is not None
     metadata = draft.before["metadata"]
-    is_planned = earlier is not None and earlier.pin is None
-    is_new = is_planned or (
-        is_written_by(MANAGER, draft.before) and _is_since_proposal(call, metadata["creationTimestamp"], slack_ms=999)
-    )
-    pin = None if is_new else metadata["uid"]
     is_secret = draft.address.kind.is_secret
     if is_secret:
         pin = f"{metadata.get('uid')}@{metadata.get('resourceVersion')}"
+    elif earlier is not None and earlier.pin is None:
+        pin = None
+    else:
+        is_new = _is_since_proposal(call, metadata["creationTimestamp"], slack_ms=999)
+        pin = None if is_new and is_written_by(MANAGER, draft.before) else metadata["uid"]
     is_unknown = earlier is not None and (
-        is_planned or is_secret or earlier.is_provisional or ALLOCATED in str(earlier.new)
+        is_secret or earlier.before is None or earlier.is_provisional or ALLOCATED in str(earlier.new)
     )
     return replace(draft, pin=pin, is_provisional=is_unknown)
 

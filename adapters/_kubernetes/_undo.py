@@ -69,21 +69,17 @@ def _require_as_created(call: KubeCall, address: Address, current: Object) -> No
 async def _recreate(call: KubeCall, address: Address, live: Object | None) -> Draft:
     assert call.original is not None
     saved = call.original.saved
-
-    async def attempt(content: Object, *notes: str) -> Draft:
-        request = Request(Verb.POST, content, manager=RESTORED_BY + saved["identity"])
-        draft = Draft(address=address, request=request, before=None, after=content, pin=saved["identity"], notes=notes)
-        return await (dry_run_in_plan(call, replace(draft, waits=True), live) if live else dry_run(call, draft, None))
-
     content = recreatable(address.kind, saved["before"])
-    if address.kind.label == "Job":
-        return await attempt(content, "The Job runs again.")
-    try:
-        return await attempt(content)
-    except Rejected as error:
-        if address.kind.label != "Service" or "already allocated" not in error.message:
-            raise
-    return await attempt(without_addresses(content), "Its former address or port is taken, so it gets new ones.")
+    request = Request(Verb.POST, content, manager=RESTORED_BY + saved["identity"])
+    draft = Draft(address=address, request=request, before=None, after=content, pin=saved["identity"], waits=bool(live))
+    if address.kind.label != "Service":
+        draft = replace(draft, notes=("The Job runs again.",) if address.kind.label == "Job" else ())
+        return await (dry_run_in_plan(call, draft, live) if live else dry_run(call, draft, None))
+    # A dry run cannot tell whether an address is free, so the write itself falls back to a new one.
+    fallback = replace(request, body=without_addresses(content))
+    await dry_run_in_plan(call, replace(draft, after=fallback.body), live)
+    note = "If its former address or a node port is taken, it gets a new address and new node ports."
+    return replace(draft, fallback=fallback, notes=(note,))
 
 
 def _changed(address: Address, event: str) -> Rejected:

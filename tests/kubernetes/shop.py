@@ -97,7 +97,7 @@ class Shop:
         return self.get("deployments", "web")["spec"]["template"]["spec"]["containers"][0]
 
     def wait_for_pods(self, count):
-        wait_until(lambda: len(self.get("pods")["items"]) == count)
+        wait_until(lambda: len(self.get("pods")["items"]) == count, timeout_s=60)
 
     def home(self, folder, token, **settings):
         section = {
