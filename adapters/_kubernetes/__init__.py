@@ -18,6 +18,7 @@ from execution.api.model import Rejected
 _EVERY_WRITE: Final[dict[str, Any]] = {
     "undo": Undo(**Operation(draft_undo, CHANGED_SINCE).functions()),
     "facts": Facts,
+    "is_idempotent": True,
     "similar": ("action", "kind", "namespace", "fields", "replicas"),
 }
 
@@ -56,7 +57,6 @@ connector: Final = Connector(
             arguments=ApplyArguments,
             title=_titles.apply_title,
             parts=split_manifest,
-            is_idempotent=lambda args: bool(args.body()["metadata"].get("name")),
             **Operation(draft_apply).functions(),
             **_EVERY_WRITE,
         ),
@@ -65,7 +65,6 @@ connector: Final = Connector(
             summary="Change some fields of one Kubernetes object, such as its replicas, an image or a ConfigMap's key.",
             arguments=PatchArguments,
             title=_titles.patch_title,
-            is_idempotent=lambda args: not args.shifts_items(),
             **Operation(draft_patch).functions(),
             **_EVERY_WRITE,
         ),
@@ -74,7 +73,6 @@ connector: Final = Connector(
             summary="Delete one Kubernetes object, with the objects that it owns.",
             arguments=ObjectArguments,
             title=_titles.delete_title,
-            is_idempotent=True,
             **Operation(draft_delete).functions(),
             **_EVERY_WRITE,
         ),

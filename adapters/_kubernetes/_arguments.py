@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import json
-import re
 from collections.abc import Iterator
 from typing import Any, Final, Literal
 
@@ -16,7 +15,6 @@ from execution.api.model import Rejected
 
 KIND_HELP: Final = "As in kubectl: Deployment, deploy, or widgets.example.com."
 NAMESPACE_HELP: Final = "Omit it for the default namespace, or if the kind has none."
-_IN_PLACE: Final = ("replace", "test")
 
 
 class Arguments(BaseModel):
@@ -69,13 +67,6 @@ class PatchArguments(ObjectArguments):
             "invalid_patch",
             "A JSON patch is one list of operations with op and path. Any other patch is one mapping of fields.",
         )
-
-    def shifts_items(self) -> bool:
-        """Whether it adds or removes a list item by position, so that a second run would change the list again."""
-        body = self.body()
-        operations = body if isinstance(body, list) else ()
-        paths = (f"{each['path']} {each.get('from')}" for each in operations if each.get("op") not in _IN_PLACE)
-        return any(re.search(r"/(-|[0-9]+)( |$)", path) for path in paths)
 
 
 def split_manifest(args: ApplyArguments) -> list[ApplyArguments]:

@@ -28,7 +28,7 @@ class Draft:
     Attributes:
         before: The stored object, or what a plan's earlier calls leave. None if there is none.
         after: The object afterwards. None after a deletion.
-        pin: Identifies the object in the approval. It is usually the UID.
+        pin: Identifies the object in the approval. It is usually the UID, and None until the object exists.
         is_provisional: The result depends on an earlier call of the plan in a way that is not known yet.
         is_predicted: Remit computed `after`, so its managedFields are not those that the write will leave.
         is_named_later: The name is generated, and differs from this one when the write is made.
@@ -74,10 +74,10 @@ class Draft:
 
     @property
     def state(self) -> Object:
-        """What the approval signs. A new object is pinned by its manifest, which no earlier call can affect."""
+        """What the approval signs besides `pin`. A new object is pinned by its manifest, which no earlier call can affect."""
         kind = self.address.kind
         path = kind.path(self.address.namespace) if self.is_named_later else self.address.path
-        state = {"action": str(self.action), "path": path, "pin": self.pin}
+        state = {"action": str(self.action), "path": path}
         if self.old is None:
             manifest = self.request.body and visible(kind, self.request.body)
             if self.is_named_later:

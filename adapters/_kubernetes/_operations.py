@@ -17,7 +17,7 @@ from adapters._kubernetes._fields import Object, dig
 from adapters._kubernetes._kinds import DEFINITION, NAMESPACE, Address, defined_kinds
 from adapters._kubernetes._outcomes import has_landed, result_of
 from adapters._kubernetes._previews import preview_of
-from adapters._kubernetes._proposals import address_of
+from adapters._kubernetes._proposals import DELETION_WAIT_S, address_of
 from adapters._kubernetes._refusals import refusal
 from adapters._kubernetes.client import OutcomeUnknown
 from execution.api._connector import Preview
@@ -27,7 +27,6 @@ TRIES_MAX: Final = 8
 POLL_S: Final = 0.25
 SETTLE_S: Final = 2.0
 DEFINITION_WAIT_S: Final = 15.0
-DELETION_WAIT_S: Final = 60.0
 _BUSY: Final = "The object keeps changing between Remit's read and its request."
 
 
@@ -105,7 +104,7 @@ class Operation:
 
     async def _approved_draft(self, call: KubeCall) -> Draft:
         draft = await self._fresh_draft(call)
-        if draft.state != call.approved["object"]:
+        if (draft.state, draft.pin) != (call.approved["object"], call.approved.get("pin")):
             raise Rejected(self.changed, f"{draft.address} has changed since the approval, so nothing was written.")
         return draft
 

@@ -22,7 +22,7 @@ def has_landed(call: KubeCall, address: Address, live: Object | None) -> bool:
     state = call.approved["object"]
     saved = call.saved or {}
     uid = dig(live, "metadata", "uid")
-    is_approved_object = live is not None and (saved.get("uid") or state["pin"] or uid).startswith(uid)
+    is_approved_object = live is not None and (saved.get("uid") or call.approved.get("pin") or uid).startswith(uid)
     if state["action"] == ChangeAction.DELETE:
         return not is_approved_object or bool(dig(live, "metadata", "deletionTimestamp"))
     if state["action"] == ChangeAction.CREATE:

@@ -42,6 +42,8 @@ class Facts(BaseModel):
 
 async def preview_of(call: KubeCall, draft: Draft, dependents: Dependents) -> Preview:
     state = {"object": draft.state, "dependents": digest(dependents.lasting)}
+    if draft.pin is not None:
+        state["pin"] = draft.pin
     if draft.changes_nothing:
         notes = (f"{draft.address} is already as requested, so nothing is written.", *effect_notes(draft))
         return Preview(ChangeList(notes=notes), state=state, facts=_facts(draft), is_provisional=draft.is_provisional)

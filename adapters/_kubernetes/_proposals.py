@@ -7,15 +7,16 @@ from datetime import datetime
 from typing import Final
 
 from adapters._kubernetes._arguments import ApplyArguments, ObjectArguments, PatchArguments
-from adapters._kubernetes._drafts import Draft, KubeCall, is_written_by, planned_kinds, starting_point
+from adapters._kubernetes._drafts import Draft, KubeCall, planned_kinds, starting_point
 from adapters._kubernetes._dry_runs import dry_run, dry_run_in_plan
 from adapters._kubernetes._fields import ALLOCATED, Object, dig, digest
 from adapters._kubernetes._kinds import Address
 from adapters._kubernetes._prediction import predict
-from adapters._kubernetes._requests import MANAGER, Request, Verb
+from adapters._kubernetes._requests import Request, Verb
 from adapters._kubernetes._secrets import check_write
 from execution.api.model import Rejected
 
+DELETION_WAIT_S: Final = 60.0
 _NAME_PREFIX_CHARS_MAX: Final = 55
 _NAME_SUFFIX_CHARS: Final = 8
 
@@ -33,7 +34,7 @@ async def draft_apply(call: KubeCall) -> Draft:
     live, before, earlier = await starting_point(call, address)
     if before is not None and not dig(before, "metadata", "deletionTimestamp"):
         return await _draft_change(call, address, request, live, before, earlier)
-    if before is not None and not _is_since_proposal(call, before["metadata"]["deletionTimestamp"], slack_ms=0):
+    if before is not None and _is_stuck(call, before):
         raise _terminating(address, before)
     if address.kind.is_secret:
         check_write(manifest, None)
@@ -41,7 +42,9 @@ async def draft_apply(call: KubeCall) -> Draft:
     if live is None:
         return await dry_run(call, draft, None)
     if dig(live, "metadata", "deletionTimestamp") or live["metadata"].get("finalizers"):
-        draft = replace(draft, notes=("It is created only if the old object is gone within a minute.",))
+        finalizers = ", ".join(live["metadata"].get("finalizers") or ()) or "none"
+        note = f"It is created only if the deleted object is gone within a minute (finalizers: {finalizers})."
+        draft = replace(draft, notes=(note,))
     return await dry_run_in_plan(call, replace(draft, waits=True), live)
 
 
@@ -67,7 +70,7 @@ async def draft_delete(call: KubeCall) -> Draft:
     if dig(before, "metadata", "deletionTimestamp"):
         raise _terminating(address, before)
     draft = Draft(address=address, request=Request(Verb.DELETE), before=before, after=None)
-    return _pinned(call, draft, earlier)
+    return _pinned(draft, earlier)
 
 
 async def address_of(call: KubeCall) -> Address:
@@ -111,7 +114,7 @@ async def _draft_change(
 ) -> Draft:
     if address.kind.is_secret:
         check_write(request.body, before)
-    draft = _pinned(call, Draft(address=address, request=request, before=before, after=before), earlier)
+    draft = _pinned(Draft(address=address, request=request, before=before, after=before), earlier)
     if earlier is None:
         draft = await dry_run(call, draft, live)
         return replace(draft, after=predict(before, request)) if draft.is_predicted else draft
@@ -121,27 +124,22 @@ async def _draft_change(
     return await dry_run_in_plan(call, draft, live)
 
 
-def _pinned(call: KubeCall, draft: Draft, earlier: Draft | None) -> Draft:
-    """Pin the object by its UID, unless Remit created it after the proposal, as an earlier call of a plan does."""
+def _pinned(draft: Draft, earlier: Draft | None) -> Draft:
+    """Pin the object by its UID, and a Secret also by its version. An earlier call of a plan may leave them unknown."""
     assert draft.before is not None
     metadata = draft.before["metadata"]
     is_secret = draft.address.kind.is_secret
-    if is_secret:
-        pin = f"{metadata.get('uid')}@{metadata.get('resourceVersion')}"
-    elif earlier is not None and earlier.pin is None:
-        pin = None
-    else:
-        is_new = _is_since_proposal(call, metadata["creationTimestamp"], slack_ms=999)
-        pin = None if is_new and is_written_by(MANAGER, draft.before) else metadata["uid"]
-    is_unknown = earlier is not None and (
-        is_secret or earlier.before is None or earlier.is_provisional or ALLOCATED in str(earlier.new)
-    )
+    if earlier is not None and (is_secret or earlier.pin is None):
+        return replace(draft, is_provisional=True)
+    pin = f"{metadata['uid']}@{metadata['resourceVersion']}" if is_secret else metadata["uid"]
+    is_unknown = earlier is not None and (earlier.is_provisional or ALLOCATED in str(earlier.new))
     return replace(draft, pin=pin, is_provisional=is_unknown)
 
 
-def _is_since_proposal(call: KubeCall, timestamp: str, *, slack_ms: int) -> bool:
-    """The server's timestamps are cut to whole seconds."""
-    return datetime.fromisoformat(timestamp).timestamp() * 1000 + slack_ms >= call.accepted_at_ms > 0
+def _is_stuck(call: KubeCall, stored: Object) -> bool:
+    """Whether its deletion is overdue. A more recent one may be the work of the plan's previous call."""
+    due_s = datetime.fromisoformat(stored["metadata"]["deletionTimestamp"]).timestamp()
+    return call.accepted_at_ms / 1000 - due_s > DELETION_WAIT_S
 
 
 def _terminating(address: Address, stored: Object) -> Rejected:

@@ -162,12 +162,13 @@ class Direct:
         self.previews = [await tool.preview(replace(call, planned=planned)) for tool, call in steps]
         undos = []
         for (tool, call), preview in zip(steps, self.previews, strict=True):
-            assert (await tool.preview(replace(call, planned={}))).state == preview.state
-            call = replace(call, approved=preview.state, planned={})
+            state = (await tool.preview(replace(call, planned={}))).state
+            assert state.items() >= preview.state.items() if preview.is_provisional else state == preview.state
+            call = replace(call, approved=state, planned={})
             saved = json.loads(json.dumps(await tool.save(call)))
             result = await tool.apply(replace(call, saved=saved))
             assert "stored_differently" not in result.data
-            done = Done(key=call.key, approved=preview.state, saved=saved, result=result)
+            done = Done(key=call.key, approved=state, saved=saved, result=result)
             undos.append(replace(call, approved=None, original=done))
         return undos
 

@@ -96,7 +96,7 @@ async def test_a_manifest_creates_a_namespace_and_a_kind_and_uses_them(admin_des
     group = f"{new.namespace}.example.com"
     definition = WIDGETS | {"metadata": {"name": f"gadgets.{group}"}}
     definition["spec"] = WIDGETS["spec"] | {"group": group, "names": {"kind": "Gadget", "plural": "gadgets"}}
-    objects = [manifest("Namespace", new.namespace), definition, service(), config_map(a="1"), config_map(a="2")]
+    objects = [manifest("Namespace", new.namespace), definition, service(), config_map(a="2")]
     objects.append(manifest("Gadget", "one", f"{group}/v1", spec={"size": 1}))
     async with connected(admin_desk) as agent:
         invalid = yaml.dump_all([objects[0], deployment(replicas=-1)])

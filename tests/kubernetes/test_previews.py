@@ -1,6 +1,7 @@
 """What the page says about a write, compared with what the write then does."""
 
 import json
+from dataclasses import replace
 
 import pytest
 
@@ -199,7 +200,10 @@ async def test_finalizers_are_named_and_their_removal_is_a_deletion(tools, shop)
     assert "example.com/backup" in notes(tools.previews[0])
     assert "remains" in done.result.data["deletion"]
     assert (await refusal(tools.preview("delete", **held))).code == "terminating"
-    assert (await refusal(tools.preview("apply", manifest=config_map("held")))).code == "terminating"
+    again = tools.call("apply", manifest=config_map("held"))
+    assert "example.com/backup" in notes(await TOOLS["apply"].preview(again))
+    overdue = replace(again, accepted_at_ms=again.accepted_at_ms + 120_000, planned={})
+    assert (await refusal(TOOLS["apply"].preview(overdue))).code == "terminating"
     call = await tools.approved("patch", **held, patch={"metadata": {"finalizers": None}})
     [change] = (await tools.preview("patch", **held, patch={"metadata": {"finalizers": None}})).changes.changes
     assert (change.action, bool(change.irreversible)) == ("delete", True)

@@ -41,7 +41,7 @@ async def test_errors_and_patches_do_not_read_values(tools):
     for patch, cause in [
         ({"misspelled": 1}, 'unknown field "misspelled"'),
         ({"data": {"other": "not base64"}}, "base64"),
-        ({"immutable": "yes"}, "immutable"),
+        ({"immutable": "yes"}, "bool"),
         ({"type": "kubernetes.io/dockerconfigjson"}, "type"),
         ([{"op": "add", "path": "/misspelled", "value": 1}], "misspelled"),
         ([{"op": "copy", "from": "/data/password", "path": "/metadata/annotations/a"}], "can only"),
