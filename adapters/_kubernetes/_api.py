@@ -72,7 +72,7 @@ class Api:
     async def kind_called(self, text: str, planned: Sequence[Kind] = ()) -> Kind:
         """Find a kind by any name that kubectl accepts. Built-in kinds come first."""
         found = [kind for kind in self._kinds if kind.is_called(text)]
-        if not (found and found[0].is_built_in):  # custom resources come and go, so only built-in kinds are cached
+        if not (found and await self._is_current(found[0])):
             kinds, missing = await self.discover()
             found = [kind for kind in (*kinds, *planned) if kind.is_called(text)]
             if not found and "v1" in missing:
@@ -123,6 +123,13 @@ class Api:
         if service or not kind.is_stored or not {"get", verb} <= set(kind.verbs):
             message = f"Remit cannot preview a write to {kind.label}, which the API server itself does not store."
             raise Rejected("unsupported_kind", message)
+
+    async def _is_current(self, kind: Kind) -> bool:
+        """A custom resource's definition may have changed since discovery."""
+        if kind.is_built_in:
+            return True
+        document = await self.read_if_possible(api_path(kind.api_version)) or {}
+        return kind in discovered_kinds(kind.api_version, document.get("resources") or [])
 
     def _allowed(self, namespace: str) -> str:
         if not _NAMESPACE_NAME.fullmatch(namespace):

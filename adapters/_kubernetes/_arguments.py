@@ -15,6 +15,7 @@ from execution.api.model import Rejected
 
 KIND_HELP: Final = "As in kubectl: Deployment, deploy, or widgets.example.com."
 NAMESPACE_HELP: Final = "Omit it for the default namespace, or if the kind has none."
+_COUNTERS: Final = frozenset({"deployment.kubernetes.io/revision", "deprecated.daemonset.template.generation"})
 
 
 class Arguments(BaseModel):
@@ -26,7 +27,7 @@ class ApplyArguments(Arguments):
     namespace: str = Field("", max_length=253, description="For objects that name none. Omit it for the default.")
 
     def objects(self) -> list[Object]:
-        """Return the manifest's objects, without the metadata that only the server sets. Raises Rejected."""
+        """Return the manifest's objects, without the metadata that only the cluster sets. Raises Rejected."""
         manifest = self.manifest
         documents = read_documents(manifest) if isinstance(manifest, str) else [checked_copy(manifest)]
         objects = [_checked(item, number) for number, item in enumerate(_items(documents), start=1)]
@@ -107,4 +108,7 @@ def _checked(item: Any, number: int) -> Object:
             raise invalid(f"has a number or boolean as metadata.{field}. Put it in quotes")
     if not (metadata.get("name") or metadata.get("generateName")):
         raise invalid("has no metadata.name")
-    return item | {"metadata": {key: value for key, value in metadata.items() if key not in SERVER_METADATA}}
+    metadata = {key: value for key, value in metadata.items() if key not in SERVER_METADATA}
+    if isinstance(annotations := metadata.get("annotations"), dict) and annotations.keys() & _COUNTERS:
+        metadata["annotations"] = {key: text for key, text in annotations.items() if key not in _COUNTERS}
+    return item | {"metadata": metadata}

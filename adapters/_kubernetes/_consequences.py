@@ -86,8 +86,10 @@ def unseen_effect(draft: Draft) -> str:
 def _why_deletion_is_final(draft: Draft, dependents: Dependents) -> str:
     if reason := _LOST_ON_DELETION.get(draft.address.kind.label):
         return reason
+    if dig(draft.old, "spec", "persistentVolumeClaimRetentionPolicy", "whenDeleted") == "Delete":
+        return "Its volume claims are deleted with it, because whenDeleted is Delete."
     if dependents.lasting:
-        return "The objects that it owns are deleted with it, and Remit keeps no copy of them."
+        return "Other objects are deleted with it, and Remit keeps no copy of them."
     if dig(draft.old, "metadata", "finalizers"):
         return "Its finalizers may delete what it stands for outside the cluster."
     if dig(draft.old, "metadata", "ownerReferences"):

@@ -2,12 +2,12 @@
 
 from __future__ import annotations
 
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from typing import Final
 
 from adapters._kubernetes._api import Api, in_parallel
 from adapters._kubernetes._drafts import Draft, KubeCall, earlier_drafts
-from adapters._kubernetes._fields import Object
+from adapters._kubernetes._fields import Object, dig
 from adapters._kubernetes._kinds import DEFINITION, NAMESPACE, Address, Kind, defined_kinds
 
 PAGE_SIZE: Final = 500
@@ -24,13 +24,14 @@ class Dependent:
     address: Address
     uid: str
     owners: frozenset[str]
+    is_handmade: bool = False
 
     @property
     def is_rebuilt(self) -> bool:
         """Whether a controller makes it from another object, and replaces it whenever it needs to."""
         label = self.address.kind.label
         if label in ("Endpoints", "Lease") or (label, self.address.name) in _IN_EVERY_NAMESPACE:
-            return True
+            return not self.is_handmade
         return bool(self.owners) and label in _REBUILT_KINDS
 
 
@@ -66,6 +67,8 @@ async def find_dependents(call: KubeCall, draft: Draft) -> Dependents:
         return Dependents(tuple(objects.values()), unlisted)
     defined = {kind.label for kind in defined_kinds(draft.before)} if address.kind.label == DEFINITION else set()
     direct = [each for each in objects.values() if each.address.kind.label in defined]
+    if address.kind.label == "Service" and (endpoints := objects.pop(f"Endpoints {address.full_name}", None)):
+        direct.append(replace(endpoints, is_handmade=not dig(draft.before, "spec", "selector")))
     return Dependents((*direct, *_collect(objects, gone | {each.uid for each in direct})), unlisted)
 
 

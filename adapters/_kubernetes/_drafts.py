@@ -74,7 +74,7 @@ class Draft:
 
     @property
     def state(self) -> Object:
-        """What the approval signs besides `pin`. A new object is pinned by its manifest, which no earlier call can affect."""
+        """What the approval signs besides `pin`. For a new object it is the manifest, which is known in advance."""
         kind = self.address.kind
         path = kind.path(self.address.namespace) if self.is_named_later else self.address.path
         state = {"action": str(self.action), "path": path}
@@ -92,7 +92,7 @@ class Draft:
 
 def record(call: KubeCall, draft: Draft) -> None:
     """Let the plan's later previews start from this write's result."""
-    if not draft.changes_nothing:
+    if not (draft.changes_nothing or draft.is_named_later):
         call.planned[_key(draft.address)] = draft
 
 
@@ -121,7 +121,7 @@ async def starting_point(call: KubeCall, address: Address) -> tuple[Object | Non
     earlier = earlier_draft(call, address)
     if earlier is not None:
         return live, earlier.after, earlier
-    deleted = {each.address.path for each in earlier_drafts(call) if each.after is None}
+    deleted = {each.address.path for each in earlier_drafts(call) if each.after is None or each.waits}
     is_in_deleted_namespace = f"/api/v1/namespaces/{address.namespace}" in deleted
     return live, None if is_in_deleted_namespace else live, None
 

@@ -68,8 +68,10 @@ def _depends_on_plan(call: KubeCall, draft: Draft, response: Response) -> bool:
         frees = earlier.action is not ChangeAction.CREATE or earlier.address.kind.label == "ResourceQuota"
         if frees and ("already allocated" in message or "exceeded quota" in message):
             return True
-        is_named = earlier.address.name in message and earlier.address != draft.address
-        if earlier.action is ChangeAction.CREATE and is_named and response.status in (403, 404):
+        is_missed = (
+            f'\\"{earlier.address.name}\\" not found' in message or f"{earlier.address.name} was found" in message
+        )
+        if earlier.action is ChangeAction.CREATE and is_missed and response.status in (403, 404):
             return True
     return draft.address.kind.label in {kind.label for kind in planned_kinds(call)}
 

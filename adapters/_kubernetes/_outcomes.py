@@ -10,7 +10,7 @@ from adapters._kubernetes._fields import MISSING, Object, Overlap, carry_over, d
 from adapters._kubernetes._kinds import Address, Kind
 from adapters._kubernetes._requests import MANAGER
 from adapters._kubernetes._rollouts import rollout_state
-from adapters._kubernetes._secrets import sent_values
+from adapters._kubernetes._secrets import holds_values
 from execution.api.model import Conflict, Result
 from execution.core._changes import ChangeAction
 
@@ -78,8 +78,7 @@ def _content(call: KubeCall, kind: Kind, live: Object) -> Object:
 
 
 def _has_sent_values(call: KubeCall, kind: Kind, live: Object) -> bool:
-    values = sent_values(call.args.body()) if kind.is_secret else {}
-    return all(dig(live, "data", key) == value for key, value in values.items())
+    return not kind.is_secret or holds_values(live, call.args.body())
 
 
 def _is_created(call: KubeCall, kind: Kind, live: Object) -> bool:

@@ -37,7 +37,7 @@ async def draft_apply(call: KubeCall) -> Draft:
     if before is not None and _is_stuck(call, before):
         raise _terminating(address, before)
     if address.kind.is_secret:
-        check_write(manifest, None)
+        check_write(manifest, None, null_removes=False)
     draft = Draft(address=address, request=request, before=None, after=manifest, is_named_later=is_named_later)
     if live is None:
         return await dry_run(call, draft, None)
@@ -94,7 +94,7 @@ async def _manifest_address(call: KubeCall) -> Address:
         message = f'The manifest names namespace "{namespace}", but the argument is "{args.namespace}".'
         raise Rejected("namespace_mismatch", message)
     # A name that the server generated could not be found again after a lost response.
-    suffix = digest(call.key_of("call"))[:_NAME_SUFFIX_CHARS]
+    suffix = digest(call.command_id)[:_NAME_SUFFIX_CHARS]
     name = metadata.get("name") or metadata["generateName"][:_NAME_PREFIX_CHARS_MAX] + suffix
     address = call.client.address(kind, namespace, name)
     await call.client.require_writable(kind, "patch")
@@ -113,7 +113,7 @@ async def _draft_change(
     call: KubeCall, address: Address, request: Request, live: Object | None, before: Object, earlier: Draft | None
 ) -> Draft:
     if address.kind.is_secret:
-        check_write(request.body, before)
+        check_write(request.body, before, null_removes=request.verb in (Verb.STRATEGIC, Verb.MERGE))
     draft = _pinned(Draft(address=address, request=request, before=before, after=before), earlier)
     if earlier is None:
         draft = await dry_run(call, draft, live)

@@ -12,9 +12,10 @@ from execution.api.model import Rejected, Unavailable
 
 _CODES: Final = {403: "forbidden", 404: "not_found", 409: "conflict", 410: "expired", 413: "too_large"}
 _TRANSIENT: Final = re.compile(r"failed calling webhook|etcdserver|rpc error|deadline exceeded|connection refused")
-_ECHOED_VALUE: Final = re.compile(r'Invalid value: ("(?:[^"\\]|\\.){200,}+"|[\w.&]*\{.{200,}\})(?=: )', re.DOTALL)
+_ECHOED_VALUE: Final = re.compile(r'Invalid value: ("(?:[^"\\]|\\.){200,}"|[\w.&]*\{.{200,}\})(?=: )', re.DOTALL)
 _WITHOUT_VALUES: Final = re.compile(
-    r'unknown field "[\w.]{1,80}"|cannot unmarshal \w+ into Go struct field [\w.]+|illegal base64 data|unrecognized type: \w+'
+    r'unknown field "[\w.]{1,80}"|cannot unmarshal \w+ into Go struct field [\w.]+|illegal base64 data'
+    r"|unrecognized type: \w+"
     r'|User "[^"]+" cannot \w+ resource "secrets"|namespaces "[\w-]+" not found|field is immutable'
     r'|admission webhook "[\w.-]+" denied|exceeded quota|because it is being terminated'
 )

@@ -20,7 +20,7 @@ ANNOTATION_CHARS_MAX: Final = 128
 def without_values(secret: Object, sent: Any = None) -> Object:
     """Hide a Secret's values, and mark those that the manifest or patch `sent` sets."""
     written = _written(sent)
-    values = sent_values(sent)
+    values = _sent_values(sent)
     hidden = dict(secret)
     hidden.pop("stringData", None)
     keys = [*(secret.get("data") or ()), *(secret.get("stringData") or ())]
@@ -36,7 +36,14 @@ def without_values(secret: Object, sent: Any = None) -> Object:
     return hidden
 
 
-def sent_values(sent: Any) -> dict[str, Any]:
+def holds_values(secret: Object, sent: Any) -> bool:
+    """Whether a stored Secret has the values and annotations that a manifest or patch sets."""
+    annotations = _texts(dig(_written(sent), "metadata", "annotations"))
+    has_annotations = annotations.items() <= _texts(dig(secret, "metadata", "annotations")).items()
+    return has_annotations and _sent_values(sent).items() <= _texts(secret.get("data")).items()
+
+
+def _sent_values(sent: Any) -> dict[str, Any]:
     """Return the values that a manifest or patch sets, in base64."""
     written = _written(sent)
     values = _texts(written.get("data"))
@@ -45,7 +52,7 @@ def sent_values(sent: Any) -> dict[str, Any]:
     return values
 
 
-def check_write(sent: Any, live: Object | None) -> None:
+def check_write(sent: Any, live: Object | None, *, null_removes: bool) -> None:
     """Refuse a write that could reveal a stored value, or that would store the placeholder for one."""
     for operation in sent if isinstance(sent, list) else ():
         if operation.get("op") not in ("add", "replace", "remove") or not operation["path"].strip("/"):
@@ -53,13 +60,16 @@ def check_write(sent: Any, live: Object | None) -> None:
             raise Rejected("secret_value", message)
     written = _written(sent)
     sections = (written.get("data"), written.get("stringData"), dig(written, "metadata", "annotations"))
+    for key, value in (item for section in sections if isinstance(section, dict) for item in section.items()):
+        if not (isinstance(value, str) or (value is None and null_removes)):
+            raise Rejected("invalid", f'The value of "{key}" in the Secret must be text. Put it in quotes.')
     masks = {HIDDEN, NEW_VALUE}
     masks |= {base64.b64encode(mask.encode()).decode() for mask in masks}
     for key, text in (item for section in sections for item in _texts(section).items()):
         if text in masks:
             message = f'"{key}" is set to the placeholder for a hidden value. Patch only the keys that change.'
             raise Rejected("secret_value", message)
-    if dig(live, "immutable") and sent_values(sent):
+    if dig(live, "immutable") and _sent_values(sent):
         raise Rejected("invalid", "The Secret is immutable. Delete it and create it again to change its values.")
 
 
@@ -83,5 +93,8 @@ def _written(sent: Any) -> Object:
         for key in parents[1:]:
             parent[key] = dict(parent[key]) if isinstance(parent.get(key), dict) else {}
             parent = parent[key]
-        parent[last] = None if operation.get("op") == "remove" else operation.get("value")
+        if operation.get("op") == "remove":
+            parent.pop(last, None)
+        else:
+            parent[last] = operation.get("value")
     return written

@@ -75,11 +75,12 @@ async def test_a_status_update_disturbs_neither_the_write_nor_its_lookup(tools, 
         ("apply", {"manifest": config_map("new", a="1")}),
         ("apply", {"manifest": manifest("Secret", "new", stringData={"a": "1"})}),
         ("patch", {"kind": "secret", "name": "login", "patch": {"stringData": {"a": "2"}}}),
+        ("patch", {"kind": "secret", "name": "login", "patch": {"metadata": {"annotations": {"copy": "{2}"}}}}),
     ],
 )
 async def test_a_write_that_is_sent_again_is_recognized(tools, shop, tool, arguments):
     shop.create(config_map(a="1"))
-    shop.create(manifest("Secret", "login", stringData={"a": "1"}))
+    shop.create(manifest("Secret", "login", metadata={"annotations": {"copy": "{1}"}}, stringData={"a": "1"}))
     call = await tools.approved(tool, **arguments)
     assert await TOOLS[tool].lookup(call) is None
     statuses = before_first_write(tools, lambda: None)

@@ -8,10 +8,10 @@ from adapters._kubernetes._arguments import ApplyArguments, split_manifest
 from execution.api.model import Rejected
 
 HEAD = "apiVersion: example.com/v1\nkind: Widget\nmetadata: {name: one}\n"
-SCALARS = (
-    "y Y yes No oN OFF n true ~ null Null 0644 0o17 08 0x1F 0b11 1_000 +12 -0 1.0 1.50 1e3 .5 1. 12:30 1.2.3 _1 "
-    "2024-01-02 2024-01-02T03:04:05Z = 0. 1e400 0x 9223372036854775807 \"yes\" '010' é😀"
-).split() + ["!!str 5", "!!int '5'", "!!float 1", "!!binary aGk=", "", "|\n      a\n      b", ">-\n      a\n      b"]
+WORDS = """y Y yes No oN OFF n true ~ null Null 0644 0o17 08 0x1F 0b11 1_000 +12 -0 1.0 1.50 1e3 .5 1. 12:30 1.2.3 _1
+2024-01-02 2024-01-02T03:04:05Z = 0. 1e400 0x 9223372036854775807 "yes" '010' é😀"""
+TAGGED = ["!!str 5", "!!int '5'", "!!float 1", "!!binary aGk="]
+SCALARS = [*WORDS.split(), *TAGGED, "", "|\n      a\n      b", ">-\n      a\n      b"]
 AWKWARD = (
     f"\ufeff# comment\n---\n---\n{HEAD}spec:\n  values:\n"
     + "".join(f"    - {scalar}\n" for scalar in SCALARS)

@@ -2,7 +2,7 @@
 
 import pytest
 
-from tests.kubernetes.shop import config_map, containers, deployment, fields, job, scale, service
+from tests.kubernetes.shop import config_map, containers, deployment, fields, job, manifest, scale, service
 
 
 def env(*names):
@@ -71,3 +71,11 @@ async def test_a_call_that_restores_the_stored_value_is_still_shown(tools, shop)
     shop.create(config_map(a="1"))
     await tools.plan(apply(config_map(a="2")), apply(config_map(a="1")))
     assert [fields(preview) for preview in tools.previews] == [{"data.a": ("1", "2")}, {"data.a": ("2", "1")}]
+
+
+async def test_an_object_may_need_one_that_the_plan_creates(tools, shop):
+    spec = {"serviceAccountName": "runner", "containers": [{"name": "run", "image": "run:1"}]}
+    undos = await tools.plan(apply(manifest("ServiceAccount", "runner")), apply(manifest("Pod", "run", spec=spec)))
+    assert [preview.is_provisional for preview in tools.previews] == [False, True]
+    await tools.undo(*undos)
+    assert shop.get("pods", "run") is None

@@ -218,13 +218,17 @@ async def test_what_cannot_be_undone_says_so(tools, shop):
     shop.create(config_map("large", a="x" * 600_000))
     claim = {"accessModes": ["ReadWriteOnce"], "resources": {"requests": {"storage": "1Gi"}}}
     shop.create(manifest("PersistentVolumeClaim", "data", spec=claim))
+    shop.create(service("external", selector=None))
+    shop.cluster.create(shop.path("endpoints"), manifest("Endpoints", "external"))
     for tool, arguments in [
+        ("delete", {"kind": "svc", "name": "external"}),
         ("patch", {"kind": "cm", "name": "settings", "patch": {"immutable": True}}),
         ("patch", {"kind": "cm", "name": "large", "patch": {"data": {"b": "1"}}}),
         ("delete", {"kind": "pvc", "name": "data"}),
     ]:
         await tools.run(tool, **arguments)
         assert tools.previews[0].changes.changes[0].irreversible
+    assert shop.get("endpoints", "external") is None
 
 
 def test_titles_name_kind_namespace_and_name(admin_settings, namespace):

@@ -47,6 +47,7 @@ async def test_errors_and_patches_do_not_read_values(tools):
         ([{"op": "copy", "from": "/data/password", "path": "/metadata/annotations/a"}], "can only"),
         ([{"op": "move", "from": "/data", "path": "/metadata/annotations"}], "can only"),
         ([{"op": "test", "path": "/data/password", "value": "eA=="}], "can only"),
+        ([{"op": "replace", "path": "/data/password", "value": None}], "must be text"),
         ({"stringData": {"password": "(hidden)"}}, "placeholder"),
     ]:
         with pytest.raises(Rejected) as refused:
