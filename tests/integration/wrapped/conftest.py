@@ -14,6 +14,7 @@ from server.configuration.loader import load_config
 from server.intents.ports import worker_systems
 from tests.desk import Desk, Finished, _captured, _text
 from tests.e2e.test_custom_intents import issue
+from tests.integration.wrapped.listings import remembered_listings
 
 
 class WrapDesk(Desk):
@@ -31,7 +32,9 @@ class WrapDesk(Desk):
         return {tool["name"]: tool["mode"] for tool in done.document["tools"]}
 
     async def wrapped(self, *words, command=()):
-        return await asyncio.to_thread(self.modes, *words, command=command)
+        """Wrap a server as the setup of a test. Use `wrap` or `modes` if wrapping is the subject."""
+        with remembered_listings():
+            return await asyncio.to_thread(self.modes, *words, command=command)
 
     def edit(self, server, tool, **keys):
         file = self.home / f"intents/{server}.toml"
