@@ -33,9 +33,9 @@ class Settings(BaseModel):
     leave_out: tuple[str, ...] = Field(default=(), description="Each is SCHEMA, SCHEMA.TABLE or SCHEMA.TABLE.COLUMN.")
     include: tuple[str, ...] = Field(default=(), description="Names that setup must not leave out by default.")
     read_rows_max: int = Field(default=1000, ge=1, le=100_000)
-    read_timeout_s: float = Field(default=15.0, gt=0, le=300)
-    write_timeout_s: float = Field(default=45.0, gt=0, le=3600)
-    lock_timeout_s: float = Field(default=3.0, gt=0, le=300)
+    read_timeout_s: float = Field(default=15.0, gt=0, le=40)
+    write_timeout_s: float = Field(default=45.0, gt=0, le=120)
+    lock_timeout_s: float = Field(default=3.0, gt=0, le=120)
 
     @model_validator(mode="after")
     def _validate_target(self) -> Self:

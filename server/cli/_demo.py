@@ -21,7 +21,7 @@ def demo(
     home: HomeOption = None,
     as_json: JsonOption = False,
     name: Annotated[
-        Literal["publish", "plan", "order", "provisioning"], typer.Argument(help="The demo to run.")
+        Literal["publish", "plan", "database", "order", "provisioning"], typer.Argument(help="The demo to run.")
     ] = "publish",
 ) -> None:
     """Watch a command survive a worker crash. Needs no setup."""

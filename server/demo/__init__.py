@@ -2,7 +2,7 @@
 
 An agent proposes an article, an operator approves it, the worker is killed between WordPress's commit and its response,
 and the agent retries. A naive tool then faces the same lost response. Every reported result is read from a process, the
-journal or the sandbox. The script is in `story`, and those of the other demos in `intent_story` and `plan_story`.
+journal or the sandbox. The script is in `story`, and those of the other demos in the `*_story` modules.
 """
 
 from __future__ import annotations
@@ -16,6 +16,10 @@ def run_demo(keep: Path | None = None, *, as_json: bool = False, name: str = "pu
         from server.demo.plan_story import run_plan_demo
 
         return run_plan_demo(keep, as_json=as_json)
+    if name == "database":
+        from server.demo._database_story import run_database_demo
+
+        return run_database_demo(keep, as_json=as_json)
     if name != "publish":
         from server.demo import intent_story
 

@@ -215,3 +215,10 @@ def test_plan_demo_rolls_back_survives_a_kill_and_undoes() -> None:
     document = json.loads(done.stdout)
     assert (done.returncode, document.get("differences")) == (0, []), document
     assert document["remit"].items() >= {"kills": 1, "writes_of_corrected_plan": 6, "files_wrong_after_undo": 0}.items()
+
+
+def test_database_demo_stops_a_forgotten_where_survives_a_kill_and_undoes() -> None:
+    done = subprocess.run([*DEMO, "database"], env=environment(), capture_output=True, timeout=DEMO_MAX_S, text=True)
+    assert done.returncode == 0, done.stdout + done.stderr
+    for shown in ("599", "+credit: 25", "kill -9", "has credit 25", "+credit: 0", "has credit 0"):
+        assert shown in done.stdout
