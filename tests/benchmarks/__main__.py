@@ -10,6 +10,7 @@ from pathlib import Path
 
 from tests.benchmarks import (
     daily,
+    database,
     governed,
     history,
     large_registry,
@@ -35,6 +36,7 @@ SECTIONS = {
     "governed": governed.report,
     "plans": plans.report,
     "wrapped": wrapped_call.report,
+    "database": database.report,
     "sqlite": throughput.on_sqlite,
     "postgresql": throughput.on_postgresql,
     "remote": remote.report,

@@ -37,9 +37,13 @@ def release_source(folder):
     return source
 
 
+def peers_folder():
+    return Path(os.environ.get("BENCH_PEERS") or Path(sys.prefix, "peers")).absolute()
+
+
 def peers_python():
     """Return the interpreter of the peers' environment, which is installed on first use."""
-    folder = Path(os.environ.get("BENCH_PEERS") or Path(sys.prefix, "peers")).absolute()
+    folder = peers_folder()
     python, installed = folder / "bin" / "python", folder / PINS.name
     if not installed.exists() or installed.read_text() != PINS.read_text():
         output_of(sys.executable, "-m", "venv", folder)
