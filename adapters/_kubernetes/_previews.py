@@ -98,11 +98,11 @@ def _field_values(draft: Draft) -> tuple[Any, Any]:
     def lines(fields: Object) -> Iterator[str]:
         for path, value in fields.items():
             if path in texts and isinstance(value, str):
-                yield from (f"{path} | {line}\n" for line in value.split("\n"))
+                yield from (f"{path} | {line}" for line in value.split("\n"))
             else:
-                yield f"{path}: {json.dumps(value, ensure_ascii=False, sort_keys=True)}\n"
+                yield f"{path}: {json.dumps(value, ensure_ascii=False, sort_keys=True)}"
 
-    return "".join(lines(before)), "".join(lines(after))
+    return "\n".join(lines(before)), "\n".join(lines(after))
 
 
 def _without_last_applied(content: Object) -> Object:
@@ -126,7 +126,7 @@ _Dumper.add_representer(str, _Dumper.represent_text)
 
 
 def _as_text(content: Object) -> str:
-    return yaml.dump(content, Dumper=_Dumper, allow_unicode=True, width=1_000)
+    return yaml.dump(content, Dumper=_Dumper, allow_unicode=True, width=1_000).removesuffix("\n")
 
 
 def _dependent_changes(call: KubeCall, dependents: Dependents) -> Iterator[Change]:

@@ -10,7 +10,7 @@ import pytest
 import yaml
 
 from tests.connectors import call, connected, message
-from tests.kubernetes.shop import Shop, config_map, deployment, manifest, scale, service
+from tests.kubernetes.shop import Shop, config_map, deployment, manifest, scale
 from tests.testbeds.kubernetes import WIDGETS
 
 
@@ -39,6 +39,20 @@ async def test_a_write_is_shown_guarded_and_undone(desk, shop):
         for replicas in (5, 2, 5):
             assert (await agent.run("prod_patch", scale(replicas)))["state"] == "SUCCESS"
             assert shop.replicas() == replicas
+
+
+async def test_an_approved_deletion_does_not_follow_a_new_default_namespace(admin_desk, shop, cluster):
+    other = Shop(cluster, cluster.new_namespace())
+    for each in (shop, other):
+        each.create(config_map(a="1"))
+    async with connected(admin_desk) as agent:
+        waiting = await agent.propose("prod_delete", {"kind": "configmap", "name": "settings"})
+        assert f"Delete ConfigMap {shop.namespace}/settings" in await agent.page(waiting)
+    await admin_desk.approve(waiting)
+    admin_desk.rewrite(shop.namespace, other.namespace)
+    async with admin_desk.serving(token=False) as agent:
+        assert (await agent.settled(waiting))["state"] != "SUCCESS"
+    assert shop.data() == other.data() == {"a": "1"}
 
 
 async def test_a_plan_takes_one_approval_and_is_undone_as_a_whole(desk, shop):
@@ -96,7 +110,7 @@ async def test_a_manifest_creates_a_namespace_and_a_kind_and_uses_them(admin_des
     group = f"{new.namespace}.example.com"
     definition = WIDGETS | {"metadata": {"name": f"gadgets.{group}"}}
     definition["spec"] = WIDGETS["spec"] | {"group": group, "names": {"kind": "Gadget", "plural": "gadgets"}}
-    objects = [manifest("Namespace", new.namespace), definition, service(), config_map(a="2")]
+    objects = [manifest("Namespace", new.namespace), definition, config_map(a="1"), config_map(a="2")]
     objects.append(manifest("Gadget", "one", f"{group}/v1", spec={"size": 1}))
     async with connected(admin_desk) as agent:
         invalid = yaml.dump_all([objects[0], deployment(replicas=-1)])
@@ -110,5 +124,5 @@ async def test_a_manifest_creates_a_namespace_and_a_kind_and_uses_them(admin_des
             text in page for text in (f"Delete Namespace {new.namespace}", f"{new.namespace}/settings", "Gadget")
         )
         assert (await agent.undo(done))["state"] == "SUCCESS"
-    assert new.get("services", "web") is None
+    assert new.get("configmaps", "settings") is None
     assert cluster.admin.get(f"/apis/{group}/v1/gadgets").status_code == 404
