@@ -124,6 +124,16 @@ class Api:
             message = f"Remit cannot preview a write to {kind.label}, which the API server itself does not store."
             raise Rejected("unsupported_kind", message)
 
+    async def may(self, verb: str, address: Address) -> bool:
+        """Ask whether the account may make a request that has no dry run. If the server cannot tell, assume so."""
+        attributes = {"verb": verb, "group": address.kind.group, "resource": address.kind.plural}
+        attributes |= {"namespace": address.namespace, "name": "" if verb == "create" else address.name}
+        if address.kind.label == NAMESPACE and verb != "create":
+            attributes["namespace"] = address.name
+        body = json.dumps({"spec": {"resourceAttributes": attributes}}).encode()
+        response = await self.http.request("POST", "/apis/authorization.k8s.io/v1/selfsubjectaccessreviews", body=body)
+        return response.status != 201 or bool(json.loads(response.body)["status"]["allowed"])
+
     async def _is_current(self, kind: Kind) -> bool:
         """A custom resource's definition may have changed since discovery."""
         if kind.is_built_in:

@@ -88,7 +88,7 @@ async def _list_all(api: Api, namespace: str) -> tuple[dict[str, Dependent], tup
     for kind in discovered:
         if {"list", "delete"} <= set(kind.verbs) and kind.label != "Event" and (kind.is_namespaced or not namespace):
             kinds.setdefault(kind.label, kind)
-    objects = {}
+    objects: dict[str, Dependent] = {}
     lists = await in_parallel(_list_kind(api, kind, namespace) for kind in kinds.values())
     for kind, (items, is_complete) in zip(kinds.values(), lists, strict=True):
         objects |= {str(each.address): each for each in items}

@@ -41,16 +41,17 @@ async def dry_run(call: KubeCall, draft: Draft, live: Object | None, request: Re
 
 async def dry_run_in_plan(call: KubeCall, draft: Draft, live: Object | None) -> Draft:
     """Have the server validate `draft.after` and add its defaults, when the stored object is not `draft.before`."""
-    assert draft.after is not None
+    after = draft.after
+    assert after is not None
     address = draft.address
     if live is not None and dig(draft.before, "metadata", "uid") == live["metadata"]["uid"]:
-        return await dry_run(call, draft, live, replacement(address, live, draft.after))
+        return await dry_run(call, draft, live, replacement(address, live, after))
     draft = replace(draft, is_predicted=True)
     if draft.before is not None and address.kind.label in ("Service", "Job"):
         return draft  # a creation would be refused for the values that the cluster has assigned
-    metadata = {key: value for key, value in draft.after["metadata"].items() if key not in ("uid", "resourceVersion")}
+    metadata = {key: value for key, value in after["metadata"].items() if key not in ("uid", "resourceVersion")}
     try:
-        return await dry_run(call, draft, None, Request(Verb.POST, draft.after | {"metadata": metadata}))
+        return await dry_run(call, draft, None, Request(Verb.POST, after | {"metadata": metadata}))
     except Stale:  # the name is still taken, which the server tests last
         return replace(draft, notes=(*draft.notes, "The cluster may add default values."))
 

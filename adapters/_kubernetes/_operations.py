@@ -45,6 +45,8 @@ class Operation:
     async def preview(self, call: KubeCall) -> Preview:
         draft = await self._fresh_draft(call)
         deletes = draft.after is None and draft.before is not None
+        if deletes and not await call.client.may("delete", draft.address):
+            raise Rejected("forbidden", f"Remit's account may not delete {draft.address}.")
         dependents = await find_dependents(call, draft) if deletes else Dependents()
         is_container = draft.address.kind.label in (NAMESPACE, DEFINITION)
         if call.original is not None and is_container and dependents.lasting:

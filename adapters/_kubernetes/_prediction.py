@@ -126,7 +126,7 @@ def _merge_lists(current: list[Any], patch: list[Any], tree: Object, verb: Verb)
 
 def _interleave(kept: list[tuple[int, Any]], sent: list[tuple[int | None, Any]], verb: Verb) -> list[Any]:
     """Order items as the server does: an apply puts a new item after its untouched neighbors, a patch before them."""
-    merged = []
+    merged: list[Any] = []
     for position, (index, item) in enumerate(sent):
         if index is None and verb is Verb.APPLY:
             index = next(

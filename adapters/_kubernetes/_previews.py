@@ -47,7 +47,7 @@ async def preview_of(call: KubeCall, draft: Draft, dependents: Dependents) -> Pr
     if draft.changes_nothing:
         notes = (f"{draft.address} is already as requested, so nothing is written.", *effect_notes(draft))
         return Preview(ChangeList(notes=notes), state=state, facts=_facts(draft), is_provisional=draft.is_provisional)
-    irreversible = why_irreversible(draft, dependents)
+    irreversible = why_irreversible(draft, dependents) or await _missing_permission(call, draft)
     shown = [*await ownership_notes(call.client, draft), *effect_notes(draft), *draft.notes]
     if draft.after is None and not irreversible and call.original is None:
         shown.append(recreation_note(draft, dependents))
@@ -61,6 +61,13 @@ async def preview_of(call: KubeCall, draft: Draft, dependents: Dependents) -> Pr
         warning=unseen_effect(draft),
         is_provisional=draft.is_provisional,
     )
+
+
+async def _missing_permission(call: KubeCall, draft: Draft) -> str:
+    verb = {ChangeAction.CREATE: "delete", ChangeAction.DELETE: "create"}.get(draft.action)
+    if verb is None or call.original is not None or await call.client.may(verb, draft.address):
+        return ""
+    return f"Remit's account may not {verb} it again."
 
 
 def _name(draft: Draft) -> str:

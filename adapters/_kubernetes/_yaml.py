@@ -156,7 +156,7 @@ class _Reader:
         return mapping
 
 
-def _key_text(key: str | float) -> str:
+def _key_text(key: object) -> str:
     if isinstance(key, float):
         return f"{key:g}"
     return key if isinstance(key, str) else json.dumps(key)

@@ -171,6 +171,26 @@ async def test_rbac_refuses_what_the_settings_allow(cluster, limited_token):
         assert (await refusal(tools.preview("apply", manifest=config_map()))).code == "forbidden"
 
 
+def allow_only(tools, shop, *rules):
+    shop.patch("roles", "remit", {"rules": rules})
+    token = {"Authorization": f"Bearer {tools.settings.credential.get()}"}
+    wait_until(lambda: shop.cluster.admin.get(shop.path("pods"), headers=token).status_code == 403, timeout_s=60)
+
+
+async def test_a_missing_permission_for_a_deletion_or_an_undo_is_known_beforehand(tools, shop):
+    shop.create(config_map(a="1"))
+    shop.create(service())
+    allow_only(
+        tools,
+        shop,
+        {"apiGroups": [""], "resources": ["configmaps"], "verbs": ["get", "patch", "create"]},
+        {"apiGroups": [""], "resources": ["services"], "verbs": ["get", "delete"]},
+    )
+    assert (await refusal(tools.preview("delete", kind="cm", name="settings"))).code == "forbidden"
+    for tool, arguments in [("apply", {"manifest": config_map("new")}), ("delete", {"kind": "svc", "name": "web"})]:
+        assert "may not" in (await tools.preview(tool, **arguments)).changes.changes[0].irreversible
+
+
 async def test_a_deletion_lists_what_goes_with_it(tools, shop):
     web = shop.create(deployment(replicas=2))
     shop.wait_for_pods(2)
@@ -185,10 +205,7 @@ async def test_a_deletion_lists_what_goes_with_it(tools, shop):
     assert later.state != preview.state
     assert later.changes.changes[0].irreversible
 
-    rule = {"apiGroups": ["apps"], "resources": ["deployments"], "verbs": ["*"]}
-    shop.patch("roles", "remit", {"rules": [rule]})
-    token = {"Authorization": f"Bearer {tools.settings.credential.get()}"}
-    wait_until(lambda: shop.cluster.admin.get(shop.path("pods"), headers=token).status_code == 403, timeout_s=60)
+    allow_only(tools, shop, {"apiGroups": ["apps"], "resources": ["deployments"], "verbs": ["*"]})
     hidden = await tools.preview("delete", kind="deploy", name="web")
     assert (hidden.changes.is_complete, "incomplete" in notes(hidden)) == (False, True)
 
