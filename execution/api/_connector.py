@@ -215,11 +215,12 @@ class Connector:
 
 
 def _validate_facts(write: Write) -> None:
-    if write.facts is None:
+    model: object = write.facts
+    if model is None:
         return
-    if not (isinstance(write.facts, type) and issubclass(write.facts, BaseModel)):
+    if not (isinstance(model, type) and issubclass(model, BaseModel)):
         raise DefinitionError(f'The facts of "{write.name}" must be described by a pydantic model.')
-    if unknown := [name for name in write.similar if name not in write.facts.model_fields]:
+    if unknown := [name for name in write.similar if name not in model.model_fields]:
         raise DefinitionError(f'"{write.name}" has "{unknown[0]}" in `similar`, but not in its `facts`.')
 
 

@@ -30,6 +30,8 @@ from server.configuration.roles import OperatorVerb
 from server.exits import CommandFailed, ExitCode
 
 if TYPE_CHECKING:
+    from rich.console import RenderableType
+
     from capabilities.keys import OperatorKey
     from execution.core.states import RejectionReason
     from execution.proposal import ApprovalView
@@ -213,7 +215,7 @@ def _show_approved(
     told += [text_line(with_home(reason, home), "yellow") for reason in blocked]
     if rule is not None:
         known["rule"] = rule.document()
-    signed = [] if rule is None else [text_line(""), render_fields(rule.rows())]
+    signed: list[RenderableType] = [] if rule is None else [text_line(""), render_fields(rule.rows())]
     output.show({"command_id": command, "content_hash": decided.content_hash, "by": by, **known}, *told, *signed)
 
 

@@ -7,6 +7,7 @@ from dataclasses import replace
 
 import pytest
 
+import remit
 from execution.engine import rule_approval
 from execution.policy.approval_rules import ApprovalRule, parse_rules
 from server.admin.approval_rules import list_rules
@@ -188,3 +189,9 @@ async def test_remit_approve_offers_the_rule_and_signs_it_only_with_the_approval
         assert await refusal(agent, first | {"name": "b"}) is None
         assert await refusal(agent, first | {"replicas": 1})
     assert written(desk) == 2
+
+
+def test_a_connector_whose_facts_do_not_match_their_description_is_invalid():
+    for described in ({"rows": int}, facts_connector.Settings):
+        with pytest.raises(remit.DefinitionError, match="facts"):
+            replace(facts_connector.connector, tools=[facts_connector.write("edit", facts=described)])
