@@ -51,7 +51,8 @@ def marker_statements(settings: Settings) -> list[str]:
 def grant_statements(settings: Settings, relations: Sequence[Relation]) -> list[str]:
     """Give the logins their rights on the user's tables. Running it again applies a changed `leave_out`.
 
-    The writer can read left-out columns of the other tables, because an undo must restore whole rows.
+    The writer can read left-out columns, because an undo must restore whole rows. It can also use the left-out tables
+    that triggers need, such as an audit log.
     """
     statements = []
     for schema, members in groupby(relations, lambda relation: relation.schema):
@@ -78,15 +79,21 @@ def _schema_grants(settings: Settings, schema: str, relations: list[Relation]) -
     is_whole_schema = len(ours) == len(relations)
     all_tables = f"ALL TABLES IN SCHEMA {quoted(schema)}" if is_whole_schema else _names(tables)
     all_sequences = f"ALL SEQUENCES IN SCHEMA {quoted(schema)}" if is_whole_schema else f"SEQUENCE {_names(sequences)}"
-    if settings.hides(schema):
-        return [f"REVOKE ALL ON {all_tables} FROM {reader}, {writer}"] if tables else []
-    statements = [f"GRANT USAGE ON SCHEMA {quoted(schema)} TO {reader}, {writer}"]
-    if tables:
-        statements += [f"GRANT SELECT ON {all_tables} TO {reader}", f"GRANT {_WRITES} ON {all_tables} TO {writer}"]
-    if sequences:
+    hidden = [table for table in tables if settings.hides(schema, table.name)]
+    for_triggers = [table for table in hidden if table.is_used_by_trigger]
+    statements = []
+    if not settings.hides(schema):
+        statements.append(f"GRANT USAGE ON SCHEMA {quoted(schema)} TO {reader}, {writer}")
+        if tables:
+            statements += [f"GRANT SELECT ON {all_tables} TO {reader}", f"GRANT {_WRITES} ON {all_tables} TO {writer}"]
+    elif for_triggers:
+        statements.append(f"GRANT USAGE ON SCHEMA {quoted(schema)} TO {writer}")
+    if sequences and statements:
         statements.append(f"GRANT USAGE ON {all_sequences} TO {writer}")
-    if hidden := [table for table in tables if settings.hides(schema, table.name)]:
-        statements.append(f"REVOKE ALL ON {_names(hidden)} FROM {reader}, {writer}")
+    if hidden:
+        statements.append(f"REVOKE ALL ON {all_tables if hidden == tables else _names(hidden)} FROM {reader}, {writer}")
+    if for_triggers:
+        statements.append(f"GRANT {_WRITES} ON {_names(for_triggers)} TO {writer}")
     for table in tables:
         if not settings.hides(schema, table.name):
             statements += _column_grants(settings, table)

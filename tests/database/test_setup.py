@@ -3,6 +3,7 @@
 import io
 import tomllib
 from pathlib import Path
+from types import SimpleNamespace
 from urllib.parse import quote
 
 import psycopg
@@ -131,6 +132,33 @@ async def test_views_and_partitions_do_not_reveal_what_is_left_out(pg, desk):
     assert rows_as(desk, pg, "reader", "SELECT id FROM part") == []
 
 
+async def test_a_trigger_can_write_to_a_left_out_table_that_agents_cannot_use(pg, desk):
+    pg.sql(
+        SHOP
+        + """
+        CREATE SCHEMA history; CREATE TABLE history.log (id serial PRIMARY KEY, note text);
+        CREATE FUNCTION record() RETURNS trigger LANGUAGE plpgsql AS
+          'BEGIN INSERT INTO history.log (note) VALUES (OLD.name); RETURN NEW; END';
+        CREATE TRIGGER record AFTER UPDATE ON users FOR EACH ROW EXECUTE FUNCTION record()"""
+    )
+    await wrapped(desk, pg, "--leave-out", "history")
+    rename = "UPDATE users SET name = 'Anna' WHERE id = 1"
+    attempts = [
+        ["INSERT INTO history.log (note) VALUES ('forged')"],
+        [rename, "DELETE FROM history.log"],
+        [rename, "UPDATE users SET name = (SELECT max(note) FROM history.log) WHERE name = 'Anna'"],
+    ]
+
+    def change(statements):
+        return {"title": "Rename", "statements": [{"sql": sql, "rows": 1} for sql in statements]}
+
+    async with connected(desk) as agent:
+        for statements in attempts:
+            assert (await agent.propose("shop_sql", change(statements)))["state"] == "FAILED", statements
+        assert (await agent.approve(await agent.propose("shop_sql", change([rename]))))["state"] == "SUCCESS"
+    assert pg.sql("SELECT note FROM history.log") == [("Ann",)]
+
+
 async def test_running_it_again_adds_new_tables_and_keeps_the_choices(pg, desk):
     pg.sql(SHOP)
     await wrapped(desk, pg, "--leave-out", "audit", "--include", "users.password_hash")
@@ -218,6 +246,14 @@ async def test_setup_works_through_pgbouncer_with_pgpassword(pg, desk, monkeypat
         monkeypatch.delenv("PGPASSWORD")
         async with connected(desk) as agent:
             assert "'found'" in str(await agent.read("shop_sql", sql="SELECT a FROM t"))
+
+
+async def test_a_person_at_a_terminal_is_asked_for_the_owners_password(pg, desk, monkeypatch):
+    pg.sql(SHOP)
+    monkeypatch.setattr("sys.stdin", SimpleNamespace(isatty=lambda: True, readline=lambda: "\n"))
+    monkeypatch.setattr("getpass.getpass", lambda prompt: OWNER_PASSWORD)
+    assert (await desk.asks("wrap", "shop", "--database", f"{pg.url}&user={pg.owner}")).code == 0
+    assert rows_as(desk, pg, "reader", "SELECT name FROM users") == [("Ann",)]
 
 
 async def test_a_failure_leaves_nothing(db, desk, monkeypatch):
