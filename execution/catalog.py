@@ -155,11 +155,13 @@ class RepeatSupport:
     shows_write: `shows_write(ports, context)` reads that for a finished step, and returns None if it cannot tell.
     has_key: the call succeeds only once for its business key, so only an undo lets it repeat.
     depends_on_state: what the call does depends on more than its own objects, as with a commit of what is staged.
+    after_refusal: a refusal proves that nothing was written, so an agent that has been told of it may propose again.
     """
 
     shows_write: Callable[[Ports, StepContext], Awaitable[bool | None]] | None
     has_key: bool
     depends_on_state: bool
+    after_refusal: bool = False
 
 
 def _no_risk_minimum(params: Mapping[str, Any]) -> RiskMinimum:

@@ -11,6 +11,7 @@ from execution.core._groups import Outcome, is_group, link_of, outcome_of, progr
 from execution.core._objects import is_title_hash, stored_objects
 from execution.core.command import Command, SagaState
 from execution.core.identity import fingerprint
+from execution.core.states import ApprovalState
 from execution.proposal import Proposal, Proposer
 from execution.store import _deliveries, registry
 from execution.store._same_object import overwritten_among
@@ -37,7 +38,7 @@ class EarlierWrite:
 class EarlierCommand:
     """The agent's finished command or plan with the same key and arguments.
 
-    is_withdrawn: the agent withdrew it, and had not made the call before.
+    is_withdrawn: the agent withdrew it, and had not made the call before. Or it knows that the system refused it.
     writes: its calls, if they all succeeded and their servers repeat what no longer shows. Otherwise empty.
     is_delivered: the agent was sent its final status. has_moved_on: the agent has proposed something since it ended.
     """
@@ -68,6 +69,8 @@ def earlier_command(
         return None
     if is_withdrawn_by_agent(root):
         return _before_withdrawal(conn, catalog, root, proposal, proposer)
+    if _is_known_refusal(conn, catalog, root):
+        return EarlierCommand(command_id=root.command_id, is_withdrawn=True)
     link = link_of(root)
     plan = registry.find(conn, link.group_id) if link else None
     if root.ending != "completed" or (plan is not None and not plan.is_terminal):
@@ -85,6 +88,17 @@ def earlier_command(
         or any(_deliveries.is_delivered(conn, each.command_id) for each in filter(None, (root, plan))),
         has_moved_on=any(each.created_at_ms > (root.completed_at_ms or 0) for each in newest),
     )
+
+
+def _is_known_refusal(conn: Connection, catalog: Catalog, root: Command) -> bool:
+    """Whether the system refused the call, and the agent was told. A person's rejection is not such a refusal."""
+    definition = catalog.find_or_newest(root.command_type, root.definition_version)
+    support = catalog.intents[definition.intent].repeats if definition else None
+    if support is None or not support.after_refusal or root.ending != "failed":
+        return False
+    saga = registry.load_saga(conn, root.command_id)
+    is_rejected = any(each.state is ApprovalState.REJECTED for each in saga.approvals)
+    return not is_rejected and outcome_of(saga) is Outcome.FAILED and _deliveries.is_delivered(conn, root.command_id)
 
 
 def _before_withdrawal(

@@ -15,13 +15,8 @@ from execution.proposal import CommandView
 from execution.views._change_lists import count_changes, signed_changes
 
 _CHANGED: Final = "current_value_changed"
-_CORRECT: Final = (
-    "Correct the call as the system's message says, and propose it again. To try exactly the same call again, set "
-    "`repeat_of` to this command_id."
-)
-_READ_AGAIN: Final = (
-    "Read the current state. If the same call is still right, propose it again with `repeat_of` set to this command_id."
-)
+_CORRECT: Final = "Correct the call as the system's message says, and propose it again."
+_READ_AGAIN: Final = "Read the current state. If the change is still right, propose it again for a new approval."
 _NOT_UNDONE: Final = "Tell the user why it was not undone. Do not write the old values back unless they ask for that."
 
 

@@ -483,7 +483,9 @@ class CustomApprovalScreen(RequestScreen):
         found, arguments = {}, _exact_rows(self.subject["arguments"])
         if losses := self.possible_losses():
             found[LOSS_HEADING] = losses
-        if earlier := self.saga.root.repeat_of:
+        earlier = self.saga.root.repeat_of
+        never_ran = {each.command_id for each in self.recent if each.answers.executed == "no" and not each.repeat_of}
+        if earlier and earlier not in never_ran:
             found["Deliberate repeat"] = [f"Every step runs again, even if it succeeded in {earlier}."]
         stalled = (each for each in self.recent if not each.done and each.state != State.RUNNING)
         unknown = [each for each in stalled if each.answers.executed == "unknown"]

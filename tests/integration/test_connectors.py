@@ -95,6 +95,14 @@ async def test_a_change_by_someone_else_stops_a_write_and_an_undo(desk, counters
         waiting = await agent.propose("count_set", values(a=5))
         counters.set("a", 1)
         assert (await agent.approve(waiting))["error_code"] == "current_value_changed"
+        again = await agent.propose("count_set", values(a=5))
+        assert again["state"] == "AWAITING_APPROVAL"
+        assert "-value: 1" in await agent.page(again)
+        key = str(next(desk.home.glob("operators/*.pem")))
+        rejection = ("--because", "other", "--reason", "No.", "--operator-key", key)
+        assert (await desk.asks("reject", again["command_id"], *rejection)).code == 0
+        assert (await agent.settled(again))["done"]
+        assert (await agent.propose("count_set", values(a=5)))["command_id"] == again["command_id"]
         done = await agent.run("count_set", values(b=2))
         counters.set("b", 3)
         assert (await agent.propose_undo(done))["error_code"] == "changed_since"

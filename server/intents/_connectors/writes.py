@@ -103,7 +103,9 @@ class WriteTool:
             tool=replace(offered, proposal=propose, input_schema=self._model.schema_at("")),
             ports=None,
             runs_each_time=sets_state,
-            repeats=RepeatSupport(shows_write=shows_write, has_key=False, depends_on_state=sets_state),
+            repeats=RepeatSupport(
+                shows_write=shows_write, has_key=False, depends_on_state=sets_state, after_refusal=True
+            ),
         )
         return with_connector_undo(entry, self._binding)
 
