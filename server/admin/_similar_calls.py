@@ -7,7 +7,7 @@ from __future__ import annotations
 
 import re
 from collections.abc import Collection, Mapping
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from typing import Any, Final
 
 from capabilities.details import RULE_OR_HUMAN
@@ -117,7 +117,8 @@ class SimilarCalls:
             until_ms=at.clock.now_ms() + chosen["lifetime_s"] * 1000,
             reason=SIMILAR_TO + root.command_id,
         )
-        return terms
+        # A call that only sets a state may return to an earlier value, which counts as a repeat.
+        return replace(terms, repeats=bool(self.limits) and intents_by_name(at)[intent_name(root)].runs_each_time)
 
     def default_terms(self, at: Installation, rule_id: str) -> RuleTerms:
         """Return the rule that the console's form starts with. Raises CommandFailed."""

@@ -80,6 +80,8 @@ async def change_shown(shown: approvals.RequestScreen | None) -> Change | None:
         return None
     linked = ("command_id", undoes(shown.saga.root))  # the page links to the command that an undo reverses
     arguments = {name: value for name, value in shown.arguments.items() if not linked[1] or (name, value) != linked}
+    if arguments.get("title") == shown.title and shown.signed_diffs():  # the heading shows it
+        del arguments["title"]
     return await asyncio.to_thread(change_of, arguments, shown.signed_diffs())
 
 
