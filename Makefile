@@ -74,6 +74,7 @@ soak: $(VENV)/.dev ## run the long simulation, mutation, crash and fuzz tests
 	$(BIN)/python -m tests.fuzz --seconds $(FUZZ_S)
 	$(BIN)/python -m tests.matrix
 	CLUSTER_RACES=1000 $(BIN)/python -m pytest tests/cluster/test_races.py
+	KUBERNETES_POSITIONS=1,2,3,4 $(BIN)/python -m pytest tests/kubernetes/test_faults.py
 
 chaos: $(VENV)/.dev ## break a cluster for CHAOS_S seconds and count the effects (needs `make services`)
 	$(BIN)/python -m tests.cluster.chaos --seconds $(CHAOS_S)

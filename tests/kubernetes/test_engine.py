@@ -29,6 +29,7 @@ async def test_a_write_is_shown_guarded_and_undone(desk, shop):
         shop.patch("deployments", "web", {"spec": {"replicas": 10}})
         assert (await agent.approve(waiting))["error_code"] == "current_value_changed"
         assert (shop.replicas(), shop.container()["image"]) == (10, "web:1")
+        assert "-spec.replicas: 10" in await agent.page(await agent.propose("prod_apply", new_image))
 
         done = await agent.run("prod_apply", {"manifest": deployment(replicas=None, image="web:2")})
         assert (done["state"], done["verified"]) == ("SUCCESS", True)

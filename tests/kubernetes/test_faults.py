@@ -1,8 +1,12 @@
-"""A failure, a lost message and `kill -9` at each position of a plan, while the controllers write the same objects."""
+"""A failure, a lost message and `kill -9` in a plan, while the controllers write the same objects.
+
+By default they hit the last of its four calls. `make soak` sets KUBERNETES_POSITIONS=1,2,3,4.
+"""
 
 import asyncio
 import contextlib
 import json
+import os
 import queue
 import socket
 import ssl
@@ -19,7 +23,7 @@ from tests.e2e.test_custom_intents import issue
 from tests.kubernetes.shop import config_map, deployment, scale
 from tests.testbeds.fault_proxy import Armed, Fault, FaultProxy
 
-POSITIONS = (1, 2, 3, 4)
+POSITIONS = [int(each) for each in os.environ.get("KUBERNETES_POSITIONS", "4").split(",")]
 DENIED = json.dumps({"kind": "Status", "message": "a policy denied it"}).encode()
 
 
@@ -125,7 +129,7 @@ def state(shop):
     return shop.replicas(), shop.container()["image"], shop.data()["round"]
 
 
-async def test_a_failure_at_each_position_is_rolled_back(desk, shop, proxy, worker):
+async def test_a_failure_is_rolled_back(desk, shop, proxy, worker):
     async with gateway(desk) as agent:
         for position in POSITIONS:
             proxy.expect(position, Armed(fault=Fault.ANSWER_BEFORE, match="", status=403, body=DENIED))
@@ -134,7 +138,7 @@ async def test_a_failure_at_each_position_is_rolled_back(desk, shop, proxy, work
             assert state(shop) == (2, "web:0", "0")
 
 
-async def test_a_lost_message_at_each_position_needs_no_person(desk, shop, proxy, worker):
+async def test_a_lost_message_needs_no_person(desk, shop, proxy, worker):
     async with gateway(desk) as agent:
         for fault, position in [*((Fault.DROP_AFTER, each) for each in POSITIONS), (Fault.RESET_BEFORE, 3)]:
             label = f"{fault.value}{position}"
@@ -143,7 +147,7 @@ async def test_a_lost_message_at_each_position_needs_no_person(desk, shop, proxy
             assert (state(shop), proxy.stored_writes()) == ((2, f"web:{label}", label), 4)
 
 
-async def test_a_worker_killed_during_each_write_finishes_the_plan(desk, shop, proxy, worker):
+async def test_a_worker_killed_during_a_write_finishes_the_plan(desk, shop, proxy, worker):
     async with gateway(desk) as agent:
         for position in POSITIONS:
             proxy.expect(position, Armed(fault=Fault.DELAY_BEFORE, match="", meanwhile=worker.kill))

@@ -42,6 +42,7 @@ async def test_a_created_object_is_not_deleted_once_it_was_edited_or_replaced(to
     shop.delete("configmaps", "settings")
     shop.create(config_map(a="1"))
     await assert_changed_since(tools, undo)
+    assert shop.data() == {"a": "1"}
 
 
 async def test_a_created_namespace_is_not_deleted_once_others_use_it(admin_tools, cluster, namespace):
@@ -49,6 +50,7 @@ async def test_a_created_namespace_is_not_deleted_once_others_use_it(admin_tools
     undo = await admin_tools.run("apply", manifest=manifest("Namespace", name))
     Shop(cluster, name).create(config_map(a="1"))
     await assert_changed_since(admin_tools, undo)
+    assert Shop(cluster, name).data() == {"a": "1"}
 
 
 @pytest.mark.parametrize("body", [deployment(replicas=1), service(type="NodePort")], ids=["Deployment", "Service"])
