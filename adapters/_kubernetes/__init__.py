@@ -18,8 +18,7 @@ from execution.api.model import Rejected
 _EVERY_WRITE: Final[dict[str, Any]] = {
     "undo": Undo(**Operation(draft_undo, CHANGED_SINCE).functions()),
     "facts": Facts,
-    "is_idempotent": True,
-    "similar": ("action", "kind", "namespace", "fields", "replicas"),
+    "similar": ("action", "kind", "namespace", "name", "fields", "replicas"),
 }
 
 
@@ -27,6 +26,11 @@ async def _check(api: Api) -> None:
     """Unlike /version, discovery needs a valid credential."""
     if await api.read("/api/v1") is None:
         raise Rejected("not_kubernetes", f"{api.settings.server} is not a Kubernetes API server.")
+
+
+def _names_its_object(args: ApplyArguments) -> bool:
+    """A manifest with `generateName` creates another object each time."""
+    return "generateName" not in args.manifest
 
 
 connector: Final = Connector(
@@ -57,6 +61,7 @@ connector: Final = Connector(
             arguments=ApplyArguments,
             title=_titles.apply_title,
             parts=split_manifest,
+            is_idempotent=_names_its_object,
             **Operation(draft_apply).functions(),
             **_EVERY_WRITE,
         ),
@@ -65,6 +70,7 @@ connector: Final = Connector(
             summary="Change some fields of one Kubernetes object, such as its replicas, an image or a ConfigMap's key.",
             arguments=PatchArguments,
             title=_titles.patch_title,
+            is_idempotent=lambda args: not args.shifts_items(),
             **Operation(draft_patch).functions(),
             **_EVERY_WRITE,
         ),
@@ -73,6 +79,7 @@ connector: Final = Connector(
             summary="Delete one Kubernetes object, with the objects that it owns.",
             arguments=ObjectArguments,
             title=_titles.delete_title,
+            is_idempotent=True,
             **Operation(draft_delete).functions(),
             **_EVERY_WRITE,
         ),

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import json
+import re
 from collections.abc import Iterator
 from typing import Any, Final, Literal
 
@@ -68,6 +69,16 @@ class PatchArguments(ObjectArguments):
             "invalid_patch",
             "A JSON patch is one list of operations with op and path. Any other patch is one mapping of fields.",
         )
+
+    def shifts_items(self) -> bool:
+        """Whether it adds or removes a list item by position, so that a second run would change the list again."""
+        try:
+            body = self.body()
+        except Rejected:  # the preview reports the cause
+            return True
+        operations = body if isinstance(body, list) else ()
+        moves = (each for each in operations if each.get("op") not in ("replace", "test"))
+        return any(re.search(r"/(-|[0-9]+)( |$)", f"{each['path']} {each.get('from')}") for each in moves)
 
 
 def split_manifest(args: ApplyArguments) -> list[ApplyArguments]:

@@ -28,7 +28,7 @@ from execution.core._groups import (
 )
 from execution.core._objects import object_hash
 from execution.core._references import VALUE_BYTES_MAX, Reference, is_usable, value_at
-from execution.core._tools import wrapped_tool_name
+from execution.core._tools import SETS_STATE, wrapped_tool_name
 from execution.core.command import Command, parse_params
 from execution.core.events import canonical
 from execution.core.identity import workflow_id
@@ -100,7 +100,7 @@ def has_no_effect(conn: Connection, intent: CatalogEntry, root: Command) -> bool
     if not root.is_terminal:
         return False
     outcome = outcome_of(registry.load_saga(conn, root.command_id))
-    if outcome is Outcome.DONE and intent.runs_each_time:
+    if outcome is Outcome.DONE and (intent.runs_each_time or parse_params(root.params)["plan"].get(SETS_STATE)):
         return True
     if outcome is not Outcome.DONE or intent.undo is None:
         return outcome is Outcome.FAILED

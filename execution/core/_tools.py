@@ -16,6 +16,8 @@ TOOL_ERROR: Final = "TOOL_ERROR"
 
 It is also the ID in that call's receipt, which remains when the result is erased.
 """
+SETS_STATE: Final = "sets_state"
+"""In the frozen plan of a connector's call, whether making it twice has the same result as making it once."""
 
 
 def required_token_action(intent: str) -> str:

@@ -11,7 +11,8 @@ from dataclasses import dataclass, replace
 from typing import Any, Final
 
 from capabilities.details import RULE_OR_HUMAN
-from execution.core._tools import intent_name, wrapped_tool_name
+from execution.core._tools import SETS_STATE, intent_name, wrapped_tool_name
+from execution.core.command import parse_params
 from execution.engine.rule_approval import is_beyond_rules, rule_permission
 from execution.policy._rule_facts import FactLimit, preview_facts, preview_needs_person
 from execution.policy._rule_folders import enclosing_folders
@@ -118,7 +119,7 @@ class SimilarCalls:
             reason=SIMILAR_TO + root.command_id,
         )
         # A call that only sets a state may return to an earlier value, which counts as a repeat.
-        return replace(terms, repeats=bool(self.limits) and intents_by_name(at)[intent_name(root)].runs_each_time)
+        return replace(terms, repeats=bool(self.limits and parse_params(root.params)["plan"].get(SETS_STATE)))
 
     def default_terms(self, at: Installation, rule_id: str) -> RuleTerms:
         """Return the rule that the console's form starts with. Raises CommandFailed."""

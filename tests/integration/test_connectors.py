@@ -168,6 +168,9 @@ async def test_returning_to_an_earlier_value_is_a_new_proposal(desk, counters):
         await agent.run("count_set", values(a=2))
         await agent.run("count_set", values(a=5))
         assert (await agent.run("count_set", values(a=5, b=1)))["state"] == "SUCCESS"
+        for stop in (0, 1):
+            restart = [call("count_set", **values(a=stop)), call("count_set", **values(a=5))]
+            assert (await agent.run_plan(*restart))["state"] == "SUCCESS"
     assert counters.values() == {"a": 5, "b": 1}
 
 

@@ -26,6 +26,7 @@ from execution.api.model import Check
 from execution.api.user_code import UserCodeError, catch_user_errors
 from execution.catalog import CatalogEntry, Place, Plan, PreviousVersion, RepeatSupport, ServerTool
 from execution.core._attachments import opened_receipt
+from execution.core._tools import SETS_STATE
 from execution.core.command import StepContext
 from execution.core.events import canonical
 from execution.core.outcomes import Receipt, Unprepared
@@ -92,7 +93,6 @@ class WriteTool:
         def propose(place: str, args: Any) -> Proposal:
             return replace(self._without_labels(offered.proposal(place, self._normalized(args))), intent=name)
 
-        sets_state = self.write.is_idempotent is True
         shows_write = self._shows_write if self.write.is_idempotent else None
         entry = replace(
             compiled,
@@ -102,10 +102,7 @@ class WriteTool:
             revised_by="",
             tool=replace(offered, proposal=propose, input_schema=self._model.schema_at("")),
             ports=None,
-            runs_each_time=sets_state,
-            repeats=RepeatSupport(
-                shows_write=shows_write, has_key=False, depends_on_state=sets_state, after_refusal=True
-            ),
+            repeats=RepeatSupport(shows_write=shows_write, has_key=False, depends_on_state=False, after_refusal=True),
         )
         return with_connector_undo(entry, self._binding)
 
@@ -130,14 +127,27 @@ class WriteTool:
         arguments = {**proposal.arguments["arguments"], **labels}
         planned = compiled.plan(replace(proposal, arguments={"arguments": arguments}), sha256, previous)
         with self._refusing():
-            title = self._title(self._model.parse(arguments), proposal.site)
+            args = self._model.parse(arguments)
+            title = self._title(args, proposal.site)
+            sets_state = self._sets_state(args)
         label = f"{self.write.name}-{proposal.object_id[-24:-18]}"
-        own = {"tool": self.write.name, "by_arguments": True, "key_label": label, "title": title}
+        own = {
+            "tool": self.write.name,
+            "by_arguments": True,
+            "key_label": label,
+            "title": title,
+            SETS_STATE: sets_state,
+        }
         return replace(planned, params={**planned.params, **own})
 
     def _title(self, args: Any, place: str) -> str:
         with catch_user_errors(f"the title of {self._system}.{self.write.name}"):
             return shorten_title(str(self.write.title(args, self._places[place].settings)))
+
+    def _sets_state(self, args: Any) -> bool:
+        is_idempotent = self.write.is_idempotent
+        with catch_user_errors(f"is_idempotent of {self._system}.{self.write.name}"):
+            return bool(is_idempotent(args) if callable(is_idempotent) else is_idempotent)
 
     def _parts(self, place: str, arguments: Mapping[str, Any]) -> tuple[str, list[dict[str, Any]]]:
         assert self.write.parts is not None
@@ -161,8 +171,7 @@ class WriteTool:
 
     async def _shows_write(self, ports: Ports, context: StepContext) -> bool | None:
         """A call that sets a state still shows if making it again would change nothing."""
-        is_idempotent = self.write.is_idempotent
-        if callable(is_idempotent) and not is_idempotent((await self._binding.context(STEP, ports, context)).args):
+        if not context.params[SETS_STATE]:
             return None
         found = await self._binding.check(self._intent.checks[0], ports, context)
         return changes_nothing(opened_receipt(found).data) if isinstance(found, Receipt) else None
