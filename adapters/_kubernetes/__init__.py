@@ -41,7 +41,8 @@ connector: Final = Connector(
     instructions=(
         "To scale, change an image or edit a few fields, use patch. To restart a workload, patch an annotation of its "
         "pod template. Put related calls in one plan. A successful call means that the cluster stored the change; get "
-        "the workload to see whether its rollout has finished. A Secret's values are never returned."
+        "the workload to see whether its rollout has finished. A Secret's values are never returned. "
+        "You may set one that the user gives you, but the approver sees it, and it is stored with the command."
     ),
     tools=(
         Read(

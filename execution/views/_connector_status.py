@@ -17,6 +17,7 @@ from execution.views._change_lists import count_changes, signed_changes
 _CHANGED: Final = "current_value_changed"
 _CORRECT: Final = "Correct the call as the system's message says, and propose it again."
 _READ_AGAIN: Final = "Read the current state. If the change is still right, propose it again for a new approval."
+_STORED: Final = "completed, and the system has stored the approved change"
 _NOT_UNDONE: Final = "Tell the user why it was not undone. Do not write the old values back unless they ask for that."
 
 
@@ -27,6 +28,8 @@ def with_connector_status(view: CommandView, saga: SagaState, catalog: Catalog) 
         return view
     if not view.done and view.approval.state == ApprovalState.PENDING and view.ending is None:
         return replace(view, say_to_user=f"{view.say_to_user} If approved: {_sum(saga)}")
+    if view.ending == "completed":  # "verified" alone suggests more, such as a finished rollout
+        return replace(view, say_to_user=view.say_to_user.replace("completed and verified", _STORED))
     was_refused = view.ending == "failed" and outcome_of(saga) is Outcome.FAILED
     if not was_refused or not (view.messages or view.error_code == _CHANGED):
         return view
@@ -42,4 +45,9 @@ def _sum(saga: SagaState) -> str:
     results = [parse_receipt(row.receipt).data for row in saga.members if row.kind is CommandKind.GATE and row.receipt]
     listed = signed_changes(results)
     has_undo = any(OUTLOOK_FIELD in data for data in results) and not any(each.irreversible for each in listed.changes)
-    return count_changes([listed]) + ("" if has_undo or undoes(saga.root) else " It cannot be undone.")
+    sentences = [count_changes([listed])]
+    if not listed.is_complete:
+        sentences.append("The approval page says what Remit cannot list.")
+    if not undoes(saga.root) and listed.changes:
+        sentences.append("It can be undone." if has_undo else "It cannot be undone.")
+    return " ".join(sentences)
