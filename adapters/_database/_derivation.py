@@ -177,7 +177,7 @@ class SearchDerivation(Derivation):
         items = ["1"]
         for each in self.assignments:
             if each.part:
-                items += [str(each.part), f"({each.sql})"]
+                items += [f"({each.part[:1]}){each.part[1:]}", f"({each.sql})"]
             elif str(each.value).lower() != "default":
                 items.append(self.dialect.assigned(each.sql, self._column(each)))
         await self.probe(self._body(items))

@@ -140,7 +140,7 @@ def _require_one_statement(text: Fragment) -> None:
         if is_cte and text.at(index + 1) in (*ACTIONS, "merge"):
             advice = "Make it a statement of its own. A later statement can find its rows with a subquery."
             raise Rejected("unsupported_statement", f"A WITH query that writes is refused. {advice}")
-        if token.kind == "name" and text.source[max(token.start - 2, 0) : token.start].lower() == "u&":
+        if token.kind == "name" and re.search('u&"', text.source[max(token.start - 2, 0) : token.start + 3], re.I):
             raise Rejected("unsupported_statement", 'Write the name without U&"..." escapes.')
 
 

@@ -1,0 +1,177 @@
+"""Random schemas, rows and statements, with another writer at work. DATABASE_EXAMPLES sets the number of examples.
+
+The page is the oracle: applying its entries to the tables must give exactly what the database then holds.
+"""
+
+import asyncio
+import contextlib
+import os
+import sqlite3
+from collections import Counter
+from unittest.mock import patch
+
+import psycopg
+from hypothesis import HealthCheck, event, given, settings
+from hypothesis import strategies as st
+
+from adapters._database import _marker_store
+from execution.api.model import Rejected
+from tests.database.writing import Writer
+
+TABLES = ("t0", "t1", "t2")
+COLUMNS = ("id", "parent", "n", "s")
+RULES = ("CASCADE", "CASCADE", "SET NULL", "SET DEFAULT", "NO ACTION", "RESTRICT")
+FAILURES = (psycopg.Error, sqlite3.Error)
+tables = st.sampled_from(TABLES)
+ids = st.integers(1, 5)
+texts = st.sampled_from(["NULL", "'NULL'", "''", "'100%'", "':a;'", "'it''s'"])
+conditions = st.one_of(
+    ids.map("id = {}".format),
+    ids.map("id <= {}".format),
+    ids.map("parent = {}".format),
+    st.just("s IS NOT NULL"),
+    tables.map("id IN (SELECT parent FROM {})".format),
+)
+assignments = st.one_of(
+    texts.map("s = {}".format),
+    ids.map("parent = {}".format),
+    st.sampled_from(["n = n + 10", "id = id + 10", "parent = NULL", "(n, s) = (id + 20, s || 'x')"]),
+    tables.map("n = id + 10 * (SELECT count(*) FROM {})".format),
+)
+rows = st.builds("({}, {}, {}, {})".format, st.integers(4, 8), ids | st.just("NULL"), st.integers(4, 9), texts)
+conflicts = st.sampled_from(["", " ON CONFLICT DO NOTHING", " ON CONFLICT (id) DO UPDATE SET s = excluded.s"])
+statements = st.one_of(
+    st.builds("UPDATE {} SET {} WHERE {}".format, tables, assignments, conditions),
+    st.builds("DELETE FROM {} WHERE {}".format, tables, conditions),
+    st.builds("INSERT INTO {} VALUES {}{}".format, tables, rows, conflicts),
+    st.builds("INSERT INTO {} SELECT id + 30, NULL, n + 30, s FROM {} WHERE {}".format, tables, tables, conditions),
+)
+
+
+@st.composite
+def schemas(draw):
+    script = [f"DROP TABLE IF EXISTS {name}" for name in reversed(TABLES)]
+    for index, name in enumerate(TABLES):
+        parent = draw(st.sampled_from(TABLES[: index + 1]))
+        rules = f"ON DELETE {draw(st.sampled_from(RULES))} ON UPDATE {draw(st.sampled_from(RULES))}"
+        unique = draw(st.sampled_from(["", "UNIQUE"]))
+        script.append(
+            f"CREATE TABLE {name} (id integer PRIMARY KEY, parent integer DEFAULT 1 REFERENCES {parent} {rules}, "
+            f"n integer {unique}, s text)"
+        )
+        values = (f"({n}, {draw(st.integers(1, n if parent == name else 4))}, {n}, {draw(texts)})" for n in range(1, 5))
+        script.append(f"INSERT INTO {name} VALUES {', '.join(values)}")
+    return ";".join(script)
+
+
+def read(db):
+    found = db.sql(" UNION ALL ".join(f"SELECT '{name}', * FROM {name}" for name in TABLES))
+    return {(row[0], row[1]): dict(zip(COLUMNS, row[1:], strict=True)) for row in found}
+
+
+def as_shown(state, changes):
+    """Apply a page's entries, and require the old values that it shows."""
+    state = dict(state)
+    for change in changes:
+        table, key = change.name.split()
+        row = state.pop((table, int(key))) if change.before else {}
+        assert row.items() >= (change.before or {}).items()
+        if change.after:
+            row = row | change.after
+            assert (table, row["id"]) not in state
+            state[table, row["id"]] = row
+    return state
+
+
+async def propose_with_right_counts(writer, texts):
+    """Learn each count from its refusal, as an agent could."""
+    counts = [0] * len(texts)
+    while True:
+        try:
+            return await writer.propose(*zip(texts, counts, strict=True))
+        except Rejected as error:
+            if error.code != "row_count_differs":
+                raise
+            index = int(error.message.split()[1][:-1]) - 1 if len(texts) > 1 else 0
+            counts[index] = int(error.message.partition("It would ")[2].split()[1])
+
+
+async def attempt(db, proposed, other):
+    """Apply it with another's statement after the last preview. Return the tables then, and whether it committed."""
+    claimed = _marker_store.claimed
+    states = []
+
+    def interfering(call):
+        with contextlib.suppress(*FAILURES):
+            db.sql(other or "SELECT 1")
+        states.append(read(db))
+        return claimed(call)
+
+    with patch.object(_marker_store, "claimed", interfering), patch("adapters._database._undo.claimed", interfering):
+        try:
+            await proposed.apply()
+        except Rejected as error:
+            assert read(db) == states[0]
+            return states[0], error.code
+    assert read(db) == as_shown(states[0], proposed.changes)
+    return states[0], ""
+
+
+def is_refused_by_database(db, texts):
+    try:
+        db.sql(f"BEGIN; {'; '.join(texts)}; ROLLBACK")
+    except FAILURES:
+        return True
+    return False
+
+
+async def play(db, writer, texts, before_write, before_undo):
+    start = read(db)
+    try:
+        proposed = await propose_with_right_counts(writer, texts)
+    except Rejected as error:
+        assert is_refused_by_database(db, texts), error.message
+        return "refused in the preview"
+    assert read(db) == start
+    assert not proposed.irreversible
+    if sum(each.count for each in proposed.changes) > len(proposed.changes):
+        return "too many rows for the page"
+    before, refusal = await attempt(db, proposed, before_write)
+    if refusal:
+        assert before != start or is_refused_by_database(db, texts), refusal
+        return "refused at the write"
+    written = read(db)
+    undo = await proposed.propose_undo()
+    undone_from, refusal = await attempt(db, undo, before_undo)
+    if undone_from == written:
+        assert (refusal, read(db)) == ("", before)
+    return "undo refused" if refusal else "undone"
+
+
+async def test_exactly_the_approved_rows_change_or_none_and_an_undo_restores_them_or_changes_nothing(db):
+    loop = asyncio.get_running_loop()
+    outcomes = Counter()
+    if not db.is_sqlite:
+        grants = db.settings()
+        db.sql(f"ALTER DEFAULT PRIVILEGES GRANT SELECT ON TABLES TO {grants.reader}")
+        db.sql(f"ALTER DEFAULT PRIVILEGES GRANT ALL ON TABLES TO {grants.writer}")
+    writer = Writer(db)
+    examples = int(os.environ.get("DATABASE_EXAMPLES", "0"))
+
+    @settings(
+        max_examples=examples or 12,
+        derandomize=not examples,
+        deadline=None,
+        database=None,
+        suppress_health_check=list(HealthCheck),
+    )
+    @given(schemas(), st.lists(statements, min_size=1, max_size=3), st.none() | statements, st.none() | statements)
+    def check(schema, texts, before_write, before_undo):
+        db.sql(f"PRAGMA foreign_keys = OFF; {schema}" if db.is_sqlite else schema)
+        outcome = asyncio.run_coroutine_threadsafe(play(db, writer, texts, before_write, before_undo), loop).result()
+        event(outcome)
+        outcomes[outcome] += 1
+
+    await asyncio.to_thread(check)
+    print(outcomes)
+    assert outcomes["undone"]
