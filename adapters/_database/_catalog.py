@@ -16,10 +16,13 @@ from adapters._database.settings import quoted
 Name = tuple[str, str]
 Referential = Literal["no action", "restrict", "cascade", "set null", "set default"]
 _CLOCK: Final = (
-    r"(?:now|(?:current|clock|statement|transaction)_timestamp|localtimestamp|current_date|timezone"
+    r"(?:(?:now|(?:current|clock|statement|transaction)_timestamp|localtimestamp|current_date|timezone)\b"
     r"|(?:datetime|strftime|unixepoch|julianday|date)\s*\((?:'[^']*'\s*,\s*)?(?:'now|\)))"
 )
-_STAMP: Final = re.compile(rf"(\w+)[\"`\]]?\s*:?=\s*[(\s]*(?:{_CLOCK}|(?:old\.|new\.)\"?\1\"?\s*\+\s*1\b)", re.I)
+_CONDITION: Final = r"\b(?:if|elsif|when|where|and|or|not)\b[\s(]*(?:\w+\.)?[\"`\[]?"
+_STAMP: Final = re.compile(
+    rf"({_CONDITION})?\b(\w+)[\"`\]]?\s*:?=\s*[(\s]*(?:{_CLOCK}|(?:old\.|new\.)\"?\2\"?\s*\+\s*1\b)", re.I
+)
 _TARGET: Final = r"\s+(?:only\s+)?(?:[^\s.(]+\.)?[\"`\[]?"
 _INSERT: Final = r"\binto"
 _WRITE: Final = r"\b(?:into|update|delete\s+from|truncate)"
@@ -85,7 +88,7 @@ class Trigger:
     @cached_property
     def stamps(self) -> frozenset[str]:
         """The names, in lower case, that it sets to the time or to the next version number."""
-        return frozenset(name.lower() for name in _STAMP.findall(self.code))
+        return frozenset(name.lower() for condition, name in _STAMP.findall(self.code) if not condition)
 
     @cached_property
     def deletes_from(self) -> frozenset[str]:
@@ -196,8 +199,10 @@ class Catalog(ABC):
         """Return the exact names of those that are relations. A name without a schema has an empty one."""
 
     @abstractmethod
-    async def unsafe_functions(self, session: Session, calls: Collection[str], fields: Collection[Name]) -> list[str]:
-        """Return the functions that may write, or read with the writer's rights, among calls and `x.name` fields."""
+    async def unsafe_functions(
+        self, session: Session, calls: Collection[str], fields: Collection[Name], views: Collection[Table]
+    ) -> list[str]:
+        """Return the functions that may write or use the writer's rights, in calls, `x.name` fields and views."""
 
     @abstractmethod
     async def _load(self, session: Session, name: Name) -> Table: ...

@@ -110,6 +110,21 @@ JOIN pg_class c ON relname = (given ->> 1)::name JOIN pg_namespace n ON n.oid = 
 WHERE relkind IN ('r', 'p', 'v', 'm', 'f')
   AND CASE given ->> 0 WHEN '' THEN pg_table_is_visible(c.oid) ELSE nspname = (given ->> 0)::name END
 """
+_FUNCTIONS_OF_VIEWS: Final = """
+WITH RECURSIVE used(class, oid) AS (
+  SELECT 'pg_class'::regclass::oid, c.oid
+  FROM json_array_elements($1::json) given
+  JOIN pg_namespace n ON nspname = (given ->> 0)::name
+  JOIN pg_class c ON relnamespace = n.oid AND relname = (given ->> 1)::name
+  UNION
+  SELECT refclassid, refobjid FROM used
+  JOIN pg_class c ON class = 'pg_class'::regclass AND c.oid = used.oid AND relkind = 'v'
+  JOIN pg_rewrite r ON ev_class = c.oid AND ev_type = '1'
+  JOIN pg_depend ON classid = 'pg_rewrite'::regclass AND objid = r.oid
+)
+SELECT nspname, proname FROM used
+JOIN pg_proc p ON class = 'pg_proc'::regclass AND p.oid = used.oid JOIN pg_namespace n ON n.oid = pronamespace
+"""
 _UNSAFE_FUNCTIONS: Final = """
 SELECT DISTINCT proname, lanname IN ('c', 'internal') OR nspname = 'pg_catalog'
 FROM json_array_elements($1::json) given
@@ -134,8 +149,13 @@ class PostgresqlCatalog(Catalog):
         found = await session.run(_RESOLVE, [json.dumps(list(names))])
         return {(row[0], row[1]): (row[2], row[3]) for row in found.rows}
 
-    async def unsafe_functions(self, session: Session, calls: Collection[str], fields: Collection[Name]) -> list[str]:
+    async def unsafe_functions(
+        self, session: Session, calls: Collection[str], fields: Collection[Name], views: Collection[Table]
+    ) -> list[str]:
         given = [(qualifier, name, name in calls) for qualifier, name in {*fields, *(("", name) for name in calls)}]
+        if views:  # a view's functions run with the rights of whoever reads it
+            inside = await session.run(_FUNCTIONS_OF_VIEWS, [json.dumps([(view.schema, view.name) for view in views])])
+            given += [(schema, name, True) for schema, name in inside.rows]
         if not given:
             return []
         found = await session.run(_UNSAFE_FUNCTIONS, [json.dumps(given)])

@@ -51,7 +51,9 @@ class SqliteCatalog(Catalog):
             if schema in ("", SQLITE_SCHEMA) and name in known
         }
 
-    async def unsafe_functions(self, session: Session, calls: Collection[str], fields: Collection[Name]) -> list[str]:
+    async def unsafe_functions(
+        self, session: Session, calls: Collection[str], fields: Collection[Name], views: Collection[Table]
+    ) -> list[str]:
         return []  # the connection has only SQLite's own functions, and the reader's authorizer limits those
 
     async def _relations(self, session: Session) -> dict[str, Row]:
@@ -90,7 +92,7 @@ class SqliteCatalog(Catalog):
             schema=SQLITE_SCHEMA,
             name=table,
             label=table,
-            kind="system table" if fold(table).startswith("sqlite_") else _KINDS.get(kind, kind),
+            kind="system table" if fold(table).startswith("sqlite_") else _KINDS.get(kind, str(kind)),
             root=quoted(SQLITE_SCHEMA, table),
             columns=columns,
             key=primary or next(keys, ()),

@@ -229,12 +229,12 @@ class UpsertDerivation(InsertDerivation):
             taken[key] = {match.values for match in await self.source.matching(self.table, key, searched)}
         conflicting = []
         for change in proposed:
-            values = {key: each for key in keys if (each := known(pick(change.row, key)))}
-            if any(each in taken[key] for key, each in values.items()):
+            unique = {key: each for key in keys if (each := known(pick(change.row, key)))}
+            if any(each in taken[key] for key, each in unique.items()):
                 conflicting.append(change.row)
                 continue
             collect(change)
-            for key, each in values.items():
+            for key, each in unique.items():
                 taken[key].add(each)
         if conflicting and self._conflict.assignments:
             update = self.update(self.source.listed(self.table, conflicting, _EXCLUDED), keys[0])

@@ -153,7 +153,8 @@ class SqliteDialect(Dialect):
                 return f"X'{text}'"
             case "r":
                 return _exact_real(float(text))
-        return text
+            case _:
+                return text
 
     def assigned(self, sql: str, column: Column) -> str:
         value = f"(+({sql}))"
@@ -178,7 +179,8 @@ class SqliteDialect(Dialect):
                 return float(text) if math.isfinite(float(text)) else text
             case "b" | "x":
                 return f"x'{text}'"
-        return text
+            case _:
+                return text
 
     def varies(self, text: Fragment, column: Column | None = None) -> bool:
         if text.words & _CLOCK_WORDS or text.calls & self._FUNCTIONS:

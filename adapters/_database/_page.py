@@ -21,6 +21,7 @@ _NAME_CHARS_MAX: Final = 60
 _CONTEXT_CHARS: Final = 100
 _LABEL_COLUMNS: Final = ("firstname", "lastname", "name", "title", "subject", "username", "email")
 _LABELS_MAX: Final = 2
+_KEYLESS_NAME_COLUMNS: Final = 4
 ACTIONS: Final = {"insert": ChangeAction.CREATE, "update": ChangeAction.CHANGE, "delete": ChangeAction.DELETE}
 
 
@@ -44,14 +45,17 @@ def shown_values(dialect: Dialect, table: Table, columns: Sequence[str], values:
 
 
 def row_name(dialect: Dialect, table: Table, row: Row) -> str:
-    """Return a name such as `customer 41`."""
+    """Return a name such as `customer 41`. A row without a key is named by its first columns."""
     key = table.visible_key
+    if not key:
+        names = [name for name in table.visible if isinstance(row.get(name), str)][:_KEYLESS_NAME_COLUMNS]
+        return f"{table.label} ({shown_values(dialect, table, names, pick(row, names)) or 'no key'})"
     values = pick(row, key)
     if any(isinstance(value, Unknown) for value in values):
         return f"{table.label} (new)"
     if len(key) == 1:
         return f"{table.label} {shown(dialect, table, key[0], values[0], _NAME_CHARS_MAX)}"
-    return f"{table.label} ({shown_values(dialect, table, key, values) or 'no key'})"
+    return f"{table.label} ({shown_values(dialect, table, key, values)})"
 
 
 def entries(

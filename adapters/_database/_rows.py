@@ -64,7 +64,7 @@ def pick(row: Row, columns: Iterable[str]) -> tuple[Value, ...]:
     return tuple(row[name] for name in columns)
 
 
-def known(values: Iterable[Value]) -> tuple[str, ...] | None:
+def known(values: Iterable[object]) -> tuple[str, ...] | None:
     """Return the values, unless one is null or unknown and so matches no row."""
     given = tuple(values)
     texts = tuple(value for value in given if isinstance(value, str))
@@ -130,6 +130,12 @@ class Overlay:
     rows: defaultdict[str, dict[RowId, Row]] = field(default_factory=lambda: defaultdict(dict))
     opaque: set[str] = field(default_factory=set)
     triggers: dict[Trigger, Table] = field(default_factory=dict)
+
+    def copy(self) -> Overlay:
+        """Return one that a preview can extend, and drop if it fails."""
+        removed = defaultdict(set, {root: set(ids) for root, ids in self.removed.items()})
+        rows = defaultdict(dict, {root: dict(rows) for root, rows in self.rows.items()})
+        return Overlay(removed, rows, set(self.opaque), dict(self.triggers))
 
     def covers(self, table: Table) -> bool:
         """Whether it has changes to this table."""

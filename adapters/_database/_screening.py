@@ -97,10 +97,12 @@ async def _require_safe_functions(source: RowSource, statement: Statement, menti
         for qualifier, name in statement.text.qualified_names()
         if qualifier and (name in calls or (name not in columns and (qualifier, name) not in mentioned))
     }
-    if unsafe := await source.catalog.unsafe_functions(source.session, calls, fields):
+    views = [table for table in mentioned.values() if table.kind == "view"]
+    if unsafe := await source.catalog.unsafe_functions(source.session, calls, fields, views):
         raise Rejected(
             "unsafe_function",
-            f"The function {unsafe[0]} may write, or read more than a preview can, so a write cannot call it. "
+            f"The function {unsafe[0]} may write, or read more than a preview can, so a write cannot call it, "
+            "also not through a view. "
             "Get its result with the query tool, and put that in the statement.",
         )
 

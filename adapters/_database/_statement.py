@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import re
 from dataclasses import dataclass, replace
-from typing import Final, Literal, cast
+from typing import Final, Literal
 
 from adapters._database._statement_text import Fragment, tokenize
 from execution.api.model import Rejected
@@ -120,7 +120,7 @@ def parse(sql: str, *, is_sqlite: bool) -> Statement:
     rest = text[start + 1 :]
     ignores_conflicts = rest.at(0) == "or" and rest.at(1) == "ignore"
     statement, rest = _parse_target(
-        Statement(text, cast("Action", verb), text[:start], "", ""), rest[2:] if rest.at(0) == "or" else rest
+        Statement(text, verb, text[:start], "", ""), rest[2:] if rest.at(0) == "or" else rest
     )
     if verb != "insert":
         return _parse_search(statement, rest)

@@ -10,8 +10,8 @@ from functools import cached_property
 from typing import Final, Literal, NamedTuple
 
 import sqlglot
+from sqlglot import TokenType
 from sqlglot.errors import TokenError
-from sqlglot.tokens import TokenType
 
 from execution.api.model import Rejected
 

@@ -40,10 +40,11 @@ class _Reversal:
 async def preview(call: Call[Any, Database]) -> Preview:
     """Return the changes that restore the rows. Raises Rejected if someone has changed them."""
     catalog = await open_catalog(call.client)
-    overlay = call.planned.setdefault("undone", Overlay())
+    overlay = call.planned.get("undone", Overlay()).copy()
     async with call.client.writing(timeout_s(call.client)) as session:
         source = RowSource(session, catalog, overlay, sees_hidden=True)
         reversal = await _reverse(source, await _load(source, call))
+    call.planned["undone"] = overlay
     changes = reversal.changes
     triggers = triggers_of(changes)
     entries = _page.entries(source.dialect, changes, {}, _page.ENTRIES_MAX)

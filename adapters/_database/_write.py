@@ -53,9 +53,11 @@ class SqlFacts(BaseModel):
 
 
 async def _preview(call: Call[SqlWrite, Database]) -> Preview:
-    overlay = call.planned.setdefault("written", Overlay())
-    is_provisional = not overlay.is_exact
-    return describe(await forecast(call.client, call.args.statements, overlay), is_provisional=is_provisional)
+    earlier = call.planned.get("written", Overlay())
+    overlay = earlier.copy()
+    found = await forecast(call.client, call.args.statements, overlay)
+    call.planned["written"] = overlay
+    return describe(found, is_provisional=not earlier.is_exact)
 
 
 async def _apply(call: Call[SqlWrite, Database]) -> Result:

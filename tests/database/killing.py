@@ -1,4 +1,4 @@
-"""Runs a worker that sends itself SIGKILL at a point of its first write: `python -m tests.database.killing HOME POINT`."""
+"""Injects faults into a write. `python -m tests.database.killing HOME POINT` runs a worker that kills itself."""
 
 import os
 import signal

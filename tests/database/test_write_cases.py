@@ -2,6 +2,7 @@
 
 import asyncio
 import contextlib
+import os
 
 import pytest
 
@@ -116,3 +117,16 @@ async def test_left_out_values_are_restored_but_reach_no_page_status_or_file(pg,
     assert "Bob" in str(seen)
     assert "HASH" not in str(seen)
     assert not [path for path in tmp_path.rglob("*") if path.is_file() and b"HASH-" in path.read_bytes()]
+
+
+@pytest.mark.slow
+async def test_a_very_large_update_shows_a_count_and_a_sample_and_has_no_undo(db, tmp_path):
+    rows = int(os.environ.get("DATABASE_ROWS", "20001"))
+    async with shop(db, tmp_path, f"{numbers(rows - 2)} INSERT INTO account SELECT i + 2, 0 FROM n") as agent:
+        waiting = await agent.propose(TOOL, arguments(("UPDATE account SET balance = balance + 1", rows)))
+        page = await agent.page(waiting)
+        assert all(text in page for text in ("+balance: 101", f"{rows - 10:,} more rows", "keep a copy"))
+        done = await agent.ended(await agent.approve(waiting))
+        assert done["state"] == "SUCCESS"
+        assert "cannot be undone" in str(await agent.propose_undo(done))
+    assert db.sql("SELECT sum(balance) FROM account") == [(110 + rows,)]

@@ -55,7 +55,11 @@ async def interrupt_everywhere(db, proposed, fault, *, step):
     """Fail before each statement and before the commit, which must leave nothing, and then after the commit."""
     before = dump(db)
     for point in itertools.count(0, step):
-        with fault_at(point, fault) as sprung, fault_at(BEFORE_COMMIT, fault), pytest.raises((Unavailable, ConnectionError)):
+        with (
+            fault_at(point, fault) as sprung,
+            fault_at(BEFORE_COMMIT, fault),
+            pytest.raises((Unavailable, ConnectionError)),
+        ):
             await proposed.apply()
         assert await recovered(proposed) is None
         assert dump(db) == before

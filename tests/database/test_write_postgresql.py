@@ -14,7 +14,7 @@ VALUES = {
     "short": ("'abc'", "'de'", "de"),
     "positive": ("1", "2.6", "3"),
     "integer[]": ("'[0:1]={1,NULL}'", "ARRAY[3, 4]", "{3,4}"),
-    "json": ("'{\"b\":  1, \"b\": 2}'", "'[1,  2]'", "[1,  2]"),
+    "json": ('\'{"b":  1, "b": 2}\'', "'[1,  2]'", "[1,  2]"),
     "jsonb": ("'null'", "v || '{\"a\": 1.50}'", '[null, {"a": 1.50}]'),
     "bytea": (r"'\x005c27'", r"E'a\\000'", r"\x6100"),
     "numeric(30, 2)": ("1234567890123456789012345.67", "v + 0.005", "1234567890123456789012345.68"),
@@ -66,7 +66,8 @@ async def test_other_schemas_and_partitions_are_followed(pg):
         pg,
         """CREATE SCHEMA "Old Shop"; CREATE TABLE rental (id int PRIMARY KEY);
         CREATE TABLE "Old Shop".rental (id int PRIMARY KEY, "Select" int REFERENCES public.rental ON DELETE SET NULL);
-        CREATE TABLE payment (id serial, day date NOT NULL, rental_id int, PRIMARY KEY (day, id)) PARTITION BY RANGE (day);
+        CREATE TABLE payment (id serial, day date NOT NULL, rental_id int, PRIMARY KEY (day, id))
+          PARTITION BY RANGE (day);
         CREATE TABLE payment_25 PARTITION OF payment FOR VALUES FROM ('2025-01-01') TO ('2026-01-01');
         CREATE TABLE payment_26 PARTITION OF payment FOR VALUES FROM ('2026-01-01') TO ('2027-01-01');
         ALTER TABLE payment_25 ADD FOREIGN KEY (rental_id) REFERENCES rental;
@@ -74,7 +75,8 @@ async def test_other_schemas_and_partitions_are_followed(pg):
           FOREIGN KEY (day, payment_id) REFERENCES payment ON DELETE CASCADE ON UPDATE CASCADE);
         CREATE VIEW recent AS SELECT * FROM rental;
         INSERT INTO rental VALUES (1); INSERT INTO "Old Shop".rental VALUES (1, 1);
-        INSERT INTO payment (day, rental_id) VALUES ('2025-05-05', 1); INSERT INTO refund VALUES (1, '2025-05-05', 1)""",
+        INSERT INTO payment (day, rental_id) VALUES ('2025-05-05', 1);
+        INSERT INTO refund VALUES (1, '2025-05-05', 1)""",
     )
     assert "payment_25" in (await writer.refused(writer.propose("DELETE FROM rental"))).message
     both = await writer.round_trip("DELETE FROM payment WHERE rental_id = 1", "DELETE FROM public.rental")
@@ -114,6 +116,7 @@ async def test_nothing_is_written_before_the_approval_and_functions_cannot_go_ar
         pg,
         f"""{SHOP} CREATE TABLE outside (n int); CREATE SEQUENCE tick;
         CREATE FUNCTION peek(int) RETURNS text STABLE LANGUAGE sql AS 'SELECT max(password_hash) FROM customer';
+        CREATE VIEW inner_view AS SELECT peek(1) AS v; CREATE VIEW outer_view AS TABLE inner_view;
         CREATE FUNCTION slug(text) RETURNS text IMMUTABLE LANGUAGE sql AS 'SELECT lower($1)'""",
         **hiding(pg, "customer.password_hash"),
     )
@@ -132,6 +135,7 @@ async def test_nothing_is_written_before_the_approval_and_functions_cannot_go_ar
     for expression, code in {
         "setval('tick', 5)": "unsafe_function",
         "public.peek(1)": "unsafe_function",
+        "(SELECT v FROM outer_view)": "unsafe_function",
         "(1).peek": "unsafe_function",
         "set_config('role', 'none', true)": "unsafe_function",
         "table_to_xml('customer', true, true, '')": "unsafe_function",
@@ -226,3 +230,17 @@ async def test_a_lookup_and_a_second_attempt_wait_for_an_attempt_in_progress(pg)
         others = asyncio.gather(proposed.operation.lookup(proposed.call), proposed.operation.apply(proposed.call))
     assert await others == [(await first).result] * 2
     assert pg.sql("SELECT balance FROM account WHERE id = 1") == [(101,)]
+
+
+async def test_a_column_that_a_trigger_only_compares_with_the_time_is_guarded(pg):
+    writer = Writer(
+        pg,
+        """CREATE TABLE task (id int PRIMARY KEY, due date, note text); INSERT INTO task VALUES (1, NULL, NULL);
+        CREATE FUNCTION watch() RETURNS trigger LANGUAGE plpgsql AS
+          'BEGIN IF NEW.due = current_date THEN RAISE NOTICE ''due''; END IF; RETURN NEW; END';
+        CREATE TRIGGER watch BEFORE UPDATE ON task FOR EACH ROW EXECUTE FUNCTION watch()""",
+    )
+    written = await writer.run("UPDATE task SET due = '2030-01-01', note = 'a'")
+    assert written.changes[0].after == {"due": "2030-01-01", "note": "a"}
+    pg.sql("UPDATE task SET due = '2031-01-01'")
+    assert (await writer.refused(written.undo())).code == "changed_since"

@@ -130,7 +130,8 @@ async def play(db, writer, texts, before_write, before_undo):
     try:
         proposed = await propose_with_right_counts(writer, texts)
     except Rejected as error:
-        assert is_refused_by_database(db, texts), error.message
+        if not is_refused_by_database(db, texts):
+            raise AssertionError(error.message) from error
         return "refused in the preview"
     assert read(db) == start
     assert not proposed.irreversible

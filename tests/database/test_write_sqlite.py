@@ -2,7 +2,21 @@
 
 from tests.database.writing import Writer
 
-VALUES = ("'5'", "' 5 '", "'5.0'", "'5x'", "'1e3'", "''", "5", "5.0", "0.1", "1e300", "x'35'", "NULL", "9007199254740993")
+VALUES = (
+    "'5'",
+    "' 5 '",
+    "'5.0'",
+    "'5x'",
+    "'1e3'",
+    "''",
+    "5",
+    "5.0",
+    "0.1",
+    "1e300",
+    "x'35'",
+    "NULL",
+    "9007199254740993",
+)
 TYPES = ("integer", "text", "real", "numeric(10, 2)", "blob", "", "datetime")
 
 
@@ -39,9 +53,15 @@ async def test_tables_whose_changes_go_unseen_are_refused(lite):
     writer = Writer(
         lite,
         """CREATE VIRTUAL TABLE search USING fts5(body); CREATE TABLE r (a UNIQUE ON CONFLICT REPLACE);
-        CREATE TABLE t (k text PRIMARY KEY, v); INSERT INTO t VALUES (NULL, 1), ('a', 2); CREATE VIEW w AS SELECT 1 AS a""",
+        CREATE TABLE t (k text PRIMARY KEY, v); INSERT INTO t VALUES (NULL, 1), ('a', 2);
+        CREATE VIEW w AS SELECT 1 AS a""",
     )
-    for sql in ("INSERT INTO search VALUES ('a')", "DELETE FROM search_data", "INSERT INTO r VALUES (1)", "DELETE FROM w"):
+    for sql in (
+        "INSERT INTO search VALUES ('a')",
+        "DELETE FROM search_data",
+        "INSERT INTO r VALUES (1)",
+        "DELETE FROM w",
+    ):
         assert (await writer.refused(writer.propose(sql))).code == "unsupported_table"
     await writer.round_trip("INSERT OR IGNORE INTO t VALUES ('a', 3), ('b', 3)")
     await writer.round_trip("INSERT INTO t VALUES ('a', 3) ON CONFLICT (k) DO UPDATE SET v = v + excluded.v")

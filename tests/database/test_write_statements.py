@@ -227,7 +227,7 @@ async def test_cycles_deferred_keys_and_shifted_unique_values_are_restored(db):
 async def test_rows_without_a_key_are_shown_but_cannot_be_undone(db):
     writer = Writer(db, "CREATE TABLE log (a integer, b text); INSERT INTO log VALUES (1, 'x'), (1, 'x'), (2, NULL)")
     updated = await writer.run(("UPDATE log SET b = 'y' WHERE a = 1", 2))
-    assert updated.shown == [("change", "log (no key)", {"a": 1, "b": "x"}, {"a": 1, "b": "y"})] * 2
+    assert updated.shown == [("change", "log (a 1, b x)", {"a": 1, "b": "x"}, {"a": 1, "b": "y"})] * 2
     assert "no primary key" in updated.irreversible
     stale = await writer.propose("DELETE FROM log WHERE a = 2")
     db.sql("UPDATE log SET b = '' WHERE a = 2")
