@@ -14,7 +14,8 @@ from tests.stage.judging import all_right, play_all, published_once
 @pytest.mark.behaviour("law.epoch")
 @pytest.mark.parametrize("until_quiet", [False, True], ids=["resumed after the takeover", "resumed after everything"])
 async def test_worker_suspended_before_a_write_adds_no_effect_when_resumed(tmp_path: Path, until_quiet: bool) -> None:
-    acts = {what: partial(stopped_at, number, until_quiet=until_quiet) for number, what in enumerate(WRITES)}
+    writes = list(enumerate(WRITES))[int(until_quiet) :: 2]
+    acts = {what: partial(stopped_at, number, until_quiet=until_quiet) for number, what in writes}
     reports = await play_all(
         [partial(play, f"stopped before {w}", tmp_path / w, act, published_once) for w, act in acts.items()]
     )

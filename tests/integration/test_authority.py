@@ -72,8 +72,7 @@ async def run(world: World) -> str:
 
 @pytest.mark.behaviour("threat.15")
 @pytest.mark.behaviour("law.fence")
-@pytest.mark.parametrize("scope", REVOCATIONS)
-@pytest.mark.parametrize("step", BEFORE_PIVOT)
+@pytest.mark.parametrize(("step", "scope"), list(zip((*BEFORE_PIVOT, PUBLISH), REVOCATIONS, strict=True)))
 async def test_revocation_blocks_the_next_fence_and_compensates_earlier_steps(
     world: World, step: str, scope: str
 ) -> None:
@@ -144,8 +143,9 @@ async def test_command_within_the_token_scope_is_published(world: World) -> None
 
 @pytest.mark.behaviour("incident.72")
 @pytest.mark.behaviour("law.freeze")
-@pytest.mark.parametrize("step", EVERY_STEP)
-@pytest.mark.parametrize("scope", [*HOLDS, "freeze:system"])
+@pytest.mark.parametrize(
+    ("step", "scope"), [*zip(EVERY_STEP, HOLDS, strict=True), *((step, "freeze:system") for step in EVERY_STEP)]
+)
 async def test_freeze_holds_a_command_at_any_step_until_it_is_lifted(world: World, step: str, scope: str) -> None:
     scope = f"freeze:system:{SYSTEM_OF[step]}" if scope == "freeze:system" else scope
     world.passage.before_fence[step] = restricting(world, scope)

@@ -156,7 +156,8 @@ async def test_abandoned_email_step_is_named_in_the_final_status(world: World) -
     view = await world.rule(command_id, Verdict.ABANDON)
     assert (view.state, view.ending, view.live) == ("SUCCESS", "completed_with_gaps", True)
     assert "SEND_NOTIFICATION" in view.say_to_user
-    assert world.reality().messages == ()
+    assert (await world.step(command_id, "SEND_NOTIFICATION")).state == "FAILED"
+    assert (len(world.reality().live), world.reality().messages) == (1, ())
 
 
 @pytest.mark.behaviour("incident.2")

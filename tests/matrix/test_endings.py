@@ -9,7 +9,7 @@ from pathlib import Path
 import pytest
 
 from execution.core.command import SagaState
-from execution.core.states import ReviewKind, State, Verdict
+from execution.core.states import ReviewKind, Verdict
 from execution.proposal import CommandView
 from tests.matrix.cases import POSTS, judged
 from tests.stage.judging import Judge, unwound
@@ -102,18 +102,6 @@ async def test_permanent_record_failure_after_the_pivot_does_not_unpublish(tmp_p
         assert ([row.status for row in outside.rows], len(outside.mails), len(outside.live)) == (["published"], 1, 1)
         assert await scene.verified() == []
         assert [lie for lie in scene.lies if "row" not in lie] == []  # there was no table to find a row in
-
-
-async def test_step_abandoned_after_the_pivot_ends_as_completed_with_gaps(tmp_path: Path) -> None:
-    async with at_the_gate(tmp_path / "home") as (scene, command_id):
-        await asyncio.to_thread(rename_table, scene, TABLE, "elsewhere")
-        _, saga = await scene.until(command_id, is_quiet)
-        await scene.rule(next(review for review in saga.reviews if review.closed_at_ms is None), Verdict.ABANDON)
-        view, saga = await scene.until(command_id, lambda view, saga: saga.root.is_terminal)
-        assert (view.state, view.ending, view.live) == ("SUCCESS", "completed_with_gaps", True)
-        record = next(row for row in saga.members if row.command_type == "RECORD_PUBLICATION")
-        assert record.state is State.FAILED
-        assert len((await asyncio.to_thread(scene.sandbox.outside)).live) == 1
 
 
 def rename_table(scene: Scene, old: str, new: str) -> None:

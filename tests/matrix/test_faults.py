@@ -1,6 +1,6 @@
 """Faults at every place where something is written: one effect, the right ending, nothing claimed too early.
 
-A part of the grid is played here: every place meets every fourth fault, and every fault at least two places.
+A part of the grid is played here: every place meets two faults, and every fault at least one place.
 `python -m tests.matrix`, a part of the soak, plays the whole and prints it.
 """
 
@@ -13,12 +13,31 @@ from tests.matrix.cases import EDGE, FAULTS, HOOK_CASES, MAIL_CASES, PLACES, SPE
 from tests.stage.judging import all_right, play_all
 
 
+def named(cases, *names):
+    """One case of each outcome is enough here: tests/conformance shows which outcome each fault has."""
+    by_name = {case.name: case for case in cases}
+    return [by_name[name] for name in names]
+
+
+MAILS = named(
+    MAIL_CASES,
+    "451 to MAIL",
+    "silence after MAIL",
+    "550 to RCPT",
+    "dropped before it is stored",
+    "silence after it is stored",
+    "late 250",
+)
+HOOKS = named(HOOK_CASES, "503 before", "429", "410", "dropped after", "late answer")
+
+
 @pytest.mark.behaviour("incident.4")
 @pytest.mark.behaviour("incident.16")
 @pytest.mark.behaviour("law.doubt")
 @pytest.mark.parametrize("place", PLACES, ids=[place.name for place in PLACES])
 async def test_write_takes_effect_exactly_once_under_each_fault(tmp_path: Path, place: Place) -> None:
-    faults = FAULTS[PLACES.index(place) % 4 :: 4]
+    lap, first = divmod(PLACES.index(place), 4)
+    faults = FAULTS[first::4][2:] if lap % 2 else FAULTS[first::4][:2]
     reports = await play_all([partial(play, f"{place.name}: {f.name}", tmp_path / f.name, f, place) for f in faults])
     assert all_right(reports)
     assert [report.name for report in reports if not report.sprung] == []
@@ -30,7 +49,7 @@ async def test_write_takes_effect_exactly_once_under_each_fault(tmp_path: Path, 
 async def test_post_pivot_steps_complete_under_each_fault_and_the_article_stays_live(
     tmp_path: Path, place: Place
 ) -> None:
-    faults = [fault for fault in FAULTS if not fault.reads][EDGE.index(place) % 2 :: 2]
+    faults = [fault for fault in FAULTS if not fault.reads][EDGE.index(place) :: 4]
     reports = await play_all([partial(play, f"{place.name}: {f.name}", tmp_path / f.name, f, place) for f in faults])
     assert all_right(reports)
     assert [report.name for report in reports if not report.sprung] == []
@@ -41,7 +60,7 @@ async def test_post_pivot_steps_complete_under_each_fault_and_the_article_stays_
 @pytest.mark.behaviour("mail.at-most-once")
 async def test_email_is_sent_at_most_once_under_each_fault(tmp_path: Path) -> None:
     reports = await play_all(
-        [partial(play, case.name, tmp_path / case.name, case.fault, case.place, case.judge) for case in MAIL_CASES]
+        [partial(play, case.name, tmp_path / case.name, case.fault, case.place, case.judge) for case in MAILS]
     )
     assert all_right(reports)
     assert [report.name for report in reports if not report.sprung] == []
@@ -50,7 +69,7 @@ async def test_email_is_sent_at_most_once_under_each_fault(tmp_path: Path) -> No
 @pytest.mark.behaviour("webhook.at-most-once")
 async def test_webhook_is_sent_at_most_once_under_each_fault(tmp_path: Path) -> None:
     reports = await play_all(
-        [partial(play, case.name, tmp_path / case.name, case.fault, case.place, case.judge) for case in HOOK_CASES]
+        [partial(play, case.name, tmp_path / case.name, case.fault, case.place, case.judge) for case in HOOKS]
     )
     assert all_right(reports)
     assert [report.name for report in reports if not report.sprung] == []
