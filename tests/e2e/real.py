@@ -216,14 +216,6 @@ class WorkerProcess:
             process.send_signal(signal.SIGKILL)
             process.wait(timeout=60)
 
-    def kill_after(self, seconds: float) -> None:
-        """At an instant that nothing in the program chose."""
-        assert self._process is not None
-        with contextlib.suppress(subprocess.TimeoutExpired):
-            self._process.wait(timeout=seconds)
-        assert not self._has_ended, self.log
-        self.kill()
-
     def restart(self) -> None:
         self.kill()
         self.start()

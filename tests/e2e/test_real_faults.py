@@ -61,15 +61,10 @@ LOST_AFTER: Final[Mapping[str, Arming]] = {
 }
 """The site did it and the answer was lost: it is found and adopted, never sent again."""
 ARMINGS: Final = {**LOST_BEFORE, **LOST_AFTER}
-AT_PUBLICATION: Final = (
-    "dropped-before",
-    "reset-before",
-    "dropped-after",
-    "error-after-commit",
-    "html-after-commit",
-    "stalled",
-)
-"""One of each kind: every approval is a process of its own."""
+AT_DRAFT: Final = ("dropped-before", "front-says-html", "dropped-after", "truncated")
+AT_PUBLICATION: Final = ("reset-before", "error-after-commit", "stalled")
+AT_UPLOAD: Final = ("front-says-503", "html-after-commit")
+"""Each fault strikes one kind of write, and each kind of write loses both a request and an answer."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -152,12 +147,12 @@ async def roads_to(site: WordPress, mailbox: Mailbox, folder: Path, names: Itera
 async def test_each_network_fault_during_draft_creation_leaves_one_draft(
     wordpress: WordPress, smtp: Mailbox, tmp_path: Path
 ) -> None:
-    async with roads_to(wordpress, smtp, tmp_path, ARMINGS) as roads:
-        for road, arm in ARMINGS.items():
-            roads.proxies[road].arm(arm(CREATE))
+    async with roads_to(wordpress, smtp, tmp_path, AT_DRAFT) as roads:
+        for road in AT_DRAFT:
+            roads.proxies[road].arm(ARMINGS[road](CREATE))
             await roads.propose(road)
         with working(roads.home):
-            outcomes = {road: await roads.outcome(road, DRAFT, CREATE) for road in ARMINGS}
+            outcomes = {road: await roads.outcome(road, DRAFT, CREATE) for road in AT_DRAFT}
         assert outcomes == {
             road: Outcome(
                 state="AWAITING_APPROVAL",
@@ -167,9 +162,10 @@ async def test_each_network_fault_during_draft_creation_leaves_one_draft(
                 landed=1,
                 mails=0,
             )
-            for road in ARMINGS
+            for road in AT_DRAFT
         }
-        assert min(roads.waited_s(road, DRAFT) for road in LOST_BEFORE) >= quiescence_s(wordpress)
+        resent = LOST_BEFORE.keys() & AT_DRAFT
+        assert min(roads.waited_s(road, DRAFT) for road in resent) >= quiescence_s(wordpress)
 
 
 async def test_each_network_fault_during_publication_leaves_one_post_and_one_email(

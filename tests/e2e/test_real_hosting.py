@@ -14,13 +14,14 @@ from tests.e2e.world import agent
 from tests.pictures import png
 
 PLAIN = "add_filter('pre_option_permalink_structure', fn() => ''); add_filter('pre_option_rewrite_rules', fn() => []);"
+NO_REWRITE_RULES = "if (str_starts_with($uri, '/wp-json')) { http_response_code(404); exit('<html>'); }"
+BYTE_ORDER_MARK = r'echo "\xEF\xBB\xBF";'
+COMMENT_AFTER = "add_action('shutdown', function () { echo '<!-- cached in 0.1 s -->'; });"
+FORCED_GZIP = "header('Content-Encoding: gzip'); ob_start(fn($body) => gzencode($body));"
 VARIANTS = {
-    "plain permalinks": PLAIN,
-    "no rewrite rules": PLAIN + "if (str_starts_with($uri, '/wp-json')) { http_response_code(404); exit('<html>'); }",
-    "byte order mark": r'echo "\xEF\xBB\xBF";',
-    "headers already sent": r'echo "\xEF\xBB\xBF"; wp_ob_end_flush_all(); flush();',
-    "comment after": "add_action('shutdown', function () { echo '<!-- cached in 0.1 s -->'; });",
-    "forced gzip": "header('Content-Encoding: gzip'); ob_start(fn($body) => gzencode($body));",
+    "plain permalinks, byte order mark, comment after": PLAIN + BYTE_ORDER_MARK + COMMENT_AFTER,
+    "no rewrite rules, forced gzip": PLAIN + NO_REWRITE_RULES + FORCED_GZIP,
+    "headers already sent": BYTE_ORDER_MARK + "wp_ob_end_flush_all(); flush();",
 }
 PRINTS = """add_action('wp_head', function () {
     $text = get_post_meta(get_the_ID(), '%s', true) ?: 'The excerpt';

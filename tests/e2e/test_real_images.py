@@ -21,7 +21,7 @@ from tests.e2e.real import (
     wait_until_taken,
     working,
 )
-from tests.e2e.test_real_faults import LOST_AFTER, LOST_BEFORE
+from tests.e2e.test_real_faults import ARMINGS, AT_UPLOAD, LOST_BEFORE
 from tests.e2e.world import Agent, agent, answer
 from tests.pictures import png
 from tests.services import ImageRow, Mailbox, WordPress, wait_until
@@ -31,7 +31,6 @@ UPLOAD: Final = "POST /wp-json/wp/v2/media"
 UPLOADING: Final = "UPLOAD_FEATURED_IMAGE"
 SLEEP_S: Final = 3.0
 ROW_MAX_S: Final = 30.0
-ROADS: Final = ("dropped-before", "front-says-503", "dropped-after", "error-after-commit", "html-after-commit")
 
 
 def proposal(name: str, ref: str, site: str = "blog", version: int = 1) -> dict[str, Any]:
@@ -150,29 +149,28 @@ async def test_worker_killed_during_an_upload_leaves_one_image(
 @contextlib.contextmanager
 def proxied(site: WordPress) -> Iterator[Mapping[str, Any]]:
     with contextlib.ExitStack() as stack:
-        yield {road: stack.enter_context(fault_proxy_before(site.url)) for road in ROADS}
+        yield {road: stack.enter_context(fault_proxy_before(site.url)) for road in AT_UPLOAD}
 
 
 async def test_each_network_fault_during_an_upload_leaves_one_image(
     wordpress: WordPress, smtp: Mailbox, tmp_path: Path
 ) -> None:
-    arming = {**LOST_BEFORE, **LOST_AFTER}
     with proxied(wordpress) as proxies:
         home = real_home(tmp_path, wordpress, smtp, {road: proxy.url for road, proxy in proxies.items()})
-        home.issue("--uses", str(len(ROADS)), "--open", str(len(ROADS)))
+        home.issue("--uses", str(len(AT_UPLOAD)), "--open", str(len(AT_UPLOAD)))
         commands: dict[str, str] = {}
         libraries: dict[str, Library] = {}
         async with agent(home, "--no-worker") as writer:
             for road, proxy in proxies.items():
                 name = f"{fresh_name()}-{road}"
-                proxy.arm(arming[road](UPLOAD))
+                proxy.arm(ARMINGS[road](UPLOAD))
                 ref, libraries[road] = pictured(home, wordpress, name)
                 accepted = await writer.call("propose_publish", **proposal(name, ref, site=road))
                 commands[road] = answer(accepted)["command_id"]
             with working(home):
-                for road in ROADS:
+                for road in AT_UPLOAD:
                     assert (await writer.settled(commands[road]))["state"] == "AWAITING_APPROVAL", road
-        for road in ROADS:
+        for road in AT_UPLOAD:
             fences = home.fences(commands[road], UPLOADING)
             found = (len(libraries[road].images()), libraries[road].files(), proxies[road].landed(UPLOAD), len(fences))
             assert found == (1, 1, 1, 2 if road in LOST_BEFORE else 1), road

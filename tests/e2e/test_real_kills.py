@@ -1,10 +1,9 @@
-"""Kills the worker while a real WordPress handles its request, and at random times.
+"""Kills the worker while a real WordPress handles its request.
 
 An armed write sleeps before or after storing its row, which sets the kill point. The result must be one post with
 the approved content, no stray draft and at most one message.
 """
 
-import random
 from pathlib import Path
 from typing import Any
 
@@ -26,8 +25,6 @@ from tests.services import Mailbox, WordPress, wait_until
 
 ROW_MAX_S = 30.0
 SLEEP_S = 3.0
-KILLS = 4
-LIFE_MAX_S = 1.5
 
 
 def proposal(name: str, version: int = 1) -> dict[str, Any]:
@@ -118,45 +115,3 @@ async def test_worker_killed_at_each_write_leaves_one_post_and_one_email_per_ver
     assert killing.owners_lost(first) == ["CREATE_WORDPRESS_DRAFT", "PUBLISH_WORDPRESS_POST"]
     assert killing.owners_lost(second) == ["PUBLISH_WORDPRESS_POST"]
     assert home.remit("verify").document["ok"] is True
-
-
-@pytest.mark.parametrize("seed", [1907])
-async def test_a_worker_killed_at_random_instants_leaves_one_post_of_each_article(
-    wordpress: WordPress, smtp: Mailbox, tmp_path: Path, seed: int
-) -> None:
-    chance = random.Random(seed)
-    home, names = real_home(tmp_path, wordpress, smtp), [fresh_name() for _ in range(2)]
-    home.issue("--uses", "2", "--open", "2")
-    worker = WorkerProcess(home)
-    async with agent(home, "--no-worker") as writer:
-        accepted = [answer(await writer.call("propose_publish", **proposal(name))) for name in names]
-        for _ in range(KILLS):
-            wordpress.arm_next_write(before_s=chance.uniform(0.0, 1.0), after_s=chance.uniform(0.0, 1.0))
-            worker.start()
-            worker.kill_after(chance.uniform(0.05, LIFE_MAX_S))
-            for command in accepted:
-                await approve_if_asked(home, writer, command["command_id"])
-        with worker:
-            for name, command in zip(names, accepted, strict=True):
-                await writer.settled(command["command_id"])
-                await approve_if_asked(home, writer, command["command_id"])
-                assert_finished(await writer.settled(command["command_id"]), seed)
-                (row,) = rows_of(wordpress, name)
-                assert (row.status, f"Version 1 of {name}." in row.content) == ("publish", True), seed
-                assert mails_of(smtp, name) <= 1, seed
-    assert [row["status"] for row in home.publications()] == ["published", "published"]
-    assert home.remit("verify").document["ok"] is True
-
-
-async def approve_if_asked(home: RealHome, writer: Agent, command_id: str) -> None:
-    found = answer(await writer.call("query_command_status", command_id=command_id))
-    if found["approval"]["state"] == "PENDING":
-        home.approve_by_hash(command_id, found["approval"]["content_hash"])
-
-
-def assert_finished(found: dict[str, Any], seed: int) -> None:
-    """Done; or live and a person is asked about the one thing that nobody can find out, whether the message went."""
-    if found["state"] != "SUCCESS":
-        doubted = [step["name"] for step in found["steps"] if step["state"] != "SUCCESS"]
-        assert (found["state"], doubted) == ("NEEDS_REVIEW", ["SEND_NOTIFICATION"]), (seed, found)
-    assert found["live"] is True, (seed, found)

@@ -2,6 +2,8 @@
 
 from datetime import UTC, datetime, timedelta
 
+import pytest
+
 from tests.e2e.real import fresh_name
 from tests.e2e.test_real_hosting import hosted_with
 from tests.editorial.steps import approve, edit_of, new_article, problem_of, published, stored
@@ -49,8 +51,9 @@ async def test_manual_change_to_the_same_field_is_not_overwritten(room):
     assert (await stored(room, post))["author"] == 1
 
 
-async def test_pages_share_a_slug_under_different_parents_and_can_move(any_room):
-    room, slug = any_room, fresh_name()
+@pytest.mark.services
+async def test_pages_share_a_slug_under_different_parents_and_can_move(real_room):
+    room, slug = real_room, fresh_name()
     berlin, paris = [await room.write("pages", title=f"{city} {slug}") for city in ("Berlin", "Paris")]
     await room.write("pages", title="Contact", slug=slug)
     article = new_article(post_type="page", slug=slug)

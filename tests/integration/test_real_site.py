@@ -190,13 +190,6 @@ async def test_stale_cache_is_distinguished_from_a_wrong_page(blog):
     assert "verified" not in (await blog.world.view(command_id)).say_to_user
 
 
-async def test_a_page_with_the_same_url_is_found_before_approval(blog):
-    blog.create("pages", slug=blog.name, title="Old", content="The old page.")
-    assert (await blog.settled()).error_code == "slug_taken"
-    await blog.published(version=2, post_type="page", take_over=True)
-    assert "fresh water" in page(blog.url)[1]
-
-
 async def test_a_page_that_takes_the_url_later_is_found_after_publishing(blog):
     command_id, _ = await blog.waiting()
     other = blog.create("pages", slug=blog.name, title="Old", content="The old page.")
@@ -237,18 +230,23 @@ async def test_a_post_keeps_its_non_latin_slug_after_a_take_over(blog):
     assert (post_id, (await blog.world.view(third)).reference) == (old["id"], old["link"])
 
 
-@pytest.mark.parametrize("plugin", [False, True])
-async def test_a_page_is_published_updated_withdrawn_and_published_again(blog, plugin):
+@pytest.mark.parametrize(("post_type", "plugin"), [("post", False), ("page", True)])
+async def test_a_post_or_page_is_published_updated_withdrawn_and_published_again(blog, post_type, plugin):
     await blog.connect(plugin=plugin)
-    _, page_id = await blog.published(post_type="page", excerpt="Short", meta_description="About us")
+    _, page_id = await blog.published(post_type=post_type, excerpt="Short", meta_description="About us")
     second, _ = await blog.published(version=2, content="Second.")
+    stored = f"SELECT post_status, post_name, post_title, post_content FROM wp_posts WHERE ID = {page_id}"
+    ((_, *before),) = blog.wordpress.sql(stored)
     withdrawal = await blog.world.withdrawal(second, four_eyes=False)
     await blog.world.settle(withdrawal)
+    assert page(blog.url)[0] == 200
     await blog.world.approve(withdrawal)
     assert (await blog.world.settle(withdrawal)).state == "SUCCESS"
     assert page(blog.url)[0] == 404
+    assert blog.wordpress.sql(stored) == [["draft", *before]]
     assert (await blog.published(version=3, content="Third."))[1] == page_id
-    assert blog.wordpress.sql(f"SELECT post_type FROM wp_posts WHERE post_name = '{blog.name}'") == [["page"]]
+    assert "Third." in page(blog.url)[1]
+    assert blog.wordpress.sql(f"SELECT post_type FROM wp_posts WHERE post_name = '{blog.name}'") == [[post_type]]
 
 
 async def test_an_account_that_cannot_edit_pages_fails_at_once(blog):

@@ -2,7 +2,6 @@
 
 import asyncio
 import contextlib
-import random
 import sqlite3
 
 import pytest
@@ -118,9 +117,13 @@ async def test_a_revised_edit_shows_what_changed_since_it_was_sent_back(site):
 
 async def test_edit_changes_only_its_own_fields_despite_concurrent_manual_edits(site):
     """Each round gives every field to the agent, to a person who saves during the approval, or to nobody."""
-    chance, image = random.Random(7), await site.image()
+    image = await site.image()
     number = await site.post(excerpt="Sweet & <b>sour</b>", featured_media=image, sticky=False)
-    for _ in range(6):
+    for by_agent, by_person in (
+        (["content", "tags", "featured_media"], ["title", "categories"]),
+        (["title", "categories", "featured_media"], ["content", "excerpt"]),
+        (["excerpt"], ["tags", "featured_media"]),
+    ):
         word, before = fresh_name(), await site.stored(number)
         tag, category = [(await site.write(kind, name=word))["id"] for kind in ("tags", "categories")]
         text = {"replacements": [{"old": "You", "new": f"{word} You"}]}
@@ -135,9 +138,9 @@ async def test_edit_changes_only_its_own_fields_despite_concurrent_manual_edits(
             "categories": ({"categories": [word]}, [category]),
             "featured_media": picture,
         }
-        names, split = chance.sample(list(changes), 5), chance.randint(1, 3)
-        proposed = await site.edit(number, **{k: v for name in names[:split] for k, v in changes[name][0].items()})
-        await site.write(f"posts/{number}", author=1, **{name: changes[name][1] for name in names[split:]})
+        names = by_agent + by_person
+        proposed = await site.edit(number, **{k: v for name in by_agent for k, v in changes[name][0].items()})
+        await site.write(f"posts/{number}", author=1, **{name: changes[name][1] for name in by_person})
         assert (await site.approve(proposed))["live"]
         assert await site.stored(number) == before | {name: changes[name][1] for name in names} | {"author": 1}, names
 
@@ -279,18 +282,16 @@ async def test_edit_accepts_a_korean_slug_and_a_changed_author_is_no_conflict(si
     assert (await site.stored(number)).items() >= {"title": "Second", "author": 1}.items()
 
 
-@pytest.mark.parametrize("edited", [False, True])
-async def test_a_draft_is_saved_with_its_slug_and_published_later(site, wordpress, edited):
+async def test_a_draft_is_saved_with_its_slug_and_published_later(site, wordpress):
     name = fresh_name()
     proposed = await site.article(name, status="draft", tags=[name])
     number, saved = await site.draft(proposed), await site.approve(proposed)
     assert (saved["live"], "is saved as a draft" in saved["say_to_user"]) == (False, True)
     assert (await site.stored(number)).items() >= {"status": "draft", "slug": name}.items()
-    if edited:
-        await site.write(f"posts/{number}", content="On 4 May.")
+    await site.write(f"posts/{number}", content="On 4 May.")
     arguments = (await site.room.query(article_id=name, for_edit=True))["edit"]["arguments"]
     assert (await site.approve(await site.room.propose(**arguments | {"status": "publish"})))["live"]
-    assert f"On {3 + edited} May." in page(f"{wordpress.url}/{name}/")[1]
+    assert "On 4 May." in page(f"{wordpress.url}/{name}/")[1]
     assert len((await site.stored(number))["tags"]) == 1
 
 

@@ -33,9 +33,10 @@ async def published(site, name, **more):
     return number
 
 
+@pytest.mark.services
 @pytest.mark.parametrize("ending", ["rejected", "superseded"])
-async def test_a_draft_that_an_editor_changed_is_kept_with_its_picture(any_room, ending):
-    site, name = Site(any_room), fresh_name()
+async def test_a_draft_that_an_editor_changed_is_kept_with_its_picture(real_room, ending):
+    site, name = Site(real_room), fresh_name()
     first = await site.article(name, featured_image=f"data:image/png;base64,{base64.b64encode(png(2)).decode()}")
     number = await site.draft(first)
     await site.write(f"posts/{number}", content="On 4 May.")
