@@ -279,21 +279,19 @@ main(sys.argv[1:])
 
 
 @pytest.mark.behaviour("threat.25")
-@pytest.mark.parametrize("version", [None, "2026-07-28"])
-def test_internal_error_reveals_no_details_to_the_client(shared: Home, version: str | None) -> None:
-    token = token_of(shared)
-    message = tool_call("propose_publish", **ARTICLE)
-    changes: dict[str, str] = {}
-    if version:
-        meta = {
-            "io.modelcontextprotocol/protocolVersion": version,
-            "io.modelcontextprotocol/clientCapabilities": {},
-        }
-        message["params"]["_meta"] = meta
-        changes = {"MCP_Protocol_Version": version, "Mcp_Method": "tools/call", "Mcp_Name": "propose_publish"}
+def test_internal_error_reveals_no_details_to_the_client(shared: Home) -> None:
+    token, version = token_of(shared), "2026-07-28"
+    legacy, modern = (tool_call("propose_publish", **ARTICLE) for _ in range(2))
+    modern["params"]["_meta"] = {
+        "io.modelcontextprotocol/protocolVersion": version,
+        "io.modelcontextprotocol/clientCapabilities": {},
+    }
+    headers = {"MCP_Protocol_Version": version, "Mcp_Method": "tools/call", "Mcp_Name": "propose_publish"}
     with reachable(shared, "--no-worker", command=[sys.executable, "-c", FAILING]) as at:
-        told = at.send(calling(at.port, token, message, **changes).raw())
-        log = at.logged()
-    assert told.document["error"]["code"] == -32603
-    assert "canary" not in told.body.decode() + log
-    assert "RuntimeError" in log
+        for message, changes in ((legacy, {}), (modern, headers)):
+            before = len(at.logged())
+            told = at.send(calling(at.port, token, message, **changes).raw())
+            log = at.logged()
+            assert told.document["error"]["code"] == -32603
+            assert "canary" not in told.body.decode() + log
+            assert "RuntimeError" in log[before:]

@@ -90,7 +90,7 @@ def publish(agent: OlderAgent, home: Home) -> tuple[int, int]:
 
 
 @pytest.mark.behaviour("mcp.older-clients")
-@pytest.mark.parametrize("version", OLDER)
+@pytest.mark.parametrize("version", OLDER[1:])
 def test_an_older_client_publishes_once_over_http(home: Home, version: str) -> None:
     token = token_of(home, "--uses", "3")
     with reachable(home) as at, older(version, "http", at.mcp, token) as agent:

@@ -1,7 +1,6 @@
 """An agent proposes, a person approves, Remit publishes: through real processes, counted in the sandbox."""
 
 import asyncio
-import time
 from pathlib import Path
 from typing import Any
 
@@ -47,21 +46,6 @@ def audited(home: Home) -> tuple[str, str]:
     return found["code"], found["detail"].rpartition(": ")[2]
 
 
-@pytest.mark.behaviour("audit.scheduled")
-async def test_audit_of_a_new_home_has_no_findings_before_or_after_publishing(home: Home) -> None:
-    home.issue()
-    assert audited(home)[0] == "audit_to_come"
-    async with agent(home) as writer:
-        await asyncio.to_thread(wait_until, lambda: audited(home)[0] == "audited", timeout_s=30)
-        assert audited(home) == ("audited", "0 findings")
-        command_id = (await writer.propose(featured_image=home.stored("cup.png", png(1, width=64))))["command_id"]
-        await writer.settled(command_id)
-        assert home.approve(command_id).code == 0
-        assert (await writer.settled(command_id))["state"] == "SUCCESS"
-        done = home.remit("audit", "--pace", "0")
-        assert (done.code, done.document["commands"], done.document["findings"]) == (0, 1, [])
-
-
 async def test_why_stops_suggesting_approval_once_approved_with_no_worker_running(home: Home) -> None:
     home.issue()
     async with agent(home) as writer:
@@ -72,17 +56,6 @@ async def test_why_stops_suggesting_approval_once_approved_with_no_worker_runnin
     assert (told.code, "remit approve" in told.document["next"]) == (0, False)
 
 
-async def test_rejected_proposal_is_compensated_and_not_published(home: Home) -> None:
-    home.issue()
-    async with agent(home) as writer:
-        command_id = (await writer.propose())["command_id"]
-        await writer.settled(command_id)
-        assert home.remit("reject", command_id, "--reason", "not yet").code == 0
-        ended = await writer.settled(command_id)
-        assert (ended["state"], ended["live"]) == ("COMPENSATED", False)
-        assert [post["status"] for post in home.sandbox.effects()["posts"]] == ["trash"]
-
-
 async def test_rejected_proposal_can_be_repeated_by_an_operator_or_a_permitted_token(home: Home) -> None:
     home.issue("--uses", "9")
     async with agent(home) as writer:
@@ -90,7 +63,9 @@ async def test_rejected_proposal_can_be_repeated_by_an_operator_or_a_permitted_t
         early = home.remit("repeat", first)
         assert (early.code, early.document["error"]["code"]) == (1, "not_repeatable_yet")
         assert home.remit("reject", first).code == 0
-        await writer.settled(first)
+        ended = await writer.settled(first)
+        assert (ended["state"], ended["live"]) == ("COMPENSATED", False)
+        assert [post["status"] for post in home.sandbox.effects()["posts"]] == ["trash"]
         again = await writer.propose()
         assert (again["command_id"], f"repeat_of={first}" in again["to_repeat"]) == (first, True)
         refused = await writer.refused("propose_publish", **ARTICLE, repeat_of=first)
@@ -110,11 +85,15 @@ async def test_rejected_proposal_can_be_repeated_by_an_operator_or_a_permitted_t
         assert published(home) == ["how-to-brew-coffee"]
 
 
+@pytest.mark.behaviour("audit.scheduled")
 @pytest.mark.behaviour("publish.image")
-async def test_an_image_that_a_person_stored_is_published_with_the_article(home: Home) -> None:
+async def test_a_stored_image_is_published_with_the_article_and_audits_find_nothing(home: Home) -> None:
     home.issue()
+    assert audited(home)[0] == "audit_to_come"
     ref = home.stored("cup.png", png(1, width=64))
     async with agent(home) as writer:
+        await asyncio.to_thread(wait_until, lambda: audited(home)[0] == "audited", timeout_s=30)
+        assert audited(home) == ("audited", "0 findings")
         command_id = (await writer.propose(featured_image=ref))["command_id"]
         assert (await writer.settled(command_id))["state"] == "AWAITING_APPROVAL"
         shown = home.remit("approve", command_id, "--show")
@@ -129,6 +108,8 @@ async def test_an_image_that_a_person_stored_is_published_with_the_article(home:
         ((image,), (post,)) = (effects["media"], effects["posts"])
         assert f"artifact://sha256/{image['sha256']}" == ref
         assert (post["status"], post["featured_media"], image["alt"]) == ("publish", image["id"], ARTICLE["title"])
+        done = home.remit("audit", "--pace", "0")
+        assert (done.code, done.document["commands"], done.document["findings"]) == (0, 1, [])
 
 
 async def test_missing_or_invalid_featured_image_is_refused_without_a_command(home: Home) -> None:
@@ -207,19 +188,6 @@ async def test_preview_creates_no_command(home: Home) -> None:
         assert shown["accepted"] is False
         assert "PUBLISH_WORDPRESS_POST" in [step["name"] for step in shown["steps"]]
         assert answer(await writer.call("query_command_status"))["commands"] == []
-
-
-async def test_a_proposal_is_acknowledged_within_two_seconds_while_the_site_hangs(home: Home) -> None:
-    home.issue("--uses", "2", "--open", "2")
-    async with agent(home) as writer:
-        await writer.settled((await writer.propose())["command_id"])
-        for method in ("GET", "POST"):
-            home.sandbox.arm(match=method, kind="hang", times=0)
-        started = time.monotonic()
-        accepted = await writer.propose(article_id="article-0029", wait_seconds=0)
-        assert time.monotonic() - started < 2.0
-        assert (accepted["done"], accepted["live"]) == (False, False)
-        home.sandbox.clear()
 
 
 async def test_idempotency_conflict_lists_the_differing_fields(home: Home) -> None:

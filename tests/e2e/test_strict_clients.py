@@ -4,13 +4,15 @@ import json
 import os
 import re
 import subprocess
+import sys
 from contextlib import contextmanager
+from pathlib import Path
 
 import jsonschema
 import pytest
 
 from tests.e2e.real import fresh_name, rows_of
-from tests.e2e.test_first_site import WAIT_S, installed_wheel
+from tests.e2e.test_first_site import WAIT_S
 from tests.e2e.test_other_clients import OlderAgent, clients  # noqa: F401 (an autouse fixture)
 from tests.e2e.world import ARTICLE, Home, agent, answer
 from tests.services import wait_until
@@ -29,7 +31,7 @@ def typescript_agent(entry):
 
 def test_a_typescript_client_is_refused_follows_the_fix_and_publishes(tmp_path, wordpress):
     editor, title, home = wordpress.users["editor"], fresh_name(), Home(tmp_path / "remit-home")
-    remit, out = installed_wheel(tmp_path / "venv"), tmp_path / "out"
+    remit, out = Path(sys.executable).with_name("remit"), tmp_path / "out"
     shell = {"cwd": tmp_path, "env": {"HOME": str(tmp_path), "PATH": os.defpath}, "text": True}
     account = ["--wordpress", wordpress.url, "--user", editor.login, "--password-file", "-", "--operator", "olivia"]
     subprocess.run([remit, "init", *account], input=editor.application_password, check=True, **shell)
