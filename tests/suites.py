@@ -69,13 +69,11 @@ COLD = (
 )
 """Tests whose processes start normally. Elsewhere `tests.stage.starter` forks them with Remit already imported."""
 ALSO_ON_POSTGRESQL = (
-    "tests/integration/plans/test_real_servers.py::test_killing_the_worker",
     "tests/integration/declared/test_openapi.py::test_no_rule_approves",
     "tests/integration/declared/test_repeats.py::test_a_restart_recurs",
     "tests/e2e/test_erasable_intents.py::test_the_approver",
     "tests/e2e/test_erasable_intents.py::test_a_later_command",
     "tests/integration/test_history_cost.py::test_a_spent_rule",
-    "tests/integration/wrapped/test_order.py::test_writes_that_are_released",
     "tests/integration/wrapped/test_order.py::test_a_failed_move",
     "tests/integration/wrapped/test_undo.py::test_an_undo_never_overwrites",
     "tests/integration/test_orders.py::test_a_declined_payment",

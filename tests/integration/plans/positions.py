@@ -110,9 +110,9 @@ async def check_effects(stage, job, state, writes):
     assert found == (state, writes), f"{found} instead of {state, writes}"
 
 
-async def check_failures(stage, job):
+async def check_failures(stage, job, positions=POSITIONS):
     """Each earlier call is made once and undone once, the refused one is sent once, and no later one is sent."""
-    for position in POSITIONS:
+    for position in positions:
         earlier = stage.landed(job)
         async with job.arguments(failing=position) as proposal:
             ended = await stage.settled(await stage.start(*proposal))
@@ -120,15 +120,16 @@ async def check_failures(stage, job):
         await check_effects(stage, job, job.before, earlier + 2 * position - 1)
 
 
-async def check_recovery(stage, job, run):
-    """`run` puts a fault at every position, first of the plan and then of its undo."""
+async def check_recovery(stage, job, run, run_undo):
+    """`run` puts a fault at every position of the plan, and `run_undo` at every position of its undo."""
     stage.proxy.disarm()
     earlier = stage.landed(job)
     async with job.arguments() as proposal:
         done = await run(job, *proposal)
     assert (done["state"], done["calls"]) == ("SUCCESS", {"DONE": "1-5"}), str(done)
     await check_effects(stage, job, job.after, earlier + 5)
-    undone = await run(job, *job.undo(done["command_id"]))
+    stage.proxy.disarm()
+    undone = await run_undo(job, *job.undo(done["command_id"]))
     assert (undone.get("state"), undone.get("calls")) == ("SUCCESS", {"DONE": "1-5"}), str(undone)
     await check_effects(stage, job, job.before, earlier + 10)
 
@@ -136,5 +137,5 @@ async def check_recovery(stage, job, run):
 async def check_every_position(stage, new_job):
     """The plan with lost responses corrects the five that failed, so it has their objects and keys."""
     await check_failures(stage, job := await new_job())
-    await check_recovery(stage, job, stage.losing_responses)
-    await check_recovery(stage, await new_job(), stage.killing_the_worker)
+    await check_recovery(stage, job, stage.losing_responses, stage.losing_responses)
+    await check_recovery(stage, await new_job(), stage.killing_the_worker, stage.killing_the_worker)

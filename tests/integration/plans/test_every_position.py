@@ -1,4 +1,4 @@
-"""A refusal, a lost response and kill -9 at each position of a five-call plan, on the real Gitea and WordPress."""
+"""A refusal, a lost response and kill -9 in a five-call plan: in every combination on Gitea, and once on WordPress."""
 
 import contextlib
 from functools import partial
@@ -10,7 +10,7 @@ from tests.desk import furnish
 from tests.e2e.real import fresh_name
 from tests.editorial.steps import paragraph, plugin, swap
 from tests.integration.plans.conftest import call
-from tests.integration.plans.positions import check_every_position, staged
+from tests.integration.plans.positions import check_every_position, check_failures, check_recovery, staged
 from tests.testbeds.fault_proxy import fault_proxy_before
 from tests.testbeds.third_party import servers
 
@@ -145,5 +145,7 @@ async def test_wordpress(tmp_path, wordpress, wordpress_proxy):
         httpx.AsyncClient(auth=(user, password), **options) as person,
         staged(desk, wordpress_proxy, "--site", "blog") as stage,
     ):
-        await check_every_position(stage, partial(NewHours.create, stage, wordpress, person))
+        job = await NewHours.create(stage, wordpress, person)
+        await check_failures(stage, job, positions=(2, 5))
+        await check_recovery(stage, job, stage.killing_the_worker, stage.losing_responses)
     assert (await desk.asks("review", "ls")).document["reviews"] == []

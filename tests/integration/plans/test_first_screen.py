@@ -2,9 +2,6 @@
 
 import pytest
 
-from server.app import open_installation
-from server.configuration.loader import load_config
-from server.jobs.waiting import describe_change
 from tests.integration.plans.conftest import call, planning
 from tests.integration.plans.screens import phone
 from tests.testbeds.third_party.servers import memory_server
@@ -17,11 +14,6 @@ def meetings(notes, count):
     for number in range(1, count + 1):
         (notes.folder / f"meeting-{number}.md").write_text(f"Meeting {number}\n")
     return [notes.move(f"meeting-{number}.md", f"archive/meeting-{number}.md") for number in range(1, count + 1)]
-
-
-async def alert_text(desk, plan):
-    async with open_installation(load_config(desk.home)) as at:
-        return await at.store.read(lambda conn: describe_change(conn, plan["command_id"]))
 
 
 async def undo_of(agent, plan):
@@ -60,18 +52,3 @@ async def test_a_plan_of_12_and_its_undo_fit_the_first_screen(desk, notes, tmp_p
         assert not any(word in page for word in ("changed_since", "command_id", "{", "Point of no return"))
         await window.prefer("dark")
         assert await window.accessibility_faults() == []
-
-
-async def test_two_harmful_calls_among_200_are_on_the_first_screen(desk, notes, tmp_path):
-    await desk.wrapped("files", command=notes.server)
-    for folder in ("archive", "public"):
-        (notes.folder / folder).mkdir()
-    (notes.folder / "photo.png").write_bytes(b"\x89PNG\xff\xfe")
-    calls = meetings(notes, 198)
-    calls[100:100] = [notes.move("a.md", "public/a.md"), notes.write("photo.png", "gone")]
-    async with planning(desk) as agent, phone(desk, tmp_path / "profile") as window:
-        plan = await agent.plan(*calls)
-        screen = await window.first_screen(plan)
-        assert "199 files moved, 1 edited. 1 call cannot be undone." in screen
-        assert screen.index("lost for good") < screen.index("a.md to public/a.md") < screen.index("198 files moved")
-        assert "(199 files moved, 1 edited. 1 call cannot be undone.)" in await alert_text(desk, plan)

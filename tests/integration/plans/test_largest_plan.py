@@ -10,18 +10,35 @@ from server.cli.options import acting_operator
 from server.cli.renewal import TokenRenewal
 from server.configuration.loader import load_config
 from server.configuration.roles import OperatorVerb
+from server.jobs.waiting import describe_change
 from tests.integration.plans.conftest import Planner
+from tests.integration.plans.screens import phone
 
-pytestmark = [pytest.mark.slow, pytest.mark.services]
+pytestmark = [pytest.mark.slow, pytest.mark.services, pytest.mark.xdist_group("console-browser")]
 RUN = 51
 """The fewest calls that get a short result. Running more only takes longer."""
 
 
-async def test_the_largest_plan_fits_in_a_token_and_a_long_one_has_short_results(desk, notes):
+async def check_first_screen(desk, at, plan, profile):
+    """The two harmful calls come before the 198 harmless ones."""
+    async with phone(desk, profile) as window:
+        screen = await window.first_screen(plan)
+    assert "199 files moved, 1 edited. 1 call cannot be undone." in screen
+    assert screen.index("lost for good") < screen.index("a.md to public/a.md") < screen.index("198 files moved")
+    alert = await at.store.read(lambda conn: describe_change(conn, plan["command_id"]))
+    assert "(199 files moved, 1 edited. 1 call cannot be undone.)" in alert
+
+
+async def test_the_largest_plan_fits_in_a_token_and_on_a_phone_and_a_long_one_has_short_results(desk, notes, tmp_path):
+    for folder in ("archive", "public"):
+        (notes.folder / folder).mkdir()
     for number in range(CALLS_MAX):
         (notes.folder / f"IMG_{number}.txt").write_text(str(number))
     before = notes.files()
+    (photo := notes.folder / "photo.png").write_bytes(b"\x89PNG\xff\xfe")
     moves = [notes.move(f"IMG_{number}.txt", f"holiday-{number}.txt") for number in range(CALLS_MAX)]
+    calls = [notes.move(f"IMG_{number}.txt", f"archive/IMG_{number}.txt") for number in range(CALLS_MAX - 2)]
+    calls[100:100] = [notes.move("a.md", "public/a.md"), notes.write("photo.png", "gone")]
     await desk.wrapped("files", command=notes.server)
     async with desk.serving() as served, open_installation(load_config(desk.home)) as at:
         agent = Planner(desk, served.send, served.tools)
@@ -29,9 +46,11 @@ async def test_the_largest_plan_fits_in_a_token_and_a_long_one_has_short_results
         await renewal.choose_decision(None, new=True, days=30)
         await renewal.check()
         assert (await agent.plan(*moves, moves[0]))["code"] == "limit_exceeded"
-        largest = await agent.plan(*moves)
+        largest = await agent.plan(*calls)
         assert (largest["state"], largest["calls"]) == ("AWAITING_APPROVAL", {"PENDING": f"1-{CALLS_MAX}"})
+        await check_first_screen(desk, at, largest, tmp_path / "profile")
         await agent.send("propose_undo", {"command_id": largest["command_id"]})
+        photo.unlink()  # `notes.files` reads only text
         assert (await agent.plan(*moves[::-1], preview=True))["accepted"] is False  # the token has room for its undo
 
         done = await agent.run_plan(*moves[:RUN])

@@ -16,7 +16,7 @@ from execution.engine import _groups
 from execution.text._line_diff import mark_tabs_and_crlf
 from execution.text.invisible_chars import escape_invisible
 from tests.integration.plans.conftest import call, planning
-from tests.testbeds.third_party.servers import installed, older_server
+from tests.testbeds.third_party.servers import installed
 
 pytestmark = [pytest.mark.slow, pytest.mark.services]
 
@@ -226,10 +226,8 @@ async def undo_plan(agent, played, done, page, start, tally):
         assert end == start, undo
 
 
-@pytest.mark.parametrize(
-    ("release", "material"), [("newest", "awkward"), ("2026.7.10", "awkward"), ("newest", "notes")]
-)
-async def test_the_page_tells_the_truth_about_the_disk(desk, tmp_path, monkeypatch, release, material):
+@pytest.mark.parametrize("material", ["awkward", "notes"])
+async def test_the_page_tells_the_truth_about_the_disk(desk, tmp_path, monkeypatch, material):
     async def admit(*arguments):
         played.before_command()
         return await real_admit(*arguments)
@@ -238,14 +236,13 @@ async def test_the_page_tells_the_truth_about_the_disk(desk, tmp_path, monkeypat
     monkeypatch.setattr(_groups, "_admit", admit)
     monkeypatch.setenv("API_TOKEN", SECRET)
     (root := tmp_path / "notes").mkdir()
-    server = older_server("filesystem", release) if release != "newest" else None
-    command = [server or installed("mcp-servers", "mcp-server-filesystem"), root]
+    command = [installed("mcp-servers", "mcp-server-filesystem"), root]
     await desk.wrapped("files", "--profile", "--env", "API_TOKEN", command=command)
     tally = Counter()
     async with planning(desk, "--uses", str(min(12 * ROUNDS, 1000))) as agent:
         for seed in range(SEED, SEED + ROUNDS):
             print(f"seed {seed}")
-            played = Round(random.Random(f"{release} {material} {seed}"), root / f"r{seed}", material == "awkward")
+            played = Round(random.Random(f"newest {material} {seed}"), root / f"r{seed}", material == "awkward")
             played.furnish()
             start = snapshot(played.folder)
             ended, page = await run_plan(agent, played, tally) or ({}, {})

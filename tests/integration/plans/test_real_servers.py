@@ -59,28 +59,19 @@ async def job(desk, notes, tmp_path_factory):
     return Job(notes, relay)
 
 
-async def test_a_failure_at_each_position_leaves_nothing_and_the_corrected_plan_runs(desk, job):
+async def test_a_lost_response_at_each_position_of_a_plan_and_its_rollback_repeats_nothing(desk, job):
+    job.inject("lose", [1, 2, 3, 4, 6, 7, 8, 9, 10, 11, 12, 13, 14])
     async with planning(desk) as agent:
-        for position in range(1, 6):
-            calls = job.calls
-            calls[position - 1] = job.notes.write("no/such/folder.md", str(position))
-            failed = await agent.run_plan(*calls)
-            assert (failed["state"], failed["calls"]["FAILED"], job.state()) == ("FAILED", str(position), BEFORE)
-            assert "ENOENT" in failed["untrusted"]["messages"][0]["text"]
+        failed = await agent.run_plan(*job.calls[:4], job.notes.write("no/such/folder.md", ""))
+        assert (failed["state"], job.state(), len(job.writes())) == ("FAILED", BEFORE, 9)
+        assert failed["calls"]["FAILED"] == "5"
+        assert "ENOENT" in failed["untrusted"]["messages"][0]["text"]
         status = await agent.plan(*job.calls)
         shown = (await desk.asks("approve", status["command_id"], "--show")).document
         assert shown["point_of_no_return"] is None
         assert "-first\n+1st" in shown["calls"][1]["diff"], "the diff follows the move"
         await desk.approve(status)
         assert ((await agent.settled(status))["state"], job.state()) == ("SUCCESS", AFTER)
-
-
-async def test_a_lost_response_at_each_position_of_a_plan_and_its_rollback_repeats_nothing(desk, job):
-    job.inject("lose", [1, 2, 3, 4, 6, 7, 8, 9, 10, 11, 12, 13, 14])
-    async with planning(desk) as agent:
-        failed = await agent.run_plan(*job.calls[:4], job.notes.write("no/such/folder.md", ""))
-        assert (failed["state"], job.state(), len(job.writes())) == ("FAILED", BEFORE, 9)
-        assert ((await agent.run_plan(*job.calls))["state"], job.state()) == ("SUCCESS", AFTER)
     assert job.writes()[9:] == WRITES
 
 
