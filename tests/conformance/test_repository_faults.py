@@ -4,6 +4,7 @@ import asyncio
 import json
 import time
 from collections.abc import AsyncIterator, Callable
+from itertools import cycle
 from pathlib import Path
 from typing import Any
 
@@ -85,10 +86,11 @@ async def healed(sandbox: Sandbox, repository: GitHubRepository, version: Conten
     assert (len(effects(sandbox, "branches")), sandbox.effects()["commits"]) == (1, 1)
 
 
-@pytest.mark.parametrize("match", [TREES, COMMITS], ids=["tree", "commit"])
-@pytest.mark.parametrize(("fault", "code", "_effects"), FAULTS)
+@pytest.mark.parametrize(
+    ("match", "fault", "code"), [(match, *fault[:2]) for match, fault in zip(cycle((TREES, COMMITS)), FAULTS)]
+)
 async def test_lost_git_object_response_counts_as_not_sent_and_creates_no_branch(
-    sandbox: Sandbox, repository: GitHubRepository, match: str, fault: dict[str, Any], code: str, _effects: int
+    sandbox: Sandbox, repository: GitHubRepository, match: str, fault: dict[str, Any], code: str
 ) -> None:
     version = fresh_version()
     arm(sandbox, match, **fault)

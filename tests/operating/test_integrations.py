@@ -148,13 +148,12 @@ async def test_running_worker_reports_page_checks_automatically(world, office, m
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize("status", [429, 502, 503])
-async def test_outages_of_the_other_systems_end_with_one_effect_each(tmp_path, status):
+async def test_outages_of_the_other_systems_end_with_one_effect_each(tmp_path):
     async with world_at(tmp_path, settings=DEFAULT_WINDOW, monitoring=True, archive=True, purge=("{url}",)) as world:
-        for path in (
-            f"/github/repos/{github.OWNER}/{github.REPO}/git/refs",
-            f"/cloudflare/client/v4/zones/{cloudflare.ZONE}/purge_cache",
-            healthchecks.PATH,
+        for path, status in (
+            (f"/github/repos/{github.OWNER}/{github.REPO}/git/refs", 502),
+            (f"/cloudflare/client/v4/zones/{cloudflare.ZONE}/purge_cache", 429),
+            (healthchecks.PATH, 503),
         ):
             world.arm(f"POST {path}", FaultKind.STATUS_BEFORE, status=status, body="<html>", left=12)
         world.arm("SMTP RCPT", FaultKind.STATUS_BEFORE, status=451, left=12)

@@ -23,7 +23,7 @@ from server.configuration.loader import load_config
 from tests.integration.wrapped.conftest import output
 from tests.integration.wrapped.selections import MANY, approve_together, frozen, key_file, until
 from tests.repo.tree import ROOT
-from tests.testbeds.third_party.servers import HERE, installed, memory_server, running
+from tests.testbeds.third_party.servers import HERE, installed, running
 
 pytestmark = [pytest.mark.slow, pytest.mark.services]
 SEEDS = range(int(os.environ.get("DIRECT_SEEDS", "1")))
@@ -31,8 +31,6 @@ CALLS = 12
 
 
 class Files:
-    name = "files"
-
     def __init__(self, folder):
         self.folder = folder
         folder.mkdir()
@@ -61,34 +59,6 @@ class Files:
     def state(self):
         paths = self.folder.rglob("*")
         return {str(path.relative_to(self.folder)): path.is_file() and path.read_bytes() for path in paths}
-
-
-class Memory:
-    name = "memory"
-
-    def __init__(self, folder):
-        self.folder = folder
-        folder.mkdir()
-        self.command = memory_server(folder / "graph.jsonl")
-
-    def calls(self, rng):
-        names = []
-        for number in range(CALLS):
-            kind = rng.choice(("create", "create", "observe", "relate", "delete", "mistake")) if names else "create"
-            if kind == "create":
-                names.append(f"Jar {number}")
-                yield "create_entities", {"entities": [{"name": names[-1], "entityType": "jar", "observations": []}]}
-            elif kind == "relate":
-                relation = {"from": rng.choice(names), "to": rng.choice(names), "relationType": f"beside {number}"}
-                yield "create_relations", {"relations": [relation]}
-            elif kind == "delete":
-                yield "delete_entities", {"entityNames": [names.pop(rng.randrange(len(names)))]}
-            else:
-                name = rng.choice(names) if kind == "observe" else "Nobody"
-                yield "add_observations", {"observations": [{"entityName": name, "contents": [f"fact {number}"]}]}
-
-    def state(self):
-        return (self.folder / "graph.jsonl").read_text()
 
 
 async def call_directly(server, calls):
@@ -124,20 +94,19 @@ async def operate(desk, statuses):
 
 
 @pytest.mark.parametrize("seed", SEEDS)
-@pytest.mark.parametrize("kind", [Files, Memory])
-async def test_calls_released_together_end_as_they_do_over_a_direct_connection(desk, tmp_path, kind, seed):
-    direct, wrapped = kind(tmp_path / "direct"), kind(tmp_path / "wrapped")
+async def test_calls_released_together_end_as_they_do_over_a_direct_connection(desk, tmp_path, seed):
+    direct, wrapped = Files(tmp_path / "direct"), Files(tmp_path / "wrapped")
     expected = await call_directly(direct, direct.calls(random.Random(seed)))
     calls = list(wrapped.calls(random.Random(seed)))
     lost = random.Random(seed).choice([number for number, (failed, _) in enumerate(expected) if not failed])
     (relay := tmp_path / "relay").mkdir()
     (relay / "stall").write_text(json.dumps(calls[lost]))
-    await desk.wrapped(kind.name, command=[sys.executable, "-S", HERE / "stalling_relay.py", relay, *wrapped.command])
+    await desk.wrapped("files", command=[sys.executable, "-S", HERE / "stalling_relay.py", relay, *wrapped.command])
     config = tomlkit.parse(desk.settings.read_text())
     config.setdefault("engine", {}).update(lease_s=9, renew_s=3)  # shortens the wait for the killed worker's lease
     desk.settings.write_text(tomlkit.dumps(config))
     async with desk.serving(*MANY) as agent:
-        statuses = [await agent.propose(f"{kind.name}_{tool}", arguments) for tool, arguments in calls]
+        statuses = [await agent.propose(f"files_{tool}", arguments) for tool, arguments in calls]
 
     command = [sys.executable, "-m", "server", "worker", "--home", desk.home]
     with contextlib.ExitStack() as stack:

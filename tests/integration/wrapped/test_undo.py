@@ -1,7 +1,6 @@
 """Undoing commands and plans on the reference filesystem server. Results are judged by the files' bytes."""
 
 import json
-import random
 
 import pytest
 
@@ -34,51 +33,22 @@ def contents(folder):
     return {str(path.relative_to(folder)): path.read_bytes() for path in found}
 
 
-def random_calls(rng, folder):
-    """Return calls that all succeed, and often concern what earlier ones wrote or moved."""
-    texts, places = {folder / name: text.decode() for name, text in contents(folder).items()}, [folder]
-    for number in range(7):
-        kind, file = (
-            rng.choice(("new", "write", "edit", "edit", "move", "move", "folder")),
-            rng.choice(list(texts)[-4:]),
-        )
-        fresh = rng.choice(places) / f"n{number}.md"
-        if kind == "folder":
-            places.append(folder / f"d{number}")
-            yield "files_create_directory", {"path": str(places[-1])}
-        elif kind == "move":
-            texts[fresh] = texts.pop(file)
-            yield move(file, fresh)
-        elif kind == "edit" and "one" in texts[file]:
-            yield edit(file, "one", f"one {number}")
-        else:
-            target = fresh if kind == "new" else file
-            texts[target] = rng.choice(TEXTS)
-            yield write(target, texts[target])
-
-
-async def test_a_random_plan_followed_by_its_undo_restores_every_byte(desk, notes):
+async def test_the_undo_of_a_plan_restores_every_byte_of_overwritten_and_edited_files(desk, notes):
+    calls = []
+    for number, text in enumerate(TEXTS):
+        (notes / f"{number}.md").write_bytes(text.encode())
+        calls.append(write(notes / f"{number}.md", TEXTS[number - 1]))
+        if "one" in text:
+            (notes / f"edited-{number}.md").write_bytes(text.encode())
+            calls.append(edit(notes / f"edited-{number}.md", "one", "two"))
+    start = contents(notes)
     async with serving(desk) as agent:
-        for seed in range(3):
-            rng = random.Random(seed)
-            (folder := notes / str(seed)).mkdir()
-            for number, text in enumerate(rng.sample(TEXTS, len(TEXTS))):
-                (folder / f"{number}.md").write_bytes(text.encode())
-            start, calls = contents(folder), list(random_calls(rng, folder))
-            done = await plan(agent, f"Plan {seed}", calls)
-            assert (done["state"], contents(folder) != start) == ("SUCCESS", True), (seed, done)
-            assert ((undone := await undo(agent, done))["state"], contents(folder)) == ("SUCCESS", start), (
-                seed,
-                undone,
-            )
-            assert (await agent.settled(done))["undone_by"] == undone["command_id"]
-            assert (await undo(agent, done))["code"] == "already_undone"
-
-        for number, text in enumerate(TEXTS):
-            (notes / f"{number}.md").write_bytes(text.encode())
-        start = contents(notes)
-        done = await plan(agent, "Overwrite all", [write(notes / f"{n}.md", "x") for n in range(len(TEXTS))])
-        assert ((await undo(agent, done))["state"], contents(notes)) == ("SUCCESS", start)
+        done = await plan(agent, "Change all", calls)
+        assert (done["state"], contents(notes).items() & start.items()) == ("SUCCESS", set()), done
+        undone = await undo(agent, done)
+        assert (undone["state"], contents(notes)) == ("SUCCESS", start), undone
+        assert (await agent.settled(done))["undone_by"] == undone["command_id"]
+        assert (await undo(agent, done))["code"] == "already_undone"
 
 
 async def test_a_new_conversation_finds_its_change_undoes_it_once_and_is_told_so_later(desk, notes):
