@@ -149,6 +149,10 @@ async def _run_listed(source: RowSource, effect: Effect) -> list[RowChange]:
         names = key if is_keyed else source.columns(table)
         result = await source.session.run(_returning(source, effect, names))
         returned = [source.decode(names, row) for row in result.rows]
+        if source.dialect.is_sqlite and is_keyed and effect.action == "delete":
+            # SQLite does not return a row that a cascade has deleted first. The rows are read again below.
+            keys = {pick(row, key) for row in returned}
+            returned += [change.row for change in own if change.id not in keys]
         _require_count(effect, len(returned))
     if is_keyed or (key and effect.action == "insert"):
         keyed = [row for row in returned if known(pick(row, key))]

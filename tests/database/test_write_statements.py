@@ -194,6 +194,7 @@ async def test_cascades_of_every_kind_are_shown_and_restored(db):
     assert deleted.preview.facts["rows"] == 7
     assert ("delete", "seat (unit 3, n 1)", {"unit": 3, "n": 1}, None) in deleted.shown
     assert {each.name: each.after for each in deleted.changes}["person 1"] == {"unit": None, "n": None, "home": 9}
+    await writer.round_trip(('DELETE FROM "Org Unit" WHERE "Id" <= 2', 2))
     renumbered = await writer.round_trip('UPDATE "Org Unit" SET "Id" = 50 WHERE "Id" = 1')
     assert {each.name: each.after for each in renumbered.changes} == {
         "Org Unit 1": {"Id": 50, 'we"ird': 50},
