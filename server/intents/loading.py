@@ -19,11 +19,11 @@ from types import ModuleType
 from typing import TYPE_CHECKING, Final
 
 from _remit import _files
-from execution.api._connector import Connector
 from execution.api.model import DefinitionError, Intent
 from server.configuration.loader import CONFIG_BYTES_MAX, CONFIG_NAME, Config, ConfigError
 
 if TYPE_CHECKING:
+    from execution.api._connector import Connector
     from server.intents._wrapped.compiler import WrappedServer
     from server.intents.declared.runtime import IntentRuntime
 
@@ -170,12 +170,16 @@ def load_connector(config: Config, name: str) -> Connector | None:
     path = config.path(config.settings.intent[name].file or "")
     if path.suffix != ".py":
         return None
+    from execution.api._connector import Connector  # only homes that may use it pay for the import
+
     with _explain_file_errors(config, name, path):
         found = vars(_import_file(path, _files.read_text(path, bytes_max=CONFIG_BYTES_MAX))).get(CONNECTOR_KEY)
     return found if isinstance(found, Connector) else None
 
 
 def _load_installed_connector(name: str, where: str) -> Connector:
+    from execution.api._connector import Connector
+
     value = _BUNDLED_CONNECTORS.get(name)
     if value is None:
         installed = {point.name: point.value for point in entry_points(group=_CONNECTOR_GROUP)}
