@@ -8,8 +8,10 @@ import os
 import sys
 import time
 from contextlib import ExitStack
+from types import SimpleNamespace
 from unittest.mock import patch
 
+from capabilities.details import GrantAction
 from execution.core.states import State
 from execution.store import registry, workers
 from server.admin.init_home import create_home
@@ -26,7 +28,8 @@ from tests.testbeds.postgres_cluster import private_postgres, program
 
 STEP_S = 0.2
 PER_WORKER = 96
-WITH_SAGA = patch("server.intents.registry._built_in_intents", lambda config: [engine.INTENT])
+SAGA = SimpleNamespace(grant=GrantAction.PUBLISH.value, intent=SimpleNamespace(load=lambda: engine.INTENT))
+WITH_SAGA = patch("server.intents.registry._built_in_intents", lambda config: [SAGA])
 
 
 def report(folder):
