@@ -67,6 +67,13 @@ async def reviews(desk):
     return {each["command_id"]: each for each in (await operator(desk, "review", "ls"))["reviews"]}
 
 
+def compared_calls(desk):
+    """Return, for each open review, how many calls of its plan had finished when a worker last read the objects."""
+    listed = desk.remit("review", "ls").document["reviews"]
+    shown = (desk.remit("review", "show", each["review_id"]).document for each in listed)
+    return [each["facts"].get("finished_calls") for each in shown]
+
+
 async def rule(desk, status, verdict):
     """Return why a worker refused the ruling, or None."""
     review_id = (await reviews(desk))[status["command_id"]]["review_id"]
@@ -260,6 +267,7 @@ async def test_a_plan_that_was_backed_up_during_a_write_repeats_nothing(desk, tm
     async with restored(desk) as agent:
         await operator(desk, "freeze", "off")
         if last_call_ran:
+            await until(lambda: compared_calls(desk) == [2])  # a ruling is bound to the facts that it was signed for
             assert await rule(desk, status, "continue") == "refused: state_changed"
         else:
             await reaches(agent, status, "SUCCESS")
