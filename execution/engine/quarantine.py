@@ -114,8 +114,9 @@ def _stop_rechecking(draft: UnitOfWork, counted: Iterable[str], at: DecisionCont
         if not quiet:
             continue
         for attempt in quiet:
+            code = attempt.code or CODE  # an attempt's own error says whether it counted against the retry limit
             draft.put_attempt(
-                replace(attempt, settlement=AttemptSettlement.QUIET, settled_at_ms=draft.now_ms, code=CODE)
+                replace(attempt, settlement=AttemptSettlement.QUIET, settled_at_ms=draft.now_ms, code=code)
             )
         draft.note(command_id, FactType.FINDING_ADDED, {"kind": ReviewKind.LATE_FACT, **facts})
         open_review(draft, command_id, ReviewKind.LATE_FACT, facts, at)

@@ -98,6 +98,7 @@ FOUND_ELSEWHERE = {
         25,
     ): "a step was given up while a pivot was in doubt that turned out to be ahead: nobody turned back",
     (WorldKind.DEADLY, 25): "asking anew for a yes ended one worker after another, and no person was told",
+    (WorldKind.DEADLY, 1016): "quarantine replaced the error codes of attempts that had failed in an outage",
     (
         WorldKind.RESTORED,
         85,
