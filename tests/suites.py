@@ -61,9 +61,9 @@ REPRESENTATIVE = (
 )
 COLD = (
     "tests/e2e/test_demo.py::test_demo_creates_one_post",
+    "tests/e2e/test_forked_roles.py",
     "tests/e2e/test_isolated_service.py",
     "tests/e2e/test_platforms.py",
-    "tests/e2e/test_readme.py",
     "tests/integration/test_benchmarks.py",
     "tests/integration/test_processes.py::test_two_gateway_processes",  # each needs its own hash seed
 )

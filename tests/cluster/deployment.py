@@ -81,8 +81,8 @@ class Deployment:
         return file.read_text().strip()
 
     def run(self, name, command, **variables):
-        assignments = [f"{key}={value}" for key, value in variables.items()]
-        child = self.processes[name] = Child(["env", *assignments, *command], self.folder / f"{name}.log")
+        env = os.environ | {key: str(value) for key, value in variables.items()}
+        child = self.processes[name] = Child(command, self.folder / f"{name}.log", env=env)
         self.cleanup.callback(child.stop)
         return child
 

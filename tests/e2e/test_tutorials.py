@@ -115,7 +115,7 @@ async def test_python_intents_installs_the_package_and_refunds_an_order(terminal
     (terminal.folder / "examples").symlink_to(ROOT / "examples")
     offline = "--no-index --no-deps --no-build-isolation"
     terminal.provide("pip", f'exec python -m pip "$@" {offline} --target {site}')
-    terminal.variables |= {"PYTHONPATH": str(site), "PATH": f"{site / 'bin'}:{terminal.variables['PATH']}"}
+    terminal.variables |= {"PYTHONPATH": f"{ROOT}:{site}", "PATH": f"{site / 'bin'}:{terminal.variables['PATH']}"}
 
     terminal.run(install)
     shop = terminal.start(start_shop, "")

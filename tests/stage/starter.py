@@ -80,9 +80,14 @@ def cold():
         _warm_in = before
 
 
+def starts_warm(args, options):
+    """Whether `WarmPopen` would fork this command."""
+    return _program_of(args, options) is not None
+
+
 class WarmPopen(Popen):
     def __init__(self, args, *positional, **options):
-        program = None if positional or _warm_in != os.getpid() else _program_of(args, options)
+        program = None if positional else _program_of(args, options)
         if program is None:
             super().__init__(args, *positional, **options)
             return
@@ -114,6 +119,8 @@ def _receive(starter):
 
 def _program_of(args, options):
     """Describe what a fork has to run, or return None if the command needs a cold start."""
+    if _warm_in != os.getpid():
+        return None
     special = ("shell", "executable", "pass_fds", "user", "group", "extra_groups")
     if not isinstance(args, list | tuple) or not args or any(options.get(name) for name in special):
         return None
@@ -144,8 +151,17 @@ def _source_of(environment):
             return None
         if name.startswith(("LD_", "PYTHON", "COVERAGE_", "COV_")) and name not in _HARMLESS:
             return None
-    source, *others = set(str(environment.get("PYTHONPATH") or ROOT).split(os.pathsep))
-    return source if not others and os.path.isabs(source) and Path(source, "server/cli/main.py").exists() else None
+    folders = _python_path(environment)
+    if not all(os.path.isabs(folder) for folder in folders):
+        return None
+    source, *others = folders or [str(ROOT)]
+    if any(Path(folder, "sitecustomize.py").exists() for folder in others):
+        return None
+    return source if Path(source, "server/cli/main.py").exists() else None
+
+
+def _python_path(environment):
+    return [folder for folder in str(environment.get("PYTHONPATH") or "").split(os.pathsep) if folder]
 
 
 def _starter_of(source):
@@ -296,6 +312,7 @@ def _show_command_line(words):
 def _run(program):
     """Run the program and end it as the interpreter would, but without freeing every imported module."""
     sys.argv[:] = [program.get("script", "-m"), *program["arguments"]]
+    sys.path[1:1] = _python_path(os.environ)[1:]  # after Remit's own folder, as in PYTHONPATH
     if not program["safe_path"]:
         sys.path.insert(0, os.path.dirname(program["script"]) if "script" in program else os.getcwd())
     code = None

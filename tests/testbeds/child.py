@@ -3,24 +3,29 @@
 import subprocess
 
 from tests.services import wait_until
+from tests.stage import starter
 
 START_MAX_S = 120
 # The subshell blocks on a pipe from the parent. When the pipe closes, it signals the child's own process group.
 WATCHED = 'exec 3<&0; (read -r _ <&3; kill -s "$0" 0) & exec "$@" 3<&- </dev/null'
+# The same for a forked child, whose group the shell joins.
+WATCHER = 'read -r _; kill -s "$0" 0'
 
 
-class Child(subprocess.Popen):
+class Child(starter.WarmPopen):
     def __init__(self, command, log, *, stop_signal="KILL", **options):
-        self.log = log
+        self.log, self._watcher = log, None
+        words = [str(word) for word in command]
         with log.open("a") as output:
-            super().__init__(
-                ["/bin/sh", "-c", WATCHED, stop_signal, *map(str, command)],
-                stdin=subprocess.PIPE,
-                stdout=output,
-                stderr=output,
-                start_new_session=True,
-                **options,
-            )
+            options |= {"stdout": output, "stderr": output}
+            if starter.starts_warm(words, options):
+                super().__init__(words, stdin=subprocess.DEVNULL, process_group=0, **options)
+                watcher = ["/bin/sh", "-c", WATCHER, stop_signal]
+                self._watcher = subprocess.Popen(watcher, stdin=subprocess.PIPE, process_group=self.pid)
+                self.stdin = self._watcher.stdin
+            else:
+                watched = ["/bin/sh", "-c", WATCHED, stop_signal, *words]
+                super().__init__(watched, stdin=subprocess.PIPE, start_new_session=True, **options)
 
     def wait_for(self, ready):
         """Wait until `ready()` is true. Fails with the log if the process exits or takes too long."""
@@ -33,3 +38,5 @@ class Child(subprocess.Popen):
     def stop(self):
         self.stdin.close()
         self.wait(START_MAX_S)
+        if self._watcher:
+            self._watcher.wait(START_MAX_S)
