@@ -25,6 +25,8 @@ _STAMP: Final = re.compile(
 )
 _TARGET: Final = r"\s+(?:only\s+)?(?:[^\s.(]+\.)?[\"`\[]?"
 _INSERT: Final = r"\binto"
+_DELETE: Final = r"\b(?:delete\s+from|truncate(?:\s+table)?)"
+_BUILT_DELETE: Final = re.compile(rf"{_DELETE}{_TARGET}(?:%|'\s*\|\|)", re.I)
 _WRITE: Final = r"\b(?:into|update|delete\s+from|truncate)"
 _CALLS_OTHER_CODE: Final = re.compile(r"\b(?:perform(?!\s+pg_notify)|execute|call)\b", re.I)
 
@@ -73,6 +75,7 @@ class Trigger:
 
     Attributes:
         columns: The columns of UPDATE OF.
+        called_code: The source of everything that it runs, through any depth of function calls.
         is_instead: It is a rule that replaces the statement.
         is_conditional: It is a rule for some rows only.
     """
@@ -82,6 +85,7 @@ class Trigger:
     actions: frozenset[str]
     columns: frozenset[str]
     code: str = field(repr=False)
+    called_code: str = field(default="", repr=False)
     is_instead: bool = False
     is_conditional: bool = False
 
@@ -92,16 +96,25 @@ class Trigger:
 
     @cached_property
     def deletes_from(self) -> frozenset[str]:
-        """The tables that its code deletes from."""
-        return frozenset(re.findall(rf"\b(?:delete\s+from|truncate(?:\s+table)?){_TARGET}(\w+)", self.code, re.I))
+        """The tables that it deletes from by name."""
+        return frozenset(re.findall(rf"{_DELETE}{_TARGET}(\w+)", self._all_code, re.I))
+
+    @property
+    def builds_deletion(self) -> bool:
+        """Whether it deletes from a table whose name it computes."""
+        return _BUILT_DELETE.search(self._all_code) is not None
+
+    @property
+    def _all_code(self) -> str:
+        return f"{self.code};{self.called_code}"
 
     def mentions(self, name: str) -> bool:
         """Whether its code contains this name."""
         return re.search(rf"(?<!\w){re.escape(name)}(?!\w)", self.code, re.I) is not None
 
     def inserts_into(self, table: str) -> bool:
-        """Whether its code has an INSERT for this table."""
-        return re.search(rf"{_INSERT}{_TARGET}{re.escape(table)}(?!\w)", self.code, re.I) is not None
+        """Whether it has an INSERT for this table."""
+        return re.search(rf"{_INSERT}{_TARGET}{re.escape(table)}(?!\w)", self._all_code, re.I) is not None
 
     def writes(self, table: str) -> bool:
         """Whether its code has a write to this table."""

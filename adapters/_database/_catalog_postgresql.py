@@ -44,6 +44,19 @@ def _name(relation: str) -> str:
     )
 
 
+def _called_code(code: str) -> str:
+    """Select the definitions of the functions that this code calls, at any depth. Any function of the name counts."""
+    return f"""(
+      WITH RECURSIVE called(definition) AS (
+        SELECT ({code}) COLLATE "C"
+        UNION
+        SELECT pg_get_functiondef(f.oid) COLLATE "C"
+        FROM called, regexp_matches(definition COLLATE "default", '(\\w+)"?\\s*\\(', 'g') AS word, pg_proc f
+        WHERE f.proname = ANY (ARRAY[word[1], lower(word[1])]::name[])
+          AND f.prokind IN ('f', 'p') AND f.pronamespace <> 'pg_catalog'::regnamespace
+      ) SELECT string_agg(definition, ';' ORDER BY definition) FROM called)"""
+
+
 # Fields that older releases lack are read through to_jsonb.
 _TABLE: Final = f"""
 WITH RECURSIVE me AS (
@@ -93,14 +106,15 @@ SELECT json_build_object(
   'triggers', ARRAY(
     SELECT DISTINCT ON (tgname, tgfoid) json_build_object(
       'name', tgname, 'type', tgtype, 'columns', {_names("tgrelid", "tgattr::int2[]")},
-      'function', proname, 'code', prosrc, 'arguments', encode(tgargs, 'escape'))
+      'function', proname, 'code', prosrc, 'arguments', encode(tgargs, 'escape'),
+      'called_code', {_called_code("p.prosrc")})
     FROM pg_trigger JOIN pg_proc p ON p.oid = tgfoid
     WHERE tgrelid IN (TABLE below) AND NOT tgisinternal AND tgenabled IN ('O', 'A') ORDER BY tgname, tgfoid),
   'rules', ARRAY(
     SELECT json_build_object(
       'name', rulename, 'event', ev_type, 'is_instead', is_instead, 'is_conditional', ev_qual::text <> '<>',
-      'code', pg_get_ruledef(oid))
-    FROM pg_rewrite WHERE ev_class = me.oid AND ev_type <> '1' AND ev_enabled IN ('O', 'A') ORDER BY rulename)
+      'code', pg_get_ruledef(oid), 'called_code', {_called_code("pg_get_ruledef(w.oid)")})
+    FROM pg_rewrite w WHERE ev_class = me.oid AND ev_type <> '1' AND ev_enabled IN ('O', 'A') ORDER BY rulename)
 ) FROM me
 """
 _RESOLVE: Final = """
@@ -214,6 +228,7 @@ def _trigger(found: dict[str, Any]) -> Trigger:
         actions=frozenset(action for action, bit in _TRIGGER_BITS.items() if found["type"] & bit),
         columns=frozenset(found["columns"]),
         code=" ".join([code, *arguments]),
+        called_code=found["called_code"],
     )
 
 
@@ -224,6 +239,7 @@ def _rule(found: dict[str, Any]) -> Trigger:
         actions=frozenset({_RULE_EVENTS[found["event"]]}),
         columns=frozenset(),
         code=found["code"].partition(" DO ")[2],
+        called_code=found["called_code"],
         is_instead=found["is_instead"],
         is_conditional=found["is_conditional"],
     )

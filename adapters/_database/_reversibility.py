@@ -51,6 +51,8 @@ def _trigger_obstacle(table: Table, action: Action, written: Sequence[str]) -> s
         if trigger.is_instead and not trigger.is_conditional:
             return f"The rule {trigger.name} would replace the undo's {_REVERSE[action].upper()}."
     for trigger in table.fired_by(action, written):
+        if trigger.builds_deletion:
+            return f"The {trigger.kind} {trigger.name} builds a DELETE, whose rows an undo would not restore."
         for name in sorted(trigger.deletes_from):
             if not any(each.inserts_into(name) for each in reversing):
                 return f"The {trigger.kind} {trigger.name} can delete rows of {name}, which an undo would not restore."

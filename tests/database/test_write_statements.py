@@ -344,6 +344,29 @@ async def test_rows_that_triggers_add_or_delete_decide_whether_a_call_can_be_und
     assert "untagged can delete rows of tag" in (await writer.propose("DELETE FROM team")).irreversible
 
 
+@pytest.mark.parametrize("db", ["pg"], indirect=True)
+async def test_a_deletion_in_a_function_that_a_trigger_calls_rules_out_the_undo(db):
+    built = "EXECUTE format('DELETE FROM %I', TG_TABLE_NAME || '_tag')"
+    writer = Writer(
+        db,
+        f"""CREATE TABLE tag (team integer); CREATE TABLE club_tag (club integer);
+        CREATE TABLE team (id integer PRIMARY KEY); CREATE TABLE club (id integer PRIMARY KEY);
+        CREATE TABLE crew (id integer PRIMARY KEY);
+        CREATE FUNCTION "Untag"(which integer) RETURNS void LANGUAGE sql
+          BEGIN ATOMIC DELETE FROM tag WHERE team = which; END;
+        CREATE FUNCTION tidy(which integer) RETURNS void LANGUAGE plpgsql
+          AS $$ BEGIN IF which > 1 THEN PERFORM tidy(which - 1); END IF; PERFORM public."Untag"(which); END $$;
+        CREATE FUNCTION harmless(which integer) RETURNS integer LANGUAGE sql AS 'SELECT which';
+        {trigger(db, "tidied", "AFTER DELETE", "team", "PERFORM TIDY (OLD.id)")}
+        {trigger(db, "built", "AFTER DELETE", "club", built)}
+        {trigger(db, "noted", "AFTER DELETE", "crew", "PERFORM harmless(OLD.id)")}
+        INSERT INTO team VALUES (1); INSERT INTO club VALUES (1); INSERT INTO crew VALUES (1)""",
+    )
+    assert "tidied can delete rows of tag" in (await writer.propose("DELETE FROM team")).irreversible
+    assert "built builds a DELETE" in (await writer.propose("DELETE FROM club")).irreversible
+    await writer.round_trip("DELETE FROM crew")
+
+
 async def test_cascades_into_left_out_data_are_announced_or_restored(db):
     writer = Writer(
         db,
