@@ -21,10 +21,15 @@ _STORED: Final = "completed, and the system has stored the approved change"
 _NOT_UNDONE: Final = "Tell the user why it was not undone. Do not write the old values back unless they ask for that."
 
 
+def is_connector_call(saga: SagaState, catalog: Catalog) -> bool:
+    """Whether the command is a write of a connector, or the undo of one."""
+    server = catalog.servers.get(saga.root.object_kind)
+    return server is not None and bool(server.targets)
+
+
 def with_connector_status(view: CommandView, saga: SagaState, catalog: Catalog) -> CommandView:
     """Sum up a waiting call, and say what to do after a refusal. `saga` has its sealed values."""
-    server = catalog.servers.get(saga.root.object_kind)
-    if server is None or not server.targets:
+    if not is_connector_call(saga, catalog):
         return view
     if not view.done and view.approval.state == ApprovalState.PENDING and view.ending is None:
         return replace(view, say_to_user=f"{view.say_to_user} If approved: {_sum(saga)}")

@@ -18,6 +18,7 @@ from execution.proposal import CallView, CommandView, GroupView
 from execution.store import registry
 from execution.store.connection import Connection
 from execution.views._change_lists import plan_sum
+from execution.views._connector_status import is_connector_call
 from execution.views._group_effects import GroupEffects, group_effects
 from execution.views._groups import CallState, load_group
 from execution.views._responses import step_results
@@ -102,7 +103,8 @@ def with_group_status(
     standing = _standing_calls(conn, group) if contents or view.ending == "completed" else {}
     view = replace(view, results=_results(conn, standing)) if contents else view
     if view.ending == "completed":
-        return _after_completion(view, group, group_effects(conn, catalog, standing))
+        has_connector = any(is_connector_call(call, catalog) for call in standing.values())
+        return _after_completion(view, group, group_effects(conn, catalog, standing), has_connector=has_connector)
     faulty = [call for call in group.calls if call.error_code]
     messages = tuple(
         replace(message, step=f"call_{call.position}")
@@ -183,7 +185,9 @@ def _while_running(view: CommandView, group: GroupView, current: CommandView | N
     )
 
 
-def _after_completion(view: CommandView, group: GroupView, effects: GroupEffects) -> CommandView:
+def _after_completion(
+    view: CommandView, group: GroupView, effects: GroupEffects, *, has_connector: bool
+) -> CommandView:
     undone = calls_by_state(group).get(CallState.UNDONE)
     sentences = [f"{_NAME} is done: {_all_calls(group)} ran."]
     if undone:
@@ -197,7 +201,7 @@ def _after_completion(view: CommandView, group: GroupView, effects: GroupEffects
     if effects.idle:
         sentences.append(_clause(_ranges(effects.idle), ("changed nothing",) * 2))
     if not (undone or effects.changed or effects.unverified or effects.differing or effects.idle):
-        sentences.append("Remit verified the outcome.")
+        sentences.append("The approved changes are stored." if has_connector else "Remit verified the outcome.")
     live = effects.live and not undone
     return replace(
         view,

@@ -75,6 +75,7 @@ async def test_a_plan_takes_one_approval_and_is_undone_as_a_whole(desk, shop):
         assert page.index("-spec.replicas: 4\\n+spec.replicas: 0") < page.index("-spec.replicas: 0\\n+spec.replicas: 4")
         done = await agent.approve(waiting)
         assert (done["state"], shop.replicas(), shop.container()["image"]) == ("SUCCESS", 4, "web:2")
+        assert "verified" not in done["say_to_user"]  # the rollout has not finished
         assert (await agent.undo(done))["state"] == "SUCCESS"
     assert (shop.replicas(), shop.container()["image"], shop.data()) == (4, "web:1", {"mode": "old"})
 
