@@ -12,7 +12,7 @@ from hypothesis import HealthCheck, settings
 from server.cli.main import GC_THRESHOLDS
 from tests import loop_clock, ports, result_schemas
 from tests.services import Mailbox, WordPress, missing_services, smtp_server, wordpress_for_run
-from tests.stage import starter
+from tests.stage import caches, starter
 from tests.suites import ALSO_ON_POSTGRESQL, COLD, ONLY_ON_POSTGRESQL, is_slow
 from tests.testbeds.fault_proxy import FaultProxy, fault_proxy_before
 from tests.testbeds.github.emulator import Emulator, emulator, missing_emulator
@@ -29,6 +29,7 @@ os.environ["XDG_STATE_HOME"] = os.devnull
 ports.use_for_new_homes()
 result_schemas.validate_everywhere()
 starter.install()
+caches.install()
 gc.set_threshold(*GC_THRESHOLDS)
 SHARED_SERVICES = ("wordpress", "github_emulator")
 

@@ -25,8 +25,7 @@ def connector_home(home, secrets=None, **systems):
         (home / name).touch(mode=0o600)
         (home / name).write_text(text)
     desk = WrapDesk(home)
-    migrated = desk.remit("migrate")
-    assert migrated.code == 0, migrated.stdout
+    desk.create_journal()
     return desk
 
 

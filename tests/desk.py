@@ -16,6 +16,8 @@ from typing import Any
 
 from capabilities.jwks import KeySet, write_key_set
 from capabilities.keys import generate_signing_key, save_private_key
+from execution.store import opening
+from execution.store.engine import writer_engine
 from server.cli.main import run
 from tests.operators import key_of
 
@@ -63,6 +65,13 @@ class Desk:
     async def asks(self, *words: str, as_json: bool = True) -> Finished:
         """The same from a test that has a running loop."""
         return await asyncio.to_thread(self.remit, *words, as_json=as_json)
+
+    def create_journal(self) -> None:
+        """Create an empty journal, without the time that `remit migrate` takes to apply every migration."""
+        engine = writer_engine(opening.database_url(self.home / "remit.db"))
+        with engine.begin() as conn:
+            opening.prepare_schema(conn)
+        engine.dispose()
 
     @property
     def settings(self) -> Path:

@@ -47,7 +47,7 @@ def desk(tmp_path):
     (tmp_path / "ledger").touch()
     (tmp_path / "secrets/shop").touch(mode=0o600)
     (tmp_path / "secrets/shop").write_text("first-secret\n")
-    assert made.remit("migrate").code == 0
+    made.create_journal()
     return made
 
 

@@ -84,7 +84,7 @@ async def newsroom(home, url, user, password, site_settings=""):
     async with contextlib.AsyncExitStack() as stack:
         person = httpx.AsyncClient(base_url=f"{url}/wp-json/wp/v2/", auth=(user, password), timeout=60, trust_env=False)
         room = Newsroom(desk, await stack.enter_async_context(person), stack)
-        await room.remit("migrate")
+        desk.create_journal()
         room.issued = await room.token("--site blog")
         await room.start()
         yield room

@@ -80,6 +80,11 @@ def cold():
         _warm_in = before
 
 
+def default_sigint():
+    """A `preexec_fn`. Where tests run in the background, SIGINT is ignored, and a child inherits that."""
+    signal.signal(signal.SIGINT, signal.default_int_handler)
+
+
 def starts_warm(args, options):
     """Whether `WarmPopen` would fork this command."""
     return _program_of(args, options) is not None
@@ -125,7 +130,7 @@ def _program_of(args, options):
     if not isinstance(args, list | tuple) or not args or any(options.get(name) for name in special):
         return None
     before_exec = options.get("preexec_fn")
-    if before_exec and before_exec.__module__ != "_remit._platform":
+    if before_exec and before_exec.__module__ not in ("_remit._platform", "tests.stage.starter"):
         return None
     words = [os.fsdecode(word) for word in args]
     rest = words[1:] if words[0] == sys.executable else words if words[0] in SCRIPTS else []
@@ -204,18 +209,23 @@ def _fill_caches():
     """Build what every command would build first: its parser, the journal's SQL and the validators of declarations."""
     from sqlalchemy import create_engine
 
-    from execution.store import statements
+    from execution.store import opening, statements
+    from execution.store.engine import database_url, writer_engine
     from server.cli import main
     from server.intents.declared.schema import DeclarationTable
+    from tests.stage import caches
 
     for modules in ((), *((module,) for module in main._MODULES)):
         main._build_parser(modules)
+    caches.install()
     engine = create_engine("sqlite://")
     with engine.connect() as conn:
-        statements.for_connection(conn)
-        for query in [each for each in gc.get_objects() if type(each) is statements.CompiledQuery]:
-            query.bound(conn)
+        opening.prepare_schema(conn)
     engine.dispose()
+    queries = [each for each in gc.get_objects() if type(each) is statements.CompiledQuery]
+    for each in (engine, writer_engine(database_url("postgresql://localhost/none"))):  # only its dialect is used
+        for query in queries:
+            query.bound(each)
     models = [DeclarationTable]
     for model in models:
         model.model_rebuild()

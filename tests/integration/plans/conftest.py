@@ -148,5 +148,5 @@ def shelf(tmp_path):
     settings = furnish(home, installation="test", url="", smtp_port=1).settings
     settings.write_text(settings.read_text().partition("[site.blog]")[0] + SHELF.format(folder=folder))
     shutil.copy(ROOT / "tests/testbeds/shelf_intent.py", home)
-    assert WrapDesk(home).remit("migrate").code == 0
+    WrapDesk(home).create_journal()
     return Shelf(WrapDesk(home), folder)

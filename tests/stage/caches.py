@@ -1,0 +1,62 @@
+"""Keeps, between the tests of one process, results that a process of Remit computes only once anyway.
+
+Tests open thousands of journals and homes in one process. Each would compile the same SQL and parse the same server file
+again, which takes longer than many tests do.
+"""
+
+import functools
+
+from sqlalchemy import Engine, event
+
+from execution.store import schema
+from server.intents._wrapped import file as wrapped_file
+
+STATEMENTS_MAX = 5_000
+FILES_MAX = 8
+
+
+class CompiledSql(dict):
+    """SQLAlchemy's keys begin with the dialect, of which each engine has its own. Here its class counts."""
+
+    def get(self, key):
+        return super().get((type(key[0]), *key[1:]))
+
+    def __setitem__(self, key, compiled):
+        if len(self) >= STATEMENTS_MAX:
+            self.clear()
+        super().__setitem__((type(key[0]), *key[1:]), compiled)
+
+
+def share_compiled_sql():
+    """PostgreSQL is left out, because its dialect depends on the server."""
+    compiled = CompiledSql()
+
+    @event.listens_for(Engine, "engine_connect")
+    def use_it(conn):
+        if conn.dialect.name == "sqlite":
+            conn.execution_options(compiled_cache=compiled)
+
+
+def repeat_table_definitions():
+    """Create each SQLite journal with the statements that SQLite stored for the first one."""
+    create_all, statements = schema.METADATA.create_all, []
+
+    def create(conn, **options):
+        if conn.dialect.name != "sqlite" or options != {"checkfirst": False}:
+            create_all(conn, **options)
+        elif statements:
+            for statement in statements:
+                conn.exec_driver_sql(statement)
+        else:
+            create_all(conn, **options)
+            stored = "SELECT sql FROM sqlite_master WHERE sql NOTNULL AND name NOT GLOB 'sqlite_*' ORDER BY rowid"
+            statements[:] = conn.exec_driver_sql(stored).scalars().all()
+
+    schema.METADATA.create_all = create
+
+
+@functools.cache
+def install():
+    share_compiled_sql()
+    repeat_table_definitions()
+    wrapped_file.parse_wrapped_file = functools.lru_cache(FILES_MAX)(wrapped_file.parse_wrapped_file)
