@@ -5,8 +5,10 @@ from dataclasses import dataclass
 import pytest
 import tomlkit
 
+from capabilities.keys import load_operator_key
 from execution.api._read_runner import ReadRunner
 from execution.bus.memory import MemoryBus
+from server.admin import approvals
 from server.agent_api.tools import IncomingToolCall
 from server.app import open_installation
 from server.cli.main import run
@@ -15,6 +17,22 @@ from server.intents.ports import worker_systems
 from tests.desk import Desk, Finished, _captured, _text
 from tests.e2e.test_custom_intents import issue
 from tests.integration.wrapped.listings import remembered_listings
+
+_SERVING = {}
+"""The open installation of each home that is being served, with the files that it was loaded from."""
+
+
+class QuickApprover:
+    """Approves without starting the command line, which loads the whole home each time."""
+
+    def __init__(self, desk, at):
+        self.at, self.key = at, load_operator_key(next(desk.home.glob("operators/*.pem")))
+
+    async def approve(self, status):
+        assert status.get("state") == "AWAITING_APPROVAL", status
+        self.shown = shown = await approvals.load_pending_approval(self.at, status["command_id"])
+        signature = approvals.sign_with_local_key(shown, self.key)
+        await approvals.approve(self.at, shown, shown.approval.content_hash, self.key.name, signature)
 
 
 class WrapDesk(Desk):
@@ -43,10 +61,18 @@ class WrapDesk(Desk):
         file.write_text(tomlkit.dumps(document))
 
     async def approve(self, status):
+        """Use `remit approve`, unless this process has the home open with its current configuration."""
+        at, loaded = _SERVING.get(self.home, (None, None))
+        if loaded == self._configuration():
+            await QuickApprover(self, at).approve(status)
+            return
         assert status["state"] == "AWAITING_APPROVAL", status
         shown = (await self.asks("approve", status["command_id"], "--show")).document
         signed = ("--hash", shown["content_hash"], "--operator-key", str(next(self.home.glob("operators/*.pem"))))
         assert (await self.asks("approve", status["command_id"], *signed)).code == 0
+
+    def _configuration(self):
+        return [file.read_bytes() for file in (self.settings, *sorted(self.home.glob("intents/*.toml")))]
 
     @contextlib.asynccontextmanager
     async def serving(self, *options, token=True):
@@ -65,9 +91,11 @@ class WrapDesk(Desk):
 
             working = asyncio.create_task(worker.run(stop, grace_s=1))
             reading = asyncio.create_task(ReadRunner(worker.env, outside.ports).run(stop))
+            _SERVING[self.home] = at, self._configuration()
             try:
                 yield Agent(self, send, {text.name: text for text in tools.texts_for(at.token_file())})
             finally:
+                _SERVING.pop(self.home, None)
                 stop.set()
                 await working
                 reading.cancel()

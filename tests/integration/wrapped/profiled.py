@@ -10,28 +10,13 @@ from functools import partial
 
 import tomlkit
 
-from capabilities.keys import load_operator_key
-from server.admin import approvals
 from server.app import open_installation
 from server.configuration.loader import load_config
-from tests.integration.wrapped.conftest import Agent
+from tests.integration.wrapped.conftest import Agent, QuickApprover
 from tests.services import wait_until
 from tests.testbeds.third_party.servers import HERE, installed
 
 FILES = partial(installed, "mcp-servers", "mcp-server-filesystem")
-
-
-class QuickApprover:
-    """Approves without starting the command line, which loads the whole home each time."""
-
-    def __init__(self, desk, at):
-        self.at, self.key = at, load_operator_key(next(desk.home.glob("operators/*.pem")))
-
-    async def approve(self, status):
-        assert status.get("state") == "AWAITING_APPROVAL", status
-        self.shown = shown = await approvals.load_pending_approval(self.at, status["command_id"])
-        signature = approvals.sign_with_local_key(shown, self.key)
-        await approvals.approve(self.at, shown, shown.approval.content_hash, self.key.name, signature)
 
 
 @contextlib.asynccontextmanager
