@@ -173,7 +173,7 @@ async def killed_while(match: str, kind: str, this: Round, **more: Any) -> bool:
     sandbox = this.scene.sandbox
     sandbox.arm(match, kind, **more)
     first = this.hire()
-    await this.scene.until(this.command_id, lambda view, saga: kind in [seen for seen, _ in sandbox.struck()])
+    await this.scene.until(this.command_id, lambda view, saga: kind in dict(sandbox.struck()), urgent=True)
     await asyncio.to_thread(first.end)
     sandbox.clear()
     return first.exit_code == KILLED
@@ -184,7 +184,7 @@ async def all_killed_while(match: str, kind: str, this: Round) -> bool:
     sandbox = this.scene.sandbox
     sandbox.arm(match, kind)
     first = this.hire()
-    await this.scene.until(this.command_id, lambda view, saga: kind in [seen for seen, _ in sandbox.struck()])
+    await this.scene.until(this.command_id, lambda view, saga: kind in dict(sandbox.struck()), urgent=True)
     await asyncio.to_thread(first.end)
     await asyncio.to_thread(sandbox.die)
     await asyncio.to_thread(sandbox.rise)
@@ -197,7 +197,7 @@ async def killed_at_random(seed: int, this: Round) -> bool:
     for _ in range(chance.randint(1, KILLS_MAX)):
         worker = this.hire()
         await this.scene.until(
-            this.command_id, _quiet_or_later_than(time.monotonic() + chance.uniform(0, RANDOM_MAX_S))
+            this.command_id, _quiet_or_later_than(time.monotonic() + chance.uniform(0, RANDOM_MAX_S)), urgent=True
         )
         await asyncio.to_thread(worker.end)
     return True

@@ -48,7 +48,7 @@ LOOKED_MAX_S: Final = 1_800.0
 """However much the journal grows meanwhile."""
 POLL_S: Final = 0.04
 STILL_POLLS: Final = 6
-"""While the journal stands still, a wait for the end looks only at every sixth poll."""
+"""While the journal stands still, a wait looks only at every sixth poll."""
 TITLE: Final = "How to brew coffee"
 SLUG: Final = "how-to-brew-coffee"
 TRANSIT_S: Final = 0.1
@@ -229,10 +229,12 @@ class Scene:
         reached: Callable[[CommandView, SagaState], bool],
         *,
         approving_it: bool = True,
+        urgent: bool = False,
         meanwhile: Callable[[], None] = lambda: None,
     ) -> tuple[CommandView, SagaState]:
         """Look again and again until that is reached; a person approves what waits for approval.
 
+        `urgent` keeps looking at every poll, for a condition that the journal does not show and that soon passes.
         Patience is measured from when the journal last grew: a loaded machine is slow and not stuck. Raises TooSlow.
         """
         begun = grown = time.monotonic()
@@ -253,7 +255,7 @@ class Scene:
                 await self.approve(command_id)
             meanwhile()
             await asyncio.sleep(POLL_S)
-            for _ in range(STILL_POLLS - 1 if reached is is_quiet else 0):
+            for _ in range(0 if urgent else STILL_POLLS - 1):
                 if await self.at.store.read(journal.last_position) > position:
                     break
                 meanwhile()
