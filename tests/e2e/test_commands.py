@@ -117,12 +117,12 @@ def test_token_inspect_does_not_print_the_token(home: Home) -> None:
     assert [row["jti"] for row in home.remit("token", "ls").document["tokens"]] == [issued["token_id"]]
 
 
-@pytest.mark.parametrize("package", ["mcp", "alembic", "httpx"])
-def test_ls_does_not_import_protocol_migration_or_adapter_packages(untouched: Home, package: str) -> None:
-    source = "import sys; from server.cli.main import run; run(sys.argv[2:]); sys.exit(sys.argv[1] in sys.modules)"
-    words = [sys.executable, "-c", source, package, "ls", "--home", str(untouched.path), "--json"]
-    done = subprocess.run(words, env=environment(), capture_output=True, timeout=COMMAND_MAX_S, text=True)
-    assert done.returncode == 0, f"{package} was loaded"
+def test_ls_does_not_import_protocol_migration_or_adapter_packages(untouched: Home) -> None:
+    source = "import sys; from server.cli.main import run; assert run(sys.argv[1:]) == 0; print(*sys.modules)"
+    words = [sys.executable, "-c", source, "ls", "--home", str(untouched.path), "--json"]
+    loaded = subprocess.check_output(words, env=environment(), timeout=COMMAND_MAX_S, text=True).split()
+    assert "sqlalchemy" in loaded
+    assert not {"mcp", "alembic", "httpx"} & set(loaded)
 
 
 def test_every_command_has_help_and_accepts_json_and_home_options() -> None:

@@ -68,11 +68,11 @@ async def test_nothing_is_imported_from_the_working_directory(home, tmp_path):
     assert await published_by([sys.executable, "-m", "remit"], home, env=variables, cwd=tmp_path) == "SUCCESS"
 
 
-@pytest.mark.parametrize("words", ["--version", "--help", "connect --help", "token issue --help"])
-def test_help_works_on_windows(words):
-    done = run(on(WINDOWS, *words.split()))
+def test_help_works_on_windows():
+    earlier = "from server.cli.main import run\nfor words in ('--version', '--help', 'connect --help'):\n"
+    done = run(on(f"{WINDOWS}{earlier}    assert run(words.split()) == 0", "token", "issue", "--help"))
     assert (done.returncode, done.stderr) == (0, "")
-    assert "remit" in done.stdout
+    assert done.stdout.count("Usage: remit") == 3
 
 
 def test_other_commands_on_windows_point_to_wsl(tmp_path):

@@ -1,13 +1,11 @@
 """Kills the worker while a real WordPress handles its request.
 
-An armed write sleeps before or after storing its row, which sets the kill point. The result must be one post with
-the approved content, no stray draft and at most one message.
+An armed write sleeps after storing its row, which sets the kill point. The result must be one post with the approved
+content, no stray draft and at most one message. `test_real_faults.py` and `test_real_edits.py` kill before the row.
 """
 
 from pathlib import Path
 from typing import Any
-
-import pytest
 
 from tests.e2e.real import (
     RealHome,
@@ -60,17 +58,12 @@ class Killing:
         (live,) = (row for row in rows_of(self.site, self.name) if row.status == "publish")
         assert f"Version {version} of {self.name}." in live.content
 
-    def arm(self, when: str) -> None:
-        """The next write of a post sleeps before, or after, its row is there."""
-        if when == "before":
-            self.site.arm_next_write(before_s=SLEEP_S)
-        else:
-            self.site.arm_next_write(after_s=SLEEP_S)
+    def arm(self) -> None:
+        self.site.arm_next_write(after_s=SLEEP_S)
 
-    def kill_at_work(self, when: str, status: str, text: str) -> None:
+    def kill_at_work(self, status: str, text: str) -> None:
         wait_until_taken(self.site)
-        if when == "after":
-            wait_until(lambda: self.has_row(status, text), timeout_s=ROW_MAX_S)
+        wait_until(lambda: self.has_row(status, text), timeout_s=ROW_MAX_S)
         self.worker.restart()
 
     def has_row(self, status: str, text: str) -> bool:
@@ -82,33 +75,32 @@ class Killing:
         return [event["step"] for event in lost if event["body"].get("code") == "owner_lost"]
 
 
-@pytest.mark.parametrize("when", ["before", "after"])
 async def test_worker_killed_at_each_write_leaves_one_post_and_one_email_per_version(
-    wordpress: WordPress, smtp: Mailbox, tmp_path: Path, when: str
+    wordpress: WordPress, smtp: Mailbox, tmp_path: Path
 ) -> None:
     home, name = real_home(tmp_path, wordpress, smtp), fresh_name()
     home.issue("--uses", "2")
     async with agent(home, "--no-worker") as writer:
         with working(home) as worker:
             killing = Killing(home, wordpress, worker, writer, name)
-            killing.arm(when)
+            killing.arm()
             first = await killing.propose(1)
-            killing.kill_at_work(when, "draft", "Version 1")
+            killing.kill_at_work("draft", "Version 1")
             approved = await killing.waits_for_approval(first)
             assert statuses_of(wordpress, name) == ["draft"]
 
-            killing.arm(when)
+            killing.arm()
             with home.approving(first, approved):
-                killing.kill_at_work(when, "publish", "Version 1")
+                killing.kill_at_work("publish", "Version 1")
             await killing.is_live(first, 1)
             assert (statuses_of(wordpress, name), mails_of(smtp, name)) == (["publish"], 1)
 
             second = await killing.propose(2)
             approved = await killing.waits_for_approval(second)
             assert killing.has_row("publish", "Version 1")
-            killing.arm(when)
+            killing.arm()
             with home.approving(second, approved):
-                killing.kill_at_work(when, "publish", "Version 2")
+                killing.kill_at_work("publish", "Version 2")
             await killing.is_live(second, 2)
             assert (statuses_of(wordpress, name), mails_of(smtp, name)) == (["publish", "trash"], 2)
     assert [row["status"] for row in home.publications()] == ["published", "published"]

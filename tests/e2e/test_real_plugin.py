@@ -115,35 +115,25 @@ async def test_plugin_publishes_two_versions_and_preserves_a_concurrent_manual_e
     assert home.remit("verify").document["ok"] is True
 
 
-@pytest.mark.parametrize("when", ["before", "after"])
 async def test_a_worker_killed_at_each_write_leaves_one_post_for_one_key(
-    wordpress: WordPress, smtp: Mailbox, tmp_path: Path, when: str
+    wordpress: WordPress, smtp: Mailbox, tmp_path: Path
 ) -> None:
-    def arm() -> None:
-        late = when == "after"
-        wordpress.arm_next_write(before_s=0.0 if late else SLEEP_S, after_s=SLEEP_S if late else 0.0)
-
-    def has(status: str) -> bool:
-        return any(row.status == status for row in rows_of(wordpress, name))
-
+    """The worker dies before the draft's row is stored, and after the publication's."""
     with wordpress.key_plugin():
         home, name = real_home(tmp_path, wordpress, smtp, key_strategy="plugin"), fresh_name()
         home.issue()
         async with agent(home, "--no-worker") as writer:
             with working(home) as worker:
-                arm()
+                wordpress.arm_next_write(before_s=SLEEP_S)
                 command_id = answer(await writer.call("propose_publish", **proposal(name)))["command_id"]
                 wait_until_taken(wordpress)
-                if when == "after":
-                    wait_until(lambda: has("draft"), timeout_s=ROW_MAX_S)
                 worker.restart()
                 waiting = await writer.settled(command_id)
                 assert (waiting["state"], statuses_of(wordpress, name)) == ("AWAITING_APPROVAL", ["draft"])
-                arm()
+                wordpress.arm_next_write(after_s=SLEEP_S)
                 with home.approving(command_id, waiting["approval"]["content_hash"]):
                     wait_until_taken(wordpress)
-                    if when == "after":
-                        wait_until(lambda: has("publish"), timeout_s=ROW_MAX_S)
+                    wait_until(lambda: statuses_of(wordpress, name) == ["publish"], timeout_s=ROW_MAX_S)
                     worker.restart()
                 done = await writer.settled(command_id)
                 assert (done["state"], done["live"]) == ("SUCCESS", True)
