@@ -60,7 +60,6 @@ REPRESENTATIVE = (
     "tests/integration/plans/test_stale_authority.py::test_an_undo",
 )
 COLD = (
-    "tests/e2e/test_demo.py::test_demo_creates_one_post",
     "tests/e2e/test_forked_roles.py",
     "tests/e2e/test_isolated_service.py",
     "tests/e2e/test_platforms.py",

@@ -21,6 +21,7 @@ from server.demo.narration import Narrator
 from server.demo.scoreboard import EXPECTED, DemoCounts, unexpected_counts
 from server.demo.story import DemoOutcome, print_scoreboard
 from tests.e2e.world import Home, agent, answer, environment
+from tests.stage import starter
 
 pytestmark = pytest.mark.xdist_group("demo")
 DEMO: Final = (sys.executable, "-m", "server", "demo")
@@ -109,7 +110,7 @@ def begun(tmp_path: Path) -> Iterator["subprocess.Popen[str]"]:
         stderr=subprocess.PIPE,
         text=True,
         start_new_session=True,
-        preexec_fn=lambda: signal.signal(signal.SIGINT, signal.SIG_DFL),  # ignored where tests run in the background
+        preexec_fn=starter.default_sigint,
     )
     try:
         yield process

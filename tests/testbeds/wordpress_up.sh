@@ -54,7 +54,8 @@ start_database() { # socket only, no TCP
   mariadb-install-db --no-defaults "${AS_MYSQL[@]}" --datadir="$DIR/db" --tmpdir="$DIR/db" --skip-test-db \
     --auth-root-authentication-method=socket --auth-root-socket-user="$DB_OWNER" >"$DIR/db-install.out" 2>&1
   run mariadbd mariadbd --no-defaults "${AS_MYSQL[@]}" --datadir="$DIR/db" --socket="$SOCK" --pid-file="$DIR/db/m.pid" \
-    --tmpdir="$DIR/db" --skip-networking --innodb-buffer-pool-size=64M --character-set-server=utf8mb4
+    --tmpdir="$DIR/db" --skip-networking --innodb-buffer-pool-size=64M --character-set-server=utf8mb4 \
+    --query-cache-type=1 --query-cache-size=32M # each request repeats the same twenty queries
   await MariaDB mariadb-admin --no-defaults --user="$DB_OWNER" --socket="$SOCK" ping
   mariadb --no-defaults --user="$DB_OWNER" --socket="$SOCK" -e "CREATE DATABASE wp CHARACTER SET utf8mb4;
     CREATE USER wp@localhost IDENTIFIED BY 'wp'; GRANT ALL ON wp.* TO wp@localhost;"

@@ -15,6 +15,7 @@ from pathlib import Path
 from typing import Final
 
 from tests.services import wait_until
+from tests.stage import starter
 from tests.testbeds.agents.isolation import start_loopback
 from tests.testbeds.agents.model import Call, Script
 from tests.testbeds.agents.programs import PROGRAMS, AgentProgram
@@ -131,6 +132,7 @@ class Journey:
 
 def main(name: str, folder: Path) -> None:
     start_loopback()
+    starter.install()
     journey = Journey(PROGRAMS[name](folder, os.environ["PATH"]), folder)
     try:
         journey.run()
