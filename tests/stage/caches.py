@@ -1,7 +1,7 @@
 """Keeps, between the tests of one process, results that a process of Remit computes only once anyway.
 
-Tests open thousands of journals and homes in one process. Each would compile the same SQL and parse the same server file
-again, which takes longer than many tests do.
+Tests open thousands of journals and homes in one process. Each would compile the same SQL and parse the same server
+file again, which takes longer than many tests do.
 """
 
 import functools
