@@ -14,7 +14,9 @@ from dataclasses import dataclass
 from pathlib import Path
 from typing import Any, Final
 
-PROGRAMS: Final = ("chromium", "chromedriver")
+SHELL: Final = "chromium-headless-shell"
+"""Chromium's engine without the browser's own windows, which cost more CPU than the pages."""
+PROGRAMS: Final = (SHELL, "chromedriver")
 ANSWER_MAX_S: Final = 120
 FOUND_MAX_MS: Final = 90_000
 NAVIGATIONS_MAX: Final = 5
@@ -133,7 +135,7 @@ def browser(profile: Path, *options: str) -> Iterator[Browser]:
         assert driver.stdout is not None
         port = next(found[1] for line in driver.stdout if (found := re.search(r"successfully on port (\d+)", line)))
         arguments = [
-            "--headless=new",
+            "--disable-gpu",
             *(["--no-sandbox"] if os.geteuid() == 0 else []),  # as root it does not start with one
             "--disable-background-networking",
             "--disable-component-update",
@@ -142,7 +144,8 @@ def browser(profile: Path, *options: str) -> Iterator[Browser]:
             *options,
         ]
         wanted = {
-            "goog:chromeOptions": {"binary": shutil.which("chromium"), "args": arguments},
+            "browserName": "chrome-headless-shell",
+            "goog:chromeOptions": {"binary": shutil.which(SHELL), "args": arguments},
             "timeouts": {"implicit": FOUND_MAX_MS},
         }
         base = f"http://127.0.0.1:{port}/session"
