@@ -1,4 +1,4 @@
-"""A real control plane for the whole run, and a namespace for each test."""
+"""A real control plane for all these tests, and a namespace for each test."""
 
 import os
 from pathlib import Path
@@ -17,7 +17,7 @@ def pytest_itemcollected(item):
         item.add_marker(pytest.mark.xdist_group("kubernetes"))
 
 
-@pytest.fixture(scope="session")
+@pytest.fixture(scope="package")
 def cluster(tmp_path_factory):
     """It has the custom resource `Widget`, of example.com/v1."""
     if folder := os.environ.get("TEST_KUBERNETES"):
