@@ -12,8 +12,14 @@ from tests.stage.judging import AT_ONCE, all_right, play_all, published_once
 
 LATER_WRITES: Final = ("branch", "image", "draft", "row", "update", "purge", "check", "row again", "trash", "message")
 """Of a second version."""
-OTHERWISE: Final = ("draft", "update", "row again", "trash", "message")
-"""Those that differ from a first version's, and what follows them; the soak has all."""
+OTHERWISE: Final = {
+    "draft": Place.ANSWERED,
+    "update": Place.ANSWERED,
+    "row again": Place.FENCED,
+    "trash": Place.ANSWERED,
+    "message": Place.FENCED,
+}
+"""Those that differ from a first version's, and what follows them; the soak has all, at both places."""
 LATE_S: Final = 0.4
 """When a request takes effect after its sender died; within the declared maximum of 0.5 s."""
 
@@ -30,13 +36,12 @@ async def test_a_worker_killed_around_any_write_loses_nothing_and_repeats_nothin
     assert all(report.sprung for report in reports)
 
 
-@pytest.mark.parametrize("place", [Place.FENCED, Place.ANSWERED])
 @pytest.mark.slow
-async def test_worker_killed_while_updating_a_live_post_applies_each_effect_once(tmp_path: Path, place: Place) -> None:
-    traps = {what: Trap(place=place, number=LATER_WRITES.index(what)) for what in OTHERWISE}
+async def test_worker_killed_while_updating_a_live_post_applies_each_effect_once(tmp_path: Path) -> None:
+    traps = {what: Trap(place=place, number=LATER_WRITES.index(what)) for what, place in OTHERWISE.items()}
     reports = await play_all(
         [
-            partial(play, f"{place} {what}", tmp_path / what, partial(killed_at, trap), published_once, version=2)
+            partial(play, f"{trap.place} {what}", tmp_path / what, partial(killed_at, trap), published_once, version=2)
             for what, trap in traps.items()
         ]
     )

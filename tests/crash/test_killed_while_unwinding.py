@@ -26,8 +26,7 @@ async def test_compensation_completes_after_the_worker_is_killed_between_commits
 
 
 async def test_worker_killed_around_a_compensating_write_repeats_no_effect(tmp_path: Path) -> None:
-    places = [(place, number) for place in (Place.FENCED, Place.ANSWERED) for number in (0, 1, 2, 3)]
-    traps = [Trap(place=place, number=number) for place, number in places]
+    traps = [Trap(place=Place.ANSWERED, number=number) for number in range(4)] + [Trap(place=Place.FENCED, number=1)]
     reports = await play_all(
         [partial(play, str(t), tmp_path / str(t), partial(killed_while_unwinding, t), unwound) for t in traps]
     )

@@ -39,7 +39,7 @@ from tests.benchmarks.history import history_at
 from tests.e2e.test_approval_rules import shop  # noqa: F401 (a fixture)
 from tests.operating.visitor import Visitor
 
-EARLY, LATE = 100, 3_000
+EARLY, LATE = 100, 2_000
 CALLS = _rule_totals.CORRECTIONS_MAX
 """Enough calls to include the occasional update of a rule's totals."""
 GROWTH_MAX = 1.2

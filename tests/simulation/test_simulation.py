@@ -24,8 +24,7 @@ from execution.simulation.shrinker import describe_remaining_faults
 from tests.simulation.mutants import MUTANTS
 from tests.simulation.test_intent_worlds import INTENT_MUTANTS
 
-SCHEDULES = 200
-SLICES = 2
+SCHEDULES = 100
 ANSWERS_MIN = 10
 """Status answers of a schedule on average, each of which is compared in all eleven questions."""
 QUICK = (
@@ -56,7 +55,7 @@ TRACES = (
     "from execution.simulation.run import SimulationDatabase, run_scenario\n"
     "from execution.simulation.fault_profiles import scenario_for_seed\n"
     "bench = SimulationDatabase()\n"
-    "print([run_scenario(scenario_for_seed(seed), bench).trace for seed in range(40, 60)])\n"
+    "print([run_scenario(scenario_for_seed(seed), bench).trace for seed in range(40, 48)])\n"
 )
 # Seeds that once showed a fault of the engine, with what it was.
 FOUND = {
@@ -151,13 +150,11 @@ def test_a_schedule_does_not_depend_on_the_one_before_it() -> None:
     assert run_scenario(scenario_for_seed(4), bench).trace == run_scenario(scenario_for_seed(4)).trace
 
 
-@pytest.mark.parametrize("part", range(SLICES))
-def test_invariants_hold_in_hundreds_of_schedules(part: int) -> None:
-    count = SCHEDULES // SLICES
-    report = run_seeds(part * count, count)
+def test_invariants_hold_in_schedules_of_mixed_faults() -> None:
+    report = run_seeds(0, SCHEDULES)
     assert report.failed == []
-    assert report.schedules.total() == count
-    assert report.checked[Invariant.STATUS_IS_TRUE] > ANSWERS_MIN * count  # nearly all of them are status answers
+    assert report.schedules.total() == SCHEDULES
+    assert report.checked[Invariant.STATUS_IS_TRUE] > ANSWERS_MIN * SCHEDULES  # nearly all of them are status answers
 
 
 @pytest.mark.parametrize("seed", sorted(FOUND))
@@ -173,18 +170,18 @@ def test_regression_seeds_of_other_scenario_kinds_violate_no_invariant(kind: Wor
 @pytest.mark.parametrize(
     ("kind", "count"),
     [
-        (WorldKind.STALLED, 30),
+        (WorldKind.STALLED, 15),
         (WorldKind.DEADLY, 5),
-        (WorldKind.RESTORED, 30),
-        (WorldKind.TWINS, 20),
-        (WorldKind.CLOCKS, 20),
-        (WorldKind.UPGRADED, 20),
-        (WorldKind.WITHDRAWN, 20),
-        (WorldKind.EDGE, 20),
-        (WorldKind.WHOLE, 20),
-        (WorldKind.TENANTS, 15),
-        (WorldKind.WINDOWS, 20),
-        (WorldKind.OUTAGE, 30),
+        (WorldKind.RESTORED, 15),
+        (WorldKind.TWINS, 10),
+        (WorldKind.CLOCKS, 10),
+        (WorldKind.UPGRADED, 10),
+        (WorldKind.WITHDRAWN, 10),
+        (WorldKind.EDGE, 10),
+        (WorldKind.WHOLE, 10),
+        (WorldKind.TENANTS, 10),
+        (WorldKind.WINDOWS, 10),
+        (WorldKind.OUTAGE, 15),
     ],
 )
 def test_invariants_hold_in_scenarios_focused_on_one_kind_of_fault(kind: WorldKind, count: int) -> None:

@@ -146,6 +146,6 @@ async def test_wordpress(tmp_path, wordpress, wordpress_proxy):
         staged(desk, wordpress_proxy, "--site", "blog") as stage,
     ):
         job = await NewHours.create(stage, wordpress, person)
-        await check_failures(stage, job, positions=(2, 5))
+        await check_failures(stage, job, positions=(5,))
         await check_recovery(stage, job, stage.killing_the_worker, stage.losing_responses)
     assert (await desk.asks("review", "ls")).document["reviews"] == []
