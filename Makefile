@@ -54,7 +54,7 @@ test-slow: $(VENV)/.dev ## run the remaining tests (those that need `make servic
 test-all: $(VENV)/.dev ## run both suites
 	$(BIN)/python -m pytest -n $(JOBS) $(TESTS)
 
-test-postgresql: $(VENV)/.dev ## repeat the journal's and the database connector's tests on the current PostgreSQL (needs `make services`)
+test-postgresql: $(VENV)/.dev ## repeat the tests of the journal and the database connector's SQL on the current PostgreSQL (needs `make services`)
 	TEST_POSTGRESQL=current $(BIN)/python -m pytest -n $(JOBS) -m services $(TESTS) $(POSTGRESQL_TESTS)
 
 check: $(VENV)/.dev ## format, lint, types, import contracts

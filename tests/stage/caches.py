@@ -1,11 +1,12 @@
 """Keeps, between the tests of one process, results that a process of Remit computes only once anyway.
 
-Tests open thousands of journals and homes in one process. Each would compile the same SQL and parse the same server
-file again, which takes longer than many tests do.
+Tests open thousands of journals and homes in one process. Each would compile the same SQL, parse the same server
+file and check the same JSON Schemas again, which takes longer than many tests do.
 """
 
 import functools
 
+from jsonschema import Draft7Validator, Draft202012Validator
 from sqlalchemy import Engine, event
 
 from execution.store import schema
@@ -55,8 +56,22 @@ def repeat_table_definitions():
     schema.METADATA.create_all = create
 
 
+def remember_valid_schemas(validator):
+    """The MCP client checks each tool's output schema in every session, and `remit wrap` each input schema."""
+    check, valid = validator.check_schema, set()
+
+    def check_once(candidate, **options):
+        if (key := hash(repr((candidate, options)))) not in valid:
+            check(candidate, **options)
+            valid.add(key)
+
+    validator.check_schema = staticmethod(check_once)
+
+
 @functools.cache
 def install():
+    for validator in (Draft7Validator, Draft202012Validator):
+        remember_valid_schemas(validator)
     share_compiled_sql()
     repeat_table_definitions()
     wrapped_file.parse_wrapped_file = functools.lru_cache(FILES_MAX)(wrapped_file.parse_wrapped_file)
