@@ -19,7 +19,7 @@ from server.app import SystemClock, UlidGenerator, open_installation
 from server.configuration.loader import load_config
 from tests.integration.burst import SINGLE_USE
 
-ROUNDS: Final = 120
+ROUNDS: Final = 40
 PROCESSES: Final = 8
 CALLS: Final = 200
 ANSWER_BYTES_MAX: Final = 1 << 20

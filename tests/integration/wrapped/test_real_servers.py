@@ -10,6 +10,7 @@ import sys
 import pytest
 from mcp import Client, StdioServerParameters
 
+from tests.e2e.terminal import REMIT
 from tests.e2e.test_first_site import installed_wheel, is_listening
 from tests.integration.wrapped.conftest import Agent, WrapDesk, output
 from tests.repo.tree import ROOT
@@ -66,14 +67,16 @@ async def connected(desk, client):
 
 
 async def test_remit_wrap_and_remit_up_serve_one_and_then_two_wrapped_servers(tmp_path, repository):
-    remit, desk, file = installed_wheel(tmp_path / "venv"), WrapDesk(tmp_path / "remit-home"), repository / "app.ini"
+    """The first wrap comes from the wheel, which must ship the profiles. `test_first_site.py` runs `up` from it."""
+    remit, desk, file = REMIT, WrapDesk(tmp_path / "remit-home"), repository / "app.ini"
     shell = {"cwd": tmp_path, "env": {"HOME": str(tmp_path), "PATH": os.environ["PATH"]}}
     up, out, at = ["up", "--for", "cursor", "--install", "--json"], tmp_path / "out", {"repo_path": str(repository)}
 
-    async def run(*words):
-        await asyncio.to_thread(subprocess.run, [remit, *words], check=True, **shell)
+    async def run(*words, program=remit):
+        await asyncio.to_thread(subprocess.run, [program, *words], check=True, **shell)
 
-    await run("wrap", "files", "--yes", "--", installed("mcp-servers", "mcp-server-filesystem"), "app")
+    server = installed("mcp-servers", "mcp-server-filesystem")
+    await run("wrap", "files", "--yes", "--", server, "app", program=installed_wheel(tmp_path / "venv"))
     with out.open("w") as stdout, running([remit, *up], stdout=stdout, **shell):
         await until(lambda: out.read_text().endswith("\n}\n"))
         entry = StdioServerParameters(**json.loads((tmp_path / ".cursor/mcp.json").read_text())["mcpServers"]["remit"])
