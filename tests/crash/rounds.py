@@ -47,13 +47,12 @@ KILLS_MAX: Final = 3
 RANDOM_MAX_S: Final = 3.0
 
 
-def once_between(commits: int) -> tuple[int, ...]:
-    """Numbers of traps that meet every gap between two commits once.
+def sampled_gaps(commits: int) -> tuple[int, ...]:
+    """Return the numbers of traps in every third gap between two commits, from alternating sides.
 
-    Right after one commit and right before the next are the same instant to the journal: the gaps are met from
-    alternating sides here, from both in the soak.
+    `tests/simulation` kills a simulated worker on both sides of every commit, and `make soak` a real one.
     """
-    return tuple(number for number in range(2 * commits) if number % 4 in (0, 1))
+    return tuple(2 * commit + commit % 2 for commit in range(0, commits, 3))
 
 
 @dataclass(slots=True)

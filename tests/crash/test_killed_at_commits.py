@@ -1,4 +1,4 @@
-"""kill -9 between every two commits of a publication; around its writes see `test_killed_between_send_and_answer`."""
+"""kill -9 between commits of a publication; around its writes see `test_killed_between_send_and_answer`."""
 
 from functools import partial
 from pathlib import Path
@@ -7,12 +7,10 @@ from typing import Final
 import pytest
 
 from tests.crash.child import Place, Trap
-from tests.crash.rounds import COMMITS, Round, killed_at, once_between, play
+from tests.crash.rounds import COMMITS, Round, killed_at, play, sampled_gaps
 from tests.stage.judging import all_right, play_all, published_once
 from tests.stage.scene import is_quiet
 
-CHUNK: Final = 12
-PLAYED: Final = once_between(COMMITS)
 CLEAN_MAX: Final = 5
 """A slow machine renews leases in between; one round without is enough to count."""
 
@@ -33,11 +31,8 @@ async def test_kill_points_cover_every_commit_of_a_publication(tmp_path: Path) -
 
 @pytest.mark.behaviour("incident.43")
 @pytest.mark.behaviour("law.write-ahead")
-@pytest.mark.parametrize("begin", range(0, len(PLAYED), CHUNK))
-async def test_a_worker_killed_between_any_two_commits_loses_nothing_and_repeats_nothing(
-    tmp_path: Path, begin: int
-) -> None:
-    traps = [Trap(place=Place.COMMIT, number=number) for number in PLAYED[begin : begin + CHUNK]]
+async def test_a_worker_killed_between_two_commits_loses_nothing_and_repeats_nothing(tmp_path: Path) -> None:
+    traps = [Trap(place=Place.COMMIT, number=number) for number in sampled_gaps(COMMITS)]
     rounds = [partial(play, str(t), tmp_path / f"at{t.number}", partial(killed_at, t), published_once) for t in traps]
     reports = await play_all(rounds)
     assert all_right(reports)

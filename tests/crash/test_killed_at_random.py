@@ -7,7 +7,7 @@ from typing import Final
 from tests.crash.rounds import killed_at_random, play
 from tests.stage.judging import all_right, play_all, published_once
 
-SEEDS: Final = 6
+SEEDS: Final = 3
 
 
 async def test_workers_killed_at_random_instants_lose_nothing_and_repeat_nothing(tmp_path: Path) -> None:

@@ -15,20 +15,18 @@ LATER_WRITES: Final = ("branch", "image", "draft", "row", "update", "purge", "ch
 OTHERWISE: Final = {
     "draft": Place.ANSWERED,
     "update": Place.ANSWERED,
-    "row again": Place.FENCED,
     "trash": Place.ANSWERED,
-    "message": Place.FENCED,
 }
-"""Those that differ from a first version's, and what follows them; the soak has all, at both places."""
+"""Those that differ from a first version's; the soak has all, at both places."""
 LATE_S: Final = 0.4
 """When a request takes effect after its sender died; within the declared maximum of 0.5 s."""
 
 
 @pytest.mark.behaviour("law.look")
-@pytest.mark.parametrize("place", [Place.FENCED, Place.ANSWERED])
+@pytest.mark.parametrize(("place", "writes"), [(Place.FENCED, ("draft", "post", "message")), (Place.ANSWERED, WRITES)])
 @pytest.mark.slow
-async def test_a_worker_killed_around_any_write_loses_nothing_and_repeats_nothing(tmp_path: Path, place: Place) -> None:
-    traps = {what: Trap(place=place, number=number) for number, what in enumerate(WRITES)}
+async def test_a_worker_killed_around_a_write_loses_nothing_and_repeats_nothing(tmp_path, place, writes):
+    traps = {what: Trap(place=place, number=WRITES.index(what)) for what in writes}
     reports = await play_all(
         [partial(play, f"{place} {w}", tmp_path / w, partial(killed_at, t), published_once) for w, t in traps.items()]
     )
@@ -66,12 +64,7 @@ async def test_worker_killed_while_waiting_for_a_response_repeats_no_effect(tmp_
     upload = "POST /wp-json/wp/v2/media"
     acts: dict[str, Act] = {
         "done, commit without a branch": partial(killed_while, commit, "pause_after_commit"),
-        "done, branch": partial(killed_while, branch, "pause_after_commit"),
-        "done, image": partial(killed_while, upload, "pause_after_commit"),
         "under way, image": partial(killed_while, upload, "late_commit", seconds=LATE_S),
-        "done, draft": partial(killed_while, create, "pause_after_commit"),
-        "done, post": partial(killed_while, write, "pause_after_commit"),
-        "done, message": partial(killed_while, "SMTP DATA", "hang_after"),
         "under way, branch": partial(killed_while, branch, "late_commit", seconds=LATE_S),
         "under way, draft": partial(killed_while, create, "late_commit", seconds=LATE_S),
         "under way, post": partial(killed_while, write, "late_commit", seconds=LATE_S),

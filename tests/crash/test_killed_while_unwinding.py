@@ -1,23 +1,18 @@
-"""kill -9 between every two commits while a rejected publication is undone, and around each of its writes."""
+"""kill -9 between commits while a rejected publication is undone, and around each of its writes."""
 
 from functools import partial
 from pathlib import Path
 from typing import Final
 
-import pytest
-
 from tests.crash.child import Place, Trap
-from tests.crash.rounds import killed_while_unwinding, once_between, play
+from tests.crash.rounds import killed_while_unwinding, play, sampled_gaps
 from tests.stage.judging import all_right, play_all, unwound
 
 COMMITS: Final = 14
-CHUNK: Final = 7
 
 
-@pytest.mark.parametrize("begin", range(0, COMMITS, CHUNK))
-async def test_compensation_completes_after_the_worker_is_killed_between_commits(tmp_path: Path, begin: int) -> None:
-    played = once_between(COMMITS)[begin : begin + CHUNK]
-    traps = [Trap(place=Place.COMMIT, number=number) for number in played]
+async def test_compensation_completes_after_the_worker_is_killed_between_commits(tmp_path: Path) -> None:
+    traps = [Trap(place=Place.COMMIT, number=number) for number in sampled_gaps(COMMITS)]
     reports = await play_all(
         [partial(play, str(t), tmp_path / f"at{t.number}", partial(killed_while_unwinding, t), unwound) for t in traps]
     )

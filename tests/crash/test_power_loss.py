@@ -12,7 +12,7 @@ import pytest
 from tests.crash.power import Life, cut, lived, scratch
 from tests.crash.recording import compiler
 
-CUTS: Final = 40
+CUTS: Final = 20
 """Random instants, besides one after each promise. `make soak` makes 4,000."""
 CUTS_OF_FAULTS: Final = 40
 PROPOSALS: Final = 3

@@ -64,8 +64,9 @@ def unknowable(error):
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize("error", OUTAGE_ERRORS)
+@pytest.mark.parametrize("error", [error for error in OUTAGE_ERRORS if error != "http_502"])
 def test_an_outage_at_each_step_ends_in_success_with_one_effect(error):
+    """The next test covers HTTP 502."""
     steps, _ = undisturbed(ApprovalBehaviour.APPROVE)
     outages = [Outage(at_exchange=steps.index(step), error=error, seconds=MATRIX_S) for step in dict.fromkeys(steps)]
     assert unhealed(outages) == unknowable(error)

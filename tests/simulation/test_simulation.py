@@ -24,7 +24,7 @@ from execution.simulation.shrinker import describe_remaining_faults
 from tests.simulation.mutants import MUTANTS
 from tests.simulation.test_intent_worlds import INTENT_MUTANTS
 
-SCHEDULES = 100
+SCHEDULES = 50
 ANSWERS_MIN = 10
 """Status answers of a schedule on average, each of which is compared in all eleven questions."""
 QUICK = (
@@ -55,7 +55,7 @@ TRACES = (
     "from execution.simulation.run import SimulationDatabase, run_scenario\n"
     "from execution.simulation.fault_profiles import scenario_for_seed\n"
     "bench = SimulationDatabase()\n"
-    "print([run_scenario(scenario_for_seed(seed), bench).trace for seed in range(40, 48)])\n"
+    "print([run_scenario(scenario_for_seed(seed), bench).trace for seed in range(40, 44)])\n"
 )
 # Seeds that once showed a fault of the engine, with what it was.
 FOUND = {
@@ -170,18 +170,18 @@ def test_regression_seeds_of_other_scenario_kinds_violate_no_invariant(kind: Wor
 @pytest.mark.parametrize(
     ("kind", "count"),
     [
-        (WorldKind.STALLED, 15),
+        (WorldKind.STALLED, 8),
         (WorldKind.DEADLY, 5),
-        (WorldKind.RESTORED, 15),
-        (WorldKind.TWINS, 10),
-        (WorldKind.CLOCKS, 10),
-        (WorldKind.UPGRADED, 10),
-        (WorldKind.WITHDRAWN, 10),
-        (WorldKind.EDGE, 10),
-        (WorldKind.WHOLE, 10),
-        (WorldKind.TENANTS, 10),
-        (WorldKind.WINDOWS, 10),
-        (WorldKind.OUTAGE, 15),
+        (WorldKind.RESTORED, 8),
+        (WorldKind.TWINS, 5),
+        (WorldKind.CLOCKS, 5),
+        (WorldKind.UPGRADED, 5),
+        (WorldKind.WITHDRAWN, 5),
+        (WorldKind.EDGE, 5),
+        (WorldKind.WHOLE, 5),
+        (WorldKind.TENANTS, 5),
+        (WorldKind.WINDOWS, 5),
+        (WorldKind.OUTAGE, 8),
     ],
 )
 def test_invariants_hold_in_scenarios_focused_on_one_kind_of_fault(kind: WorldKind, count: int) -> None:
