@@ -13,7 +13,7 @@ from server.cli.main import GC_THRESHOLDS
 from tests import loop_clock, ports, result_schemas
 from tests.services import Mailbox, WordPress, missing_services, smtp_server, wordpress_for_run
 from tests.stage import caches, starter
-from tests.suites import ALSO_ON_POSTGRESQL, COLD, ONLY_ON_POSTGRESQL, is_slow
+from tests.suites import ALSO_ON_POSTGRESQL, COLD, ONLY_ON_POSTGRESQL, has_only_slow_tests, is_slow
 from tests.testbeds.fault_proxy import FaultProxy, fault_proxy_before
 from tests.testbeds.github.emulator import Emulator, emulator, missing_emulator
 from tests.testbeds.pgbouncer import pgbouncer
@@ -37,6 +37,13 @@ SHARED_SERVICES = ("wordpress", "github_emulator")
 def pytest_sessionstart():
     """Forked processes import this module too, and must not each prepare a starter."""
     starter.install(prepare="PYTEST_XDIST_WORKER" in os.environ)
+
+
+def pytest_ignore_collect(collection_path, config):
+    """Each process of `make test` would otherwise import the slow suite, only to deselect it."""
+    if config.getoption("markexpr") == "not slow" and collection_path.is_relative_to(config.rootpath):
+        return has_only_slow_tests(collection_path.relative_to(config.rootpath).as_posix()) or None
+    return None
 
 
 def pytest_collection_finish():

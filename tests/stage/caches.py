@@ -39,21 +39,34 @@ def share_compiled_sql():
 
 
 def repeat_table_definitions():
-    """Create each SQLite journal with the statements that SQLite stored for the first one."""
-    create_all, statements = schema.METADATA.create_all, []
+    """Create each journal with the statements that created the first one on the same kind of database."""
+    create_all, statements = schema.METADATA.create_all, {}
 
     def create(conn, **options):
-        if conn.dialect.name != "sqlite" or options != {"checkfirst": False}:
+        if options != {"checkfirst": False}:
             create_all(conn, **options)
-        elif statements:
-            for statement in statements:
-                conn.exec_driver_sql(statement)
+        elif conn.dialect.name in statements:
+            for statement, parameters in statements[conn.dialect.name]:
+                conn.exec_driver_sql(statement, parameters)
         else:
-            create_all(conn, **options)
-            stored = "SELECT sql FROM sqlite_master WHERE sql NOTNULL AND name NOT GLOB 'sqlite_*' ORDER BY rowid"
-            statements[:] = conn.exec_driver_sql(stored).scalars().all()
+            statements[conn.dialect.name] = statements_of(create_all, conn, **options)
 
     schema.METADATA.create_all = create
+
+
+def statements_of(work, conn, **options):
+    """Run `work`, and return what it sent to the database."""
+    sent = []
+
+    def record(_conn, _cursor, statement, parameters, *_):
+        sent.append((statement, parameters))
+
+    event.listen(conn, "before_cursor_execute", record)
+    try:
+        work(conn, **options)
+    finally:
+        event.remove(conn, "before_cursor_execute", record)
+    return sent
 
 
 def remember_valid_schemas(validator):
