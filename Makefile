@@ -15,13 +15,12 @@ COMPILE = $(BIN)/uv pip compile --quiet --universal --python-version 3.11 --gene
 # Many tests wait for other processes, so four jobs keep two cores busy. TESTS="-k name" narrows a run.
 JOBS ?= 4
 TESTS ?=
-# What can differ between releases: SQL, locks, logins and backups. Outages and withheld functions run only on Debian's.
-POSTGRESQL_TESTS := tests/unit/execution/store \
-  $(addprefix tests/database/test_,connection.py reads.py setup.py) \
-  $(addprefix tests/database/test_write_,faults.py postgresql.py property.py statements.py) \
-  $(addprefix tests/recovery/test_,move_to_postgresql.py postgresql_restore.py postgresql_upkeep.py shared_database.py) \
+# What can differ between releases: SQL, logins and backups. Races, faults and random histories run only on Debian's.
+POSTGRESQL_TESTS := \
+  $(addprefix tests/database/test_,connection.py reads.py setup.py write_postgresql.py write_statements.py) \
+  $(addprefix tests/recovery/test_,move_to_postgresql.py postgresql_restore.py) \
   $(addprefix tests/operating/test_,password_rotation.py postgresql_home.py) \
-  $(addprefix tests/conformance/test_,bus.py postgresql_races.py shared_limits.py store.py)
+  $(addprefix tests/conformance/test_,bus.py shared_limits.py store.py)
 BENCH ?=
 SEEDS ?= 100000
 CHAOS_S ?= 600
