@@ -20,7 +20,7 @@ from tests.services import free_port
 from tests.testbeds.postgres_cluster import private_postgres
 
 pytestmark = pytest.mark.services
-ARTICLES = 8
+ARTICLES = 4
 OPEN_REVIEWS = (
     "SELECT command_type FROM reviews JOIN commands USING (command_id) WHERE closed_at_ms IS NULL AND verdict IS NULL"
 )

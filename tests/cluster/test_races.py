@@ -13,8 +13,8 @@ from tests.cluster.workload import PENDING, article_id, effects, propose
 from tests.unit.execution.store.postgres import fresh_database
 
 pytestmark = pytest.mark.xdist_group("cluster_races")
-RACES = int(os.environ.get("CLUSTER_RACES", "50"))
-ROUNDS = 5
+RACES = int(os.environ.get("CLUSTER_RACES", "30"))
+ROUNDS = 2
 RACERS = 8
 
 

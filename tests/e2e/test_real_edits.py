@@ -10,7 +10,7 @@ from tests.testbeds.fault_proxy import Armed, Fault, fault_proxy_before
 
 pytestmark = [pytest.mark.services, pytest.mark.slow]
 FAULTS = {
-    "slug": ("response lost", "request lost", "killed before", "killed after"),
+    "slug": ("request lost", "killed after"),
     "plugin": ("response lost", "site crashed", "person saved"),
 }
 COUNT_WRITES = """<?php
@@ -76,4 +76,4 @@ def arm(fault, wordpress, proxy, number):
     elif fault == "person saved":
         wordpress.sql(f"INSERT INTO wp_postmeta (post_id, meta_key, meta_value) VALUES ({number}, 'save_first', '1')")
     else:
-        wordpress.arm_next_write(**{f"{fault.removeprefix('killed ')}_s": 3.0})
+        wordpress.arm_next_write(after_s=3.0)

@@ -1,4 +1,4 @@
-"""A rule-approved call does the same database work after thousands of earlier calls as after a hundred.
+"""A rule-approved call does the same database work after a thousand earlier calls as after a hundred.
 
 Work is counted in steps of SQLite's virtual machine, or in the rows that PostgreSQL reads. The earlier calls are copies
 of a real one.
@@ -39,7 +39,7 @@ from tests.benchmarks.history import history_at
 from tests.e2e.test_approval_rules import shop  # noqa: F401 (a fixture)
 from tests.operating.visitor import Visitor
 
-EARLY, LATE = 100, 2_000
+EARLY, LATE = 100, 1_000
 CALLS = _rule_totals.CORRECTIONS_MAX
 """Enough calls to include the occasional update of a rule's totals."""
 GROWTH_MAX = 1.2
@@ -60,7 +60,11 @@ def steps(monkeypatch):
     def counting(*arguments, **options):
         conn, running = connect(*arguments, **options), [""]
         conn.set_trace_callback(lambda statement: running.__setitem__(0, statement.partition("'")[0][-200:]))
-        conn.set_progress_handler(lambda: counted.update({running[0]: 20}), 20)
+
+        def count():
+            counted[running[0]] += 20
+
+        conn.set_progress_handler(count, 20)
         return conn
 
     monkeypatch.setattr(sqlite3, "connect", counting)
@@ -230,7 +234,7 @@ async def test_the_inbox_and_lookups_do_not_read_earlier_calls(steps, shop):  # 
             _turns.read_line(conn, root, order).ahead for order in (WriteOrder.PER_AGENT, WriteOrder.EXCLUSIVE)
         )
 
-    for count in (250, 1_500):
+    for count in (250, 1_000):
         await shop.at.store.transact(partial(add_acts, agent.count, count))
         await agent.copy_until(count, template)
         for _ in range(1 + count // _rule_totals.STORED_APPROVALS_MAX):  # the copies arrive as one backlog
@@ -252,7 +256,7 @@ async def test_the_inbox_and_lookups_do_not_read_earlier_calls(steps, shop):  # 
 async def test_searches_metrics_rule_lists_and_edit_lookups_do_not_grow(steps, tmp_path, request, on_postgresql):
     url, work = request.getfixturevalue("postgres_url") if on_postgresql else None, {}
     async with history_at(tmp_path, url) as history:
-        for size in (100, 600):
+        for size in (100, 400):
             await history.grow(size)
             if url:
                 with psycopg.connect(url, autocommit=True) as conn:

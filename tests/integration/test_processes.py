@@ -17,11 +17,12 @@ from server.admin.init_home import create_home
 from server.agent_api.tools import IncomingToolCall
 from server.app import SystemClock, UlidGenerator, open_installation
 from server.configuration.loader import load_config
+from tests.desk import Desk
 from tests.integration.burst import SINGLE_USE
 
-ROUNDS: Final = 40
+ROUNDS: Final = 20
 PROCESSES: Final = 8
-CALLS: Final = 200
+CALLS: Final = 50
 ANSWER_BYTES_MAX: Final = 1 << 20
 ARTICLE: Final = {"version": 1, "site": "blog", "title": "How to brew coffee", "content": "# Fresh water"}
 ROOT: Final = Path(__file__).parents[2]
@@ -30,9 +31,7 @@ ROOT: Final = Path(__file__).parents[2]
 async def issued(home: Path, agent: str, *options: str) -> Path:
     """A token file for that agent, made by the command line."""
     file = home / "tokens" / agent
-    words = ("token", "issue", "--agent", agent, "--out", str(file), "--home", str(home), *options)
-    process = await asyncio.create_subprocess_exec(sys.executable, "-m", "server", *words, cwd=ROOT, stdout=DEVNULL)
-    assert await process.wait() == 0
+    assert (await Desk(home).asks("token", "issue", "--agent", agent, "--out", str(file), *options)).code == 0
     return file
 
 

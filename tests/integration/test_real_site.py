@@ -167,19 +167,15 @@ async def test_rendering_loss_not_shown_to_the_approver_is_reported_as_drift(blo
     assert not edited_fields(facts), "Remit's own update is not an outside edit"
 
 
-@pytest.mark.parametrize(
-    ("php", "cause", "finding"),
-    [
-        ("status_header(503)", "HTTP 503", ("UNREADABLE", "page_unreachable")),
-        ("status_header(404)", "HTTP 404", ("DRIFT", "public_page")),
-    ],
-)
-async def test_an_unreachable_page_is_reported_not_verified(blog, php, cause, finding):
+async def test_an_unreachable_page_is_reported_not_verified(blog):
+    php = "add_action('template_redirect', function () { status_header(%d); exit; });"
     first, _ = await blog.published()
-    with blog.plugin(f"add_action('template_redirect', function () {{ {php}; exit; }});"):
-        assert await blog.audit(first) == [finding]
+    with blog.plugin(php % 503):
+        assert await blog.audit(first) == [("UNREADABLE", "page_unreachable")]
+    with blog.plugin(php % 404):
+        assert await blog.audit(first) == [("DRIFT", "public_page")]
         second, _ = await blog.waiting(version=2, content="Something else.")
-        assert cause in (await blog.approved(second, "unreachable"))["data"]["page_detail"]
+        assert "HTTP 404" in (await blog.approved(second, "unreachable"))["data"]["page_detail"]
         assert await blog.audit(second) == []
 
 

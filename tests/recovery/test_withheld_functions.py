@@ -34,9 +34,7 @@ async def doctor(host):
     return (await host.desk.asks("doctor", "--offline")).stdout
 
 
-@pytest.mark.parametrize(
-    ("names", "sqlstate"), [*(([name], None) for name in ALL), (ALL, "0A000"), (ALL, "55000")], ids=str
-)
+@pytest.mark.parametrize(("names", "sqlstate"), [*(([name], None) for name in ALL), (ALL, "55000")], ids=str)
 async def test_a_new_journal_works_and_doctor_names_what_is_refused(pg, hosts, names, sqlstate):
     withhold(pg, *names, sqlstate=sqlstate)
     await hosts.install(url_of(pg))

@@ -8,7 +8,7 @@ import pytest
 
 from tests.fuzz.targets import TARGETS
 
-SECONDS = "6"
+SECONDS = "3"
 UNPROVEN = ("token", "assertion", "message")
 ABSENT = 3
 

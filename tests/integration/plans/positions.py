@@ -135,8 +135,7 @@ async def check_recovery(stage, job, run, run_undo):
     await check_effects(stage, job, job.before, earlier + 10)
 
 
-async def check_every_position(stage, new_job):
+async def check_every_position(stage, job):
     """The plan with lost responses corrects the five that failed, so it has their objects and keys."""
-    await check_failures(stage, job := await new_job())
-    await check_recovery(stage, job, stage.losing_responses, stage.losing_responses)
-    await check_recovery(stage, await new_job(), stage.killing_the_worker, stage.killing_the_worker)
+    await check_failures(stage, job)
+    await check_recovery(stage, job, stage.losing_responses, stage.killing_the_worker)

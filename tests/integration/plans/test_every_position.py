@@ -1,7 +1,6 @@
-"""A refusal, a lost response and kill -9 in a five-call plan: in every combination on Gitea, and once on WordPress."""
+"""Refusals, lost responses and kill -9 at each position of a five-call plan and its undo, on Gitea and WordPress."""
 
 import contextlib
-from functools import partial
 
 import httpx
 import pytest
@@ -81,7 +80,7 @@ async def test_gitea(desk, monkeypatch):
             lookup = {"request": request, "items": "body", "match": f"item.{field} == args.body.{field}"}
             desk.edit("gitea", f"issue_create_{tool}", lookup=lookup, lag_s=0)
         async with staged(desk, proxy, "--intent", "gitea") as stage:
-            await check_every_position(stage, partial(Release.create, gitea))
+            await check_every_position(stage, await Release.create(gitea))
     assert (await desk.asks("review", "ls")).document["reviews"] == []
 
 

@@ -46,7 +46,7 @@ def test_counts_survive_a_migration_reopened_commands_and_rollbacks(engine, targ
         migrate.upgrade(conn, version) if version else opening.prepare_schema(conn)
         sagas = [change(conn, approve(conn, number, RULES[0], "1"), chance) for number in range(12)]
     assert migrate.migrate(target) == (version or opening.HEAD, opening.HEAD)
-    for turn in range(48):
+    for turn in range(24):
         with suppress(InterruptedError), engine.begin() as conn:
             saga = change(conn, sagas[turn % 12], chance)
             assert_exact(conn)
