@@ -88,7 +88,7 @@ def test_totals_survive_late_changes_rollbacks_and_a_clock_that_jumps(engine, mo
     chance, sagas = random.Random(seed), {}
     with engine.begin() as conn:
         opening.prepare_schema(conn)
-    for number in range(250 if engine.dialect.name == "sqlite" else 50):  # a recount is slow on PostgreSQL
+    for number in range(250 if engine.dialect.name == "sqlite" else 100):  # a recount is slow on PostgreSQL
         with suppress(InterruptedError), engine.begin() as conn:
             if sagas and chance.random() < 0.8:
                 saga = change(conn, chance.choice(list(sagas.values())), chance)
