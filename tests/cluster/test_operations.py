@@ -12,7 +12,7 @@ import pytest
 
 from adapters.sandbox import healthchecks
 from server.configuration.loader import load_config
-from tests.cluster.deployment import DEPLOY, configure, deployment
+from tests.cluster.deployment import DEPLOY, configure, deployment, is_listening
 from tests.cluster.workload import ARTICLE_ID, PENDING, article_id, propose
 from tests.operating.test_password_rotation import Database
 from tests.repo.tree import text
@@ -109,16 +109,22 @@ def test_a_worker_is_unhealthy_while_its_login_is_rejected_and_recovers_from_the
             REMIT_DATABASE_URL_FILE=database.file,
         )
         assert systemd.recv(100) == b"WATCHDOG=1"
-        worker.wait_for(lambda: compose_health_check(port))
+
+        def is_healthy():
+            """The check from compose.yaml starts a Python, so it runs only once it is likely to pass."""
+            return is_listening(port) and cluster.http.get(url).is_success and compose_health_check(port)
+
+        url = f"http://127.0.0.1:{port}/healthz"
+        worker.wait_for(is_healthy)
 
         def is_unhealthy():
             database.disconnect()  # a connection that was being opened during the rotation survives it
-            return cluster.http.get(f"http://127.0.0.1:{port}/healthz").status_code == 503
+            return cluster.http.get(url).status_code == 503
 
         database.rotate("hunter2")
         cluster.wait_for("503", is_unhealthy)
         assert not compose_health_check(port)
         database.write("hunter2")
-        cluster.wait_for("recovery", lambda: compose_health_check(port))
+        cluster.wait_for("recovery", is_healthy)
         assert cluster.terminate("worker") == 0
         assert "hunter" not in worker.log.read_text()
