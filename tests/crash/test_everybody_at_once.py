@@ -11,7 +11,7 @@ from capabilities.keys import load_operator_key
 from tests.crash.child import Trap, gateway_main, worker_main
 from tests.crash.test_killed_gateway import ARTICLES, Agents, authorised
 from tests.e2e.http_world import listening
-from tests.e2e.world import Home
+from tests.e2e.world import ForkingHome, Home
 from tests.operating.visitor import Visitor
 from tests.stage.processes import Forked
 from tests.stage.scene import OPERATOR, Scene, staged
@@ -37,7 +37,7 @@ async def test_concurrent_processes_share_one_sqlite_journal_without_lock_errors
                 group.create_task(
                     reads(Visitor(None, console.url.replace("127.0.0.1", "remit.localhost")), scene.home, agents.over)
                 )
-                group.create_task(commands(Home(scene.home), agents.over))
+                group.create_task(commands(ForkingHome(scene.home), agents.over))
                 await asyncio.gather(*(published(scene, agents, article) for article in ARTICLES))
                 agents.over.set()
         for process in (gateway, *started):
@@ -54,7 +54,7 @@ async def published(scene: Scene, agents: Agents, article: str) -> None:
     """By its agent's proposal, a person's command and whichever worker."""
     command_id = await agents.insisted(article)
     await scene.until(command_id, lambda view, saga: view.state == "AWAITING_APPROVAL", approving_it=False)
-    approved = await asyncio.to_thread(Home(scene.home).approve, command_id)
+    approved = await asyncio.to_thread(ForkingHome(scene.home).approve, command_id)
     assert approved.code == 0, approved.stdout
     await scene.until(command_id, lambda view, saga: view.state == "SUCCESS")
 

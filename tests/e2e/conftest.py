@@ -5,7 +5,7 @@ from pathlib import Path
 
 import pytest
 
-from tests.e2e.world import Home, Served, served
+from tests.e2e.world import ForkingHome, Home, Served, served
 
 
 @pytest.fixture
@@ -16,7 +16,7 @@ def home(tmp_path: Path) -> Home:
 @pytest.fixture(scope="module")
 def untouched(tmp_path_factory: pytest.TempPathFactory) -> Home:
     """A home that tests only look at."""
-    return Home.made(tmp_path_factory.mktemp("untouched") / "home")
+    return ForkingHome.made(tmp_path_factory.mktemp("untouched") / "home")
 
 
 @pytest.fixture(scope="module")

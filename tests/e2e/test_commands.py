@@ -74,7 +74,7 @@ def test_cli_group_without_a_subcommand_shows_its_help(words: tuple[str, ...]) -
 
 
 def test_missing_home_error_suggests_remit_init(tmp_path: Path) -> None:
-    done = Home(tmp_path / "nothing").remit("ls", as_json=False)
+    done = Home(tmp_path / "nothing").forked("ls", as_json=False)
     assert (done.code, done.stdout) == (1, "")
     assert "remit init" in done.stderr
 

@@ -267,4 +267,4 @@ def _outputs(home: Home, command_id: str) -> str:
     words: list[tuple[str, ...]] = [(verb, command_id) for verb in ("status", "why", "journal")]
     words += [("ls",), ("ls", "--articles"), ("review", "ls"), ("decision", "ls"), ("token", "ls"), ("keys", "ls")]
     words += [("verify",), ("doctor",), ("freeze", "ls"), ("reports", "ls"), ("audit", "--since", "1d")]
-    return "\n".join(home.remit(*each, as_json=as_json).stdout for each in words for as_json in (True, False))
+    return "\n".join(home.forked(*each, as_json=as_json).stdout for each in words for as_json in (True, False))

@@ -1,7 +1,7 @@
 """One installation as an outsider meets it: a home on disk, the `remit` command, an MCP client process, the sandbox.
 
-Everything goes through processes, files, pipes and sockets. Commands are processes that are forked from one which has
-loaded the program already, and so is what serves, unless a test is about the process itself.
+Gateways and workers are processes, reached through files, pipes and sockets. They are forked from one that has loaded
+Remit already, unless a test is about the process itself.
 """
 
 import contextlib
@@ -12,10 +12,12 @@ import signal
 import subprocess
 import sys
 import tempfile
+import threading
 import time
 import urllib.error
 import urllib.request
 from collections.abc import AsyncIterator, Iterator, Mapping
+from concurrent.futures import ThreadPoolExecutor
 from dataclasses import dataclass
 from pathlib import Path
 from typing import IO, Any, Final
@@ -26,7 +28,7 @@ from mcp.client.stdio import stdio_client
 from mcp_types import CallToolResult
 
 from server.cli.main import main
-from tests.desk import Finished
+from tests.desk import Desk, Finished
 from tests.result_schemas import check_result
 from tests.stage.processes import commanded
 from tests.stage.starter import launching
@@ -35,6 +37,11 @@ REMIT: Final = (sys.executable, "-m", "server")
 COMMAND_MAX_S: Final = 60.0
 ANSWER_MAX_S: Final = 60.0
 ROUNDS_MAX: Final = 40
+IN_PROCESS: Final = frozenset(
+    {"init", "token", "artifact", "approve", "reject", "review", "status", "why", "journal", "ls", "verify", "audit"}
+)
+"""Commands that prepare or inspect a test. A fork costs eight times as much as running them here."""
+_CAPTURING: Final = threading.Lock()
 ARTICLE: Final[Mapping[str, Any]] = {
     "article_id": "article-0028",
     "version": 1,
@@ -65,6 +72,16 @@ class Home:
         return self.path / "operators" / "olivia.pem"
 
     def remit(self, *arguments: str, as_json: bool = True) -> Finished:
+        if arguments[0] not in IN_PROCESS:
+            return self.forked(*arguments, as_json=as_json)
+        with _CAPTURING, ThreadPoolExecutor(1) as thread:  # the command starts its own event loop
+            umask = os.umask(0o022)
+            try:
+                return thread.submit(Desk(self.path).remit, *arguments, as_json=as_json).result()
+            finally:
+                os.umask(umask)
+
+    def forked(self, *arguments: str, as_json: bool = True) -> Finished:
         words = [*arguments, "--home", str(self.path), *(["--json"] if as_json else [])]
         return Finished(*commanded(main, words, COMMAND_MAX_S))
 
@@ -98,6 +115,12 @@ class Home:
     def sandbox(self) -> "Sandbox":
         ports = json.loads((self.path / "sandbox" / "state.ports.json").read_text())
         return Sandbox(ports["url"])
+
+
+class ForkingHome(Home):
+    """A home whose every command is a process, for tests of processes' output and of concurrent access."""
+
+    remit = Home.forked
 
 
 @dataclass(frozen=True, slots=True)
