@@ -159,6 +159,12 @@ def test_simulated_plans_run_once_and_are_rolled_back_and_undone():
     assert {"SUCCESS", "FAILED"} <= {ending.split()[0] for ending in report.endings}
 
 
+def test_a_plan_that_was_rolled_back_after_the_backup_runs_again_and_leaves_nothing():
+    report = run_seeds(1034, 1, FileWorld)
+    assert report.failed == []
+    assert [ending.split()[0] for ending in report.endings] == ["FAILED"]
+
+
 def test_intent_simulation_is_deterministic_for_a_seed():
     assert (
         IntentSchedule(SimulationDatabase(), OrderWorld, 1).run()

@@ -153,12 +153,16 @@ class PlanSchedule(WatchedSchedule):
 
     async def _restore_journal(self, store: Store) -> None:
         backup, written = self._bench.backup(), len(self._world.writes)
+        files = dict(self._world.files)
         await asyncio.sleep(self._rng.random() * _IDLE_S * 3)
         self._kill_rate = 0.0
         await asyncio.sleep(1.5)  # until a worker that was just killed has been replaced
         for process in self._processes:
             self._loop.kill(process)
         await self._until(lambda: not self._network.in_flight)
+        if self._world.files == files:
+            # Writes that were rolled back after the backup left no trace, so the plan may make them again.
+            del self._world.writes[written:]
         self._lost_writes = len(self._world.writes) > written
         self._bench.restore_backup(backup)
         self._sagas = {}
