@@ -174,6 +174,17 @@ async def test_returning_to_an_earlier_value_is_a_new_proposal(desk, counters):
     assert counters.values() == {"a": 5, "b": 1}
 
 
+async def test_an_operators_repeat_keeps_the_title(desk, counters):
+    async with connected(desk) as agent:
+        counters.fault("refuse-a")
+        failed = await agent.run("count_set", {"title": "Raise a", **values(a=5)})
+        repeated = await desk.asks("repeat", failed["command_id"], "--reason", "It works again.")
+        waiting = await agent.settled(repeated.document)
+        assert "Raise a" in waiting["say_to_user"]
+        assert (await agent.approve(waiting))["state"] == "SUCCESS"
+    assert (counters.values(), counters.writes()) == ({"a": 5}, 1)
+
+
 async def test_no_undo_is_offered_for_what_was_final_idle_or_erased(desk, counters):
     async with connected(desk) as agent:
         final = await agent.run("count_set", values(bell=1))

@@ -121,10 +121,15 @@ class WriteTool:
         """The fingerprint covers `arguments`, so labels stay only in the content, from which `_plan` takes them."""
         return replace(proposal, arguments={"arguments": self._identity(proposal.arguments["arguments"])})
 
+    def _labels(self, proposal: Proposal) -> dict[str, Any]:
+        content = json.loads(proposal.content or b"{}")
+        if "plan" in content:  # an operator's repeat, whose content is the original's erasable document
+            content = content["plan"]["arguments"]
+        given = content.get("arguments", {})
+        return {name: given[name] for name in self.write.labels if name in given}
+
     def _plan(self, compiled: CatalogEntry, proposal: Proposal, sha256: str, previous: PreviousVersion) -> Plan:
-        content = json.loads(proposal.content or b"{}").get("arguments", {})
-        labels = {name: content[name] for name in self.write.labels if name in content}
-        arguments = {**proposal.arguments["arguments"], **labels}
+        arguments = {**proposal.arguments["arguments"], **self._labels(proposal)}
         planned = compiled.plan(replace(proposal, arguments={"arguments": arguments}), sha256, previous)
         with self._refusing():
             args = self._model.parse(arguments)
