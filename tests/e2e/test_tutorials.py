@@ -138,7 +138,7 @@ async def test_python_intents_installs_the_package_and_refunds_an_order(terminal
 
 
 async def test_the_connector_follows_its_rule_then_asks_and_undoes(terminal):
-    prepare, (check, rule, up) = printed("connector.md")
+    prepare, (check, rule, up), (run_tests,) = printed("connector.md")
     home = Home(terminal.folder / "remit-home")
     flags = home.path / "flags"
     for line in prepare:
@@ -174,3 +174,6 @@ async def test_the_connector_follows_its_rule_then_asks_and_undoes(terminal):
         assert re.search(r"percent\W+5\b", read.content[0].text)
     running.stop()
     assert percents(flags) == [5, 50, 5]
+
+    (home.path / "test_flags.py").write_text(connector_block('python title="test_flags.py"'))
+    terminal.run(run_tests)
