@@ -18,6 +18,7 @@ from pydantic import BaseModel
 
 from execution.api._change_results import show_changes
 from execution.api._connector import STATE_BYTES_MAX, Call, ConditionalWrite, Connector, Preview, Write
+from execution.api._restored_calls import has_only_placeholders
 from execution.api._watch import for_journal
 from execution.api._watched_calls import saved_values
 from execution.api.calls import AnyContext, BoundIntent, Hooks, WrappedRequest
@@ -37,7 +38,8 @@ from execution.core._check_fields import (
 )
 from execution.core._projection import Projection, active_projection
 from execution.core._read_back import DIFFERS, READ_BACK, UNCHANGED
-from execution.core._readings import Reading, from_document, to_document
+from execution.core._readings import STATE_UNCLEAR, Reading, Readings, from_document, to_document
+from execution.core._restored_steps import STATE_CHANGED, STATE_NOT_RECORDED
 from execution.core._same_finding import same_finding
 from execution.core.command import StepContext
 from execution.core.definition import Action, CheckFinding
@@ -137,7 +139,13 @@ class ConnectorBinding(BoundIntent):
     def adapt(self, action: Action[Ports], name: str, operation: Step | Compensation) -> Action[Ports]:
         observe = partial(self._recover, name, operation)
         return replace(
-            action, observe=observe, verify=_accept, looks_first=False, rechecked=False, trusts_refusals=True
+            action,
+            observe=observe,
+            verify=_accept,
+            read_state=_no_readings,
+            looks_first=False,
+            rechecked=False,
+            trusts_refusals=True,
         )
 
     async def context(self, name: str, ports: Ports, context: StepContext) -> Call[Any, Any]:
@@ -262,10 +270,31 @@ class ConnectorBinding(BoundIntent):
             return Present(
                 receipt=seal_receipt(known, context.params) if SEALED in context.params else known, seen=False
             )
-        found = await self.lookup(name, operation, ports, context) if context.unproven else Absent()
+        if not context.unproven:
+            return Absent()
+        if self.gate_name(self.intent.checks[0].name) not in context.receipts:
+            return _ask_operator(STATE_NOT_RECORDED)  # a restore lost the preview, which the lookup needs
+        found = await self.lookup(name, operation, ports, context)
+        if isinstance(found, Absent | Foreign) and has_only_placeholders(context):
+            return await self._compare_after_restore(found, ports, context)
         if isinstance(found, Foreign):
-            return CannotTell(code=found.code, hopeless=True, forbids_resend=True, message=found.message)
+            return _ask_operator(STATE_UNCLEAR, found.message)
         return found
+
+    async def _compare_after_restore(self, found: Absent | Foreign, ports: Ports, context: StepContext) -> LookupResult:
+        """A write counts as not run only if its lookup finds nothing and its objects are still as previewed."""
+        try:
+            await self._require_approved_state(ports, context)
+        except Unprepared as error:
+            if error.failure is FailureClass.TRANSIENT:
+                return CannotTell(code=error.code, retry_after_s=error.retry_after_s, outage=True)
+            return _ask_operator(STATE_CHANGED)
+        return found if isinstance(found, Absent) else _ask_operator(STATE_NOT_RECORDED)
+
+
+def _ask_operator(code: str, message: str = "") -> CannotTell:
+    """`code` must be in `INCONCLUSIVE_READINGS`. Any other counts as a failed lookup, which blocks every ruling."""
+    return CannotTell(code=code, hopeless=True, forbids_resend=True, message=message)
 
 
 def _preview_problem(preview: object, secrets: Collection[str]) -> str:
@@ -283,6 +312,11 @@ def _preview_problem(preview: object, secrets: Collection[str]) -> str:
         if not (is_list or isinstance(fact, str) or type(fact) is int):
             return f"Its fact {name} must be a text, a whole number or a list of texts."
     return ""
+
+
+async def _no_readings(ports: Ports, context: StepContext) -> Readings:
+    """The lookup after a restore compares the objects with the preview, so nothing else has to be recorded."""
+    return {}
 
 
 async def _accept(ports: Ports, context: StepContext, receipt: Receipt) -> LookupResult:

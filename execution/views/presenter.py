@@ -6,6 +6,7 @@ import json
 from collections.abc import Mapping
 
 from execution.catalog import StatusWording
+from execution.core._restored_steps import INCONCLUSIVE_READINGS
 from execution.core._tools import wrapped_tool_name
 from execution.core.command import Command, SagaState, parse_params
 from execution.core.states import EffectClass, ReviewKind, State, Verdict
@@ -79,6 +80,7 @@ class Presenter:
         unverified = {
             step["name"].upper() for step in steps if isinstance(step, dict) and step.get("verified") is False
         }
+        unverified |= {row.command_type for row in saga.members if row.error_code in INCONCLUSIVE_READINGS}
         return any(
             review.kind is ReviewKind.OUTCOME_UNKNOWN
             and review.verdict == Verdict.ABANDON

@@ -160,6 +160,8 @@ def _plan_summary_text(plan: PlanSummary) -> str:
         said.append("A person would have to approve it, unless an approval rule applies.")
     elif plan.approvals:
         said.append("A person would have to approve it.")
+    if "calls" in plan.params or "tool" in plan.params:
+        said.append("The arguments were not checked against the system's data.")
     if plan.closed is not None:
         until = f"{format_time(plan.closed.until_ms)} ({plan.closed.until_local})"
         said.append(f"It would wait for the end of a freeze window, {until}.")

@@ -7,6 +7,8 @@ from contextlib import closing
 import pytest
 
 from tests.connectors import call, connected, connector_home, message
+from tests.integration.wrapped.profiled import until
+from tests.integration.wrapped.test_restore import back_up, operator, reaches, restored, rule
 from tests.repo.tree import ROOT
 from tests.testbeds.counter_connector import transaction
 
@@ -85,6 +87,7 @@ async def test_refusals_carry_the_systems_message(desk, counters):
         assert (faulty["error_code"], "share" in message(faulty)) == ("preview_invalid", True)
         read = await agent.read("count_set", name="secret")
         assert read["untrusted"] == {"is_error": True, "code": "hidden", "message": "The counter secret is hidden."}
+        assert "not checked" in (await agent.propose("count_set", values(a=-3), preview=True))["say_to_user"]
         unknown = await agent.propose("count_set", {"colour": "red", **values(a=1)})
         assert "colour" in str(unknown["fix"])
     assert counters.writes() == 0
@@ -127,14 +130,49 @@ async def test_a_plan_continues_after_a_write_was_sent_again(desk, counters):
     assert counters.values() == {"a": 1, "b": 2}
 
 
-async def test_an_unclear_outcome_is_left_to_an_operator(desk, counters):
+@pytest.mark.parametrize(
+    ("fault", "verdict", "state", "writes"),
+    [("lose-a", "present", "SUCCESS", 1), ("drop-a", "absent", "SUCCESS", 1), ("drop-a", "abandon", "FAILED", 0)],
+)
+async def test_an_unclear_outcome_is_left_to_an_operator(desk, counters, fault, verdict, state, writes):
     async with connected(desk) as agent:
-        counters.fault("drop-a")
+        counters.fault(fault)
         counters.fault("unclear")
-        assert (await agent.run("count_set", values(a=5)))["state"] == "NEEDS_REVIEW"
+        unclear = await agent.run("count_set", values(a=5))
+        assert (unclear["state"], counters.writes()) == ("NEEDS_REVIEW", int(fault == "lose-a"))
         [review] = (await desk.asks("review", "ls")).document["reviews"]
         assert review["kind"] == "OUTCOME_UNKNOWN"
-    assert counters.writes() == 0
+        assert await rule(desk, unclear, verdict) is None
+        ended = await agent.ended(unclear)
+    assert (ended["state"], counters.writes()) == (state, writes)
+    assert bool(ended.get("verified")) == (verdict == "absent")
+    assert ended["answers"]["executed"] == ("unknown" if verdict == "abandon" else "yes")
+
+
+async def test_a_plan_does_not_claim_a_rollback_of_a_call_that_was_left_unclear(desk, counters):
+    async with connected(desk) as agent:
+        counters.fault("lose-b")
+        counters.fault("unclear")
+        plan = await agent.run("count_set", values(a=1, b=2))
+        [review] = (await desk.asks("review", "ls")).document["reviews"]
+        assert await rule(desk, review, "abandon") is None
+        ended = await agent.ended(plan)
+    assert (ended["state"], ended["calls"]["UNCERTAIN"], counters.values()["b"]) == ("PARTLY_DONE", "2", 2)
+
+
+async def test_a_call_whose_preview_a_restore_lost_continues_after_a_ruling(desk, counters):
+    counters.fault("down")
+    async with connected(desk) as agent:
+        status = await agent.send("propose_count_set", {"arguments": values(a=5), "wait_seconds": 0})
+    back_up(desk)
+    async with restored(desk) as agent:
+        await until(lambda: desk.remit("review", "ls").document["reviews"])
+        (counters.folder / "down").unlink()
+        assert await rule(desk, status, "absent") is None
+        await operator(desk, "freeze", "off")
+        await desk.approve(await reaches(agent, status, "AWAITING_APPROVAL"))
+        await reaches(agent, status, "SUCCESS")
+    assert (counters.values(), counters.writes()) == ({"a": 5}, 1)
 
 
 async def test_a_plan_follows_its_own_changes_and_is_undone_as_a_whole(desk, counters):

@@ -10,6 +10,8 @@ import pytest
 import yaml
 
 from tests.connectors import call, connected, message
+from tests.integration.wrapped.profiled import until
+from tests.integration.wrapped.test_restore import back_up, found_not_run, operator, reaches, restored, rule
 from tests.kubernetes.shop import Shop, config_map, deployment, manifest, scale
 from tests.testbeds.kubernetes import WIDGETS
 
@@ -40,6 +42,30 @@ async def test_a_write_is_shown_guarded_and_undone(desk, shop):
         for replicas in (5, 2, 5):
             assert (await agent.run("prod_patch", scale(replicas)))["state"] == "SUCCESS"
             assert shop.replicas() == replicas
+
+
+async def test_after_a_restore_a_waiting_call_can_be_approved_or_rejected(desk, shop):
+    shop.create(deployment(replicas=2))
+    shop.create(config_map(a="1"))
+    async with connected(desk) as agent:
+        wanted = await agent.propose("prod_patch", scale(5))
+        unwanted = await agent.propose("prod_delete", {"kind": "configmap", "name": "settings"})
+        ran = await agent.propose("prod_apply", {"manifest": config_map("other", b="2")})
+        back_up(desk)
+        await agent.approve(ran)
+    async with restored(desk) as agent:
+        await until(lambda: len(desk.remit("review", "ls").document["reviews"]) == 2)
+        assert await rule(desk, ran, "absent") == "refused: state_changed"
+        assert await rule(desk, ran, "present") is None
+        await reaches(agent, ran, "SUCCESS")
+        await found_not_run(desk, unwanted)
+        await operator(desk, "reject", unwanted["command_id"])
+        assert await rule(desk, wanted, "absent") is None
+        await operator(desk, "freeze", "off")
+        await desk.approve(wanted)
+        await reaches(agent, wanted, "SUCCESS")
+        await reaches(agent, unwanted, "FAILED")
+    assert (shop.replicas(), shop.data(), shop.data("other")) == (5, {"a": "1"}, {"b": "2"})
 
 
 async def test_an_approved_deletion_does_not_follow_a_new_default_namespace(admin_desk, shop, cluster):

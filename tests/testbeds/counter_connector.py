@@ -1,4 +1,7 @@
-"""A connector for named numbers in a SQLite file. A file named after a fault in the same folder causes it once."""
+"""A connector for named numbers in a SQLite file. A file named after a fault in the same folder causes it once.
+
+The faults `unclear` and `down` last until their files are removed.
+"""
 
 import sqlite3
 from contextlib import closing, contextmanager
@@ -70,6 +73,8 @@ def preview_of(call, name, new, expected=None):
 
 def preview(call):
     [(name, new)] = call.args.values.items()
+    if (call.client / "down").exists():
+        raise remit.Unavailable
     if new < 0:
         raise remit.Rejected("negative", f"{name} cannot be {new}.")
     if name == "faulty":
@@ -101,7 +106,7 @@ def apply(call):
 
 
 def lookup(call):
-    if has_fault(call, "unclear"):
+    if (call.client / "unclear").exists():
         raise remit.Conflict("unclear", "Nobody can tell.")
     with transaction(call.client) as db:
         found = db.execute("SELECT 1 FROM write WHERE key = ?", [call.key]).fetchone()

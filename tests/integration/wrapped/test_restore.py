@@ -63,6 +63,10 @@ async def reaches(agent, status, state):
             await asyncio.sleep(0.02)  # a status that needs a person returns at once
 
 
+async def found_not_run(desk, status):
+    await until(lambda: desk.remit("status", status["command_id"]).document["phase"] == "PRE_PIVOT")
+
+
 async def reviews(desk):
     return {each["command_id"]: each for each in (await operator(desk, "review", "ls"))["reviews"]}
 

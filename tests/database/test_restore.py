@@ -1,0 +1,52 @@
+"""After a restore of the journal, the marker and the rows tell which calls ran, and the others can still be stopped."""
+
+import asyncio
+
+import pytest
+
+from tests.connectors import connected
+from tests.database.test_write_cases import TOOL, home_for
+from tests.database.writing import arguments, numbers
+from tests.integration.wrapped.profiled import until
+from tests.integration.wrapped.test_restore import back_up, found_not_run, operator, reaches, restored, reviews, rule
+
+pytestmark = pytest.mark.slow
+SCHEMA = f"""
+CREATE TABLE account (id integer PRIMARY KEY, credit integer);
+{numbers(6)} INSERT INTO account SELECT i, 0 FROM n;
+"""
+
+
+def add_credit(account):
+    return arguments(f"UPDATE account SET credit = credit + 5 WHERE id = {account}")
+
+
+async def test_calls_that_did_not_run_can_be_approved_rejected_or_cancelled(db, tmp_path):
+    db.sql(SCHEMA)
+    desk = await asyncio.to_thread(home_for, db, tmp_path)
+    async with connected(desk, "--open", "20") as agent:
+        ran, wanted, unwanted, approved, edited = [await agent.propose(TOOL, add_credit(n)) for n in range(1, 6)]
+        undo = await agent.propose_undo(await agent.run(TOOL, add_credit(6)))
+    await desk.approve(approved)
+    back_up(desk)
+    await operator(desk, "cancel", approved["command_id"])
+    async with connected(desk) as agent:
+        assert (await agent.approve(ran))["state"] == "SUCCESS"
+    db.sql("UPDATE account SET credit = 70 WHERE id = 5")
+
+    async with restored(desk) as agent:
+        await reaches(agent, ran, "SUCCESS")
+        await until(lambda: desk.remit("review", "ls").document["reviews"])
+        for status in (wanted, unwanted, approved, undo):
+            await found_not_run(desk, status)
+        assert list(await reviews(desk)) == [edited["command_id"]]
+        assert await rule(desk, edited, "abandon") is None
+        await operator(desk, "reject", unwanted["command_id"])
+        await operator(desk, "cancel", approved["command_id"])
+        await operator(desk, "freeze", "off")
+        for status in (wanted, undo):
+            await desk.approve(status)
+            await reaches(agent, status, "SUCCESS")
+        for status in (unwanted, approved, edited):
+            await reaches(agent, status, "FAILED")
+    assert [int(credit) for (credit,) in db.sql("SELECT credit FROM account ORDER BY id")] == [5, 5, 0, 0, 70, 0]
