@@ -16,7 +16,7 @@ from execution.core.events import FactType
 from execution.core.next_action import Next, open_review
 from execution.core.outcomes import Absent, CannotTell, FailureClass, Foreign, LookupResult, Pending, Present
 from execution.core.recheck import next_recheck_ms, settle_quiescent_attempts
-from execution.core.states import AttemptCause, Blocker, CompensationState, ResendPolicy, ReviewKind, State
+from execution.core.states import AttemptCause, Blocker, CompensationState, EffectClass, ResendPolicy, ReviewKind, State
 from execution.core.transitions import Trigger
 from execution.core.unit_of_work import UnitOfWork
 from execution.engine.conflict_diff import conflict_facts, with_facts
@@ -118,6 +118,9 @@ async def _look_up_outcome_once(
         at = replace(at, unproven=len(sent), quiet_in_s=_NEXT_LOOKUP_S if sent else 0.0)
     elif is_restored(drive.saga, command_id) and at.landed is None:
         at = _exhaust_restored_lookups(drive, command_id, at, sighting)
+        if at.effect is EffectClass.PIVOT and Blocker.AWAITING_APPROVAL in drive.saga.root.blocked_by:
+            # A resend would settle the outcome only after an approval, and until then nobody could reject it.
+            at = replace(at, repeat=ResendPolicy.NEVER)
     return decide.after_lookup(at, sighting, drive.jitter(), second=second), asked, sighting
 
 

@@ -66,3 +66,16 @@ async def test_a_lookup_that_needs_an_earlier_result_gets_its_review_in_the_same
         await h.rule(command, "absent")
         await h.rule(command, "absent")
         assert ((await h.approve(command)).state, shop.effects) == ("SUCCESS", ["hold", "pay"])
+
+
+@pytest.mark.parametrize("lookup", [PAY.lookup, None])
+@pytest.mark.parametrize(("action", "state", "effects"), [("approve", "SUCCESS", ["pay"]), ("cancel", "FAILED", [])])
+async def test_an_unapproved_idempotent_write_can_still_be_stopped(lookup, action, state, effects):
+    shop = Shop()
+    async with Harness(intent(replace(PAY, lookup=lookup, idempotent=True)), client=shop) as h:
+        command = await h.propose()
+        await h.settle(command)
+        await mark_all_outcomes_unknown(h.store, h.clock, CountedIds(), "restored")
+        await h.settle(command, within_s=60)
+        await h.rule(command, "absent")
+        assert ((await getattr(h, action)(command)).state, shop.effects) == (state, effects)
