@@ -22,7 +22,8 @@ def decided_page(conn: Connection, tenant: str, *, since_ms: int, after: str) ->
     command = (C.command_type, C.site, C.object_id, C.object_version, C.principal, C.params, C.error_code)
     state = case(((C.state == State.SUCCESS.value) & HAS_TOOL_ERROR, TOOL_ERROR), else_=C.state)
     wanted = (
-        select(*request, _A.decided_at_ms, _A.decided_by, _A.reason, *command, state.label("command_state"))
+        select(*request, _A.decided_at_ms, _A.decided_by, _A.reason, *command, C.capability_id)
+        .add_columns(state.label("command_state"))
         .join_from(schema.APPROVALS, schema.COMMANDS)
         .where(
             C.tenant + "" == tenant,  # follow the approvals' primary key, so that no page needs a sort

@@ -12,6 +12,7 @@ from functools import partial
 from typing import Any, Final
 
 from execution.core.states import ApprovalState, RejectionReason
+from execution.core.verdicts import PERSON
 from execution.store._approval_log import decided_page
 from execution.store._attachments import readable_params
 from execution.store.connection import Connection
@@ -61,7 +62,7 @@ def _request_rows(conn: Connection, request: Mapping[str, Any]) -> Iterator[dict
             "place": request["site"],
             "object_id": request["object_id"],
             "version": request["object_version"],
-            "proposed_by": request["principal"],
+            "proposed_by": _proposer(request),
             "requested_at": format_time(request["requested_at_ms"]),
             "comment": request["reason"] if rejected else None,
             "command_state": request["command_state"],
@@ -69,6 +70,13 @@ def _request_rows(conn: Connection, request: Mapping[str, Any]) -> Iterator[dict
             "approval_id": request["approval_id"],
             "content_hash": request["content_hash"],
         }
+
+
+def _proposer(request: Mapping[str, Any]) -> str:
+    """An operator's undo or repeat belongs to the agent, and has the operator's name in place of a token."""
+    signer: str = request["capability_id"]
+    principal: str = request["principal"]
+    return f"{signer} for {principal}" if signer.startswith(PERSON) and signer != principal else principal
 
 
 def as_csv(rows: Iterable[Mapping[str, Any]]) -> bytes:

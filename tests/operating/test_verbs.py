@@ -243,6 +243,7 @@ async def test_cancelled_command_can_be_repeated_from_the_cli(world: World, offi
     assert ("NOT_RUN" in ended, "CANCELLED" in ended, "FAILED" in ended) == (True, True, False)
     assert (await approved(world, office, second)).code == 0
     assert len(world.reality().live) == 1
+    assert (await office.asks("approvals")).document["approvals"][-1]["proposed_by"] == document["proposed_by"]
 
 
 async def test_reauthorize_resumes_a_command_whose_grant_expired(world: World, office: Desk) -> None:
