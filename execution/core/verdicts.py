@@ -228,6 +228,8 @@ def _describe_step_verdict(saga: SagaState, review: Review, verdict: Verdict, *,
                 f"Mark {row.command_type} as not done and send it again. Refused if the target system has the "
                 "change, or if an earlier request may still complete."
             )
+        case Verdict.ABANDON if review.cause == RESTORED:
+            return "End the plan as it is. Calls that ran after the backup keep their effects."
         case Verdict.ABANDON if not has_lookup and row.kind is CommandKind.STEP and saga.open_attempts(row.command_id):
             unknown = f"Leave the outcome of {row.command_type} unknown and do not send it again."
             is_only_step = sum(each.kind is CommandKind.STEP for each in saga.members) == 1
@@ -323,7 +325,10 @@ def _describe_rollback(saga: SagaState) -> str:
 
 def _describe_continue(review: Review, row: Command) -> str:
     if review.cause == RESTORED:
-        return "Run the plan's remaining calls. Refused if Remit reads that one of their objects has changed."
+        return (
+            "Run the plan's remaining calls. Refused if Remit reads that one of their objects has changed. It cannot "
+            "compare every kind of call, so check first that none has run."
+        )
     if review.kind is ReviewKind.NESTED_SAGA_FAILED:
         return "Run the remaining steps without the nested saga. It is not retried."
     if review.kind is ReviewKind.STUCK and not row.is_root and row.state is not State.NEEDS_REVIEW:

@@ -239,10 +239,20 @@ def unapprove(
             if anew
             else "The change had already started, so a review was opened. Run `remit review ls`"
         )
+        if anew and await _is_started_plan(at, command):
+            follows = "The plan has started, so each remaining call needs its own approval. Run `remit ls`"
         data = {"command_id": command, "withdrawn": True, "asked_anew": anew}
         Output(as_json).show(data, text_line(f"Withdrew the approval of {command}. {with_home(follows, home)}."))
 
     with_installation(home, run_unapprove)
+
+
+async def _is_started_plan(at: Installation, command_id: str) -> bool:
+    from execution.core._groups import is_group, progress_of
+    from server.admin.lookup import saga_of
+
+    saga = await saga_of(at, command_id)
+    return is_group(saga.root) and bool(progress_of(saga).calls)
 
 
 def reject(

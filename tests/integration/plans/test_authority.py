@@ -78,7 +78,8 @@ async def test_the_strictest_call_sets_the_approvers_and_each_must_cover_every_c
 async def test_after_a_withdrawal_the_next_call_asks_for_its_own_approval(shelf):
     async with planning(shelf.desk) as agent:
         async with shelf.holding(agent, *items("ab"), at="a") as status:
-            await shelf.operator("unapprove", status["command_id"])
+            withdrawn = await shelf.desk.asks("unapprove", status["command_id"], as_json=False)
+            assert "each remaining call" in " ".join(withdrawn.stdout.split())
         waiting = await agent.settled(status)
         assert (waiting["state"], waiting["calls"]) == ("AWAITING_APPROVAL", {"DONE": "1", "WAITING": "2"})
         shown = await shelf.desk.asks("status", status["command_id"])
