@@ -16,6 +16,10 @@ from tests.operating import test_passkeys_browser as passkey_tests
 pytestmark, check_page = passkey_tests.pytestmark, passkey_tests.check_page
 window, authenticator, notes = passkey_tests.window, passkey_tests.authenticator, plans.notes
 SIZES = ((390, 664), (1280, 800))
+ROOM_ABOVE_BAR = """
+const padding = parseFloat(getComputedStyle(document.documentElement).scrollPaddingBottom);
+return padding - document.querySelector(".decide").offsetHeight;
+"""
 BUDGET = "".join(f"- Item {number}: {number * 3 + 180}\n" for number in range(42))
 IS_IN_VIEW = """return ["h1", ".diff .del", ".decide button.main"].map((selector) => {
   const element = document.querySelector(selector), box = element.getBoundingClientRect();
@@ -99,6 +103,7 @@ async def decide_a_selection(window, url, agent, notes):
 
     for status in statuses[1:]:
         await window.press(f"[data-id={status['command_id']}] input")
+        assert await window.run(ROOM_ABOVE_BAR) >= 0
     assert await window.run("return document.querySelector('#approve-selection').disabled")
     await window.press("#reject-choice summary")
     await window.press("#reject-selection button")
