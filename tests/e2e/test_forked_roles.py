@@ -22,8 +22,8 @@ import os, sys
 opened = set()
 
 def report():
-    with open(os.path.join(os.path.dirname(__file__), f"{os.getpid()}.reads"), "w") as file:
-        file.write(" ".join(opened))
+    with open(os.path.join(os.path.dirname(__file__), f"{os.getpid()}.reads"), "a") as file:
+        print(*opened, file=file)
 
 def note(event, arguments):
     if event == "open" and str(arguments[0]).endswith((".pem", ".password")):
@@ -118,6 +118,7 @@ def test_a_forked_gateway_holds_no_secret_even_after_a_restart(desk, tmp_path):
 
     with running(desk, PYTHONPATH=str(hook)) as (up, roles):
         assert read_by(up.pid) >= {"keys", "operators"}
+        up.wait_for(lambda: read_by(roles["worker"]))
         assert read_by(roles["worker"]) == {"secrets"}
         forks = parent_of(roles["gateway"])
         assert {parent_of(pid) for pid in roles.values()} == {forks} != {up.pid}
