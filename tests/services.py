@@ -41,6 +41,7 @@ REST_MAX_S: Final = 60.0
 INCOMPLETE_S: Final = 3  # H: the front drops a request that is not complete after this
 RUN_S: Final = 5  # M: a request is killed after this (allow one second more)
 POLL_S: Final = 0.05
+POLL_MAX_S = 0.5
 SLUG_SUFFIX: Final = r"(-\d+)?(__trashed(-\d+)?)?"  # what WordPress appends for duplicates and in the trash
 SYSTEM_PATH: Final = f"{os.environ.get('PATH', '')}:/usr/sbin:/sbin"
 PROGRAMS: Final = ("mariadbd", "mariadb", "mariadb-install-db", "nginx", "php8.2", "php-fpm8.2", "curl")
@@ -347,8 +348,14 @@ def smtp_server() -> Iterator[Mailbox]:
 
 
 def wait_until(condition: Callable[[], bool], *, timeout_s: float) -> None:
-    """Returns as soon as `condition` holds; raises AssertionError when it does not in time. Instead of a sleep."""
-    deadline = time.monotonic() + timeout_s
+    """Returns as soon as `condition` holds; raises AssertionError when it does not in time. Instead of a sleep.
+
+    A costly condition, such as a command of Remit, is tested less often, to leave the CPU to what it waits for.
+    """
+    began = time.monotonic()
+    deadline = began + timeout_s
     while not condition():
         assert time.monotonic() < deadline, f"not within {timeout_s} s"
-        time.sleep(POLL_S)
+        cost_s = time.monotonic() - began
+        time.sleep(min(max(POLL_S, 3 * cost_s), POLL_MAX_S))
+        began = time.monotonic()

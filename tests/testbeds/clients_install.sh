@@ -16,7 +16,7 @@ python_client() { # NAME
   rm -rf "$into"
   "${PYTHON:-python3}" -m venv "$into"
   "$into/bin/python" -m pip --disable-pip-version-check --no-input --quiet install \
-    --no-deps --require-hashes --only-binary=:all: -r "$lock"
+    --no-deps --no-compile --require-hashes --only-binary=:all: -r "$lock"
   cp "$lock" "$into/installed"
 }
 

@@ -60,7 +60,7 @@ async def reaches(agent, status, state):
             found = await agent.send("query_command_status", {"command_id": status["command_id"], "wait_seconds": 1})
             if found["state"] == state:
                 return found
-            await asyncio.sleep(0.02)  # a status that needs a person returns at once
+            await asyncio.sleep(0.2)  # a status that needs a person returns at once, and queries are rate-limited
 
 
 async def found_not_run(desk, status):
