@@ -3,6 +3,7 @@
 import shutil
 import sqlite3
 from contextlib import closing
+from datetime import UTC, datetime, timedelta
 
 import pytest
 
@@ -210,6 +211,20 @@ async def test_returning_to_an_earlier_value_is_a_new_proposal(desk, counters):
             restart = [call("count_set", **values(a=stop)), call("count_set", **values(a=5))]
             assert (await agent.run_plan(*restart))["state"] == "SUCCESS"
     assert counters.values() == {"a": 5, "b": 1}
+
+
+async def test_a_freeze_window_holds_an_approved_write(desk, counters):
+    now = datetime.now(UTC)
+    start, end = (f"{now + timedelta(hours=hours):%Y-%m-%dT%H:%M}" for hours in (-1, 1))
+    with desk.settings.open("a") as file:
+        file.write(f'[[window]]\nfrom = "{start}"\nuntil = "{end}"\nzone = "UTC"\n')
+    async with connected(desk) as agent:
+        await desk.approve(status := await agent.propose("count_set", values(a=5)))
+        await reaches(agent, status, "SCHEDULED")
+        assert counters.writes() == 0
+        await operator(desk, "reauthorize", status["command_id"], "--in-window")
+        await reaches(agent, status, "SUCCESS")
+    assert counters.values() == {"a": 5}
 
 
 async def test_an_operators_repeat_keeps_the_title(desk, counters):
