@@ -12,7 +12,7 @@ from __future__ import annotations
 from collections.abc import Sequence
 from contextlib import suppress
 from itertools import compress
-from typing import Any
+from typing import Any, Final
 
 from sqlalchemy import Connection, Engine
 
@@ -39,6 +39,8 @@ from execution.store.driver_errors import IDLE_TIMEOUT, LOCK_TIMEOUT, can_retry,
 from execution.store.errors import Stale
 from execution.store.statements import fetch_and_commit, send_together
 
+_LOST_KEPT_MAX: Final = 1_000
+
 
 class _OptimisticWriteFailed(Exception):
     """Nothing was committed, and the batch must be run with immediate writes."""
@@ -48,6 +50,7 @@ class PostgresqlWriter:
     def __init__(self, engine: Engine, boundary: CommitHooks | None) -> None:
         self._pool = pool_of(engine)
         self._boundary = boundary
+        self._recently_lost: list[tuple[str, int]] = []
 
     def read(self, jobs: Sequence[StoreJob]) -> None:
         for left in reversed(range(TRIES_MAX)):
@@ -71,11 +74,27 @@ class PostgresqlWriter:
                     locking.end_stalled_batches(conn)
                 self._write(conn, jobs)
             if broken.error is None:
+                if self._has_lost_again(jobs):
+                    # The jobs have their results already. If this fails, a later claim tries again.
+                    with ExceptionCapture(), self._pool.borrow() as conn:
+                        locking.end_stalled_batches(conn)
                 return
             if not connected or not left or not can_retry(broken.error):
                 fail_jobs(jobs, store_error(broken.error))
                 return
             was_blocked = sqlstate(broken.error) == LOCK_TIMEOUT
+
+    def _has_lost_again(self, jobs: Sequence[StoreJob]) -> bool:
+        """Whether a unit lost twice at one version of its saga, so that the winner may never have committed.
+
+        A claim skips a locked saga, so no lock timeout would reveal that a stalled batch holds it.
+        """
+        stale = _commit_units_of_jobs([job for job in jobs if isinstance(job.error, Stale)])
+        lost = [(unit.root_id, unit.cas[0][1]) for unit in stale if unit.cas]
+        earlier = self._recently_lost
+        if lost:
+            self._recently_lost = [*earlier, *lost][-_LOST_KEPT_MAX:]
+        return any(each in earlier for each in lost)
 
     def _write(self, conn: Connection, jobs: Sequence[StoreJob]) -> None:
         if _is_one_wave(jobs) or all(isinstance(job.work, AdmissionWork) for job in jobs):

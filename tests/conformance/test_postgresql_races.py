@@ -367,6 +367,22 @@ async def test_a_process_stopped_in_the_middle_of_a_statement_is_disconnected(po
         assert await store.read(lambda conn: registry.find(conn, "cmd_a"))
 
 
+async def test_a_saga_is_taken_from_a_process_stopped_in_the_middle_of_a_statement(stores, admin, monkeypatch):
+    monkeypatch.setattr(locking, "STALLED_S", 0)
+    draft = draft_of(await accept(stores[0], "cmd_a"))
+    draft.set("cmd_a", lease_owner="second", lease_epoch=1)
+    claim = draft.unit()
+    admin.execute(f"BEGIN; {locking.lock_statement([()])}; SELECT FROM commands FOR NO KEY UPDATE")
+    admin.pgconn.exec_(b"COPY authority FROM STDIN")
+    try:
+        for _ in range(2_000):  # the server takes a moment to end the session
+            if outcomes(await together(stores[1].commit(claim))) != ["Stale"]:
+                break
+    finally:
+        admin.close()
+    assert (await stored(stores[1], "cmd_a")).root.lease_owner == "second"
+
+
 async def test_query_to_an_unresponsive_server_times_out(stores):
     def hang(conn):
         conn.connection.driver_connection.timeout_s = 0.1
