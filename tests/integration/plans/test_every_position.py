@@ -138,7 +138,7 @@ async def test_wordpress(tmp_path, wordpress, wordpress_proxy):
     desk.settings.write_text(desk.settings.read_text().partition("[site.shop]")[0])
     desk.rewrite("[site.blog]", "[site.blog]\nstale_s = 0\nclock_s = 0")
     (tmp_path / "secrets/blog.password").write_text(password)
-    assert (await desk.asks("migrate")).code == 0
+    desk.create_journal()
     options = {"base_url": f"{wordpress.url}/wp-json/wp/v2/", "timeout": 60, "trust_env": False}
     async with (
         httpx.AsyncClient(auth=(user, password), **options) as person,

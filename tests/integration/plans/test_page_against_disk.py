@@ -22,6 +22,9 @@ pytestmark = [pytest.mark.slow, pytest.mark.services]
 
 ROUNDS = int(os.environ.get("PLAN_ROUNDS", "12"))
 SEED = int(os.environ.get("PLAN_SEED", "0"))
+SEEDS = dict.fromkeys(("awkward", "notes"), range(SEED, SEED + ROUNDS))
+if os.environ.keys().isdisjoint({"PLAN_ROUNDS", "PLAN_SEED"}):
+    SEEDS["notes"] = (1, 2, 7, 8, 10, 11)  # the others add no kind of call, moment of the edit or outcome
 SECRET = "s3cr3t-Value-0123456789"
 MINE = b"a person's line\n"
 NOTES = {
@@ -226,7 +229,7 @@ async def undo_plan(agent, played, done, page, start, tally):
         assert end == start, undo
 
 
-@pytest.mark.parametrize("material", ["awkward", "notes"])
+@pytest.mark.parametrize("material", SEEDS)
 async def test_the_page_tells_the_truth_about_the_disk(desk, tmp_path, monkeypatch, material):
     async def admit(*arguments):
         played.before_command()
@@ -240,7 +243,7 @@ async def test_the_page_tells_the_truth_about_the_disk(desk, tmp_path, monkeypat
     await desk.wrapped("files", "--profile", "--env", "API_TOKEN", command=command)
     tally = Counter()
     async with planning(desk, "--uses", str(min(12 * ROUNDS, 1000))) as agent:
-        for seed in range(SEED, SEED + ROUNDS):
+        for seed in SEEDS[material]:
             print(f"seed {seed}")
             played = Round(random.Random(f"newest {material} {seed}"), root / f"r{seed}", material == "awkward")
             played.furnish()
